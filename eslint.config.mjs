@@ -1,7 +1,17 @@
 import tseslint from 'typescript-eslint';
 
 export default tseslint.config(
-  { ignores: ['dist/**', 'node_modules/**', '.cache/**', 'test/data/**', 'test/reference/**', 'src/api/gen/**', '**/*.etcd/**'] },
+  {
+    ignores: [
+      'dist/**',
+      'node_modules/**',
+      '.cache/**',
+      'test/data/**',
+      'test/reference/**',
+      'src/api/gen/**',
+      '**/*.etcd/**',
+    ],
+  },
   ...tseslint.configs.recommended,
   {
     rules: {
@@ -12,7 +22,10 @@ export default tseslint.config(
       '@typescript-eslint/no-this-alias': 'off',
       '@typescript-eslint/no-require-imports': 'off',
       eqeqeq: 'error',
-      'no-restricted-syntax': ['error', { selector: 'TSEnumDeclaration', message: 'use a const object and a union type' }],
+      'no-restricted-syntax': [
+        'error',
+        { selector: 'TSEnumDeclaration', message: 'use a const object and a union type' },
+      ],
       'prefer-const': 'error',
       'no-constant-condition': ['error', { checkLoops: false }],
     },

@@ -20,7 +20,8 @@ type Mode = 'shared' | 'isolated' | 'mocking';
 function chooseMode(file: string): Mode {
   const text = readFileSync(path(file), 'utf8');
   const modules = [...text.matchAll(/^import \* as (\w+) from/gm)].map(([, name]) => name);
-  if (text.includes('vi.mock(') || modules.some((name) => new RegExp(`spyOn\\(\\s*${name},`).test(text))) return 'mocking';
+  if (text.includes('vi.mock(') || modules.some((name) => new RegExp(`spyOn\\(\\s*${name},`).test(text)))
+    return 'mocking';
   const countsResources = /useFakeTimers|spyOn\(\w+, '(setTimeout|setInterval|now)'|\/proc\/self\/fd/.test(text);
   return countsResources || /^test\/(system|simulation)\//.test(file) ? 'isolated' : 'shared';
 }
@@ -70,7 +71,9 @@ export default defineConfig({
   },
   test: {
     pool: 'forks',
-    setupFiles: ['register-type-stripping.mjs', 'loopback-only.ts', 'clean-up.ts'].map((name) => path(`test/support/${name}`)),
+    setupFiles: ['register-type-stripping.mjs', 'loopback-only.ts', 'clean-up.ts'].map((name) =>
+      path(`test/support/${name}`),
+    ),
     projects: (['isolated', 'mocking', 'shared'] as const).map(project),
     sequence: { sequencer: LongestFirst },
     // A busy machine may need this long for a condition to hold.

@@ -5,7 +5,11 @@
 import { Mutex, Session, type Client } from 'tsetcd';
 
 /** Runs `work` while holding the lock; `lost` fires when the lock may belong to somebody else. */
-export async function withLock<T>(client: Client, name: string, work: (fence: number, lost: AbortSignal) => Promise<T>): Promise<T> {
+export async function withLock<T>(
+  client: Client,
+  name: string,
+  work: (fence: number, lost: AbortSignal) => Promise<T>,
+): Promise<T> {
   const session = await Session.create(client, { ttlSeconds: 10 });
   try {
     const mutex = new Mutex(session, name);

@@ -5,7 +5,9 @@ import { registerGrpcResolver, registerService, type Client, type Registration }
 /** Binds the server to a free port and registers it; close the registration before the server, so that nobody is sent there any more. */
 export async function serve(client: Client, name: string, server: grpc.Server): Promise<Registration> {
   const port = await new Promise<number>((resolve, reject) =>
-    server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), (error, bound) => (error ? reject(error) : resolve(bound))),
+    server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), (error, bound) =>
+      error ? reject(error) : resolve(bound),
+    ),
   );
   return registerService(client, name, `127.0.0.1:${port}`);
 }

@@ -13,7 +13,11 @@ export async function takePart(
 }
 
 /** Each leader, in order, until `signal` fires. */
-export async function* leaders(client: Client, election: string, signal: AbortSignal): AsyncGenerator<string, void, void> {
+export async function* leaders(
+  client: Client,
+  election: string,
+  signal: AbortSignal,
+): AsyncGenerator<string, void, void> {
   const session = await Session.create(client, { ttlSeconds: 5 });
   try {
     for await (const kv of new Election(session, election).observe({ signal })) yield utf8Text(kv.value);

@@ -9,7 +9,8 @@ export async function transfer(client: Client, from: string, to: string, amount:
   try {
     const locks = [...new Set([from, to])].sort().map((account) => new Mutex(session, `locks/${account}`));
     for (const lock of locks) await lock.lock();
-    const balance = async (account: string): Promise<number> => Number((await client.getText(`accounts/${account}`)) ?? '0');
+    const balance = async (account: string): Promise<number> =>
+      Number((await client.getText(`accounts/${account}`)) ?? '0');
     const [have, had] = [await balance(from), await balance(to)];
     if (have < amount || from === to) return false;
     const { succeeded } = await client

@@ -2,7 +2,11 @@
 import { RWMutex, Session, type Client } from 'tsetcd';
 
 /** `use` must stop when `lost` fires: from then on others may have the table. */
-export async function withTable<T>(client: Client, how: 'read' | 'write', use: (lost: AbortSignal) => Promise<T>): Promise<T> {
+export async function withTable<T>(
+  client: Client,
+  how: 'read' | 'write',
+  use: (lost: AbortSignal) => Promise<T>,
+): Promise<T> {
   const session = await Session.create(client, { ttlSeconds: 10 });
   try {
     const lock = new RWMutex(session, 'locks/table');

@@ -12,7 +12,11 @@ export function register(client: Client, service: string, instance: Instance, tt
 }
 
 /** Returns a lookup of the instances' addresses by their ids, which is current until `signal` fires. */
-export async function openDirectory(client: Client, service: string, signal: AbortSignal): Promise<(id: string) => string | undefined> {
+export async function openDirectory(
+  client: Client,
+  service: string,
+  signal: AbortSignal,
+): Promise<(id: string) => string | undefined> {
   const found = await discoverService(client, service, { signal });
   return (id) => found.endpoints.find(({ metadata }) => (metadata as Partial<Instance> | null)?.id === id)?.address;
 }

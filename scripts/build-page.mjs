@@ -9,7 +9,9 @@ let page;
 
 async function makePage() {
   const { outputFiles, metafile } = await build({
-    entryPoints: ['first.ts', 'main.tsx', 'plotter.ts', 'editor.ts', 'yaml-worker.ts', 'style.css'].map((name) => join(folder, name)),
+    entryPoints: ['first.ts', 'main.tsx', 'plotter.ts', 'editor.ts', 'yaml-worker.ts', 'style.css'].map((name) =>
+      join(folder, name),
+    ),
     outdir: folder,
     absWorkingDir: join(folder, '../../..'),
     bundle: true,

@@ -3,7 +3,17 @@
 import { build as esbuild, transform } from 'esbuild';
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { pagePlugin, pageText } from './build-page.mjs';
@@ -100,7 +110,11 @@ async function buildLibrary() {
   const library = {
     ...common,
     format: 'esm',
-    entryPoints: { client: join(src, 'client/index.ts'), server: join(src, 'server/embed.ts'), testing: join(src, 'testing/index.ts') },
+    entryPoints: {
+      client: join(src, 'client/index.ts'),
+      server: join(src, 'server/embed.ts'),
+      testing: join(src, 'testing/index.ts'),
+    },
     outdir: next,
     splitting: true,
     chunkNames: 'chunks/[name]-[hash]',
@@ -154,8 +168,12 @@ function publish(types) {
     renameSync(join(next, file), join(dist, file));
   }
   const current = new Set(made);
-  const former = filesBelow(dist).filter((f) => !current.has(f) && !f.startsWith('.next-') && (types || !f.startsWith('types/')));
-  const kept = former.filter((f) => f.startsWith('chunks/') && statSync(join(dist, f)).mtimeMs > Date.now() - formerChunksMs);
+  const former = filesBelow(dist).filter(
+    (f) => !current.has(f) && !f.startsWith('.next-') && (types || !f.startsWith('types/')),
+  );
+  const kept = former.filter(
+    (f) => f.startsWith('chunks/') && statSync(join(dist, f)).mtimeMs > Date.now() - formerChunksMs,
+  );
   for (const file of former) if (!kept.includes(file)) rmSync(join(dist, file), { force: true });
   // A package has the current chunks alone.
   writeFileSync(join(dist, '.npmignore'), ['/.next-*', ...kept.map((f) => `/${f}`), ''].join('\n'));
@@ -189,7 +207,10 @@ async function write(types) {
   const apart = {
     name: 'apart',
     setup(b) {
-      b.onResolve({ filter: /^(yaml|ora|cli-table3|selfsigned)$/ }, ({ path }) => ({ path: `./lib/${path}.cjs`, external: true }));
+      b.onResolve({ filter: /^(yaml|ora|cli-table3|selfsigned)$/ }, ({ path }) => ({
+        path: `./lib/${path}.cjs`,
+        external: true,
+      }));
       b.onResolve({ filter: /\/page\.html$/ }, () => ({ path: './lib/page.cjs', external: true }));
       b.onResolve({ filter: /^\./ }, ({ path, resolveDir }) => {
         const name = partOf.get(join(resolveDir, path));
@@ -203,7 +224,9 @@ async function write(types) {
     outdir: join(next, 'lib'),
     outExtension: { '.js': '.cjs' },
     // What was an ES module gives its default export when it is required, as the bundle that requires it expects.
-    footer: { js: "if(module.exports.__esModule&&typeof module.exports.default==='function')module.exports=module.exports.default;" },
+    footer: {
+      js: "if(module.exports.__esModule&&typeof module.exports.default==='function')module.exports=module.exports.default;",
+    },
   });
   await build({
     ...commonJs,
@@ -254,38 +277,53 @@ async function bundle(name, options) {
   const file = join(next, `${name}.cjs`);
   const { outputFiles } = await build({ ...options, write: false, outfile: file });
   // Read as Latin-1, which is quicker. esbuild escapes what is beyond ASCII in texts, but neither in regular expressions nor in comments.
-  const text = withPlainMembers(outputFiles[0].text).replace(/[^\0-\x7f]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  const text = withPlainMembers(outputFiles[0].text).replace(
+    /[^\0-\x7f]/g,
+    (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
   // Its first line names its content: V8 itself would take code of another bundle of the same length.
   writeFileSync(file, `//${createHash('sha256').update(text).digest('hex').slice(0, 32)}\n${text}`);
-  execFileSync(process.execPath, [join(top, 'scripts/code-cache.cjs'), file], { stdio: ['ignore', 'ignore', 'inherit'] });
+  execFileSync(process.execPath, [join(top, 'scripts/code-cache.cjs'), file], {
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
 }
 
 /** The terms of everything that was bundled, as those terms ask. */
 function licences() {
-  const folders = new Set([...bundled].map((file) => /^(.*node_modules\/(?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1]).filter(Boolean));
+  const folders = new Set(
+    [...bundled].map((file) => /^(.*node_modules\/(?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1]).filter(Boolean),
+  );
   const parts = [...folders].sort().map((folder) => {
     const { name, version, license } = JSON.parse(readFileSync(join(top, folder, 'package.json'), 'utf8'));
     const files = readdirSync(join(top, folder)).filter((f) => /^(licen[cs]e|copying|notice)/i.test(f));
     const text = files.map((f) => readFileSync(join(top, folder, f), 'utf8').trim()).join('\n\n');
     return `${name} ${version}, ${license}\n\n${text}\n`;
   });
-  writeFileSync(join(next, 'LICENSES.txt'), `tsetcd contains these packages.\n\n${parts.join(`\n${'-'.repeat(80)}\n\n`)}`);
+  writeFileSync(
+    join(next, 'LICENSES.txt'),
+    `tsetcd contains these packages.\n\n${parts.join(`\n${'-'.repeat(80)}\n\n`)}`,
+  );
 }
 
 /** Declarations of the package entries and of what they refer to, and of nothing else. */
 function declarations() {
   const out = join(next, 'types');
   const compiler = join(top, 'node_modules/typescript/bin/tsc');
-  execFileSync(process.execPath, [compiler, '-p', join(top, 'tsconfig.build.json'), '--outDir', out], { stdio: 'inherit' });
+  execFileSync(process.execPath, [compiler, '-p', join(top, 'tsconfig.build.json'), '--outDir', out], {
+    stdio: 'inherit',
+  });
   const reached = new Set();
   const visit = (file) => {
     if (reached.has(file)) return;
     reached.add(file);
     // The compiler leaves the sources' `.ts` in them, which a project without `allowImportingTsExtensions` need not take.
-    const text = readFileSync(file, 'utf8').replace(/(\bfrom |\bimport\()(['"])(\.\.?\/[^'"]+)\.ts\2/g, (_all, before, quote, path) => {
-      visit(join(dirname(file), `${path}.d.ts`));
-      return `${before}${quote}${path}.js${quote}`;
-    });
+    const text = readFileSync(file, 'utf8').replace(
+      /(\bfrom |\bimport\()(['"])(\.\.?\/[^'"]+)\.ts\2/g,
+      (_all, before, quote, path) => {
+        visit(join(dirname(file), `${path}.d.ts`));
+        return `${before}${quote}${path}.js${quote}`;
+      },
+    );
     writeFileSync(file, text);
   };
   for (const entry of ['client/index.d.ts', 'server/embed.d.ts', 'testing/index.d.ts']) visit(join(out, entry));

@@ -29,7 +29,8 @@ async function work() {
 }
 `;
 const imports = "import { connect, EtcdError, rpc } from 'tsetcd';\nimport { startMember } from 'tsetcd/server';\n";
-const requires = "const { connect, EtcdError, rpc } = require('tsetcd');\nconst { startMember } = require('tsetcd/server');\n";
+const requires =
+  "const { connect, EtcdError, rpc } = require('tsetcd');\nconst { startMember } = require('tsetcd/server');\n";
 const say = 'work().then(console.log);\n';
 const faked = (fake, real) =>
   `test('a member under fake timers', async () => { ${fake}; expect(await work()).toBe('fine'); ${real}; }, 30000);\n`;
@@ -82,7 +83,11 @@ const ways = {
     // The page is made while it is built.
     run: [
       [bin('next'), 'build'],
-      [...node, '-e', "console.log(/fine/.exec(require('fs').readFileSync('.next/server/app/index.html','utf8'))?.[0])"],
+      [
+        ...node,
+        '-e',
+        "console.log(/fine/.exec(require('fs').readFileSync('.next/server/app/index.html','utf8'))?.[0])",
+      ],
     ],
   },
   vitest: {
@@ -108,8 +113,18 @@ const ways = {
     },
     run: [[...node, 'main.mjs']],
   },
-  bun: { packages: ['bun'], scripts: true, files: { 'main.mjs': imports + work + say }, run: [[bin('bun'), 'main.mjs']] },
-  deno: { packages: ['deno'], scripts: true, files: { 'main.mjs': imports + work + say }, run: [[bin('deno'), 'run', '-A', 'main.mjs']] },
+  bun: {
+    packages: ['bun'],
+    scripts: true,
+    files: { 'main.mjs': imports + work + say },
+    run: [[bin('bun'), 'main.mjs']],
+  },
+  deno: {
+    packages: ['deno'],
+    scripts: true,
+    files: { 'main.mjs': imports + work + say },
+    run: [[bin('deno'), 'run', '-A', 'main.mjs']],
+  },
 };
 
 const rows = [];
@@ -126,7 +141,12 @@ try {
       writeFileSync(join(project, file), text);
     }
     const step = ([command, ...args]) =>
-      spawnSync(command, args, { cwd: project, encoding: 'utf8', timeout: stepMs, env: { ...process.env, NEXT_TELEMETRY_DISABLED: '1' } });
+      spawnSync(command, args, {
+        cwd: project,
+        encoding: 'utf8',
+        timeout: stepMs,
+        env: { ...process.env, NEXT_TELEMETRY_DISABLED: '1' },
+      });
     const flags = ['--no-audit', '--no-fund', ...(scripts ? [] : ['--ignore-scripts'])];
     const steps = [['npm', 'install', ...flags, join(scratch, tarball), ...packages], ...run];
     let last;

@@ -15,7 +15,9 @@ if (versions.length === 0) versions.push('20.19.0', '22', '24', '26');
 const top = join(dirname(fileURLToPath(import.meta.url)), '..');
 const scratch = mkdtempSync(join(tmpdir(), 'tsetcd-install-'));
 // A program that was started by npm tells its children which project they belong to.
-const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^npm_(package|lifecycle|config_local_prefix)/.test(name)));
+const env = Object.fromEntries(
+  Object.entries(process.env).filter(([name]) => !/^npm_(package|lifecycle|config_local_prefix)/.test(name)),
+);
 const run = (program, args, cwd) =>
   execFileSync(program, args, { cwd, env, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'], timeout: 300_000 });
 
@@ -52,7 +54,11 @@ async function serve(project) {
   const ended = new Promise((resolve) => member.once('exit', (code, signal) => resolve(signal ?? `status ${code}`)));
   try {
     // The first one waits until the member serves.
-    run(program, ['--endpoints', client, '--dial-timeout', '60s', '--command-timeout', '60s', 'put', 'k', 'v'], project);
+    run(
+      program,
+      ['--endpoints', client, '--dial-timeout', '60s', '--command-timeout', '60s', 'put', 'k', 'v'],
+      project,
+    );
     const got = run(program, ['--endpoints', client, 'get', 'k', '--print-value-only'], project);
     if (got !== 'v\n') throw new Error(`got ${JSON.stringify(got)}`);
   } finally {
@@ -125,7 +131,10 @@ async function checkInstalls(kind, source) {
         await attempt(`${name}: refuses`, () => {
           const project = emptyProject(name);
           run('npm', ['install', '--no-audit', '--no-fund', ...flags, source], project);
-          const { stderr } = spawnSync(join(project, 'node_modules/.bin/tsetcd'), ['version'], { env, encoding: 'utf8' });
+          const { stderr } = spawnSync(join(project, 'node_modules/.bin/tsetcd'), ['version'], {
+            env,
+            encoding: 'utf8',
+          });
           if (!stderr.includes('without its install scripts')) throw new Error(stderr);
         });
       else await attempt(name, () => check(name, source, flags));
@@ -139,7 +148,11 @@ async function checkInstalls(kind, source) {
 /** Projects that compile, bundle and test what uses the package. */
 async function checkProjects(tarball) {
   const project = emptyProject('users');
-  run('npm', ['install', '--no-audit', '--no-fund', tarball, 'typescript@5', '@types/node@20', 'esbuild', 'jest@30'], project);
+  run(
+    'npm',
+    ['install', '--no-audit', '--no-fund', tarball, 'typescript@5', '@types/node@20', 'esbuild', 'jest@30'],
+    project,
+  );
   const source =
     "import { connect, type Client } from 'tsetcd';\nimport { startMember } from 'tsetcd/server';\nexport const client: Client = connect({ endpoints: [] });\nvoid startMember;\n";
   const compilers = [
@@ -176,7 +189,11 @@ async function checkProjects(tarball) {
   for (const format of ['esm', 'cjs'])
     await attempt(`esbuild ${format}`, () => {
       const out = `out.${format === 'esm' ? 'mjs' : 'cjs'}`;
-      run('npx', ['esbuild', 'bundled.mjs', '--bundle', '--platform=node', `--format=${format}`, `--outfile=${out}`], project);
+      run(
+        'npx',
+        ['esbuild', 'bundled.mjs', '--bundle', '--platform=node', `--format=${format}`, `--outfile=${out}`],
+        project,
+      );
       if (run('node', [out], project) !== 'bundled\n') throw new Error('it does not run');
     });
   await attempt('jest', () => {

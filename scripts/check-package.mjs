@@ -17,9 +17,13 @@ const check = (what, seen, wanted) => {
 
 function build(name) {
   const out = join(scratch, name);
-  execFileSync(process.execPath, [join(top, 'scripts/package.mjs'), '--arch', process.arch, '--only-file', '--out', out], {
-    stdio: 'ignore',
-  });
+  execFileSync(
+    process.execPath,
+    [join(top, 'scripts/package.mjs'), '--arch', process.arch, '--only-file', '--out', out],
+    {
+      stdio: 'ignore',
+    },
+  );
   return { sums: readFileSync(join(out, 'SHA256SUMS'), 'utf8'), file: join(out, `tsetcd-linux-${process.arch}`) };
 }
 
@@ -29,11 +33,32 @@ try {
   check('a second build', build('second').sums, sums);
   const [client, peer, ...others] = (await freePorts(4)).map((port) => `http://127.0.0.1:${port}`);
   const flags = (clientUrl, peerUrl) => [
-    ...['server', '--data-dir', 'data', '--log-level', 'error', '--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
-    ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl, '--initial-cluster', `default=${peerUrl}`],
+    ...[
+      'server',
+      '--data-dir',
+      'data',
+      '--log-level',
+      'error',
+      '--listen-client-urls',
+      clientUrl,
+      '--advertise-client-urls',
+      clientUrl,
+    ],
+    ...[
+      '--listen-peer-urls',
+      peerUrl,
+      '--initial-advertise-peer-urls',
+      peerUrl,
+      '--initial-cluster',
+      `default=${peerUrl}`,
+    ],
   ];
   const start = (...command) => {
-    member = spawn(command[0], [...command.slice(1), ...flags(client, peer)], { cwd: scratch, env: {}, stdio: 'inherit' });
+    member = spawn(command[0], [...command.slice(1), ...flags(client, peer)], {
+      cwd: scratch,
+      env: {},
+      stdio: 'inherit',
+    });
     return new Promise((resolve) => member.once('exit', (code, signal) => resolve(signal ?? code)));
   };
   // The first one waits until the member serves.
@@ -46,7 +71,8 @@ try {
   check('put', tool('put', 'k', 'v'), 'OK\n');
   for (const other of [[file], ours]) {
     const refused = spawnSync(other[0], [...other.slice(1), ...flags(...others)], options);
-    if (refused.status !== 1 || !refused.stderr.includes('is in use by another process')) throw new Error(`not refused: ${refused.stderr}`);
+    if (refused.status !== 1 || !refused.stderr.includes('is in use by another process'))
+      throw new Error(`not refused: ${refused.stderr}`);
   }
   member.kill('SIGKILL');
   await ended;

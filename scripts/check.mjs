@@ -17,7 +17,11 @@ function runScript(words, { buffered = false } = {}) {
         [...output.matchAll(/^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$/gm)].at(-1) ?? [];
       const seconds = Math.round((Date.now() - started) / 1000);
       console.log(`${buffered ? output : ''}== ${words}: ${status === 0 ? 'ok' : 'FAILED'}, ${seconds} s\n`);
-      resolve({ passed: Number(passed), failed: Math.max(Number(failed), status === 0 ? 0 : 1), skipped: Number(skipped) });
+      resolve({
+        passed: Number(passed),
+        failed: Math.max(Number(failed), status === 0 ? 0 : 1),
+        skipped: Number(skipped),
+      });
     }),
   );
 }
@@ -25,7 +29,9 @@ function runScript(words, { buffered = false } = {}) {
 export async function runCheck() {
   const results = await Promise.all(['lint', 'typecheck'].map((script) => runScript(script, { buffered: true })));
   for (const script of ['test', 'test:integration']) results.push(await runScript(script));
-  const [passed, failed, skipped] = ['passed', 'failed', 'skipped'].map((state) => results.reduce((sum, result) => sum + result[state], 0));
+  const [passed, failed, skipped] = ['passed', 'failed', 'skipped'].map((state) =>
+    results.reduce((sum, result) => sum + result[state], 0),
+  );
   console.log(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
   process.exit(failed > 0 ? 1 : 0);
 }

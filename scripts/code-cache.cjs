@@ -56,7 +56,8 @@ async function useCli() {
   ];
   // Nothing of this is to be seen, and how fast this machine is not either: no time-out comes to its end.
   const { writeSync } = fs;
-  for (const timer of ['setTimeout', 'setInterval']) global[timer] = () => ({ ref() {}, unref() {}, refresh() {}, hasRef: () => false });
+  for (const timer of ['setTimeout', 'setInterval'])
+    global[timer] = () => ({ ref() {}, unref() {}, refresh() {}, hasRef: () => false });
   fs.writeSync = (_fd, bytes, at = 0) => bytes.length - at;
   const known = basename(file).startsWith('frequent') ? lines.filter(([word]) => frequent.includes(word)) : lines;
   for (const line of known) await bundle.runProgram('tsetcd', line, {});

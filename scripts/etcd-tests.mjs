@@ -85,7 +85,11 @@ export const isPrepared = (suite) => existsSync(binaryOf(suite));
 export function prepare(wanted = suites) {
   mkdirSync(cache, { recursive: true });
   const go = (args, options = {}) =>
-    execFileSync('go', args, { stdio: ['ignore', 'pipe', 2], env: { ...process.env, GOFLAGS: '-buildvcs=false -mod=mod' }, ...options });
+    execFileSync('go', args, {
+      stdio: ['ignore', 'pipe', 2],
+      env: { ...process.env, GOFLAGS: '-buildvcs=false -mod=mod' },
+      ...options,
+    });
   const missing = wanted.filter((s) => !isPrepared(s));
   if (missing.length === 0) return;
   const directoryOf = (path, at) => {
@@ -102,7 +106,10 @@ export function prepare(wanted = suites) {
   // The module cache is read-only.
   execFileSync('chmod', ['-R', 'u+w', module]);
   // An example that one test starts from.
-  copyFileSync(join(directoryOf('go.etcd.io/etcd/v3', exampleVersion), 'etcd.conf.yml.sample'), join(cache, 'etcd.conf.yml.sample'));
+  copyFileSync(
+    join(directoryOf('go.etcd.io/etcd/v3', exampleVersion), 'etcd.conf.yml.sample'),
+    join(cache, 'etcd.conf.yml.sample'),
+  );
   // Its siblings come as modules of the same version, not from the folders beside it.
   const mod = readFileSync(join(module, 'go.mod'), 'utf8');
   writeFileSync(join(module, 'go.mod'), mod.replace(/^replace \([^)]*\)\n/ms, ''));
@@ -128,7 +135,8 @@ export function listTests(suite) {
 export async function runTest({ suite, name, bin, timeoutSeconds = 300 }) {
   const cwd = join(module, suite);
   // Some tests leave their data where they run.
-  for (const left of readdirSync(cwd)) if (left.endsWith('.etcd')) rmSync(join(cwd, left), { recursive: true, force: true });
+  for (const left of readdirSync(cwd))
+    if (left.endsWith('.etcd')) rmSync(join(cwd, left), { recursive: true, force: true });
   const scratch = mkdtempSync(join(tmpdir(), 'etcd-tests-run-'));
   const start = performance.now();
   const args = ['-bin-dir', bin, '-test.run', `^${name}$`, '-test.v', '-test.timeout', `${timeoutSeconds}s`];
@@ -195,7 +203,9 @@ async function main() {
   } finally {
     if (values.bin === undefined) rmSync(bin, { recursive: true, force: true });
   }
-  console.log(`${count.pass} passed, ${count.fail} failed, ${count.excepted} failed as expected, ${count.skip} skipped`);
+  console.log(
+    `${count.pass} passed, ${count.fail} failed, ${count.excepted} failed as expected, ${count.skip} skipped`,
+  );
   if (failed.length > 0) process.exitCode = 1;
 }
 

@@ -15,7 +15,10 @@ export function loadRoot() {
   const root = new protobuf.Root();
   for (const file of readdirSync(join(top, 'proto'), { recursive: true }).sort()) {
     if (!file.endsWith('.proto') || file.startsWith('google')) continue;
-    protobuf.parse(readFileSync(join(top, 'proto', file), 'utf8'), root, { keepCase: true, alternateCommentMode: false });
+    protobuf.parse(readFileSync(join(top, 'proto', file), 'utf8'), root, {
+      keepCase: true,
+      alternateCommentMode: false,
+    });
   }
   for (const type of root.lookup('grpc.health.v1').nestedArray) if (type instanceof protobuf.Type) mapsAsEntries(type);
   root.resolveAll();
@@ -28,12 +31,27 @@ function mapsAsEntries(type) {
     if (!(field instanceof protobuf.MapField)) continue;
     const name = `${field.name[0].toUpperCase()}${field.name.slice(1)}Entry`;
     type.remove(field);
-    type.add(new protobuf.Type(name).add(new protobuf.Field('key', 1, field.keyType)).add(new protobuf.Field('value', 2, field.type)));
+    type.add(
+      new protobuf.Type(name)
+        .add(new protobuf.Field('key', 1, field.keyType))
+        .add(new protobuf.Field('value', 2, field.type)),
+    );
     type.add(new protobuf.Field(field.name, field.id, name, 'repeated'));
   }
 }
 
-const packages = ['mvccpb', 'authpb', 'membershippb', 'etcdserverpb', 'leasepb', 'v3lockpb', 'v3electionpb', 'snappb', 'walpb', 'raftpb'];
+const packages = [
+  'mvccpb',
+  'authpb',
+  'membershippb',
+  'etcdserverpb',
+  'leasepb',
+  'v3lockpb',
+  'v3electionpb',
+  'snappb',
+  'walpb',
+  'raftpb',
+];
 /** Packages that are not etcd's: codecs and methods in a file each; no JSON, and not in the method table. By package, the file's name. */
 const sideFiles = new Map([
   ['opentelemetry.proto.common.v1', 'otlp-common'],
@@ -61,7 +79,17 @@ const idNames = new Set([
   'leader',
   'int_value',
 ]);
-const raftIdNames = new Set(['to', 'from', 'vote', 'node_id', 'id', 'voters', 'learners', 'voters_outgoing', 'learners_next']);
+const raftIdNames = new Set([
+  'to',
+  'from',
+  'vote',
+  'node_id',
+  'id',
+  'voters',
+  'learners',
+  'voters_outgoing',
+  'learners_next',
+]);
 const isId = (f) => (f.parent.fullName.startsWith('.raftpb') ? raftIdNames.has(f.name) : idNames.has(f.name));
 /** proto2 fields that are written even when zero, as etcd's own members and files have them. */
 const always = new Set([
@@ -103,7 +131,8 @@ const localName = (t) =>
 function kindOf(f) {
   if (f.resolvedType instanceof protobuf.Enum) return 'enum';
   if (f.resolvedType) return 'message';
-  if (f.type === 'int64' || f.type === 'uint64') return isId(f) ? (f.type === 'int64' ? 'bigInt64' : 'bigUint64') : f.type;
+  if (f.type === 'int64' || f.type === 'uint64')
+    return isId(f) ? (f.type === 'int64' ? 'bigInt64' : 'bigUint64') : f.type;
   return f.type;
 }
 const tsType = (f, ref) => {
@@ -172,7 +201,8 @@ const nonZero = (k, v) =>
     : k === 'bool'
       ? `${v} === true`
       : `${v} !== undefined && ${v} !== ${zero[k]}`;
-const wireType = (k) => (k === 'message' || k === 'string' || k === 'bytes' ? 2 : k === 'fixed64' ? 1 : k === 'fixed32' ? 5 : 0);
+const wireType = (k) =>
+  k === 'message' || k === 'string' || k === 'bytes' ? 2 : k === 'fixed64' ? 1 : k === 'fixed32' ? 5 : 0;
 
 function walkTypes(ns, visit) {
   for (const t of ns.nestedArray) {
@@ -224,7 +254,10 @@ function emitPackage(root, pkg) {
         body += '}\n';
       }
       const defaults = fields
-        .map((f) => `${camel(f.name)}: ${f.repeated ? '[]' : f.partOf || kindOf(f) === 'message' ? 'undefined' : zero[kindOf(f)]}`)
+        .map(
+          (f) =>
+            `${camel(f.name)}: ${f.repeated ? '[]' : f.partOf || kindOf(f) === 'message' ? 'undefined' : zero[kindOf(f)]}`,
+        )
         .join(', ');
       // Bundles leave out a call that is marked pure when nothing uses its result.
       body += `export const ${name}: ProtoCodec<${name}> = /* @__PURE__ */ createProtoCodec<${name}>({\n  typeName: '${full(t)}',\n`;
@@ -241,7 +274,8 @@ function emitPackage(root, pkg) {
             body += `    if (${v} !== undefined) for (const e of ${v}) { w.varint32(${tag}); const mark = w.beginMessage(); ${vref(f.resolvedType)}.write(e, w); w.endMessage(mark); }\n`;
           else if (packed)
             body += `    if (${v} !== undefined && ${v}.length !== 0) { w.varint32(${(f.id << 3) | 2}); const mark = w.beginMessage(); for (const e of ${v}) ${writeCall(k, 'e')}; w.endMessage(mark); }\n`;
-          else body += `    if (${v} !== undefined) for (const e of ${v}) { w.varint32(${tag}); ${writeCall(k, 'e')}; }\n`;
+          else
+            body += `    if (${v} !== undefined) for (const e of ${v}) { w.varint32(${tag}); ${writeCall(k, 'e')}; }\n`;
         } else if (k === 'message') {
           body += `    if (${v} !== undefined) { w.varint32(${tag}); const mark = w.beginMessage(); ${vref(f.resolvedType)}.write(${v}, w); w.endMessage(mark); }\n`;
         } else if (f.partOf) {
@@ -278,7 +312,8 @@ function emitPackage(root, pkg) {
       body += `        default: r.skip(tag);\n      }\n    }\n    r.leave(r.pos, end);\n    return m;\n  },\n});\n\n`;
     }
   });
-  let head = '// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.\n';
+  let head =
+    '// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.\n';
   head += `import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';\n`;
   for (const p of [...packages, ...sideFiles.keys()]) {
     const values = valueImports.get(p) ?? new Set();
@@ -326,7 +361,8 @@ function emitService(service, use) {
 }
 
 function emitMethods(root) {
-  let out = '// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.\n';
+  let out =
+    '// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.\n';
   out += "import type { ProtoCodec } from '../proto-io.ts';\n";
   const used = new Map();
   let body = `/** One RPC: its gRPC path, codecs, which sides stream, and its JSON gateway path ('' where it has none). */
@@ -425,7 +461,12 @@ function emitDescriptors() {
       const known = t instanceof protobuf.Type || t instanceof protobuf.Enum || t instanceof protobuf.Service;
       if (known && !before.has(t)) added.push(t);
     });
-    files.push({ name, package: parsed.package, imports: (parsed.imports ?? []).filter((f) => !f.startsWith('google/')), added });
+    files.push({
+      name,
+      package: parsed.package,
+      imports: (parsed.imports ?? []).filter((f) => !f.startsWith('google/')),
+      added,
+    });
   };
   for (const name of shownFiles) {
     const text = readFileSync(join(top, 'proto', name), 'utf8');
@@ -446,11 +487,13 @@ function emitDescriptors() {
         if (entry !== undefined) {
           entry.name = `${entry.name}Entry`;
           field.typeName = `${type.fullName}.${entry.name}`;
-          for (const part of entry.field) if (part.name === 'value' && source.resolvedType) part.typeName = source.resolvedType.fullName;
+          for (const part of entry.field)
+            if (part.name === 'value' && source.resolvedType) part.typeName = source.resolvedType.fullName;
         } else if (source.resolvedType) field.typeName = source.resolvedType.fullName;
         delete field.options;
       }
-      for (const nested of message.nestedType) if (type.nested?.[nested.name]) fullNames(nested, type.nested[nested.name]);
+      for (const nested of message.nestedType)
+        if (type.nested?.[nested.name]) fullNames(nested, type.nested[nested.name]);
       return message;
     };
     const message = descriptor.FileDescriptorProto.create({

@@ -15,7 +15,10 @@ const work = mkdtempSync(join(tmpdir(), 'tsetcd-schema-'));
 writeFileSync(join(work, 'go.mod'), 'module schema\n');
 const folders = new Map(
   modules.map((name) => {
-    const text = execFileSync('go', ['mod', 'download', '-json', `k8s.io/${name}@${version}`], { cwd: work, encoding: 'utf8' });
+    const text = execFileSync('go', ['mod', 'download', '-json', `k8s.io/${name}@${version}`], {
+      cwd: work,
+      encoding: 'utf8',
+    });
     return [`k8s.io/${name}`, JSON.parse(text).Dir];
   }),
 );
@@ -40,7 +43,9 @@ for (const [module, dir] of folders) {
     const name = /^package (.*);/m.exec(readFileSync(join(dir, file), 'utf8'))[1];
     packages.push(name);
     root.loadSync(`${module}/${file}`, { keepCase: true });
-    for (const source of readdirSync(folder).filter((f) => f.endsWith('.go') && !f.startsWith('generated') && !f.endsWith('_test.go'))) {
+    for (const source of readdirSync(folder).filter(
+      (f) => f.endsWith('.go') && !f.startsWith('generated') && !f.endsWith('_test.go'),
+    )) {
       const text = readFileSync(join(folder, source), 'utf8');
       const group = /GroupName\s*=\s*"([^"]*)"/.exec(text)?.[1];
       if (group !== undefined) groups.set(name, group);
@@ -71,7 +76,17 @@ const special = {
 };
 /** Messages that JSON writes as the value of one of their fields. */
 const unions = /^JSONSchemaPropsOr(Array|Bool|StringArray)$/;
-const scalars = { string: 's', bytes: 'b', bool: 'o', int32: 'i', int64: 'i', uint32: 'u', uint64: 'u', double: 'd', float: 'f' };
+const scalars = {
+  string: 's',
+  bytes: 'b',
+  bool: 'o',
+  int32: 'i',
+  int64: 'i',
+  uint32: 'u',
+  uint64: 'u',
+  double: 'd',
+  float: 'f',
+};
 
 const messages = [];
 const indexOf = new Map();

@@ -28,7 +28,10 @@ export async function manPages() {
           // What runs is of no interest here.
           name: 'no-work',
           setup: (b) =>
-            b.onResolve({ filter: /\/(offline|certificates|serve|test-restore)\.ts$/ }, () => ({ path: 'no-work', external: true })),
+            b.onResolve({ filter: /\/(offline|certificates|serve|test-restore)\.ts$/ }, () => ({
+              path: 'no-work',
+              external: true,
+            })),
         },
       ],
     });

@@ -2,7 +2,17 @@
 // room, one at a time, and tells which of them no test notices. Works in a copy. See docs/testing.md. The room `all` stands for all of them.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -28,7 +38,10 @@ const flags = flagsOf(script, {
 });
 const unknown = flags.room?.find((name) => name !== 'all' && roomNamed(name) === undefined);
 if (flags.room === undefined || unknown !== undefined)
-  misuse(script, `${unknown === undefined ? 'no room is given' : `no room ${unknown}`}; there are: all ${Object.keys(rooms).join(' ')}`);
+  misuse(
+    script,
+    `${unknown === undefined ? 'no room is given' : `no room ${unknown}`}; there are: all ${Object.keys(rooms).join(' ')}`,
+  );
 const wanted = flags.room.includes('all') ? Object.keys(rooms) : flags.room.map(roomNamed);
 const waves = flags.waves.split(',');
 
@@ -52,7 +65,8 @@ const sources = filesBelow('src').filter((f) => !f.startsWith('src/api/gen/') &&
 const tests = filesBelow('test').filter((f) => !f.startsWith('test/data/'));
 const textOf = new Map([...sources, ...tests].map((f) => [f, readFileSync(join(top, f), 'utf8')]));
 
-const importForm = /(?:^|\n)\s*(?:import|export)\s+(?!type\b)(?:[^'";]*?\sfrom\s+)?'(\.[^']+)'|\bimport\('(\.[^']+)'\)/g;
+const importForm =
+  /(?:^|\n)\s*(?:import|export)\s+(?!type\b)(?:[^'";]*?\sfrom\s+)?'(\.[^']+)'|\bimport\('(\.[^']+)'\)/g;
 /** All sources that a file imports, by whatever way; types do not count. */
 const reached = new Map();
 function reach(file) {
@@ -74,8 +88,10 @@ function testsFor(file, wave) {
   const name = roomOf(file.slice('src/'.length));
   const room = rooms[name];
   const [folder] = file.slice(`src/${name}/`.length).split('/');
-  const places = (names) => names.flatMap((n) => [n, `unit/${n}`, `integration/${n}`]).map((n) => `test/${n.replace('FOLDER', folder)}`);
-  const below = (names) => tests.filter((t) => t.endsWith('.test.ts') && places(names).some((place) => t.startsWith(place)));
+  const places = (names) =>
+    names.flatMap((n) => [n, `unit/${n}`, `integration/${n}`]).map((n) => `test/${n.replace('FOLDER', folder)}`);
+  const below = (names) =>
+    tests.filter((t) => t.endsWith('.test.ts') && places(names).some((place) => t.startsWith(place)));
   if (wave === 'built') return below(room.built);
   const near = below(room.near).filter((t) => reach(t).has(file));
   return wave === 'near' ? near : below(room.wide).filter((t) => reach(t).has(file) && !near.includes(t));
@@ -174,7 +190,8 @@ for (const name of readdirSync(top)) {
   if (['.git', 'node_modules', '.cache'].includes(name)) continue;
   cpSync(join(top, name), join(copy, name), { recursive: true, preserveTimestamps: true });
 }
-for (const name of ['node_modules', '.cache']) if (existsSync(join(top, name))) symlinkSync(join(top, name), join(copy, name));
+for (const name of ['node_modules', '.cache'])
+  if (existsSync(join(top, name))) symlinkSync(join(top, name), join(copy, name));
 
 // The quickest first, as one that notices ends the run; vitest by itself begins with the slowest.
 writeFileSync(
@@ -275,7 +292,8 @@ for (const m of mutants) {
     row.survived++;
     survivors.push(m);
   }
-  const outcome = m.known !== undefined ? `equivalent (${m.known.why})` : by !== undefined ? `caught by ${by}` : 'SURVIVED';
+  const outcome =
+    m.known !== undefined ? `equivalent (${m.known.why})` : by !== undefined ? `caught by ${by}` : 'SURVIVED';
   console.log(`${describe(m)}\n    ${outcome}, ${Math.round((Date.now() - began) / 1000)} s`);
 }
 console.log('\nroom made caught survived equivalent');

@@ -43,7 +43,9 @@ try {
   if (!isBuilt()) await buildAll();
   rmSync(out, { recursive: true, force: true });
   mkdirSync(out, { recursive: true });
-  const nodes = Object.fromEntries([...new Set([process.arch, ...architectures])].map((arch) => [arch, prepared(arch)]));
+  const nodes = Object.fromEntries(
+    [...new Set([process.arch, ...architectures])].map((arch) => [arch, prepared(arch)]),
+  );
   const host = nodes[process.arch].file;
   const assets = await bundles();
   for (const arch of architectures) {
@@ -157,7 +159,10 @@ function archives(arch, program, licences) {
   const files = (prefix) => [
     { path: 'bin/tsetcd', content: program, mode: 0o755 },
     ...names.map((name) => ({ path: `bin/${name}`, link: 'tsetcd' })),
-    ...readdirSync(join(top, 'man')).map((name) => ({ path: `share/man/man1/${name}`, content: readFileSync(join(top, 'man', name)) })),
+    ...readdirSync(join(top, 'man')).map((name) => ({
+      path: `share/man/man1/${name}`,
+      content: readFileSync(join(top, 'man', name)),
+    })),
     ...completions(),
     { path: 'lib/systemd/system/tsetcd.service', content: unit.replace('/usr/local', prefix) },
     {

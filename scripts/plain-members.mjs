@@ -23,7 +23,9 @@ export function withPlainMembers(text) {
   const visit = (node) => {
     if (ts.isClassLike(node)) {
       const number = ++classes;
-      const names = node.members.map((m) => m.name).filter((name) => name !== undefined && ts.isPrivateIdentifier(name));
+      const names = node.members
+        .map((m) => m.name)
+        .filter((name) => name !== undefined && ts.isPrivateIdentifier(name));
       scopes.push(new Map(names.map((name) => [name.text, `$${name.text.slice(1)}_${number}`])));
       ts.forEachChild(node, visit);
       scopes.pop();

@@ -4,7 +4,17 @@
 // client library. Does only what is missing. With the argument "rust" also the program on the crate etcd-client, which
 // takes minutes to build, and with "zookeeper" the server that `npm run bench -- peers` measures.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync, copyFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+  copyFileSync,
+} from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -62,7 +72,8 @@ function debianEtcd() {
   const dir = join(cache, 'etcd-server');
   rmSync(dir, { recursive: true, force: true });
   mkdirSync(dir);
-  const download = () => spawnSync('apt-get', ['download', 'etcd-server=3.4.*'], { cwd: dir, stdio: 'ignore' }).status === 0;
+  const download = () =>
+    spawnSync('apt-get', ['download', 'etcd-server=3.4.*'], { cwd: dir, stdio: 'ignore' }).status === 0;
   // A new container has no package lists.
   const isThere = download() || (process.env.CI !== undefined && has('apt-get', ['update']) && download());
   if (isThere) {
@@ -139,7 +150,8 @@ function zookeeper() {
 }
 
 function rust() {
-  if (!has('cargo') || !has('protoc')) return 'cargo, or protoc with its include files, is missing: the Rust client is skipped';
+  if (!has('cargo') || !has('protoc'))
+    return 'cargo, or protoc with its include files, is missing: the Rust client is skipped';
   const target = join(cache, 'rust');
   run('cargo', ['build', '--target-dir', target], { cwd: join(top, 'test/system/clients/rust') });
   copyFileSync(join(target, 'debug/rustcheck'), join(bin, 'rustcheck'));
@@ -150,7 +162,8 @@ function node() {
   const dir = join(cache, 'node');
   if (existsSync(join(dir, 'node_modules/etcd3'))) return undefined;
   mkdirSync(dir, { recursive: true });
-  for (const f of ['package.json', 'package-lock.json']) copyFileSync(join(top, 'test/system/clients/node', f), join(dir, f));
+  for (const f of ['package.json', 'package-lock.json'])
+    copyFileSync(join(top, 'test/system/clients/node', f), join(dir, f));
   run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: dir });
   return undefined;
 }

@@ -47,7 +47,13 @@ if (face === 'test') {
   // npm runs scripts in the package's folder; the data directory belongs where the user stands.
   if (process.env.INIT_CWD) process.chdir(process.env.INIT_CWD);
   // `npm run cluster` keeps its data, and also takes the first port as --base. Later flags override these.
-  const cluster = ['dev', '--members=3', '--proxy', '--dir=cluster.etcd', ...rest.map((arg) => arg.replace(/^--base(?==|$)/, '--port'))];
+  const cluster = [
+    'dev',
+    '--members=3',
+    '--proxy',
+    '--dir=cluster.etcd',
+    ...rest.map((arg) => arg.replace(/^--base(?==|$)/, '--port')),
+  ];
   process.argv = [process.argv[0], join(top, 'bin/tsetcd'), ...(face === 'cluster' ? cluster : [face, ...rest])];
   createRequire(import.meta.url)(join(top, 'bin/tsetcd'));
 }

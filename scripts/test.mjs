@@ -20,11 +20,15 @@ export async function runTests(args) {
   const reruns = await rerunFailedSystemTests(files);
 
   const slowest = [...files].sort(([, a], [, b]) => b.ms - a.ms).slice(0, slowestShown);
-  console.log(`\nSlowest files:\n${slowest.map(([file, { ms }]) => `${(ms / 1000).toFixed(1).padStart(7)} s  ${file}`).join('\n')}`);
+  console.log(
+    `\nSlowest files:\n${slowest.map(([file, { ms }]) => `${(ms / 1000).toFixed(1).padStart(7)} s  ${file}`).join('\n')}`,
+  );
   if (reruns.length > 0) console.log(`\nPassed only in a second run:\n${reruns.map((name) => `  ${name}`).join('\n')}`);
   const failures = [...files.values()].flatMap((f) => f.failures);
   if (failures.length > 0) console.log(`\nFailed:\n${failures.map((name) => `  ${name}`).join('\n')}`);
-  const [passed, skipped] = ['passed', 'skipped'].map((state) => [...files.values()].reduce((sum, f) => sum + f[state], 0));
+  const [passed, skipped] = ['passed', 'skipped'].map((state) =>
+    [...files.values()].reduce((sum, f) => sum + f[state], 0),
+  );
   console.log(`\n${passed} passed, ${failures.length} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
   process.exit(failures.length > 0 || passed === 0 ? 1 : 0);
 }
@@ -42,7 +46,9 @@ function selectFiles(arg) {
  * Updates `files`, and returns the names of the tests that passed only now.
  */
 async function rerunFailedSystemTests(files) {
-  const failed = [...files].filter(([file, f]) => f.failures.length > 0 && file.startsWith('test/system/')).map(([file]) => file);
+  const failed = [...files]
+    .filter(([file, f]) => f.failures.length > 0 && file.startsWith('test/system/'))
+    .map(([file]) => file);
   if (process.env.CI !== 'true' || failed.length === 0 || failed.length > rerunFilesMax) return [];
   console.log(`\nRunning once more, alone: ${failed.join(' ')}`);
   const recovered = [];
@@ -56,7 +62,13 @@ async function rerunFailedSystemTests(files) {
 /** Runs test files once. Returns the results by path. */
 async function run(filters, options) {
   const reporter = new QuietReporter();
-  const vitest = await startVitest('test', filters, { run: true, watch: false, passWithNoTests: false, reporters: [reporter], ...options });
+  const vitest = await startVitest('test', filters, {
+    run: true,
+    watch: false,
+    passWithNoTests: false,
+    reporters: [reporter],
+    ...options,
+  });
   await vitest.close();
   return reporter.files;
 }
@@ -92,7 +104,8 @@ class QuietReporter {
   onTestModuleEnd(module) {
     // A file that does not load, or a hook that throws, fails no test.
     for (const suite of [module, ...module.children.allSuites()])
-      if (suite.errors().length > 0) this.#fail(module.moduleId, suite.fullName ?? 'outside of its tests', suite.errors());
+      if (suite.errors().length > 0)
+        this.#fail(module.moduleId, suite.fullName ?? 'outside of its tests', suite.errors());
     const { collectDuration, duration } = module.diagnostic();
     this.#results(module.moduleId).ms = collectDuration + duration;
     if (process.stdout.isTTY) process.stdout.write(`${++this.#done} of ${this.#total} files\r`);

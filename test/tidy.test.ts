@@ -123,7 +123,10 @@ const commandFolders: Readonly<Record<string, readonly string[]>> = (() => {
     printers: ['text', 'process'],
     cli: ['text', 'process', 'printers'],
     ...Object.fromEntries(
-      ['access', 'cert', 'cluster', 'concurrency', 'dev', 'kv', 'lease', 'proxy', 'server', 'ui', 'util'].map((f) => [f, frame]),
+      ['access', 'cert', 'cluster', 'concurrency', 'dev', 'kv', 'lease', 'proxy', 'server', 'ui', 'util'].map((f) => [
+        f,
+        frame,
+      ]),
     ),
     backup: [...frame, 'cluster', 'util'],
     data: [...frame, 'kv', 'backup'],
@@ -141,14 +144,23 @@ function importsOf(file: string): Import[] {
   const out: Import[] = [];
   for (const m of text.get(file)!.matchAll(/(?:^|\n)\s*(?:import|export)\s+(type\s+)?(?:[^'";]*?\sfrom\s+)?'([^']+)'/g))
     out.push({ from: file, to: m[2]!, typeOnly: m[1] !== undefined });
-  for (const m of text.get(file)!.matchAll(/\bimport\(\s*'([^']+)'\s*\)/g)) out.push({ from: file, to: m[1]!, typeOnly: false });
+  for (const m of text.get(file)!.matchAll(/\bimport\(\s*'([^']+)'\s*\)/g))
+    out.push({ from: file, to: m[1]!, typeOnly: false });
   return out;
 }
 const imports = files.flatMap(importsOf);
 const resolveLocal = (i: Import): string => relative(src, join(src, dirname(i.from), i.to));
 
 /** Rooms that must not touch the outside: time, randomness, files, sockets and the process come in through seams. */
-const core: readonly Room[] = ['raft', 'base', 'api', ...belowConsensus, 'server/consensus', 'server/bootstrap', 'server/maintenance'];
+const core: readonly Room[] = [
+  'raft',
+  'base',
+  'api',
+  ...belowConsensus,
+  'server/consensus',
+  'server/bootstrap',
+  'server/maintenance',
+];
 const bannedModules =
   /^(node:)?(fs|fs\/promises|net|http|https|http2|tls|dgram|dns|child_process|worker_threads|process|timers|timers\/promises|perf_hooks|os)$/;
 const bannedGlobals =
@@ -190,7 +202,11 @@ describe('tidy', () => {
       if (from === undefined || !i.to.startsWith('.')) continue;
       const target = resolveLocal(i);
       const to = folderOf(target);
-      if (target.startsWith('commands/') && from !== to && (to === undefined || commandFolders[from]?.includes(to) !== true))
+      if (
+        target.startsWith('commands/') &&
+        from !== to &&
+        (to === undefined || commandFolders[from]?.includes(to) !== true)
+      )
         wrong.push(`${i.from} imports ${target}`);
     }
     expect(wrong).toEqual([]);
@@ -261,8 +277,12 @@ describe('tidy', () => {
         .match(/^- \*\*[GDF]-[^*]+/gm)
         ?.map((row) => row.slice('- **'.length)),
     );
-    const tests = readdirSync(join(top, 'test'), { recursive: true, encoding: 'utf8' }).filter((f) => /\.(ts|mjs)$/.test(f));
-    const cited = [...text.values(), ...tests.map((f) => readFileSync(join(top, 'test', f), 'utf8'))].flatMap((t) => t.match(code) ?? []);
+    const tests = readdirSync(join(top, 'test'), { recursive: true, encoding: 'utf8' }).filter((f) =>
+      /\.(ts|mjs)$/.test(f),
+    );
+    const cited = [...text.values(), ...tests.map((f) => readFileSync(join(top, 'test', f), 'utf8'))].flatMap(
+      (t) => t.match(code) ?? [],
+    );
     expect(cited.length).toBeGreaterThan(100);
     expect([...new Set(cited)].filter((c) => !rules.has(c))).toEqual([]);
   });
@@ -287,7 +307,8 @@ describe('tidy', () => {
         .toLowerCase()
         .replace(/[^\p{L}\p{N} _-]/gu, '')
         .replaceAll(' ', '-');
-    const headings = (page: string): string[] => [...textOf(page).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => nameOf(heading));
+    const headings = (page: string): string[] =>
+      [...textOf(page).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => nameOf(heading));
     expect(links.filter(({ to, heading }) => heading !== undefined && !headings(to).includes(heading))).toEqual([]);
   });
 });

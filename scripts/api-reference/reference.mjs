@@ -47,9 +47,14 @@ export class Reference {
     };
     for (const symbol of this.#checker.getExportsOfModule(source.symbol)) add(symbol.name, this.#declared(symbol));
     // Types that an exported one names are described as well, though they cannot be imported. The map grows meanwhile.
-    for (const [, { nodes }] of named) for (const node of nodes) this.#eachType(node, (symbol) => add(symbol.name, this.#declared(symbol)));
-    const parts = [...named].map(([called, found]) => this.#entry(called, found)).sort((a, b) => (a.called < b.called ? -1 : 1));
-    const groups = kinds.map((kind) => ({ kind, list: parts.filter((p) => p.kind === kind) })).filter(({ list }) => list.length > 0);
+    for (const [, { nodes }] of named)
+      for (const node of nodes) this.#eachType(node, (symbol) => add(symbol.name, this.#declared(symbol)));
+    const parts = [...named]
+      .map(([called, found]) => this.#entry(called, found))
+      .sort((a, b) => (a.called < b.called ? -1 : 1));
+    const groups = kinds
+      .map((kind) => ({ kind, list: parts.filter((p) => p.kind === kind) }))
+      .filter(({ list }) => list.length > 0);
     const blocks = [
       `# The package \`${name}\``,
       'This page is made from the types and their comments (`npm run docs`). Editors show the same text.',
@@ -84,7 +89,11 @@ export class Reference {
   #eachType(node, found) {
     const visit = (n) => {
       if (ts.isBlock(n) || (ts.canHaveModifiers(n) && isHidden(n))) return;
-      const name = ts.isTypeReferenceNode(n) ? n.typeName : ts.isExpressionWithTypeArguments(n) ? n.expression : undefined;
+      const name = ts.isTypeReferenceNode(n)
+        ? n.typeName
+        : ts.isExpressionWithTypeArguments(n)
+          ? n.expression
+          : undefined;
       const symbol = name && this.#checker.getSymbolAtLocation(name);
       const target = symbol && this.#target(symbol);
       const at = target?.declarations?.[0];
@@ -121,13 +130,22 @@ export class Reference {
     const part = (kind, ...text) => ({ called, kind, text });
     if (ts.isSourceFile(node)) return part('Values', ...markdown(atExport ?? ''));
     const about = this.#say(ts.isVariableDeclaration(node) ? node.parent.parent : node, called, atExport);
-    if (ts.isFunctionDeclaration(node)) return part('Functions', code(this.#signature(called, node)), ...about, ...this.#see(node, called));
-    if (ts.isClassDeclaration(node)) return part('Classes', ...about, ...heritage(node), ...this.#members(called, node));
+    if (ts.isFunctionDeclaration(node))
+      return part('Functions', code(this.#signature(called, node)), ...about, ...this.#see(node, called));
+    if (ts.isClassDeclaration(node))
+      return part('Classes', ...about, ...heritage(node), ...this.#members(called, node));
     if (ts.isVariableDeclaration(node)) return part('Values', ...about, ...this.#object(called, node));
     if (ts.isInterfaceDeclaration(node))
-      return part('Types', ...about, ...heritage(node), ...this.#fields(called, node.members), ...this.#see(node, called));
+      return part(
+        'Types',
+        ...about,
+        ...heritage(node),
+        ...this.#fields(called, node.members),
+        ...this.#see(node, called),
+      );
     const { type } = node;
-    if (ts.isTypeLiteralNode(type)) return part('Types', ...about, ...this.#fields(called, type.members), ...this.#see(node, called));
+    if (ts.isTypeLiteralNode(type))
+      return part('Types', ...about, ...this.#fields(called, type.members), ...this.#see(node, called));
     if (ts.isUnionTypeNode(type) && type.types.some((each) => partComment(type, each) !== undefined)) {
       const rows = type.types.map((each) => {
         const comment = partComment(type, each);
@@ -141,19 +159,33 @@ export class Reference {
 
   #members(called, node) {
     const make = node.members.find((m) => ts.isConstructorDeclaration(m) && !isHidden(m));
-    const isError = this.#checker.getPropertyOfType(this.#checker.getDeclaredTypeOfSymbol(node.symbol), 'stack') !== undefined;
+    const isError =
+      this.#checker.getPropertyOfType(this.#checker.getDeclaredTypeOfSymbol(node.symbol), 'stack') !== undefined;
     const text =
       make === undefined || isError
         ? []
-        : [code(`new ${this.#signature(called, make)}`), ...markdown(commentOf(make) ?? ''), ...this.#see(make, called)];
-    const own = this.#checker.getPropertiesOfType(this.#checker.getDeclaredTypeOfSymbol(node.symbol)).map((p) => p.declarations?.[0]);
-    const made = node.members.filter((m) => ts.getCombinedModifierFlags(m) & ts.ModifierFlags.Static && m.name !== undefined);
+        : [
+            code(`new ${this.#signature(called, make)}`),
+            ...markdown(commentOf(make) ?? ''),
+            ...this.#see(make, called),
+          ];
+    const own = this.#checker
+      .getPropertiesOfType(this.#checker.getDeclaredTypeOfSymbol(node.symbol))
+      .map((p) => p.declarations?.[0]);
+    const made = node.members.filter(
+      (m) => ts.getCombinedModifierFlags(m) & ts.ModifierFlags.Static && m.name !== undefined,
+    );
     for (const member of [...made, ...own]) {
       if (!member || !this.#isOurs(member) || isHidden(member) || ts.isComputedPropertyName(member.name)) continue;
       const name = member.name.getText();
       if (isError && name === 'name') continue;
       const line = ts.isMethodDeclaration(member) ? this.#signature(name, member) : `${name}: ${this.#typeOf(member)}`;
-      text.push(`### ${called}.${name}`, code(line), ...this.#say(member, `${called}.${name}`), ...this.#see(member, called));
+      text.push(
+        `### ${called}.${name}`,
+        code(line),
+        ...this.#say(member, `${called}.${name}`),
+        ...this.#see(member, called),
+      );
     }
     return text;
   }
@@ -164,7 +196,8 @@ export class Reference {
     while (value && (ts.isAsExpression(value) || ts.isSatisfiesExpression(value))) value = value.expression;
     const parts = value && ts.isObjectLiteralExpression(value) ? value.properties : [];
     const first = parts[0]?.initializer;
-    if (first && ts.isNumericLiteral(first)) return [parts.map((p) => `\`${p.name.getText()}\` ${p.initializer.getText()}`).join(', ')];
+    if (first && ts.isNumericLiteral(first))
+      return [parts.map((p) => `\`${p.name.getText()}\` ${p.initializer.getText()}`).join(', ')];
     if (first && ts.isCallExpression(first)) {
       const rows = parts.map((p) => {
         const [status, message] = p.initializer.arguments;
@@ -175,7 +208,12 @@ export class Reference {
     }
     return parts.flatMap((p) => {
       const name = `${called}.${p.name.getText()}`;
-      return [`### ${name}`, code(this.#signature(name, p.initializer ?? p)), ...this.#say(p, name), ...this.#see(p, called)];
+      return [
+        `### ${name}`,
+        code(this.#signature(name, p.initializer ?? p)),
+        ...this.#say(p, name),
+        ...this.#see(p, called),
+      ];
     });
   }
 
@@ -200,12 +238,15 @@ export class Reference {
       const optional = p.questionToken !== undefined || p.initializer !== undefined ? '?' : '';
       return `${p.dotDotDotToken ? '...' : ''}${p.name.getText()}${optional}: ${this.#typeOf(p)}`;
     });
-    const generic = node.typeParameters === undefined ? '' : `<${node.typeParameters.map((t) => t.getText()).join(', ')}>`;
+    const generic =
+      node.typeParameters === undefined ? '' : `<${node.typeParameters.map((t) => t.getText()).join(', ')}>`;
     return `${name}${generic}(${parameters.join(', ')})${node.type === undefined ? '' : `: ${typeText(node.type)}`}`;
   }
 
   #typeOf(node) {
-    return node.type === undefined ? this.#checker.typeToString(this.#checker.getTypeAtLocation(node), node) : typeText(node.type);
+    return node.type === undefined
+      ? this.#checker.typeToString(this.#checker.getTypeAtLocation(node), node)
+      : typeText(node.type);
   }
 }
 

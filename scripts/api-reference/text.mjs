@@ -9,7 +9,9 @@ export const cell = (text) => text.replace(/\s+/g, ' ').replaceAll('|', '\\|');
 export function commentOf(node) {
   if (node === undefined || ts.isSourceFile(node)) return undefined;
   const { text } = node.getSourceFile();
-  const range = (ts.getLeadingCommentRanges(text, node.getFullStart()) ?? []).filter((r) => text.startsWith('/**', r.pos)).at(-1);
+  const range = (ts.getLeadingCommentRanges(text, node.getFullStart()) ?? [])
+    .filter((r) => text.startsWith('/**', r.pos))
+    .at(-1);
   if (range === undefined) return undefined;
   return text
     .slice(range.pos + 3, range.end - 2)
@@ -32,7 +34,11 @@ export const isInternal = (node) => /@internal\b/.test(commentOf(node) ?? '');
 /** What a user of a class does not see. */
 export function isHidden(node) {
   const hidden = ts.ModifierFlags.Private | ts.ModifierFlags.Protected;
-  return (ts.getCombinedModifierFlags(node) & hidden) !== 0 || node.name?.kind === ts.SyntaxKind.PrivateIdentifier || isInternal(node);
+  return (
+    (ts.getCombinedModifierFlags(node) & hidden) !== 0 ||
+    node.name?.kind === ts.SyntaxKind.PrivateIdentifier ||
+    isInternal(node)
+  );
 }
 
 /** A type as it is written, without the `undefined` that each optional field may have. */

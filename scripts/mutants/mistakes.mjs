@@ -40,7 +40,8 @@ const isComparison = (node) => ts.isConditionalExpression(node) && isOne(node.wh
 export function mistakesIn(path, text) {
   const file = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true);
   const found = [];
-  const put = (node, replacement, kind) => found.push({ start: node.getStart(file), end: node.getEnd(), text: replacement, kind });
+  const put = (node, replacement, kind) =>
+    found.push({ start: node.getStart(file), end: node.getEnd(), text: replacement, kind });
   const textOf = (node) => node.getText(file);
   const inFunction = (node) => {
     for (let n = node.parent; n !== undefined; n = n.parent) if (ts.isFunctionLike(n)) return true;
@@ -51,12 +52,22 @@ export function mistakesIn(path, text) {
   const onlyTells = (node) => {
     if (ts.isBlock(node)) return node.statements.every(onlyTells);
     if (ts.isIfStatement(node)) return node.elseStatement === undefined && onlyTells(node.thenStatement);
-    return ts.isExpressionStatement(node) && ts.isCallExpression(node.expression) && tellsOnly.test(textOf(node.expression.expression));
+    return (
+      ts.isExpressionStatement(node) &&
+      ts.isCallExpression(node.expression) &&
+      tellsOnly.test(textOf(node.expression.expression))
+    );
   };
 
   const visit = (node) => {
     // Types do not run, and what is only told or only checked is no behaviour.
-    if (ts.isTypeNode(node) || ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node) || ts.isImportDeclaration(node)) return;
+    if (
+      ts.isTypeNode(node) ||
+      ts.isInterfaceDeclaration(node) ||
+      ts.isTypeAliasDeclaration(node) ||
+      ts.isImportDeclaration(node)
+    )
+      return;
     if (ts.isCallExpression(node) && tellsOnly.test(textOf(node.expression))) return;
     if (ts.isStatement(node) && !ts.isBlock(node) && onlyTells(node)) return;
     if (ts.isThrowStatement(node)) return;
@@ -66,7 +77,11 @@ export function mistakesIn(path, text) {
       const other = operators.get(node.operatorToken.kind);
       const isText = [node.left, node.right].some((n) => ts.isStringLiteralLike(n) || ts.isTemplateExpression(n));
       const isBorder = other === '<=' || other === '>=';
-      if (other !== undefined && !(node.operatorToken.kind === K.PlusToken && isText) && !(isBorder && isComparison(node.parent)))
+      if (
+        other !== undefined &&
+        !(node.operatorToken.kind === K.PlusToken && isText) &&
+        !(isBorder && isComparison(node.parent))
+      )
         put(node.operatorToken, other, 'operator');
     } else if (ts.isIfStatement(node)) put(node.expression, `!(${textOf(node.expression)})`, 'condition');
     else if (ts.isConditionalExpression(node)) put(node.condition, `!(${textOf(node.condition)})`, 'condition');
@@ -87,7 +102,12 @@ export function mistakesIn(path, text) {
       else if (node.arguments.length >= 2 && !symmetric.has(callee)) {
         const [a, b] = node.arguments;
         if (textOf(a) !== textOf(b) && !ts.isFunctionLike(a) && !ts.isFunctionLike(b))
-          found.push({ start: a.getStart(file), end: b.getEnd(), text: `${textOf(b)}, ${textOf(a)}`, kind: 'arguments' });
+          found.push({
+            start: a.getStart(file),
+            end: b.getEnd(),
+            text: `${textOf(b)}, ${textOf(a)}`,
+            kind: 'arguments',
+          });
       }
     }
     ts.forEachChild(node, visit);
@@ -125,7 +145,9 @@ export class Compiler {
   compiles(path, text) {
     const version = (this.#changed.get(path)?.version ?? 0) + 1;
     this.#changed.set(path, { version, text });
-    const good = this.#service.getSyntacticDiagnostics(path).length === 0 && this.#service.getSemanticDiagnostics(path).length === 0;
+    const good =
+      this.#service.getSyntacticDiagnostics(path).length === 0 &&
+      this.#service.getSemanticDiagnostics(path).length === 0;
     this.#changed.set(path, { version: version + 1, text: undefined });
     return good;
   }

@@ -58,7 +58,9 @@ export function tarGz(entries, seconds) {
 /** @param {readonly { name: string, content: Buffer }[]} members */
 export function ar(members, seconds) {
   const parts = members.flatMap(({ name, content }) => [
-    Buffer.from(`${name.padEnd(16)}${String(seconds).padEnd(12)}0     0     100644  ${String(content.length).padEnd(10)}\`\n`),
+    Buffer.from(
+      `${name.padEnd(16)}${String(seconds).padEnd(12)}0     0     100644  ${String(content.length).padEnd(10)}\`\n`,
+    ),
     padded(content, 2),
   ]);
   return Buffer.concat([Buffer.from('!<arch>\n'), ...parts]);

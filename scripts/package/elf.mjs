@@ -12,7 +12,8 @@ const compareExchange = {
   // cmp x0,#8; b.ne 3f; ldr x8,[x2]; ldr x9,[x3]; 1: ldaxr x10,[x1]; cmp x10,x8; b.ne 2f; stlxr w11,x9,[x1]; cbnz w11,1b; mov w0,#1; ret
   // 2: clrex; str x10,[x2]; mov w0,#0; ret; 3: udf #0
   arm64:
-    '1f2000f1c1010054480040f9690040f92afc5fc85f0108eba100005429fc0bc8' + '8bffff3520008052c0035fd65f3f03d54a0000f900008052c0035fd600000000',
+    '1f2000f1c1010054480040f9690040f92afc5fc85f0108eba100005429fc0bc8' +
+    '8bffff3520008052c0035fd65f3f03d54a0000f900008052c0035fd600000000',
 };
 const library = 'libatomic.so.1';
 const symbol = '__atomic_compare_exchange';
@@ -21,7 +22,15 @@ const loadable = 1;
 const dynamicSegment = 2;
 const executable = 1;
 /** Tags of the dynamic section. */
-const tag = { end: 0n, needed: 1n, strings: 5n, symbols: 6n, versions: 0x6ffffff0n, wanted: 0x6ffffffen, wantedCount: 0x6fffffffn };
+const tag = {
+  end: 0n,
+  needed: 1n,
+  strings: 5n,
+  symbols: 6n,
+  versions: 0x6ffffff0n,
+  wanted: 0x6ffffffen,
+  wantedCount: 0x6fffffffn,
+};
 /** Version of a symbol that has none. */
 const unversioned = 1;
 const hidden = 2;
@@ -29,7 +38,8 @@ const hidden = 2;
 /** A 64-bit little-endian ELF file. */
 class Elf {
   constructor(bytes) {
-    if (bytes.readUInt32BE(0) !== 0x7f454c46 || bytes[4] !== 2 || bytes[5] !== 1) throw new Error('no 64-bit little-endian ELF file');
+    if (bytes.readUInt32BE(0) !== 0x7f454c46 || bytes[4] !== 2 || bytes[5] !== 1)
+      throw new Error('no 64-bit little-endian ELF file');
     this.bytes = bytes;
     const start = Number(bytes.readBigUInt64LE(32));
     this.segments = Array.from({ length: bytes.readUInt16LE(56) }, (_, i) => {
@@ -48,7 +58,9 @@ class Elf {
 
   /** Where the file has what lies at an address. */
   offsetOf(address) {
-    const segment = this.segments.find((s) => s.type === loadable && address >= s.address && address < s.address + s.size);
+    const segment = this.segments.find(
+      (s) => s.type === loadable && address >= s.address && address < s.address + s.size,
+    );
     if (segment === undefined) throw new Error(`nothing at 0x${address.toString(16)}`);
     return address - segment.address + segment.offset;
   }
@@ -104,7 +116,8 @@ export function withoutLibatomic(bytes) {
   const code = Buffer.from(compareExchange[architecture(bytes)], 'hex');
   const segment = elf.segments.find((s) => s.type === loadable && (s.flags & executable) !== 0);
   const end = (segment.size + 15) & ~15;
-  const room = Math.min(...elf.segments.filter((s) => s.offset > segment.offset).map((s) => s.offset)) - segment.offset - end;
+  const room =
+    Math.min(...elf.segments.filter((s) => s.offset > segment.offset).map((s) => s.offset)) - segment.offset - end;
   if (room < code.length) throw new Error('no room behind the code');
   code.copy(bytes, segment.offset + end);
   for (const field of [32, 40]) bytes.writeBigUInt64LE(BigInt(end + code.length), segment.at + field);
@@ -126,7 +139,8 @@ export function withoutLibatomic(bytes) {
   }
   // Another function of the library is not here.
   for (let i = 1; symbols + i * 24 < strings; i++)
-    if (version !== unversioned && bytes.readUInt16LE(versions + i * 2) === version) throw new Error(`more of ${library} is used`);
+    if (version !== unversioned && bytes.readUInt16LE(versions + i * 2) === version)
+      throw new Error(`more of ${library} is used`);
   if (found !== 1) throw new Error(`${symbol} is not to be found`);
 
   // The list of versions that are wanted of each library.

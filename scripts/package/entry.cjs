@@ -14,7 +14,8 @@ function bundle(name) {
 
 const loaded = new Map();
 function library(path) {
-  if (!loaded.has(path)) loaded.set(path, run(compileText(bytes(path).toString(), `tsetcd/${path}`), process.execPath, require));
+  if (!loaded.has(path))
+    loaded.set(path, run(compileText(bytes(path).toString(), `tsetcd/${path}`), process.execPath, require));
   return loaded.get(path);
 }
 

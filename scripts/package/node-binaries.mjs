@@ -14,7 +14,10 @@ export function nodeFor(arch, cache) {
     const place = mkdtempSync(join(cache, 'fetch-'));
     try {
       // From a folder without a project, whose settings could ask for another architecture's refusal.
-      execFileSync('npm', ['pack', '--silent', `${name}@${version}`], { cwd: place, stdio: ['ignore', 'ignore', 'inherit'] });
+      execFileSync('npm', ['pack', '--silent', `${name}@${version}`], {
+        cwd: place,
+        stdio: ['ignore', 'ignore', 'inherit'],
+      });
       renameSync(join(place, `${name}-${version}.tgz`), file);
     } finally {
       rmSync(place, { recursive: true, force: true });

@@ -289,7 +289,13 @@ export class ProtoReader {
     const at = this.pos;
     this.#advance(4);
     const b = this.buf;
-    return ((b[at] as number) | ((b[at + 1] as number) << 8) | ((b[at + 2] as number) << 16) | ((b[at + 3] as number) << 24)) >>> 0;
+    return (
+      ((b[at] as number) |
+        ((b[at + 1] as number) << 8) |
+        ((b[at + 2] as number) << 16) |
+        ((b[at + 3] as number) << 24)) >>>
+      0
+    );
   }
 
   fixed64(): bigint {
@@ -380,7 +386,11 @@ const scratchBytesMax = 1 << 20;
 
 /** Completes a codec with `encode` and `decode`. */
 export function createProtoCodec<T>(parts: Omit<ProtoCodec<T>, 'encode' | 'decode'>): ProtoCodec<T> {
-  return { ...parts, encode: (message) => encodeWith(parts, message), decode: (body) => parts.read(new ProtoReader(body), body.length) };
+  return {
+    ...parts,
+    encode: (message) => encodeWith(parts, message),
+    decode: (body) => parts.read(new ProtoReader(body), body.length),
+  };
 }
 
 function encodeWith<T>(parts: Pick<ProtoCodec<T>, 'write'>, message: MessageInit<T>): Uint8Array {

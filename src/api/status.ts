@@ -127,7 +127,10 @@ export const errors = {
   /** Another member already has this peer URL: see `member list`. */
   peerURLExist: entry(Code.FailedPrecondition, 'etcdserver: Peer URLs already exists'),
   /** Start the stopped members first: this change would leave too few for a majority. */
-  memberNotEnoughStarted: entry(Code.FailedPrecondition, 'etcdserver: re-configuration failed due to not enough started members'),
+  memberNotEnoughStarted: entry(
+    Code.FailedPrecondition,
+    'etcdserver: re-configuration failed due to not enough started members',
+  ),
   /** Give peer URLs such as `http://10.0.0.4:2380`. */
   memberBadURLs: entry(Code.InvalidArgument, 'etcdserver: given member URLs are invalid'),
   /** No member has this id: see `member list`. */
@@ -135,7 +138,10 @@ export const errors = {
   /** The member already has a vote. */
   memberNotLearner: entry(Code.FailedPrecondition, 'etcdserver: can only promote a learner member'),
   /** Wait until the learner has caught up, and promote it again. */
-  learnerNotReady: entry(Code.FailedPrecondition, 'etcdserver: can only promote a learner member which is in sync with leader'),
+  learnerNotReady: entry(
+    Code.FailedPrecondition,
+    'etcdserver: can only promote a learner member which is in sync with leader',
+  ),
   /** Promote or remove a learner first, or raise `--max-learners` of all members. */
   tooManyLearners: entry(Code.FailedPrecondition, 'etcdserver: too many learner members in cluster'),
   /** The member belongs to another cluster: check its addresses and `--initial-cluster-token`. */
@@ -203,14 +209,20 @@ export const errors = {
    */
   timeout: entry(Code.Unavailable, 'etcdserver: request timed out'),
   /** The leader failed during the call. A write may have been done: read before you repeat it. */
-  timeoutDueToLeaderFail: entry(Code.Unavailable, 'etcdserver: request timed out, possibly due to previous leader failure'),
+  timeoutDueToLeaderFail: entry(
+    Code.Unavailable,
+    'etcdserver: request timed out, possibly due to previous leader failure',
+  ),
   /**
    * The member lost its connection to the others. A write may have been done: read before you
    * repeat it.
    */
   timeoutDueToConnectionLost: entry(Code.Unavailable, 'etcdserver: request timed out, possibly due to connection lost'),
   /** The member lags behind: try again, or ask another one. */
-  timeoutWaitAppliedIndex: entry(Code.Unavailable, 'etcdserver: request timed out, waiting for the applied index took too long'),
+  timeoutWaitAppliedIndex: entry(
+    Code.Unavailable,
+    'etcdserver: request timed out, waiting for the applied index took too long',
+  ),
   /**
    * A member is not connected to the others, or has been for less than five seconds: start it, and
    * try again.
@@ -222,12 +234,18 @@ export const errors = {
    * One key of the request is damaged on disk; all others can be read. Not an error of etcd, which
    * has no checksums.
    */
-  damagedRow: entry(Code.DataLoss, 'etcdserver: a key of this request is damaged on disk; the log of the member names it'),
+  damagedRow: entry(
+    Code.DataLoss,
+    'etcdserver: a key of this request is damaged on disk; the log of the member names it',
+  ),
   /**
    * The member found a damaged row on its disk and fetches it from another member: try again.
    * Clients do so by themselves. Not an error of etcd.
    */
-  awaitedRow: entry(Code.Unavailable, 'etcdserver: a key of this request is damaged on disk and is being fetched from another member'),
+  awaitedRow: entry(
+    Code.Unavailable,
+    'etcdserver: a key of this request is damaged on disk and is being fetched from another member',
+  ),
   /**
    * This member continued with damaged rows while it was alone. A new member would build its data
    * from the raft log, and could get other results for requests that failed here. Restore the data
@@ -262,7 +280,10 @@ export const errors = {
   /** The chosen member did not take over in time, and the old leader continues: try again. */
   timeoutLeaderTransfer: entry(Code.Unknown, 'etcdserver: request timed out, leader transfer took too long'),
   /** Start the stopped members first: this change would leave too few for a majority. */
-  memberNotEnoughStartedUnknown: entry(Code.Unknown, 'etcdserver: re-configuration failed due to not enough started members'),
+  memberNotEnoughStartedUnknown: entry(
+    Code.Unknown,
+    'etcdserver: re-configuration failed due to not enough started members',
+  ),
   /** The member is overloaded: wait a moment, and try again. */
   tooManyRequestsUnknown: entry(Code.Unknown, 'etcdserver: too many requests'),
   /** The server does not know this action. */

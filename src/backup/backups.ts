@@ -5,7 +5,15 @@ import type { BackupStorage, StorageTransferProgress } from './storage/storage.t
 
 export { AgeEncryption, isAgeText, isNativeAgeRecipient } from './crypto/age-file.ts';
 export { BackupError, describeStorageError } from './backup-error.ts';
-export { type Manifest, normalizeBackupName, readManifestByName, readBackupCatalog, removeBackup, wasBackupRemoved, findBackupsWithoutManifest } from './catalog.ts';
+export {
+  type Manifest,
+  normalizeBackupName,
+  readManifestByName,
+  readBackupCatalog,
+  removeBackup,
+  wasBackupRemoved,
+  findBackupsWithoutManifest,
+} from './catalog.ts';
 export { verifyBackupChains, describeOrphanedChains } from './continuous/verify-chains.ts';
 export { planChainRetention } from './retention/chain-retention.ts';
 export { findChainsMissingManifest } from './continuous/chain.ts';
@@ -22,7 +30,12 @@ export {
 } from './differential/backup-file.ts';
 export { isFullBackupNeeded, filterRemovableBackups } from './differential/full-backup.ts';
 export { rebuildManifest } from './rebuild-manifest.ts';
-export { type RetentionRule, expiredBackups, parseRetentionRules, expiredButUncoveredBackups } from './retention/retention.ts';
+export {
+  type RetentionRule,
+  expiredBackups,
+  parseRetentionRules,
+  expiredButUncoveredBackups,
+} from './retention/retention.ts';
 export { DecryptionKeyRing } from './crypto/key-ring.ts';
 export { clockSkewWarningMs, hashBackupFile, makeBackup, BaseMismatch } from './take-backup.ts';
 export { withDisplayPath, overlayFileOnDisk } from './file-overlay.ts';
@@ -44,6 +57,9 @@ export interface BackupStorageOptions {
 /** @throws BackupError */
 export async function openBackupStorage(name: string, options: BackupStorageOptions): Promise<BackupStorage> {
   if (!name.startsWith('s3://')) return new DirectoryStorage(name, options.disk, options.make);
-  const [{ S3Storage }, { resolveS3Settings }] = await Promise.all([import('./storage/s3/s3-storage.ts'), import('./storage/s3/s3-settings.ts')]);
+  const [{ S3Storage }, { resolveS3Settings }] = await Promise.all([
+    import('./storage/s3/s3-storage.ts'),
+    import('./storage/s3/s3-settings.ts'),
+  ]);
   return new S3Storage(name, resolveS3Settings(name, options.s3Endpoint, options.env), options.disk, options);
 }

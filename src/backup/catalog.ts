@@ -88,7 +88,8 @@ const fileName = /^(etcd-\d{8}T\d{6}Z-[0-9a-f]{8})\.(db|json|run)((?:\.[0-9a-f]{
  * Changes, or the state of their line (`continuous/`), left from a run that was killed while
  * writing them.
  */
-const partialChainFilePattern = /^etcd-(?:\d{8}T\d{6}Z-[0-9a-f]{8}\.\d+-\d+\.changes|[0-9a-f]{8}\.line)(?:\.[0-9a-f]{8})?\.part$/;
+const partialChainFilePattern =
+  /^etcd-(?:\d{8}T\d{6}Z-[0-9a-f]{8}\.\d+-\d+\.changes|[0-9a-f]{8}\.line)(?:\.[0-9a-f]{8})?\.part$/;
 
 /**
  * Which backup a file belongs to, and what kind of file it is. Returns undefined for files that
@@ -106,7 +107,8 @@ export const manifestFileName = (stem: string): string => `${stem}.json`;
 export const heartbeatFileName = (stem: string): string => `${stem}.run`;
 
 /** Checksum of an entry's other fields, in their order; absent in entries of early versions. */
-const manifestChecksum = (fields: object): string => createHash('sha256').update(JSON.stringify(fields)).digest('hex').slice(0, checksumDigits);
+const manifestChecksum = (fields: object): string =>
+  createHash('sha256').update(JSON.stringify(fields)).digest('hex').slice(0, checksumDigits);
 
 export function encodeManifest(entry: Omit<Manifest, 'format' | 'timeMs'>): Uint8Array {
   const fields = { format: entry.since === undefined ? 1 : 2, ...entry };
@@ -133,8 +135,11 @@ export function parseManifest(file: string, bytes: Uint8Array): Manifest {
     Number.isSafeInteger(o.bytes) &&
     Number.isSafeInteger(o.revision) &&
     typeof (o.quotaBytes ?? 0) === 'number' &&
-    [o.keyId, o.history, o.mark, o.contains, o.containsNeeded, o.line, o.since].every((id) => id === undefined || typeof id === 'string') &&
-    (o.recipients === undefined || (Array.isArray(o.recipients) && o.recipients.every((one) => typeof one === 'string'))) &&
+    [o.keyId, o.history, o.mark, o.contains, o.containsNeeded, o.line, o.since].every(
+      (id) => id === undefined || typeof id === 'string',
+    ) &&
+    (o.recipients === undefined ||
+      (Array.isArray(o.recipients) && o.recipients.every((one) => typeof one === 'string'))) &&
     !Number.isNaN(timeMs) &&
     manifestFileName(parseBackupFileName(o.name as string)?.stem ?? '') === file;
   if (!sound) throw new BackupError(`${file} is no entry of a catalogue`);
@@ -155,7 +160,10 @@ export interface BackupCatalog {
 }
 
 /** @param files  the result of `place.list`, if the caller already has it */
-export async function readBackupCatalog(place: BackupStorage, files?: readonly StorageFileInfo[]): Promise<BackupCatalog> {
+export async function readBackupCatalog(
+  place: BackupStorage,
+  files?: readonly StorageFileInfo[],
+): Promise<BackupCatalog> {
   const all = files ?? (await place.list());
   const stored = new Map(all.map((f) => [f.name, f]));
   const names = all.map((f) => f.name).filter((name) => parseBackupFileName(name)?.kind === 'json');
@@ -163,7 +171,8 @@ export async function readBackupCatalog(place: BackupStorage, files?: readonly S
   /** What is wrong with files that have an entry. */
   const wrong = new Map<string, string>();
   const problems = (await findBackupsWithoutManifest(place, all)).map(
-    (name) => `${name} has no ${manifestFileName(parseBackupFileName(name)?.stem ?? '')}; \`backup relist\` makes it anew`,
+    (name) =>
+      `${name} has no ${manifestFileName(parseBackupFileName(name)?.stem ?? '')}; \`backup relist\` makes it anew`,
   );
   const read = async (name: string): Promise<void> => {
     try {
@@ -178,19 +187,27 @@ export async function readBackupCatalog(place: BackupStorage, files?: readonly S
       problems.push(error.message);
     }
   };
-  for (let i = 0; i < names.length; i += concurrentReadsMax) await Promise.all(names.slice(i, i + concurrentReadsMax).map(read));
+  for (let i = 0; i < names.length; i += concurrentReadsMax)
+    await Promise.all(names.slice(i, i + concurrentReadsMax).map(read));
   problems.push(...wrong.values());
   const entries: Manifest[] = [];
   /** Backups that lack their whole one, by what that lacks. */
   const lacking = new Map<string, Manifest[]>();
   for (const entry of sortNewestFirst(found)) {
-    const lack = entry.since === undefined ? undefined : describeMissingFullBackup(entry.since, stored.get(entry.since), wrong.get(entry.since));
+    const lack =
+      entry.since === undefined
+        ? undefined
+        : describeMissingFullBackup(entry.since, stored.get(entry.since), wrong.get(entry.since));
     if (lack === undefined) entries.push(entry);
     else lacking.set(lack, [...(lacking.get(lack) ?? []), entry]);
   }
   if (lacking.size === 0) return { entries, problems };
   for (const [lack, [newest, ...others]] of lacking)
-    problems.push(others.length === 0 ? `${newest?.name} needs ${lack}` : `${newest?.name} and ${others.length} before it need ${lack}`);
+    problems.push(
+      others.length === 0
+        ? `${newest?.name} needs ${lack}`
+        : `${newest?.name} and ${others.length} before it need ${lack}`,
+    );
   return { entries, problems, incomplete: [...lacking.values()].flat() };
 }
 
@@ -206,7 +223,11 @@ function describeFileMismatch({ name, bytes }: Manifest, file: StorageFileInfo |
  * there.
  * @param wrong  the result of `describeFileMismatch`, if it has an entry
  */
-function describeMissingFullBackup(name: string, file: StorageFileInfo | undefined, wrong?: string): string | undefined {
+function describeMissingFullBackup(
+  name: string,
+  file: StorageFileInfo | undefined,
+  wrong?: string,
+): string | undefined {
   if (file === undefined) return `${name}, which is missing: copy that here, or delete what needs it`;
   const what = wrong ?? (file.fault === undefined ? undefined : `${name} cannot be read: ${file.fault}`);
   return what?.replace(name, `${name}, which`);
@@ -229,13 +250,17 @@ async function readManifest(place: BackupStorage, name: string): Promise<Manifes
 /**
  * Names of backups that seem complete but have no entry. Mostly somebody copied them without it.
  */
-export async function findBackupsWithoutManifest(place: BackupStorage, files: readonly StorageFileInfo[]): Promise<string[]> {
+export async function findBackupsWithoutManifest(
+  place: BackupStorage,
+  files: readonly StorageFileInfo[],
+): Promise<string[]> {
   const names = new Set(files.map((f) => f.name));
   const found: string[] = [];
   for (const name of names) {
     const { stem = '', kind } = parseBackupFileName(name) ?? {};
     if (kind !== 'db' || names.has(manifestFileName(stem))) continue;
-    if (!names.has(heartbeatFileName(stem)) || (await isBackupRunComplete(place, heartbeatFileName(stem)))) found.push(name);
+    if (!names.has(heartbeatFileName(stem)) || (await isBackupRunComplete(place, heartbeatFileName(stem))))
+      found.push(name);
   }
   return found;
 }
@@ -244,7 +269,8 @@ export async function findBackupsWithoutManifest(place: BackupStorage, files: re
  * The name of the backup that the user means. Accepts a name with its folder (as shells complete
  * it), with the extension of the entry, or without extension.
  */
-export const normalizeBackupName = (text: string): string => backupDataFileName(basename(text).replace(/\.(db|json)$/, ''));
+export const normalizeBackupName = (text: string): string =>
+  backupDataFileName(basename(text).replace(/\.(db|json)$/, ''));
 
 /** Returns the entry with this name, even if other entries cannot be read. @throws BackupError */
 export async function readManifestByName(place: BackupStorage, name: string): Promise<Manifest> {
@@ -253,10 +279,12 @@ export async function readManifestByName(place: BackupStorage, name: string): Pr
   const file = stem === undefined ? undefined : await place.stat(backupDataFileName(stem));
   if (entry === undefined && file !== undefined)
     throw new BackupError(`${file.name} has no entry in ${place.name}`, '`backup relist` makes it anew');
-  if (entry === undefined) throw new BackupError(`no backup ${name} in ${place.name}`, '`backup list` shows what is there');
+  if (entry === undefined)
+    throw new BackupError(`no backup ${name} in ${place.name}`, '`backup list` shows what is there');
   const wrong = describeFileMismatch(entry, file);
   if (wrong !== undefined) throw new BackupError(wrong);
-  const lack = entry.since === undefined ? undefined : describeMissingFullBackup(entry.since, await place.stat(entry.since));
+  const lack =
+    entry.since === undefined ? undefined : describeMissingFullBackup(entry.since, await place.stat(entry.since));
   if (lack !== undefined) throw new BackupError(`${entry.name} needs ${lack}`);
   return entry;
 }
@@ -274,7 +302,11 @@ export async function wasBackupRemoved(place: BackupStorage, { name }: Manifest)
  * @param isNeeded  asked when other runs can see that the backup is being removed
  * @returns false if it is needed, and stays
  */
-export async function removeBackup(place: BackupStorage, entry: Manifest, isNeeded = async (): Promise<boolean> => false): Promise<boolean> {
+export async function removeBackup(
+  place: BackupStorage,
+  entry: Manifest,
+  isNeeded = async (): Promise<boolean> => false,
+): Promise<boolean> {
   const stem = parseBackupFileName(entry.name)?.stem ?? '';
   // If the process is killed between the two steps, this file shows a later run that the rest can
   // be removed. If the disk is full, remove the backup without it.

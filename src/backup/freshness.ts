@@ -37,6 +37,9 @@ export function describeBackupFreshness(
     return { isOk: false, text: 'no backup has a time in the past: check the clocks of this machine and of the job' };
   const ageMs = Math.max(0, nowMs - state.untilMs);
   const facts = `stored up to ${new Date(state.untilMs).toISOString()} (${formatDuration(Math.round(ageMs / 1000) * 1000)} ago), revision ${state.revision}`;
-  if (state.fault !== undefined) return { isOk: false, text: `stalled: ${facts}; no later changes are stored: ${state.fault}` };
-  return ageMs > ageMsMax ? { isOk: false, text: `too old: ${facts}; check the backup job` } : { isOk: true, text: `fresh: ${facts}` };
+  if (state.fault !== undefined)
+    return { isOk: false, text: `stalled: ${facts}; no later changes are stored: ${state.fault}` };
+  return ageMs > ageMsMax
+    ? { isOk: false, text: `too old: ${facts}; check the backup job` }
+    : { isOk: true, text: `fresh: ${facts}` };
 }

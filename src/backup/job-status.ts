@@ -27,7 +27,10 @@ export class BackupJobStatus {
   #fullBackupMs = 0;
   #backupDurationMs = 0;
 
-  constructor(clock: Pick<Clock, 'wall'>, { everyMs, isContinuous }: { readonly everyMs: number; readonly isContinuous: boolean }) {
+  constructor(
+    clock: Pick<Clock, 'wall'>,
+    { everyMs, isContinuous }: { readonly everyMs: number; readonly isContinuous: boolean },
+  ) {
     this.#clock = clock;
     this.#everyMs = everyMs;
     this.#recorder = isContinuous ? 'resuming' : undefined;
@@ -37,14 +40,26 @@ export class BackupJobStatus {
       gauge(`${name}_timestamp_seconds`, `${help}; 0 for never.`, () => ms() / 1000);
     // Changes cannot be restored until there is a backup to start from.
     const ifRestorable = (value: number): number => (this.#backupMs === 0 ? 0 : value);
-    gauge('ready', 'Whether backups are being stored on schedule (1) or not (0).', () => Number(this.problem === undefined));
+    gauge('ready', 'Whether backups are being stored on schedule (1) or not (0).', () =>
+      Number(this.problem === undefined),
+    );
     gauge('stored_revision', 'The newest revision that can be restored.', () => ifRestorable(this.#revision));
     time('stored_until', 'All changes up to this time are stored', () => ifRestorable(this.#storedUntilMs));
     time('last_change', 'Time of the last change that this process stored', () => this.#changeMs);
     time('last_backup', 'Time of the last full or differential backup', () => this.#backupMs);
     time('last_full_backup', 'Time of the last full backup', () => this.#fullBackupMs);
-    this.metrics.read('tsetcd_backup_failures_total', 'counter', 'Failures that were logged and retried.', () => this.#failureCount);
-    this.metrics.read('tsetcd_backup_stored_bytes_total', 'counter', 'Bytes of backups and changes written.', () => this.#storedBytes);
+    this.metrics.read(
+      'tsetcd_backup_failures_total',
+      'counter',
+      'Failures that were logged and retried.',
+      () => this.#failureCount,
+    );
+    this.metrics.read(
+      'tsetcd_backup_stored_bytes_total',
+      'counter',
+      'Bytes of backups and changes written.',
+      () => this.#storedBytes,
+    );
   }
 
   /** Why the job is not ready; undefined if it is. Ages count too, since a job that hangs reports no failure. */

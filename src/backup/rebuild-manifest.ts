@@ -3,7 +3,15 @@
  * place.
  */
 import { randomBytes } from 'node:crypto';
-import { type Manifest, manifestFileName, encodeManifest, parseManifest, parseBackupFileName, readBackupCatalog, timeFromBackupId } from './catalog.ts';
+import {
+  type Manifest,
+  manifestFileName,
+  encodeManifest,
+  parseManifest,
+  parseBackupFileName,
+  readBackupCatalog,
+  timeFromBackupId,
+} from './catalog.ts';
 import type { BackupChainState } from './continuous/chain-state.ts';
 import { readChainStates } from './continuous/chain.ts';
 import { type DecryptionKeyRing, detectEncryptionKeyId } from './crypto/key-ring.ts';
@@ -28,7 +36,11 @@ export interface RebuildManifestOptions {
 }
 
 /** Writes an entry for the backup if it can be restored. @throws otherwise */
-export async function rebuildManifest(place: BackupStorage, name: string, { keys, clusterId, check }: RebuildManifestOptions): Promise<Manifest> {
+export async function rebuildManifest(
+  place: BackupStorage,
+  name: string,
+  { keys, clusterId, check }: RebuildManifestOptions,
+): Promise<Manifest> {
   const stem = parseBackupFileName(name)?.stem ?? '';
   const files = await place.list();
   const { entries } = await readBackupCatalog(place, files);
@@ -36,7 +48,8 @@ export async function rebuildManifest(place: BackupStorage, name: string, { keys
   try {
     const sum = await hashBackupFile(file);
     // With another file in place of a base, the changes behind it would give a mixture of two stores.
-    const isBase = ({ bases, sums }: BackupChainState): boolean => bases?.includes(name) === true && (sums?.[name] ?? sum.sha256) === sum.sha256;
+    const isBase = ({ bases, sums }: BackupChainState): boolean =>
+      bases?.includes(name) === true && (sums?.[name] ?? sum.sha256) === sum.sha256;
     const [line, lineState] = [...(await readChainStates(place, files))].find(([, state]) => isBase(state)) ?? [];
     const keyId = detectEncryptionKeyId(file);
     const sealed = keyId === undefined ? {} : { keyId };

@@ -4,7 +4,13 @@
  * progress. Only the clock of the place is used, since it is the same for all machines.
  */
 import { pluralizeCount } from '../base/text/plural.ts';
-import { backupDataFileName, manifestFileName, isPartialChainFile, parseBackupFileName, heartbeatFileName } from './catalog.ts';
+import {
+  backupDataFileName,
+  manifestFileName,
+  isPartialChainFile,
+  parseBackupFileName,
+  heartbeatFileName,
+} from './catalog.ts';
 import { BackupError, describeStorageError } from './backup-error.ts';
 import { partialFileSuffix, type BackupStorage, type StorageFileInfo } from './storage/storage.ts';
 import { finishRunFile, isBackupRunComplete } from './run-file.ts';
@@ -129,7 +135,9 @@ export async function cleanUpKilledBackupRuns(
     const isLeft = (name: string): boolean => parts.some((f) => f.name === name && f.changedMs <= diedMs);
     const whole = has(entry) || (has(data) && has(sign) && (await isBackupRunComplete(place, sign)));
     const stays = (name: string): boolean =>
-      name === entry || (name === data && (whole || !isLeft(name))) || (name === data + partialFileSuffix && !isLeft(name));
+      name === entry ||
+      (name === data && (whole || !isLeft(name))) ||
+      (name === data + partialFileSuffix && !isLeft(name));
     const left = parts.map((f) => f.name).filter((name) => !stays(name));
     // Remove the sign last. As long as it exists, a later run can recognize the other files.
     left.sort((a, b) => Number(a === sign) - Number(b === sign));
@@ -153,6 +161,8 @@ export async function cleanUpKilledBackupRuns(
     }
   }
   if (cleared.length < unfinished)
-    tell(`what ${pluralizeCount(unfinished - cleared.length, 'unfinished backup')} had left could not be removed: ${why}`);
+    tell(
+      `what ${pluralizeCount(unfinished - cleared.length, 'unfinished backup')} had left could not be removed: ${why}`,
+    );
   return cleared;
 }

@@ -48,22 +48,31 @@ const revisionsBehindMax = 1000;
  */
 async function rankSnapshotSources(inv: CommandInvocation, open: Client[]): Promise<Member[]> {
   let failed: unknown;
-  const asked = (await resolveTargetEndpoints(inv)).map(async (endpoint): Promise<Omit<Member, 'isCorrupt'> | undefined> => {
-    const client = await createEndpointClient(inv, endpoint);
-    open.push(client);
-    try {
-      return { endpoint, client, status: await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs }) };
-    } catch (error) {
-      if (!(error instanceof RpcError)) throw error;
-      failed ??= error;
-      return undefined;
-    }
-  });
+  const asked = (await resolveTargetEndpoints(inv)).map(
+    async (endpoint): Promise<Omit<Member, 'isCorrupt'> | undefined> => {
+      const client = await createEndpointClient(inv, endpoint);
+      open.push(client);
+      try {
+        return {
+          endpoint,
+          client,
+          status: await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs }),
+        };
+      } catch (error) {
+        if (!(error instanceof RpcError)) throw error;
+        failed ??= error;
+        return undefined;
+      }
+    },
+  );
   const answered = (await Promise.all(asked)).filter((m) => m !== undefined);
   if (answered.length === 0) throw rpcErrorToCommandError(failed);
   // Each member reports the alarms of all members.
   const corrupt = new Set(answered.flatMap(({ status }) => status.errors.flatMap(corruptMember)));
-  const members = answered.map((m) => ({ ...m, isCorrupt: corrupt.has(0n) || corrupt.has(m.status.header?.memberId ?? 0n) }));
+  const members = answered.map((m) => ({
+    ...m,
+    isCorrupt: corrupt.has(0n) || corrupt.has(m.status.header?.memberId ?? 0n),
+  }));
   if (new Set(members.map((m) => m.status.header?.clusterId)).size > 1)
     throw new CommandError(ExitCode.Error, 'the endpoints belong to several clusters: back up one at a time');
   const revision = (m: Member): number => m.status.header?.revision ?? 0;
@@ -71,7 +80,12 @@ async function rankSnapshotSources(inv: CommandInvocation, open: Client[]): Prom
   const cost = (m: Member): number => {
     const { leader, header, isLearner } = m.status;
     const isBehind = newest - revision(m) > revisionsBehindMax;
-    return Number(m.isCorrupt) * 8 + Number(leader === 0n) * 4 + Number(isBehind || isLearner) * 2 + Number(leader === header?.memberId);
+    return (
+      Number(m.isCorrupt) * 8 +
+      Number(leader === 0n) * 4 +
+      Number(isBehind || isLearner) * 2 +
+      Number(leader === header?.memberId)
+    );
   };
   return members
     .map((m) => ({ m, cost: cost(m) }))
@@ -84,7 +98,12 @@ async function rankSnapshotSources(inv: CommandInvocation, open: Client[]): Prom
  * permissions, show that it did. An etcd whose own timeout expires first resets the stream, which
  * is `Canceled`.
  */
-const leaderUnreachableCodes: ReadonlySet<Code> = new Set([Code.Unavailable, Code.DeadlineExceeded, Code.Canceled, Code.Unknown]);
+const leaderUnreachableCodes: ReadonlySet<Code> = new Set([
+  Code.Unavailable,
+  Code.DeadlineExceeded,
+  Code.Canceled,
+  Code.Unknown,
+]);
 
 /**
  * Whether the member has applied all writes acknowledged so far. Checked with a linearizable read,
@@ -103,7 +122,10 @@ async function isUpToDate({ client, status }: Member, timeoutMs: number): Promis
 }
 
 /** Returns the members in order. Those that cannot be shown to be up to date come last. */
-async function* upToDateFirst(members: readonly Member[], timeoutMs: number): AsyncGenerator<Member & { readonly isSure: boolean }, void> {
+async function* upToDateFirst(
+  members: readonly Member[],
+  timeoutMs: number,
+): AsyncGenerator<Member & { readonly isSure: boolean }, void> {
   const doubtful: Member[] = [];
   for (const m of members)
     if (!m.isCorrupt && (await isUpToDate(m, timeoutMs))) yield { ...m, isSure: true };
@@ -115,8 +137,10 @@ async function* upToDateFirst(members: readonly Member[], timeoutMs: number): As
 }
 
 function describeSourceProblem({ isCorrupt, status }: Member): string {
-  if (isCorrupt) return 'its data differs from that of other members (alarm CORRUPT), so that its backup replaces no earlier one';
-  const why = status.leader === 0n ? 'it knows no leader' : status.isLearner ? 'it is a learner' : 'it does not reach the leader';
+  if (isCorrupt)
+    return 'its data differs from that of other members (alarm CORRUPT), so that its backup replaces no earlier one';
+  const why =
+    status.leader === 0n ? 'it knows no leader' : status.isLearner ? 'it is a learner' : 'it does not reach the leader';
   return `${why}, so that the newest writes may be missing from its snapshot`;
 }
 
@@ -167,7 +191,10 @@ export async function fetchSnapshotFromBestMember(
         if (!isContinued) await downloadVerifiedSnapshot(inv, client, write, stop);
         // A member without a connection to the leader could not grant the lease, and would only
         // wait.
-        const marked = isSure && hasQuotaForMarkerLease(status) && (await grantMarker(client, mark, status.raftTerm, inv.commandTimeoutMs));
+        const marked =
+          isSure &&
+          hasQuotaForMarkerLease(status) &&
+          (await grantMarker(client, mark, status.raftTerm, inv.commandTimeoutMs));
         return {
           clusterId,
           memberId: idText(status.header?.memberId),

@@ -6,7 +6,14 @@ import { createHash } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { DiskFile } from '../base/disk.ts';
 import { BackupError } from './backup-error.ts';
-import { backupDataFileName, type Manifest, manifestFileName, encodeManifest, newBackupId, parseManifest } from './catalog.ts';
+import {
+  backupDataFileName,
+  type Manifest,
+  manifestFileName,
+  encodeManifest,
+  newBackupId,
+  parseManifest,
+} from './catalog.ts';
 import { DifferentialBackup } from './differential/differential-backup.ts';
 import { pinBaseFullBackup } from './differential/full-backup.ts';
 import type { BackupEncryption, BackupEncryptor } from './crypto/encryption.ts';
@@ -125,14 +132,24 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
     stage = await place.stage(backupDataFileName(stem));
     const mark = deriveMarkerId(backupDataFileName(stem));
     const wholeOf = async (clusterId: string): Promise<Manifest | undefined> =>
-      everyMs === 0 ? undefined : pinBaseFullBackup(place, hold, { clusterId, nowMs: timeMs, everyMs, note: seal?.note });
-    const taken = await write(stage.file, seal, (out, restart) => options.take(out, restart, markerToLeaseId(mark), wholeOf));
+      everyMs === 0
+        ? undefined
+        : pinBaseFullBackup(place, hold, { clusterId, nowMs: timeMs, everyMs, note: seal?.note });
+    const taken = await write(stage.file, seal, (out, restart) =>
+      options.take(out, restart, markerToLeaseId(mark), wholeOf),
+    );
     const { bytes, sha256 } = await hashBackupFile(stage.file);
-    if (bytes !== taken.bytes || sha256 !== taken.sha256) throw new BackupError(`${place.name} does not give back what was written to it`);
+    if (bytes !== taken.bytes || sha256 !== taken.sha256)
+      throw new BackupError(`${place.name} does not give back what was written to it`);
     const snapshot = seal === undefined ? stage.file : seal.reader(stage.file);
     const newest = taken.since === undefined ? snapshot : DifferentialBackup.in(snapshot)?.snapshot;
     if (newest === undefined) throw new TypeError('no difference');
-    const { marksServed, ...found } = await identifyBackupHistory(newest, { ...options, ...taken, lostLines: options.line?.lostLines, tell });
+    const { marksServed, ...found } = await identifyBackupHistory(newest, {
+      ...options,
+      ...taken,
+      lostLines: options.line?.lostLines,
+      tell,
+    });
     const line = await options.line?.idAt(found.revision);
     await stage.keep();
     const text = encodeManifest({
@@ -155,19 +172,28 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
       ...(taken.since === undefined ? {} : { since: taken.since.name }),
     });
     hold.check();
-    if (taken.since !== undefined && (await place.stat(taken.since.name)) === undefined) throw new BaseMismatch(taken.since);
+    if (taken.since !== undefined && (await place.stat(taken.since.name)) === undefined)
+      throw new BaseMismatch(taken.since);
     mayBeSeen = true;
     await place.write(manifestFileName(stem), text);
     await verifyBackupListed(place, stem, bytes);
     stage = undefined;
     const marksOfCleared = cleared.map((name) => markerToLeaseId(deriveMarkerId(name)));
-    return { entry: parseManifest(manifestFileName(stem), text), cleared: cleared.length, marksServed: [...marksServed, ...marksOfCleared], notes };
+    return {
+      entry: parseManifest(manifestFileName(stem), text),
+      cleared: cleared.length,
+      marksServed: [...marksServed, ...marksOfCleared],
+      notes,
+    };
   } catch (error) {
     // If something cannot be removed now, a later run removes it.
     const failed = (): boolean => (left = true);
     // Another machine may have seen the entry and removed earlier backups since. So keep this
     // backup, unless the place certainly does not contain its entry.
-    const stays = mayBeSeen && !(error instanceof FileNotListedError) && (await place.stat(manifestFileName(stem)).catch(failed)) !== undefined;
+    const stays =
+      mayBeSeen &&
+      !(error instanceof FileNotListedError) &&
+      (await place.stat(manifestFileName(stem)).catch(failed)) !== undefined;
     if (!stays) {
       await place.remove(manifestFileName(stem)).catch(failed);
       await stage?.abandon().catch(failed);
@@ -184,7 +210,8 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
  */
 async function verifyBackupListed(place: BackupStorage, stem: string, bytes: number): Promise<void> {
   try {
-    if ((await place.stat(backupDataFileName(stem)))?.bytes !== bytes) throw new FileNotListedError(`somebody removed ${backupDataFileName(stem)} from ${place.name}`);
+    if ((await place.stat(backupDataFileName(stem)))?.bytes !== bytes)
+      throw new FileNotListedError(`somebody removed ${backupDataFileName(stem)} from ${place.name}`);
     await waitUntilFilesListed(place, [manifestFileName(stem), backupDataFileName(stem)]);
   } catch (error) {
     if (error instanceof FileNotListedError) throw error;

@@ -14,13 +14,20 @@ const pauseMs = 1000;
  * Resolves when the place lists these files. A backup that is not listed cannot be found. @throws
  * NotListed
  */
-export async function waitUntilFilesListed(place: BackupStorage, names: readonly string[], wait: (ms: number) => Promise<unknown> = pause): Promise<void> {
+export async function waitUntilFilesListed(
+  place: BackupStorage,
+  names: readonly string[],
+  wait: (ms: number) => Promise<unknown> = pause,
+): Promise<void> {
   for (let look = 1; ; look++) {
     const listed = new Set((await place.list()).map((file) => file.name));
     const missing = names.find((name) => !listed.has(name));
     if (missing === undefined) return;
     if (look === listAttemptsMax)
-      throw new FileNotListedError(`${place.name} has ${missing}, but does not list it`, 'a backup there would not be found again');
+      throw new FileNotListedError(
+        `${place.name} has ${missing}, but does not list it`,
+        'a backup there would not be found again',
+      );
     await wait(pauseMs);
   }
 }

@@ -24,7 +24,9 @@ const surrogatePattern = /[\ud800-\udfff]/;
  * faster, unless a character lies beyond U+FFFF.
  */
 export function sortStringsByUtf8(texts: string[]): string[] {
-  return texts.some((text) => surrogatePattern.test(text)) ? texts.sort((a, b) => compareBytes(utf8Bytes(a), utf8Bytes(b))) : texts.sort();
+  return texts.some((text) => surrogatePattern.test(text))
+    ? texts.sort((a, b) => compareBytes(utf8Bytes(a), utf8Bytes(b)))
+    : texts.sort();
 }
 
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {

@@ -32,7 +32,10 @@ const oid = {
   policies: '551d20',
   pss: '2a864886f70d01010a',
 } as const;
-const usageOids: Readonly<Record<CertificateUsage, string>> = { server: '2b06010505070301', client: '2b06010505070302' };
+const usageOids: Readonly<Record<CertificateUsage, string>> = {
+  server: '2b06010505070301',
+  client: '2b06010505070302',
+};
 /**
  * Signature algorithms that Go accepts: SHA-2 with RSA or ECDSA, and Ed25519. For RSA-PSS, the hash
  * is in the parameters.
@@ -87,7 +90,8 @@ const chainError = {
 /** Undefined when the certificate's DER is malformed. */
 export function parseChainCertificate(certificate: X509Certificate): ChainCertificate | undefined {
   const der = certificate.raw;
-  const inner = (v: Pick<DerValue, 'from' | 'to'> | undefined): DerValue[] => (v === undefined ? [] : (parseDerChildren(der, v) ?? []));
+  const inner = (v: Pick<DerValue, 'from' | 'to'> | undefined): DerValue[] =>
+    v === undefined ? [] : (parseDerChildren(der, v) ?? []);
   const hex = (v: DerValue | undefined): string => (v === undefined ? '' : der.toString('hex', v.start, v.to));
   const content = (v: DerValue | undefined): string => (v === undefined ? '' : der.toString('hex', v.from, v.to));
   const [body, algorithm] = inner(parseDerValue(der, 0, der.length));
@@ -208,7 +212,13 @@ class ChainSearch {
   up(at: ChainCertificate, below: ReadonlySet<ChainCertificate>): string | undefined {
     let fault: string = chainError.unknown;
     const tryOne = (authority: ChainCertificate): boolean => {
-      if (!authority.signs || below.size > authority.pathMax || below.has(authority) || !this.#isSignedBy(authority, at)) return false;
+      if (
+        !authority.signs ||
+        below.size > authority.pathMax ||
+        below.has(authority) ||
+        !this.#isSignedBy(authority, at)
+      )
+        return false;
       const wrong = whyUnusable(authority, this.#how);
       if (wrong !== undefined) fault = wrong;
       return wrong === undefined;
@@ -235,14 +245,22 @@ class ChainSearch {
 }
 
 /** Why a certificate cannot be used now for this purpose, whoever signed it. */
-function whyUnusable(link: ChainCertificate, { usage, nowMs }: { readonly usage: CertificateUsage; readonly nowMs: number }): string | undefined {
+function whyUnusable(
+  link: ChainCertificate,
+  { usage, nowMs }: { readonly usage: CertificateUsage; readonly nowMs: number },
+): string | undefined {
   if (!(link.notBeforeMs <= nowMs && nowMs <= link.notAfterMs)) return validityErrorText(link, nowMs);
   if (link.unknown) return chainError.extension;
   const { usages } = link;
-  return usages.length === 0 || usages.includes(usageOids[usage]) || usages.includes(oid.anyUsage) ? undefined : chainError.usage;
+  return usages.length === 0 || usages.includes(usageOids[usage]) || usages.includes(oid.anyUsage)
+    ? undefined
+    : chainError.usage;
 }
 
-function validityErrorText({ notBeforeMs, notAfterMs }: Pick<ChainCertificate, 'notBeforeMs' | 'notAfterMs'>, nowMs: number): string {
+function validityErrorText(
+  { notBeforeMs, notAfterMs }: Pick<ChainCertificate, 'notBeforeMs' | 'notAfterMs'>,
+  nowMs: number,
+): string {
   const [word, bound] = notBeforeMs > nowMs ? ['before', notBeforeMs] : ['after', notAfterMs];
   return `x509: certificate has expired or is not yet valid: current time ${formatCertTime(nowMs)} is ${word} ${formatCertTime(bound)}`;
 }
@@ -270,7 +288,10 @@ export function shouldReverifyByGoRules(code: unknown): boolean {
 export function opensslErrorToGoText(code: unknown, certificate: X509Certificate, nowMs: number): string {
   const name = String(code);
   if (/EXPIRED|NOT_YET_VALID/.test(name))
-    return validityErrorText({ notBeforeMs: Date.parse(certificate.validFrom), notAfterMs: Date.parse(certificate.validTo) }, nowMs);
+    return validityErrorText(
+      { notBeforeMs: Date.parse(certificate.validFrom), notAfterMs: Date.parse(certificate.validTo) },
+      nowMs,
+    );
   if (/INVALID_CA|PATH_LENGTH/.test(name)) return 'x509: invalid certificate authority in the chain';
   return chainError.unknown;
 }
@@ -278,7 +299,8 @@ export function opensslErrorToGoText(code: unknown, certificate: X509Certificate
 /** A peer's certificate with those it sent along. In Node's socket, each refers to the next. */
 export function peerCertificateChain(certificate: X509Certificate): X509Certificate[] {
   const all: X509Certificate[] = [];
-  for (let at = certificate.issuerCertificate; at !== undefined && all.length < 2 * depthMax; at = at.issuerCertificate) all.push(at);
+  for (let at = certificate.issuerCertificate; at !== undefined && all.length < 2 * depthMax; at = at.issuerCertificate)
+    all.push(at);
   return all;
 }
 
@@ -286,24 +308,36 @@ export function peerCertificateChain(certificate: X509Certificate): X509Certific
  * Whether a certificate is valid for a host. Considers only its alternative names, not the common
  * name.
  */
-export function isCertValidForHost(certificate: X509Certificate, host: { readonly name: string; readonly isAddress: boolean }): boolean {
+export function isCertValidForHost(
+  certificate: X509Certificate,
+  host: { readonly name: string; readonly isAddress: boolean },
+): boolean {
   if (host.isAddress) return certificate.checkIP(host.name.replace(/%.*$/, '')) !== undefined;
-  return certificate.checkHost(host.name.replace(/\.$/, ''), { subject: 'never', partialWildcards: false }) !== undefined;
+  return (
+    certificate.checkHost(host.name.replace(/\.$/, ''), { subject: 'never', partialWildcards: false }) !== undefined
+  );
 }
 
 /** Go's message for a certificate that is not valid for the host. */
-export function hostnameMismatchText(certificate: X509Certificate, host: { readonly name: string; readonly isAddress: boolean }): string {
+export function hostnameMismatchText(
+  certificate: X509Certificate,
+  host: { readonly name: string; readonly isAddress: boolean },
+): string {
   const { addresses, hosts } = parseSubjectAltNames(certificate.subjectAltName);
   const names = host.isAddress ? addresses : hosts;
   if (names.length > 0) return `x509: certificate is valid for ${names.join(', ')}, not ${host.name}`;
-  if (host.isAddress) return `x509: cannot validate certificate for ${host.name} because it doesn't contain any IP SANs`;
+  if (host.isAddress)
+    return `x509: cannot validate certificate for ${host.name} because it doesn't contain any IP SANs`;
   return addresses.length === 0 && /^CN=/m.test(certificate.subject)
     ? 'x509: certificate relies on legacy Common Name field, use SANs instead'
     : `x509: certificate is not valid for any names, but wanted to match ${host.name}`;
 }
 
 /** Parses Node's text, such as `DNS:a, IP Address:1.2.3.4`, in which unusual names are quoted. */
-export function parseSubjectAltNames(text: string | undefined): { readonly addresses: readonly string[]; readonly hosts: readonly string[] } {
+export function parseSubjectAltNames(text: string | undefined): {
+  readonly addresses: readonly string[];
+  readonly hosts: readonly string[];
+} {
   const addresses: string[] = [];
   const hosts: string[] = [];
   for (const m of (text ?? '').matchAll(/(DNS|IP Address):("(?:[^"\\]|\\.)*"|[^,]*)/g)) {

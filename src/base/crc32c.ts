@@ -33,7 +33,11 @@ export function crc32c(seed: number, bytes: Uint8Array, start = 0, end = bytes.l
   let c = ~seed;
   let i = start;
   for (const whole = end - 7; i < whole; i += 8) {
-    c ^= (bytes[i] as number) | ((bytes[i + 1] as number) << 8) | ((bytes[i + 2] as number) << 16) | ((bytes[i + 3] as number) << 24);
+    c ^=
+      (bytes[i] as number) |
+      ((bytes[i + 1] as number) << 8) |
+      ((bytes[i + 2] as number) << 16) |
+      ((bytes[i + 3] as number) << 24);
     c =
       (t[1792 + (c & 255)] as number) ^
       (t[1536 + ((c >>> 8) & 255)] as number) ^

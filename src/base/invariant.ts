@@ -16,7 +16,11 @@ export class InvariantError extends Error {
  * Throws when `condition` is false. `what` describes the condition that should be true. Also active
  * in production.
  */
-export function invariant(condition: boolean, what: string, values?: Readonly<Record<string, unknown>>): asserts condition {
+export function invariant(
+  condition: boolean,
+  what: string,
+  values?: Readonly<Record<string, unknown>>,
+): asserts condition {
   if (!condition) throw new InvariantError(what, values ?? {});
 }
 

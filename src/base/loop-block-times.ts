@@ -10,7 +10,15 @@ import type { Clock } from './clock.ts';
 export type EventLoopWorkKind = 'requests' | 'apply' | 'raft' | 'store' | 'mvcc' | 'member' | 'gc';
 
 export class EventLoopBlockTimes {
-  readonly #longestMs: Record<EventLoopWorkKind, number> = { requests: 0, apply: 0, raft: 0, store: 0, mvcc: 0, member: 0, gc: 0 };
+  readonly #longestMs: Record<EventLoopWorkKind, number> = {
+    requests: 0,
+    apply: 0,
+    raft: 0,
+    store: 0,
+    mvcc: 0,
+    member: 0,
+    gc: 0,
+  };
 
   note(work: EventLoopWorkKind, ms: number): void {
     if (ms > this.#longestMs[work]) this.#longestMs[work] = ms;

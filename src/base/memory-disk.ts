@@ -89,9 +89,12 @@ export class MemoryDisk implements Disk {
     const target = this.#parent(to, 'rename');
     const replaced = target.dir.entries.get(target.name);
     if (replaced === node) return;
-    if (replaced instanceof DirNode && !(node instanceof DirNode)) throw new DiskError({ code: 'EISDIR', op: 'rename', path: to });
-    if (replaced instanceof DirNode && replaced.entries.size !== 0) throw new DiskError({ code: 'ENOTEMPTY', op: 'rename', path: to });
-    if (replaced instanceof MemoryFileNode && node instanceof DirNode) throw new DiskError({ code: 'ENOTDIR', op: 'rename', path: to });
+    if (replaced instanceof DirNode && !(node instanceof DirNode))
+      throw new DiskError({ code: 'EISDIR', op: 'rename', path: to });
+    if (replaced instanceof DirNode && replaced.entries.size !== 0)
+      throw new DiskError({ code: 'ENOTEMPTY', op: 'rename', path: to });
+    if (replaced instanceof MemoryFileNode && node instanceof DirNode)
+      throw new DiskError({ code: 'ENOTDIR', op: 'rename', path: to });
     source.dir.entries.delete(source.name);
     target.dir.entries.set(target.name, node);
   }
@@ -147,7 +150,12 @@ export class MemoryDisk implements Disk {
 }
 
 /** Opens a file in memory. `add` gets the node of a file that did not exist. */
-export function openMemoryFile(path: string, known: MemoryFileNode | undefined, options: FileOpenOptions, add: (created: MemoryFileNode) => void): DiskFile {
+export function openMemoryFile(
+  path: string,
+  known: MemoryFileNode | undefined,
+  options: FileOpenOptions,
+  add: (created: MemoryFileNode) => void,
+): DiskFile {
   if (known !== undefined && options.create === true && options.exclusive === true)
     throw new DiskError({ code: 'EEXIST', op: 'open', path });
   if (known === undefined && options.create !== true) throw new DiskError({ code: 'ENOENT', op: 'open', path });
@@ -212,7 +220,8 @@ class MemoryFile implements RetainableFile {
   }
 
   #use(write: boolean): SparseBytes {
-    if (this.#closed || (write && !this.#writable)) throw new DiskError({ code: 'EBADF', op: write ? 'write' : 'use', path: this.path });
+    if (this.#closed || (write && !this.#writable))
+      throw new DiskError({ code: 'EBADF', op: write ? 'write' : 'use', path: this.path });
     return this.#node.content;
   }
 }
@@ -222,7 +231,10 @@ export class MemoryDiskThread implements DiskThread {
   readonly #disk: Disk;
   readonly #clock: Pick<Clock, 'defer'>;
   #closed = false;
-  #results: { readonly error: DiskError | undefined; readonly done: (error: DiskError | undefined, syncMs: number) => void }[] = [];
+  #results: {
+    readonly error: DiskError | undefined;
+    readonly done: (error: DiskError | undefined, syncMs: number) => void;
+  }[] = [];
 
   constructor(disk: Disk, clock: Pick<Clock, 'defer'>) {
     this.#disk = disk;
@@ -272,7 +284,9 @@ export interface RetainableFile extends DiskFile {
  * test's own type are used directly.
  */
 export function retainOpFiles(ops: readonly DiskOp[]): readonly DiskOp[] {
-  return ops.map((op) => ('file' in op ? { ...op, file: (op.file as Partial<RetainableFile>).held?.() ?? op.file } : op));
+  return ops.map((op) =>
+    'file' in op ? { ...op, file: (op.file as Partial<RetainableFile>).held?.() ?? op.file } : op,
+  );
 }
 
 /** Runs one operation of a job with the disk's synchronous functions. */
@@ -282,7 +296,8 @@ export function runDiskOp(disk: Disk, op: DiskOp): void {
       op.file.write(op.bytes, op.position);
       return;
     case 'read':
-      if (op.file.read(op.into, op.position) < op.into.length) throw new DiskError({ code: 'EIO', op: 'read', path: op.file.path });
+      if (op.file.read(op.into, op.position) < op.into.length)
+        throw new DiskError({ code: 'EIO', op: 'read', path: op.file.path });
       return;
     case 'sync':
       op.file.sync();

@@ -161,17 +161,26 @@ export class MetricsRegistry {
 
   counters(name: string, help: string, labelNames: readonly string[]): MetricFamily<Counter> {
     const f = new MetricFamily(labelNames, () => new Counter());
-    this.#addFamily(name, 'counter', help, f, (out, labels, c) => out.push(formatSample(name, formatLabels(labels), c.value)));
+    this.#addFamily(name, 'counter', help, f, (out, labels, c) =>
+      out.push(formatSample(name, formatLabels(labels), c.value)),
+    );
     return f;
   }
 
   gauges(name: string, help: string, labelNames: readonly string[]): MetricFamily<Gauge> {
     const f = new MetricFamily(labelNames, () => new Gauge());
-    this.#addFamily(name, 'gauge', help, f, (out, labels, g) => out.push(formatSample(name, formatLabels(labels), g.value)));
+    this.#addFamily(name, 'gauge', help, f, (out, labels, g) =>
+      out.push(formatSample(name, formatLabels(labels), g.value)),
+    );
     return f;
   }
 
-  histograms(name: string, help: string, labelNames: readonly string[], bounds: readonly number[]): MetricFamily<Histogram> {
+  histograms(
+    name: string,
+    help: string,
+    labelNames: readonly string[],
+    bounds: readonly number[],
+  ): MetricFamily<Histogram> {
     const f = new MetricFamily(labelNames, () => new Histogram(bounds));
     this.#addFamily(name, 'histogram', help, f, (out, labels, h) => writeHistogram(out, name, labels, h), bounds);
     return f;
@@ -181,7 +190,11 @@ export class MetricsRegistry {
   summary(
     name: string,
     help: string,
-    value: () => { readonly quantiles: readonly (readonly [number, number])[]; readonly sum: number; readonly count: number },
+    value: () => {
+      readonly quantiles: readonly (readonly [number, number])[];
+      readonly sum: number;
+      readonly count: number;
+    },
   ): void {
     this.#add(name, 'summary', help, (out) => {
       const v = value();
@@ -247,9 +260,18 @@ function writeHistogram(out: string[], name: string, labels: Labels, h: Histogra
   for (let i = 0; i < h.counts.length; i++) {
     total += h.counts[i] as number;
     const bound = h.bounds[i];
-    out.push(formatSample(`${name}_bucket`, formatLabels({ ...labels, le: bound === undefined ? '+Inf' : number(bound) }), total));
+    out.push(
+      formatSample(
+        `${name}_bucket`,
+        formatLabels({ ...labels, le: bound === undefined ? '+Inf' : number(bound) }),
+        total,
+      ),
+    );
   }
-  out.push(formatSample(`${name}_sum`, formatLabels(labels), h.sum), formatSample(`${name}_count`, formatLabels(labels), total));
+  out.push(
+    formatSample(`${name}_sum`, formatLabels(labels), h.sum),
+    formatSample(`${name}_count`, formatLabels(labels), total),
+  );
 }
 
 function formatSample(name: string, labels: string, value: number): string {

@@ -225,7 +225,10 @@ class Sorter<T> {
       }
       j = this.#median(i, j, k);
     }
-    return { at: j, hint: this.#swaps === 0 ? 'ascending' : this.#swaps === swapsDescending ? 'descending' : 'unknown' };
+    return {
+      at: j,
+      hint: this.#swaps === 0 ? 'ascending' : this.#swaps === swapsDescending ? 'descending' : 'unknown',
+    };
   }
 
   /** The position of the median of three elements. */

@@ -9,7 +9,11 @@ export interface JsRuntimeMetrics {
   /** What blocked the event loop for how long. */
   readonly turns: EventLoopBlockTimes;
   /** Delays of the event loop since the last reading, in seconds. */
-  loopDelay(): { readonly quantiles: readonly (readonly [number, number])[]; readonly sum: number; readonly count: number };
+  loopDelay(): {
+    readonly quantiles: readonly (readonly [number, number])[];
+    readonly sum: number;
+    readonly count: number;
+  };
   /** Share of time in which the event loop was busy, since the last reading. */
   loopUtilization(): number;
   /**

@@ -23,7 +23,9 @@ export class TxnChangeBatcher {
    */
   add(change: PlannedChange): readonly PlannedChange[] | undefined {
     const operations = Math.max(change.operations.length, change.compare.length);
-    const isFull = this.#batch.length > 0 && (this.#operations + operations > operationsMax || this.#bytes + change.bytes > batchBytesMax);
+    const isFull =
+      this.#batch.length > 0 &&
+      (this.#operations + operations > operationsMax || this.#bytes + change.bytes > batchBytesMax);
     const full = isFull ? this.#batch : undefined;
     if (isFull) [this.#batch, this.#bytes, this.#operations] = [[], 0, 0];
     this.#batch.push(change);

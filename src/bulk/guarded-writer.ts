@@ -17,7 +17,10 @@ import { type RpcCaller, BatchedKeyReader, TxnSplitter, findEtcdErrorName, findR
 const retryDelayMs = 100;
 
 /** Whether a key already is what the operation would make it. */
-export function isOpAlreadyApplied({ requestPut: put, requestDeleteRange }: MessageInit<RequestOp>, now: KeyValue | undefined): boolean {
+export function isOpAlreadyApplied(
+  { requestPut: put, requestDeleteRange }: MessageInit<RequestOp>,
+  now: KeyValue | undefined,
+): boolean {
   if (put === undefined) return requestDeleteRange !== undefined && now === undefined;
   if (now === undefined || !equalBytes(now.value, put.value ?? new Uint8Array(0))) return false;
   return put.ignoreLease === true || now.lease === (put.lease ?? 0n);
@@ -63,7 +66,8 @@ export class GuardedChangeWriter {
       written = await this.#commit(changes);
     } catch (error) {
       // The change of one key may be refused because of its lease: then the others are still written.
-      if (findEtcdErrorName(error) !== 'permissionDenied' || !changes.some((c) => c.operations.some(hasLease))) throw error;
+      if (findEtcdErrorName(error) !== 'permissionDenied' || !changes.some((c) => c.operations.some(hasLease)))
+        throw error;
       if (changes.length === 1 && first !== undefined) {
         if (!(await this.#isPermittedWithoutLease(first))) throw error;
         this.foreign.push(first);
@@ -80,7 +84,9 @@ export class GuardedChangeWriter {
 
   /** Whether the user may make this change without its lease. Asks by a transaction that never writes. */
   async #isPermittedWithoutLease({ key, compare: conditions, operations }: PlannedChange): Promise<boolean> {
-    const success = operations.map((o) => (o.requestPut === undefined ? o : { requestPut: { ...o.requestPut, lease: 0n } }));
+    const success = operations.map((o) =>
+      o.requestPut === undefined ? o : { requestPut: { ...o.requestPut, lease: 0n } },
+    );
     try {
       await this.#caller.call(KV.txn, { compare: [...conditions, compare.modRevision(key, '<', 0)], success });
       return true;

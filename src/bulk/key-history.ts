@@ -99,7 +99,8 @@ export async function forEachHistoryEvent(
   try {
     for await (const batch of watcher) {
       if (batch.events.length > 0) wait();
-      for (const { kv, type } of batch.events) if (kv !== undefined && kv.modRevision <= span.to) visit({ kv, deleted: type === 1 });
+      for (const { kv, type } of batch.events)
+        if (kv !== undefined && kv.modRevision <= span.to) visit({ kv, deleted: type === 1 });
       // A batch's header has the store's newest revision even while a watch that catches up has
       // more to deliver, so use the revision of the last event.
       if ((batch.events.at(-1)?.kv?.modRevision ?? batch.revision) >= span.to) return undefined;
@@ -155,7 +156,12 @@ interface Position {
  * Whether reading the whole history up to `revision` would block the writes of an etcd for long.
  * @param key  any key that the user may read
  */
-export async function isHistoryCostly(client: Client, key: Uint8Array, revision: number, timeoutMs: number): Promise<boolean> {
+export async function isHistoryCostly(
+  client: Client,
+  key: Uint8Array,
+  revision: number,
+  timeoutMs: number,
+): Promise<boolean> {
   if (revision <= etcdHistoryRevisionsMax || (await isTsetcdMember(client, key, { timeoutMs }))) return false;
   try {
     await client.call(KV.range, { key, revision: revision - etcdHistoryRevisionsMax, countOnly: true }, { timeoutMs });
@@ -170,7 +176,11 @@ export async function isHistoryCostly(client: Client, key: Uint8Array, revision:
  * The changes of a key in [from, to]. When `from` is compacted, resolves with the first revision
  * that is still available.
  */
-async function readKeyChanges(client: Client, key: Uint8Array, span: RevisionRange): Promise<{ changes: KeyChange[]; more: boolean } | number> {
+async function readKeyChanges(
+  client: Client,
+  key: Uint8Array,
+  span: RevisionRange,
+): Promise<{ changes: KeyChange[]; more: boolean } | number> {
   const { limit = Infinity, valueBytesMax = Infinity } = span;
   const changes: KeyChange[] = [];
   let more = false;
@@ -215,11 +225,15 @@ export async function readKeyHistory(client: Client, key: Uint8Array, options: K
     if (from > to && compacted !== to) return { changes: [], compacted, more: false };
     // If everything is compacted, nothing has changed since, and no event would ever come.
     const isOver = from > to || (compacted > 0 && from > last);
-    const found = isOver ? { changes: [], more: false } : await readKeyChanges(client, key, { ...options, from, to: from > last ? to : last });
+    const found = isOver
+      ? { changes: [], more: false }
+      : await readKeyChanges(client, key, { ...options, from, to: from > last ? to : last });
     if (typeof found !== 'number') {
       if (compacted === 0) return { ...found, compacted };
       const left = await client.call(KV.range, { key, revision: compacted }, { timeoutMs, signal });
-      const before = found.more ? [] : left.kvs.filter((kv) => kv.modRevision < from).map((kv) => ({ kv, deleted: false }));
+      const before = found.more
+        ? []
+        : left.kvs.filter((kv) => kv.modRevision < from).map((kv) => ({ kv, deleted: false }));
       return { changes: [...before, ...found.changes], compacted, more: found.more };
     }
     compacted = found;

@@ -33,10 +33,12 @@ export async function* diffKeyValues(
       const otherKey = other?.key.subarray(right.prefix.length);
       const order = oneKey === undefined ? 1 : otherKey === undefined ? -1 : compareBytes(oneKey, otherKey);
       if (order < 0 && oneKey !== undefined) yield { change: 'removed', key: oneKey, old: one, new: undefined };
-      else if (order > 0 && otherKey !== undefined) yield { change: 'added', key: otherKey, old: undefined, new: other };
+      else if (order > 0 && otherKey !== undefined)
+        yield { change: 'added', key: otherKey, old: undefined, new: other };
       else if (one !== undefined && other !== undefined && oneKey !== undefined && !equalBytes(one.value, other.value))
         yield { change: 'changed', key: oneKey, old: one, new: other };
-      else yield wanted.same && oneKey !== undefined ? { change: 'same', key: oneKey, old: one, new: other } : undefined;
+      else
+        yield wanted.same && oneKey !== undefined ? { change: 'same', key: oneKey, old: one, new: other } : undefined;
       if (order <= 0) one = (await a.next()).value;
       if (order >= 0) other = (await b.next()).value;
     }

@@ -24,7 +24,8 @@ export interface KeyConflict {
 }
 
 /** The condition that a key is unchanged; 0 for one that did not exist. */
-export const modRevisionGuard = (key: Uint8Array, modRevision: number): MessageInit<Compare> => compare.modRevision(key, '=', modRevision);
+export const modRevisionGuard = (key: Uint8Array, modRevision: number): MessageInit<Compare> =>
+  compare.modRevision(key, '=', modRevision);
 
 /** A condition that always fails, since no revision is negative: its change is counted as lost. */
 export const alwaysFalseCompare = (key: Uint8Array): ReturnType<typeof modRevisionGuard> => modRevisionGuard(key, -1);

@@ -40,7 +40,10 @@ export async function* planCopyOrMove(
     yield {
       sign: move ? '>' : d.change === 'added' ? '+' : '~',
       key: move ? source.key : key,
-      compare: [modRevisionGuard(key, old?.modRevision ?? 0), ...(move ? [modRevisionGuard(source.key, source.modRevision)] : [])],
+      compare: [
+        modRevisionGuard(key, old?.modRevision ?? 0),
+        ...(move ? [modRevisionGuard(source.key, source.modRevision)] : []),
+      ],
       operations: [...(isThere ? [] : [put]), ...(move ? [remove] : [])],
       bytes: keyValueBytes(source),
     };

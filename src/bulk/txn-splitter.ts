@@ -92,7 +92,9 @@ export class BatchedKeyReader {
   async #read(keys: readonly Uint8Array[]): Promise<TxnResponse> {
     const { revision } = this;
     try {
-      const answer = await this.#caller.call(KV.txn, { success: keys.map((key) => ({ requestRange: { key, revision } })) });
+      const answer = await this.#caller.call(KV.txn, {
+        success: keys.map((key) => ({ requestRange: { key, revision } })),
+      });
       if (revision === 0) this.revision = answer.header?.revision ?? 0;
       return answer;
     } catch (error) {

@@ -74,7 +74,10 @@ export class EndpointBalancer {
    * @throws RpcError  unsent: when none of them can be reached, or `deadline` (of
    * `performance.now`) passes before.
    */
-  pick(avoid: ReadonlySet<BalancerEndpoint> | undefined, deadline: number): BalancerEndpoint | Promise<BalancerEndpoint> {
+  pick(
+    avoid: ReadonlySet<BalancerEndpoint> | undefined,
+    deadline: number,
+  ): BalancerEndpoint | Promise<BalancerEndpoint> {
     const [only] = this.#slots;
     if (this.#closed) throw new RpcError(channelClosedStatus, { unsent: true });
     if (only === undefined) throw new TypeError('client has no endpoints');
@@ -120,7 +123,8 @@ export class EndpointBalancer {
   }
 
   failed(slot: BalancerEndpoint): void {
-    if (connectionDiagnosticsChannel.hasSubscribers && !this.#closed && !slot.channel.ready) publishConnectionState(slot, 'disconnected');
+    if (connectionDiagnosticsChannel.hasSubscribers && !this.#closed && !slot.channel.ready)
+      publishConnectionState(slot, 'disconnected');
     const now = performance.now();
     // Calls that fail at the same time count as one failure.
     if (now < slot.restsUntil) return;
@@ -183,7 +187,11 @@ function firstConnected(slots: readonly BalancerEndpoint[], deadline: number): P
           // Report only the last failure, when all have failed.
           if (--left > 0) return;
           clearTimeout(timer);
-          reject(error instanceof RpcError ? error : new RpcError({ code: Code.Unavailable, message: String(error) }, { unsent: true }));
+          reject(
+            error instanceof RpcError
+              ? error
+              : new RpcError({ code: Code.Unavailable, message: String(error) }, { unsent: true }),
+          );
         },
       );
     }

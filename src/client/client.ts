@@ -17,7 +17,13 @@ import * as rpc from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { prefixEnd, utf8Bytes, utf8Text } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
-import type { ClientDeleteResponse, ClientGetResponse, KeyValue, ClientPutResponse, ClientTxnResponse } from './responses.ts';
+import type {
+  ClientDeleteResponse,
+  ClientGetResponse,
+  KeyValue,
+  ClientPutResponse,
+  ClientTxnResponse,
+} from './responses.ts';
 import { FailoverConnection, sleep } from './connection.ts';
 import { callOptionSchema, validateOptions, type OptionSchema } from './known-options.ts';
 import type { CallLayer } from './layers/layer.ts';
@@ -46,7 +52,9 @@ const keyDisplayName = (key: Bytes): string => JSON.stringify(utf8Text(argumentT
 
 /** With `ignoreValue`, a put has no value. */
 function encodePutValue(value: Bytes | undefined, options: PutOptions): Uint8Array {
-  return value === undefined && options.ignoreValue === true ? new Uint8Array(0) : argumentToBytes(value as Bytes, 'value');
+  return value === undefined && options.ignoreValue === true
+    ? new Uint8Array(0)
+    : argumentToBytes(value as Bytes, 'value');
 }
 
 /** @throws SyntaxError */
@@ -224,7 +232,10 @@ function checkTxnParts<T extends object>(list: readonly T[]): readonly T[] {
   throw new TypeError(`a transaction is made of compare and op, not of ${wrong === null ? 'null' : typeof wrong}`);
 }
 
-function rangeRequest(key: Bytes, o: GetOptions): MessageInit<typeof rpc.KV.range.request extends { create(): infer R } ? R : never> {
+function rangeRequest(
+  key: Bytes,
+  o: GetOptions,
+): MessageInit<typeof rpc.KV.range.request extends { create(): infer R } ? R : never> {
   validateOptions(o, getOptions, 'get');
   if (o.sort !== undefined && (SortTarget[o.sort.by] === undefined || SortOrder[o.sort.order] === undefined))
     throw new TypeError(
@@ -289,7 +300,12 @@ function parseOperator(is: Operator): CompareResult {
   if (Object.hasOwn(operators, is)) return operators[is];
   throw new TypeError(`a comparison is one of = != > <, not ${JSON.stringify(is)}`);
 }
-const operators = { '=': CompareResult.EQUAL, '!=': CompareResult.NOT_EQUAL, '>': CompareResult.GREATER, '<': CompareResult.LESS } as const;
+const operators = {
+  '=': CompareResult.EQUAL,
+  '!=': CompareResult.NOT_EQUAL,
+  '>': CompareResult.GREATER,
+  '<': CompareResult.LESS,
+} as const;
 
 /**
  * Conditions of a transaction. For a key that does not exist, the version and all revisions are 0.
@@ -377,7 +393,11 @@ export class Txn {
   }
 
   /** The request as it is sent. */
-  get request(): { compare: readonly MessageInit<Compare>[]; success: readonly MessageInit<RequestOp>[]; failure: readonly MessageInit<RequestOp>[] } {
+  get request(): {
+    compare: readonly MessageInit<Compare>[];
+    success: readonly MessageInit<RequestOp>[];
+    failure: readonly MessageInit<RequestOp>[];
+  } {
     return { compare: this.#if, success: this.#then, failure: this.#else };
   }
 
@@ -431,7 +451,8 @@ export class Client {
   call: CallLayer['call'] = async (method, request, options) => {
     const fresh = this.#watches.unconfirmed();
     const answer = await this.connection.call(method, request, options);
-    if (fresh.length > 0) for (const watcher of fresh) watcher.startNoLaterThan(firstUnseenRevision(method.path, answer));
+    if (fresh.length > 0)
+      for (const watcher of fresh) watcher.startNoLaterThan(firstUnseenRevision(method.path, answer));
     return answer;
   };
 
@@ -533,7 +554,8 @@ export class Client {
    */
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<ClientPutResponse> {
     validateOptions(options, putOptions, 'put');
-    if (options.ttl !== undefined) return this.#putWithTtl(options.ttl, argumentToBytes(key), encodePutValue(value, options), options);
+    if (options.ttl !== undefined)
+      return this.#putWithTtl(options.ttl, argumentToBytes(key), encodePutValue(value, options), options);
     const request = {
       key: argumentToBytes(key),
       value: encodePutValue(value, options),
@@ -547,7 +569,8 @@ export class Client {
 
   async #putWithTtl(ttl: number, key: Uint8Array, value: Uint8Array, options: PutOptions): Promise<ClientPutResponse> {
     checkTtl(ttl);
-    if (options.lease !== undefined || options.ignoreLease === true) throw new TypeError('a key has either a ttl or a lease');
+    if (options.lease !== undefined || options.ignoreLease === true)
+      throw new TypeError('a key has either a ttl or a lease');
     const { timeoutMs, signal, metadata } = options;
     const { ID: lease } = await this.grantLease(ttl, undefined, { timeoutMs, signal, metadata });
     try {
@@ -569,7 +592,11 @@ export class Client {
    * @returns the value that was written
    * @throws the error of `change`; EtcdError. A write whose outcome is unknown is not repeated.
    */
-  async update(key: Bytes, change: (value: string | undefined) => string | Promise<string>, options: CallOptions = {}): Promise<string> {
+  async update(
+    key: Bytes,
+    change: (value: string | undefined) => string | Promise<string>,
+    options: CallOptions = {},
+  ): Promise<string> {
     validateOptions(options, callOptionSchema, 'update');
     if (typeof change !== 'function') throw new TypeError('update needs a function: client.update(key, (old) => …)');
     for (let attempt = 0; ; attempt++) {
@@ -589,7 +616,11 @@ export class Client {
    */
   async delete(key: Bytes, options: DeleteOptions = {}): Promise<ClientDeleteResponse> {
     validateOptions(options, deleteOptions, 'delete');
-    return (await this.call(rpc.KV.deleteRange, { ...toRequestKeyRange(key, options), prevKv: options.prevKv }, options)) as ClientDeleteResponse;
+    return (await this.call(
+      rpc.KV.deleteRange,
+      { ...toRequestKeyRange(key, options), prevKv: options.prevKv },
+      options,
+    )) as ClientDeleteResponse;
   }
 
   /**
@@ -611,7 +642,11 @@ export class Client {
    */
   async compact(revision: number, options: CallOptions & { readonly physical?: boolean } = {}): Promise<void> {
     validateOptions(options, { ...callOptionSchema, physical: true }, 'compact');
-    await this.call(rpc.KV.compact, { revision: checkNumber(revision, 'revision'), physical: options.physical }, options);
+    await this.call(
+      rpc.KV.compact,
+      { revision: checkNumber(revision, 'revision'), physical: options.physical },
+      options,
+    );
   }
 
   /**
@@ -638,7 +673,10 @@ export class Client {
     return this.#watch(range, options);
   }
 
-  #watch(range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array }, options: Omit<WatchClientOptions, keyof Span>): Watcher {
+  #watch(
+    range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
+    options: Omit<WatchClientOptions, keyof Span>,
+  ): Watcher {
     const filters: number[] = [];
     if (options.noPut === true) filters.push(FilterType.NOPUT);
     if (options.noDelete === true) filters.push(FilterType.NODELETE);
@@ -676,7 +714,10 @@ export class Client {
   }
 
   /** The remaining time of a lease, in seconds; with `keys`, also the keys attached to it. */
-  async leaseTimeToLive(id: bigint, options: CallOptions & { readonly keys?: boolean } = {}): Promise<LeaseTimeToLiveResponse> {
+  async leaseTimeToLive(
+    id: bigint,
+    options: CallOptions & { readonly keys?: boolean } = {},
+  ): Promise<LeaseTimeToLiveResponse> {
     validateOptions(options, { ...callOptionSchema, keys: 'boolean' }, 'leaseTimeToLive');
     return this.call(rpc.Lease.leaseTimeToLive, { ID: leaseId(id), keys: options.keys }, options);
   }
@@ -715,8 +756,15 @@ export class Client {
   /** The active alarms: a member's database is full (`NOSPACE`) or damaged (`CORRUPT`). */
   async alarms(options: CallOptions = {}): Promise<{ memberId: bigint; alarm: 'NOSPACE' | 'CORRUPT' }[]> {
     validateOptions(options, callOptionSchema, 'alarms');
-    const { alarms } = await this.call(rpc.Maintenance.alarm, { action: 0, memberID: 0n, alarm: AlarmTypeValue.NONE }, options);
-    return alarms.map((a) => ({ memberId: a.memberID, alarm: a.alarm === AlarmTypeValue.NOSPACE ? 'NOSPACE' : 'CORRUPT' }));
+    const { alarms } = await this.call(
+      rpc.Maintenance.alarm,
+      { action: 0, memberID: 0n, alarm: AlarmTypeValue.NONE },
+      options,
+    );
+    return alarms.map((a) => ({
+      memberId: a.memberID,
+      alarm: a.alarm === AlarmTypeValue.NOSPACE ? 'NOSPACE' : 'CORRUPT',
+    }));
   }
 
   /**
@@ -747,7 +795,9 @@ function firstUnseenRevision(path: string, answer: unknown): number | undefined 
   const { header, deleted, responses = [] } = answer as Partial<ClientDeleteResponse & ClientTxnResponse>;
   if (header === undefined) return undefined;
   const wrote = (op: Partial<ClientTxnResponse['responses'][number]>): boolean =>
-    op.responsePut !== undefined || (op.responseDeleteRange?.deleted ?? 0) > 0 || op.responseTxn?.responses.some(wrote) === true;
+    op.responsePut !== undefined ||
+    (op.responseDeleteRange?.deleted ?? 0) > 0 ||
+    op.responseTxn?.responses.some(wrote) === true;
   switch (path) {
     case rpc.KV.put.path:
       return header.revision;

@@ -50,7 +50,9 @@ export class FailoverConnection implements CallLayer {
     if (options.connect === undefined) throw new TypeError('a connection needs a way to connect');
     if (options.endpoints.length === 0) throw new TypeError('client has no endpoints');
     if (options.balance !== undefined && !balancerPolicies.includes(options.balance))
-      throw new TypeError(`balance must be one of ${balancerPolicies.join(', ')}, not ${JSON.stringify(options.balance)}`);
+      throw new TypeError(
+        `balance must be one of ${balancerPolicies.join(', ')}, not ${JSON.stringify(options.balance)}`,
+      );
     this.#options = options;
     this.#token = options.token ?? (this.#canLogin ? options.tokens?.load() : undefined);
     this.#isStored = options.token === undefined && this.#token !== undefined;
@@ -106,12 +108,21 @@ export class FailoverConnection implements CallLayer {
    */
   call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions = {}): Promise<Res> {
     if (!areCallsTraced()) return this.#call(method, request, options, undefined);
-    const trace: CallTrace = { method: method.path, request: method.path.startsWith(authService) ? undefined : request };
+    const trace: CallTrace = {
+      method: method.path,
+      request: method.path.startsWith(authService) ? undefined : request,
+    };
     return callTracingChannel.tracePromise(() => this.#call(method, request, options, trace), trace);
   }
 
-  async #call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions, trace: CallTrace | undefined): Promise<Res> {
-    if (!hasValidUnicode(request)) throw new EtcdError(new RpcError(invalidUtf8Error, { unsent: true }), this.#endpointName(undefined));
+  async #call<Req, Res>(
+    method: MethodDef<Req, Res>,
+    request: MessageInit<Req>,
+    options: CallOptions,
+    trace: CallTrace | undefined,
+  ): Promise<Res> {
+    if (!hasValidUnicode(request))
+      throw new EtcdError(new RpcError(invalidUtf8Error, { unsent: true }), this.#endpointName(undefined));
     const timeoutMs = options.timeoutMs ?? this.#options.requestTimeoutMs ?? undefined;
     if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs)))
       throw new TypeError(`the timeoutMs must be a number, not ${typeof timeoutMs}`);
@@ -152,9 +163,11 @@ export class FailoverConnection implements CallLayer {
         return response;
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
-        const failure = error instanceof EtcdError ? error : this.#failure(withCause(error, unreachable), slot, timeoutMs);
+        const failure =
+          error instanceof EtcdError ? error : this.#failure(withCause(error, unreachable), slot, timeoutMs);
         if (error.code === Code.Unavailable) unreachable = error;
-        if (options.signal?.aborted === true) throw abortedCallError(options.signal, this.#endpointName(slot), error.unsent);
+        if (options.signal?.aborted === true)
+          throw abortedCallError(options.signal, this.#endpointName(slot), error.unsent);
         if (this.#closed) throw failure;
         if (error.code === Code.DeadlineExceeded) await this.#renewToken();
         if (attempt < retryRoundsMax && isAuthErrorRetryable(error, this.#credentials)) {
@@ -241,9 +254,14 @@ export class FailoverConnection implements CallLayer {
   ): Promise<void> {
     const pause = retryBackoffMs * (0.9 + 0.2 * Math.random());
     if (performance.now() + pause >= deadline)
-      throw this.#failure(new RpcError(errors.contextDeadlineExceeded, { cause, unsent: cause.unsent }), slot, timeoutMs);
+      throw this.#failure(
+        new RpcError(errors.contextDeadlineExceeded, { cause, unsent: cause.unsent }),
+        slot,
+        timeoutMs,
+      );
     await sleep(pause, options.signal).catch(() => undefined);
-    if (options.signal?.aborted === true) throw abortedCallError(options.signal, this.#endpointName(slot), cause.unsent);
+    if (options.signal?.aborted === true)
+      throw abortedCallError(options.signal, this.#endpointName(slot), cause.unsent);
   }
 
   /**
@@ -253,7 +271,10 @@ export class FailoverConnection implements CallLayer {
   #failure(error: RpcError, slot: BalancerEndpoint | undefined, timeoutMs: number | undefined): EtcdError {
     const looked = this.#options.reachTimeoutMs !== undefined && !this.#balancer.connected;
     const inVain = looked && error.unsent && error.code === Code.DeadlineExceeded;
-    return new EtcdError(inVain ? unreachableDeadlineError(this.endpoints, timeoutMs, error) : error, this.#endpointName(slot));
+    return new EtcdError(
+      inVain ? unreachableDeadlineError(this.endpoints, timeoutMs, error) : error,
+      this.#endpointName(slot),
+    );
   }
 
   /** @throws EtcdError */
@@ -271,7 +292,10 @@ export class FailoverConnection implements CallLayer {
   }
 
   /** Opens a stream on some endpoint. The caller must reopen it after a failure. */
-  async stream<Req, Res>(method: MethodDef<Req, Res>, options: CallOptions = {}): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
+  async stream<Req, Res>(
+    method: MethodDef<Req, Res>,
+    options: CallOptions = {},
+  ): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
     const metadata = await this.metadata(options, Infinity);
     const slot = await this.#pick(undefined, Infinity);
     this.#balancer.reportWhenConnected(slot);
@@ -309,7 +333,8 @@ export class FailoverConnection implements CallLayer {
   async metadata(options: CallOptions, deadline: number): Promise<Record<string, string>> {
     const out: Record<string, string> = { ...this.#options.metadata, ...options.metadata };
     // All callers share one login, but each waits no longer than its own deadline.
-    if (this.#token === undefined && this.#canLogin) await awaitWithDeadline(this.#loginOnce(Infinity), deadline, options.signal);
+    if (this.#token === undefined && this.#canLogin)
+      await awaitWithDeadline(this.#loginOnce(Infinity), deadline, options.signal);
     if (this.#token !== undefined && this.#token !== '') out['token'] = this.#token;
     return out;
   }
@@ -318,7 +343,11 @@ export class FailoverConnection implements CallLayer {
   async #renewToken(): Promise<void> {
     if (!this.#canLogin || this.#token === undefined || this.#token === '') return;
     const now = performance.now();
-    if ((!this.#isStored && ++this.#unanswered < consecutiveTimeoutsMax) || now - this.#renewedMs < reloginIntervalMsMin) return;
+    if (
+      (!this.#isStored && ++this.#unanswered < consecutiveTimeoutsMax) ||
+      now - this.#renewedMs < reloginIntervalMsMin
+    )
+      return;
     this.#renewedMs = now;
     const renewed = this.#loginOnce(now + reloginTimeoutMs).catch(() => undefined);
     // The process may end with this call, and the next one would take the same token.
@@ -360,10 +389,14 @@ export class FailoverConnection implements CallLayer {
   async #authenticateWith(password: string, deadline: number): Promise<void> {
     const { username = '', tokens } = this.#options;
     const login = { name: username, password };
-    if (!hasValidUnicode(login)) throw new EtcdError(new RpcError(invalidUtf8Error, { unsent: true }), this.#endpointName(undefined));
+    if (!hasValidUnicode(login))
+      throw new EtcdError(new RpcError(invalidUtf8Error, { unsent: true }), this.#endpointName(undefined));
     const tried = new Set<BalancerEndpoint>();
     let failure: EtcdError | undefined;
-    const attempt = async (_: number, signal: AbortSignal): Promise<{ readonly slot: BalancerEndpoint; readonly token: string } | undefined> => {
+    const attempt = async (
+      _: number,
+      signal: AbortSignal,
+    ): Promise<{ readonly slot: BalancerEndpoint; readonly token: string } | undefined> => {
       const slot = await this.#pick(tried, deadline).catch((error: unknown) => {
         // An earlier attempt may still be answered.
         if (tried.size > 0) return undefined;
@@ -389,7 +422,10 @@ export class FailoverConnection implements CallLayer {
       }
     };
     const answer = await hedgeAttempts(this.#balancer.size, loginHedgeDelayMs, attempt);
-    if (answer === undefined) throw failure ?? new EtcdError(new RpcError(channelClosedStatus, { unsent: true }), this.#endpointName(undefined));
+    if (answer === undefined)
+      throw (
+        failure ?? new EtcdError(new RpcError(channelClosedStatus, { unsent: true }), this.#endpointName(undefined))
+      );
     // Members that were silent get no calls for a while.
     for (const slot of tried) if (slot !== answer.slot) this.#balancer.failed(slot);
     this.#token = answer.token;
@@ -407,14 +443,18 @@ export class FailoverConnection implements CallLayer {
 }
 
 /** The same message as in Go's client. */
-const invalidUtf8Error: Status = { code: Code.Internal, message: 'grpc: error while marshaling: string field contains invalid UTF-8' };
+const invalidUtf8Error: Status = {
+  code: Code.Internal,
+  message: 'grpc: error while marshaling: string field contains invalid UTF-8',
+};
 
 /**
  * Whether all strings of a request are valid Unicode: a lone surrogate would arrive as another
  * character. Only top-level fields can be strings; keys and values are bytes.
  */
 function hasValidUnicode(request: unknown): boolean {
-  for (const value of Object.values(request ?? {})) if (typeof value === 'string' && /\p{Surrogate}/u.test(value)) return false;
+  for (const value of Object.values(request ?? {}))
+    if (typeof value === 'string' && /\p{Surrogate}/u.test(value)) return false;
   return true;
 }
 
@@ -425,7 +465,11 @@ function hasValidUnicode(request: unknown): boolean {
 function abortedCallError(signal: AbortSignal, endpoint: string, unsent: boolean): EtcdError {
   const reason: unknown = signal.reason;
   const timedOut = reason instanceof Error && reason.name === 'TimeoutError';
-  return new EtcdError(new RpcError(timedOut ? errors.contextDeadlineExceeded : errors.contextCanceled, { unsent }), endpoint, reason);
+  return new EtcdError(
+    new RpcError(timedOut ? errors.contextDeadlineExceeded : errors.contextCanceled, { unsent }),
+    endpoint,
+    reason,
+  );
 }
 
 /** Adds the reason why no member could be reached to the error of a deadline that passed. */

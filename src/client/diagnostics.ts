@@ -27,4 +27,5 @@ export const callTracingChannel = tracingChannel<CallTrace, CallTrace>('tsetcd.c
 export const connectionDiagnosticsChannel = channel('tsetcd.connection');
 
 /** `TracingChannel.hasSubscribers` exists from Node 20.13 on, but not in its types. */
-export const areCallsTraced = (): boolean => (callTracingChannel as unknown as { readonly hasSubscribers: boolean }).hasSubscribers;
+export const areCallsTraced = (): boolean =>
+  (callTracingChannel as unknown as { readonly hasSubscribers: boolean }).hasSubscribers;

@@ -89,7 +89,11 @@ export function isStaleToken(reason: ErrorReason): boolean {
  * The error of a call whose timeout was too short to find out that no member can be reached. It
  * names the endpoints that were tried.
  */
-export function unreachableDeadlineError(endpoints: readonly string[], ms: number | undefined, error: RpcError): RpcError {
+export function unreachableDeadlineError(
+  endpoints: readonly string[],
+  ms: number | undefined,
+  error: RpcError,
+): RpcError {
   const cause = error.cause instanceof RpcError ? error.cause : undefined;
   const within = ms === undefined ? '' : ` within ${ms / 1000} s`;
   const message = `${error.status.message}: no member could be reached at ${endpoints.join(', ')}${within}`;

@@ -16,7 +16,11 @@ const probeTimeoutMs = 3000;
  * Every gRPC server answers this call at once, even if only that it does not know the method. Both
  * messages are treated as empty.
  */
-const livenessProbeMethod: MethodDef = { ...Maintenance.status, path: '/grpc.health.v1.Health/Check', response: Maintenance.status.request } as MethodDef;
+const livenessProbeMethod: MethodDef = {
+  ...Maintenance.status,
+  path: '/grpc.health.v1.Health/Check',
+  response: Maintenance.status.request,
+} as MethodDef;
 
 /** Pending requests for a sign of life. */
 const pendingProbes = new WeakMap<BalancerEndpoint, Promise<boolean>>();
@@ -35,7 +39,8 @@ export function probeEndpointLiveness(slot: BalancerEndpoint): Promise<boolean> 
       // link, the sign may still wait behind a large answer.
       .then(
         () => true,
-        (error: unknown) => !(error instanceof RpcError) || error.code !== Code.DeadlineExceeded || slot.channel.bytesRead !== bytesRead,
+        (error: unknown) =>
+          !(error instanceof RpcError) || error.code !== Code.DeadlineExceeded || slot.channel.bytesRead !== bytesRead,
       )
       .finally(() => pendingProbes.delete(slot));
     pendingProbes.set(slot, alive);

@@ -48,7 +48,10 @@ export function connect(options: ConnectOptions | string | readonly string[] = {
  * only refuses this client, or that its peers can reach and this machine cannot.
  * @throws EtcdError when no endpoint lists the members
  */
-export function clusterHealth(options: ConnectOptions | string | readonly string[] = {}, more: HealthOptions = {}): Promise<ClusterHealth> {
+export function clusterHealth(
+  options: ConnectOptions | string | readonly string[] = {},
+  more: HealthOptions = {},
+): Promise<ClusterHealth> {
   return checkCluster(resolveClientOptions(options), more);
 }
 
@@ -72,7 +75,8 @@ function resolveClientOptions(given: ConnectOptions | string | readonly string[]
 
 function normalizeConnectOptions(given: ConnectOptions | string | readonly string[] | null): ConnectOptions {
   if (typeof given === 'string' || Array.isArray(given)) return { endpoints: given as string | readonly string[] };
-  if (given !== null && typeof given !== 'object') throw new TypeError(`connect takes endpoints or options, not a ${typeof given}`);
+  if (given !== null && typeof given !== 'object')
+    throw new TypeError(`connect takes endpoints or options, not a ${typeof given}`);
   return (given as ConnectOptions | null) ?? {};
 }
 

@@ -11,7 +11,11 @@ type KnownNames = Readonly<Record<string, OptionKind>>;
 /** The option names of an interface. With `satisfies`, the compiler reports a missing one. */
 export type OptionSchema<T> = Readonly<Record<keyof T & string, OptionKind>>;
 
-export const callOptionSchema = { metadata: true, timeoutMs: 'number', signal: 'signal' } as const satisfies OptionSchema<CallOptions>;
+export const callOptionSchema = {
+  metadata: true,
+  timeoutMs: 'number',
+  signal: 'signal',
+} as const satisfies OptionSchema<CallOptions>;
 export const waitOptionSchema = { signal: 'signal' } as const;
 
 /** Names that other libraries use for these options. */
@@ -38,18 +42,26 @@ const optionAliases: Readonly<Record<string, string>> = {
 export function validateOptions(options: object, known: KnownNames, what: string): void {
   // Numbers are accepted, since `keys.map(getText)` passes an index as second argument.
   if (options === null || typeof options === 'string' || typeof options === 'function')
-    throw new TypeError(`the options of ${what} must be an object, not ${options === null ? 'null' : `a ${typeof options}`}`);
+    throw new TypeError(
+      `the options of ${what} must be an object, not ${options === null ? 'null' : `a ${typeof options}`}`,
+    );
   for (const name in options) {
     const value = (options as Record<string, unknown>)[name];
     if (value === undefined) continue;
-    if (!Object.hasOwn(known, name)) throw new TypeError(`${what} has no option ${JSON.stringify(name)}${hint(name, known)}`);
+    if (!Object.hasOwn(known, name))
+      throw new TypeError(`${what} has no option ${JSON.stringify(name)}${hint(name, known)}`);
     const kind = known[name];
     if (kind !== true && kind !== undefined && value !== null && !matchesKind(kind, value))
       throw new TypeError(`the ${name} must be ${kindDescriptions[kind]}, not ${typeof value}`);
   }
 }
 
-const kindDescriptions = { number: 'a number', boolean: 'true or false', function: 'a function', signal: 'an AbortSignal' } as const;
+const kindDescriptions = {
+  number: 'a number',
+  boolean: 'true or false',
+  function: 'a function',
+  signal: 'an AbortSignal',
+} as const;
 
 function matchesKind(kind: Exclude<OptionKind, true>, value: unknown): boolean {
   // `instanceof` fails in test runners, which have their own AbortSignal class.

@@ -149,16 +149,26 @@ export class LeaseKeeper {
         const failure = slot === undefined ? error : new EtcdError(error, slot.endpoint.text);
         const stale = isStaleToken(etcdErrorName(error.status)) && this.#connection.forgetToken();
         const away = error.code === Code.Internal || isCallRetryable(error, false, this.#connection.endpoints.length);
-        if ((!stale && !away) || attempt >= retryRoundsMax || this.#connection.closed || performance.now() + renewOnceRetryMs >= end) throw failure;
+        if (
+          (!stale && !away) ||
+          attempt >= retryRoundsMax ||
+          this.#connection.closed ||
+          performance.now() + renewOnceRetryMs >= end
+        )
+          throw failure;
         const { reachTimeoutMs = Infinity, endpoints } = this.#connection;
-        if (away && performance.now() - began >= reachTimeoutMs) throw unreachableError(endpoints, reachTimeoutMs, error.status);
+        if (away && performance.now() - began >= reachTimeoutMs)
+          throw unreachableError(endpoints, reachTimeoutMs, error.status);
         if (away && slot !== undefined) this.#connection.streamFailed(slot);
         await sleep(renewOnceRetryMs, options.signal);
       }
     }
   }
 
-  #renewOn(stream: ClientStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>, id: bigint): Promise<LeaseKeepAliveResponse> {
+  #renewOn(
+    stream: ClientStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>,
+    id: bigint,
+  ): Promise<LeaseKeepAliveResponse> {
     return new Promise((resolve, reject) => {
       stream.onMessage = (m) => {
         stream.onEnd = undefined;
@@ -181,7 +191,8 @@ export class LeaseKeeper {
   close(): void {
     this.#abort.abort();
     // The keeper was closed: tell every holder that its lease is no longer renewed.
-    for (const same of [...this.#leases.values()]) for (const kept of [...same]) this.#lose(kept, 'the client was closed');
+    for (const same of [...this.#leases.values()])
+      for (const kept of [...same]) this.#lose(kept, 'the client was closed');
     this.#drop();
   }
 

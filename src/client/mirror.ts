@@ -63,7 +63,12 @@ export class Syncer {
   async *base(): AsyncGenerator<RangeResponse, void, void> {
     let key = this.#key;
     for (;;) {
-      const page = await this.#client.call(KV.range, { key, rangeEnd: this.#end, revision: this.#revision, limit: pageLimit });
+      const page = await this.#client.call(KV.range, {
+        key,
+        rangeEnd: this.#end,
+        revision: this.#revision,
+        limit: pageLimit,
+      });
       if (this.#revision === 0) this.#revision = responseRevision(page);
       yield page;
       const last = page.kvs.at(-1);

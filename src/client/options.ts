@@ -31,7 +31,8 @@ export interface TokenStore {
  *   tls: { caFile: 'ca.crt', certFile: 'client.crt', keyFile: 'client.key' }
  *   tls: () => ({ ca: vault.ca, cert: vault.cert, key: vault.key })
  */
-export type TlsOptions = (Omit<ChannelTls, 'renew' | keyof TlsMaterial> & PemMaterial & TlsFileNames) | (() => PemMaterial);
+export type TlsOptions =
+  (Omit<ChannelTls, 'renew' | keyof TlsMaterial> & PemMaterial & TlsFileNames) | (() => PemMaterial);
 
 /** PEM as bytes, or as text. */
 type PemMaterial = { readonly [name in keyof TlsMaterial]: Uint8Array | string | undefined };
@@ -55,7 +56,8 @@ export function resolveChannelTls(tls: TlsOptions | undefined): ChannelTls | und
   validateOptions(tls, tlsOptionSchema, 'tls');
   const { caFile, certFile, keyFile, ca, cert, key, ...more } = tls;
   for (const name of ['ca', 'cert', 'key'] as const)
-    if (tls[name] !== undefined && tls[`${name}File`] !== undefined) throw new TypeError(`tls has either ${name} or ${name}File`);
+    if (tls[name] !== undefined && tls[`${name}File`] !== undefined)
+      throw new TypeError(`tls has either ${name} or ${name}File`);
   const given = pem({ ca, cert, key });
   if (caFile === undefined && certFile === undefined && keyFile === undefined) return { ...more, ...given };
   const files = loadTlsFromFiles({ caFile, certFile, keyFile });
@@ -72,7 +74,9 @@ function pem(given: PemMaterial): TlsMaterial {
   const bytesOf = (name: keyof TlsMaterial): Uint8Array | undefined => {
     const value = given[name];
     if (typeof value === 'string' && !value.includes('-----BEGIN'))
-      throw new TypeError(`tls.${name} must be a certificate or key in PEM; the name of a file is given as ${name}File`);
+      throw new TypeError(
+        `tls.${name} must be a certificate or key in PEM; the name of a file is given as ${name}File`,
+      );
     return typeof value === 'string' ? utf8Bytes(value) : value;
   };
   return { ca: bytesOf('ca'), cert: bytesOf('cert'), key: bytesOf('key') };

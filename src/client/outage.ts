@@ -10,7 +10,8 @@ export const isClusterOutageError = (error: unknown): error is RpcError =>
   error instanceof RpcError && (error.code === Code.Unavailable || error.code === Code.DeadlineExceeded);
 
 /** Pauses before the next attempt. Resolves early when the signal fires. */
-export const sleepBeforeOutageRetry = (signal: AbortSignal | undefined): Promise<void> => sleep(retryMs, signal).catch(() => undefined);
+export const sleepBeforeOutageRetry = (signal: AbortSignal | undefined): Promise<void> =>
+  sleep(retryMs, signal).catch(() => undefined);
 
 /** Whether a call or a new watch gave up because it could not be sent to any member. */
 export const isUnreachableError = (error: unknown): boolean => isClusterOutageError(error) && error.unsent;

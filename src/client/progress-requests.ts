@@ -19,7 +19,8 @@ import { compareVersions } from '../base/version.ts';
  * 3.5.8, etcd answered each request at once with its newest revision.
  */
 export function sendsProgressAfterEvents(version: string): boolean {
-  const isBetween = (from: string, to: string): boolean => compareVersions(version, from) >= 0 && compareVersions(version, to) < 0;
+  const isBetween = (from: string, to: string): boolean =>
+    compareVersions(version, from) >= 0 && compareVersions(version, to) < 0;
   return !isBetween('3.0.0', '3.4.25') && !isBetween('3.5.0', '3.5.8');
 }
 

@@ -50,7 +50,8 @@ interface TxnShape {
 }
 
 function isReadOnlyTxn(txn: TxnShape): boolean {
-  const readOnly = (op: OpShape): boolean => op.requestRange !== undefined || (op.requestTxn !== undefined && isReadOnlyTxn(op.requestTxn));
+  const readOnly = (op: OpShape): boolean =>
+    op.requestRange !== undefined || (op.requestTxn !== undefined && isReadOnlyTxn(op.requestTxn));
   return (txn.success ?? []).every(readOnly) && (txn.failure ?? []).every(readOnly);
 }
 
@@ -66,10 +67,17 @@ export function isCallRetryable(error: unknown, write: boolean, endpoints: numbe
 }
 
 /** After these errors, nobody knows whether a write that was sent took effect, or still will. */
-const ambiguousWriteErrors: ReadonlySet<Code> = new Set([Code.Canceled, Code.DeadlineExceeded, Code.Unavailable, Code.Internal, Code.Unknown]);
+const ambiguousWriteErrors: ReadonlySet<Code> = new Set([
+  Code.Canceled,
+  Code.DeadlineExceeded,
+  Code.Unavailable,
+  Code.Internal,
+  Code.Unknown,
+]);
 
 /** Whether a failed write may have taken effect. */
-export const mayWriteHaveApplied = (error: unknown): boolean => error instanceof RpcError && !error.unsent && ambiguousWriteErrors.has(error.code);
+export const mayWriteHaveApplied = (error: unknown): boolean =>
+  error instanceof RpcError && !error.unsent && ambiguousWriteErrors.has(error.code);
 
 /**
  * Whether the call was refused because of its token, or because users or roles changed meanwhile,

@@ -23,7 +23,11 @@ export async function fetchRevisionTimesAndUsers(
   const found = new Map<number, RevisionTimeAndUser>();
   try {
     for (let i = 0; i < revisions.length; i += revisionsMax) {
-      const { written } = await client.call(History.written, { key, revisions: revisions.slice(i, i + revisionsMax) }, options);
+      const { written } = await client.call(
+        History.written,
+        { key, revisions: revisions.slice(i, i + revisionsMax) },
+        options,
+      );
       for (const { revision, time, user } of written)
         if (time > 0 || user !== '') found.set(revision, { time: time > 0 ? new Date(time * 1000) : undefined, user });
     }

@@ -45,14 +45,20 @@ export async function loginToAnyMember(options: ClientOptions, timeoutMs: number
       : (refused?: string) => (refused === undefined ? (secret ??= Promise.resolve(password())) : password(refused));
   const attempt = (i: number, signal: AbortSignal): Promise<LoginResponse | undefined> =>
     loginToMember({ ...options, endpoints: options.endpoints.slice(i, i + 1), password: once }, timeoutMs, signal);
-  const answer: LoginResponse = (await hedgeAttempts(options.endpoints.length, hedgeDelayMs, attempt)) ?? { unanswered: true };
+  const answer: LoginResponse = (await hedgeAttempts(options.endpoints.length, hedgeDelayMs, attempt)) ?? {
+    unanswered: true,
+  };
   const { token, refused, unanswered } = answer;
   if (refused !== undefined) return { client: stranger, refused };
   return token === undefined ? { client: stranger, unanswered } : { client: { ...stranger, token } };
 }
 
 /** Returns undefined when the member does not answer the question. */
-async function loginToMember(options: ClientOptions, timeoutMs: number, signal: AbortSignal): Promise<LoginResponse | undefined> {
+async function loginToMember(
+  options: ClientOptions,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<LoginResponse | undefined> {
   let token = options.tokens?.load();
   const tokens = {
     load: () => token,
@@ -64,7 +70,11 @@ async function loginToMember(options: ClientOptions, timeoutMs: number, signal: 
   const client = new Client({ ...options, tokens, connectTimeoutMs: timeoutMs, failFast: true });
   try {
     // Any read will do: if the stored token has expired, the client logs in again.
-    await client.call(KV.range, { key: utf8Bytes('health'), serializable: true, countOnly: true }, { timeoutMs, signal });
+    await client.call(
+      KV.range,
+      { key: utf8Bytes('health'), serializable: true, countOnly: true },
+      { timeoutMs, signal },
+    );
     return { token };
   } catch (error) {
     if (!(error instanceof RpcError)) throw error;

@@ -62,7 +62,9 @@ const requireLeader: CallOptions = { metadata: { hasleader: 'true' } };
  */
 function mayResume(status: Status, endpoints: number): boolean {
   if (endpoints > 1 && etcdErrorName(status) === 'notSupportedForLearner') return true;
-  return resumable.has(status.code) || (status.code === Code.Canceled && status.message !== channelClosedStatus.message);
+  return (
+    resumable.has(status.code) || (status.code === Code.Canceled && status.message !== channelClosedStatus.message)
+  );
 }
 
 /**
@@ -211,7 +213,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    * @internal
    */
   startNoLaterThan(revision: number | undefined): void {
-    if (revision !== undefined && !this.confirmed) this.#latestStartRevision = Math.min(this.#latestStartRevision, revision);
+    if (revision !== undefined && !this.confirmed)
+      this.#latestStartRevision = Math.min(this.#latestStartRevision, revision);
   }
 
   /**
@@ -242,7 +245,11 @@ export class Watcher implements AsyncIterable<WatchBatch> {
       this.nextRevision = this.repeatsBefore = last + 1;
     } else if (!isCovered) revision = Math.min(revision, this.nextRevision - 1);
     else if (revision >= this.nextRevision) this.nextRevision = revision + 1;
-    const batch: WatchBatch = { events, revision, raw: { ...response, fragment: false, events } as ClientWatchResponse };
+    const batch: WatchBatch = {
+      events,
+      revision,
+      raw: { ...response, fragment: false, events } as ClientWatchResponse,
+    };
     if (this.onBatch !== undefined) {
       this.onBatch(batch);
       return;
@@ -353,7 +360,11 @@ export class Watcher implements AsyncIterable<WatchBatch> {
  * A promise with its resolve and reject functions. Its rejection is not an error if nobody waits
  * for it.
  */
-function createDeferred(): { readonly promise: Promise<void>; readonly resolve: () => void; readonly reject: (error: Error) => void } {
+function createDeferred(): {
+  readonly promise: Promise<void>;
+  readonly resolve: () => void;
+  readonly reject: (error: Error) => void;
+} {
   let resolve = (): void => {};
   let reject = (_error: Error): void => {};
   const promise = new Promise<void>((a, b) => {
@@ -366,7 +377,8 @@ function createDeferred(): { readonly promise: Promise<void>; readonly resolve: 
 
 function batchBytes(batch: WatchBatch): number {
   let bytes = eventBytes;
-  for (const { kv, prevKv } of batch.events) bytes += eventBytes + kv.key.length + kv.value.length + (prevKv?.value.length ?? 0);
+  for (const { kv, prevKv } of batch.events)
+    bytes += eventBytes + kv.key.length + kv.value.length + (prevKv?.value.length ?? 0);
   return bytes;
 }
 
@@ -472,11 +484,15 @@ export class WatchClient {
 
   async #checkOrder(slot: BalancerEndpoint): Promise<StreamProgress['order']> {
     try {
-      const version = await this.#connection.versionOf?.(slot, { metadata: this.#options.metadata, timeoutMs: versionTimeoutMs });
+      const version = await this.#connection.versionOf?.(slot, {
+        metadata: this.#options.metadata,
+        timeoutMs: versionTimeoutMs,
+      });
       return version === undefined || sendsProgressAfterEvents(version) ? 'ordered' : 'unordered';
     } catch (error) {
       // The old versions report theirs to anybody, so a member that refuses is a newer one.
-      const isRefused = error instanceof RpcError && error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded;
+      const isRefused =
+        error instanceof RpcError && error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded;
       return isRefused ? 'ordered' : 'unknown';
     }
   }
@@ -622,7 +638,8 @@ export class WatchClient {
       return;
     }
     this.#progress?.requests.responded(watcher.origin);
-    if (m.events.length === 0 && !m.fragment && watcher.request.progressNotify !== true) watcher.passed(responseRevision(m));
+    if (m.events.length === 0 && !m.fragment && watcher.request.progressNotify !== true)
+      watcher.passed(responseRevision(m));
     else watcher.receive(m);
   }
 
@@ -672,7 +689,8 @@ export class WatchClient {
    * refuses new watches, moves all watches to a new stream. Returns false when that would not help.
    */
   #renew(cancelReason: string): boolean {
-    if (!isStaleTokenCancelReason(cancelReason) || this.#refusals >= authRetriesMax || !this.#connection.forgetToken()) return false;
+    if (!isStaleTokenCancelReason(cancelReason) || this.#refusals >= authRetriesMax || !this.#connection.forgetToken())
+      return false;
     this.#refusals++;
     this.#drop();
     for (const w of this.#watchers) w.interrupted();
@@ -713,7 +731,8 @@ export class WatchClient {
     this.#stream = undefined;
     this.#byId.clear();
     this.#forgetCreating();
-    const stale = isStaleToken(etcdErrorName(status)) && ++this.#refusals <= authRetriesMax && this.#connection.forgetToken();
+    const stale =
+      isStaleToken(etcdErrorName(status)) && ++this.#refusals <= authRetriesMax && this.#connection.forgetToken();
     const leaderless = etcdErrorName(status) === 'noLeader';
     const wanted = this.#options.signal?.aborted !== true && (!leaderless || this.#movesOn);
     const retry = stale || (mayResume(status, this.#connection.endpoints.length) && wanted);

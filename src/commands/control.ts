@@ -21,7 +21,11 @@ export async function runControl(program: string, args: readonly string[]): Prom
 }
 
 /** Runs one command line. Resolves with the exit code. */
-export async function runProgram(program: string, argv: readonly string[], variables: NodeJS.ProcessEnv = process.env): Promise<number> {
+export async function runProgram(
+  program: string,
+  argv: readonly string[],
+  variables: NodeJS.ProcessEnv = process.env,
+): Promise<number> {
   const env = readRawEnv(variables);
   if (program === 'etcdutl') return runUtil(program, argv, env);
   const own = program !== 'etcdctl';
@@ -35,10 +39,20 @@ export async function runProgram(program: string, argv: readonly string[], varia
     return 0;
   }
   const { clientRootCommand } = await import('./client-commands.ts');
-  return runClientCommandLine(program, clientRootCommand, readRawArguments(argv), env, (args) => runUtil(`${program} util`, args, env));
+  return runClientCommandLine(program, clientRootCommand, readRawArguments(argv), env, (args) =>
+    runUtil(`${program} util`, args, env),
+  );
 }
 
 async function runUtil(program: string, argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
   const { etcdutlRootCommand, etcdutlGlobalFlags } = await import('./util-commands.ts');
-  return runCommandTree({ name: program, root: program === 'etcdutl' ? withoutTsetcdOnly(etcdutlRootCommand) : etcdutlRootCommand, globals: etcdutlGlobalFlags, env }, argv);
+  return runCommandTree(
+    {
+      name: program,
+      root: program === 'etcdutl' ? withoutTsetcdOnly(etcdutlRootCommand) : etcdutlRootCommand,
+      globals: etcdutlGlobalFlags,
+      env,
+    },
+    argv,
+  );
 }

@@ -10,8 +10,23 @@ import { leaseCommand } from './lease/lease.ts';
 export const createRootCommand = (commands: readonly CommandSpec[]): CommandSpec => ({
   name: '',
   summary: 'A command line for etcd and tsetcd clusters.',
-  flags: [{ name: 'version', short: 'v', type: 'bool', usage: 'print the versions of the program and of the API', tsetcdOnly: true }],
+  flags: [
+    {
+      name: 'version',
+      short: 'v',
+      type: 'bool',
+      usage: 'print the versions of the program and of the API',
+      tsetcdOnly: true,
+    },
+  ],
   commands,
 });
 
-export const frequentRootCommand = createRootCommand([delCommand, getCommand, leaseCommand, putCommand, txnCommand, watchCommand]);
+export const frequentRootCommand = createRootCommand([
+  delCommand,
+  getCommand,
+  leaseCommand,
+  putCommand,
+  txnCommand,
+  watchCommand,
+]);

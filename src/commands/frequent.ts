@@ -8,7 +8,11 @@ import { stdin } from './process/output.ts';
 import { readRawArguments, readRawEnv } from './process/raw-arguments.ts';
 
 /** Like `runProgram` in `control.ts`. */
-export function runProgram(program: string, argv: readonly string[], variables: NodeJS.ProcessEnv = process.env): Promise<number> {
+export function runProgram(
+  program: string,
+  argv: readonly string[],
+  variables: NodeJS.ProcessEnv = process.env,
+): Promise<number> {
   stdin.isText = program !== 'etcdctl';
   return runClientCommandLine(program, frequentRootCommand, readRawArguments(argv), readRawEnv(variables));
 }

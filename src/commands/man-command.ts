@@ -33,7 +33,8 @@ export const manCommand: CommandSpec = {
     const text = all.get(`${['tsetcd', ...inv.args].join('-')}.1`);
     if (text === undefined) throw new CommandError(ExitCode.BadArgs, `no manual page of "${inv.args.join(' ')}"`);
     const { spawnSync } = process.getBuiltinModule('node:child_process');
-    const shown = isatty(1) && spawnSync('man', ['-l', '-'], { input: text, stdio: ['pipe', 'inherit', 'inherit'] }).status === 0;
+    const shown =
+      isatty(1) && spawnSync('man', ['-l', '-'], { input: text, stdio: ['pipe', 'inherit', 'inherit'] }).status === 0;
     if (!shown) writeStdout(text);
   },
 };

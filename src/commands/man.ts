@@ -50,7 +50,11 @@ interface ManPageCommand {
 
 const manPageName = (words: readonly string[]): string => words.join('-');
 
-function renderManPage({ words, spec, parent }: ManPageCommand, globals: readonly FlagSpec[], others: readonly string[]): string {
+function renderManPage(
+  { words, spec, parent }: ManPageCommand,
+  globals: readonly FlagSpec[],
+  others: readonly string[],
+): string {
   const name = manPageName(words);
   const children = (spec.commands ?? []).filter((c) => c.hidden !== true);
   const synopsis = spec.commands === undefined ? `${spec.args ?? ''} [flags]`.trim() : '<command> [flags]';
@@ -61,9 +65,12 @@ function renderManPage({ words, spec, parent }: ManPageCommand, globals: readonl
     `.SH DESCRIPTION\n${(spec.about ?? [sentence(spec.summary)]).map((p) => `${formatProse(p)}\n`).join('.PP\n')}`,
   ];
   if (children.length > 0)
-    out.push(`.SH COMMANDS\n${children.map((c) => `.TP\n\\fB${escapeRoff(c.name)}\\fR\n${formatProse(sentence(c.summary))}\n`).join('')}`);
+    out.push(
+      `.SH COMMANDS\n${children.map((c) => `.TP\n\\fB${escapeRoff(c.name)}\\fR\n${formatProse(sentence(c.summary))}\n`).join('')}`,
+    );
   const flags = [...(spec.flags ?? []), ...(spec.persistentFlags ?? []), ...(parent?.persistentFlags ?? [])];
-  if (flags.length > 0) out.push(`.SH OPTIONS\n${flags.map((f) => flagItem(f, (parent?.persistentFlags ?? []).includes(f))).join('')}`);
+  if (flags.length > 0)
+    out.push(`.SH OPTIONS\n${flags.map((f) => flagItem(f, (parent?.persistentFlags ?? []).includes(f))).join('')}`);
   if (words.length === 1 || (words.length === 2 && words[1] === 'util'))
     out.push(
       `.SH GLOBAL OPTIONS\n${globals.map((f) => flagItem(f, globals === etcdutlGlobalFlags || f.tsetcdOnly === true ? false : true)).join('')}`,
@@ -71,7 +78,8 @@ function renderManPage({ words, spec, parent }: ManPageCommand, globals: readonl
   if (spec.examples !== undefined) {
     const program = words[0] ?? '';
     const examples = spec.examples.map(
-      (e) => `.PP\n${formatProse(sentence(e.about))}\n.PP\n.RS 4\n.nf\n${escapeRoff(`$ ${program} ${e.command}`)}\n.fi\n.RE\n`,
+      (e) =>
+        `.PP\n${formatProse(sentence(e.about))}\n.PP\n.RS 4\n.nf\n${escapeRoff(`$ ${program} ${e.command}`)}\n.fi\n.RE\n`,
     );
     out.push(`.SH EXAMPLES\n${examples.join('').replace(/^\.PP\n/, '')}`);
   }
@@ -128,13 +136,18 @@ function serverPage(): string {
       ...(flag.key === undefined ? [] : [`Key: ${escapeRoff(flag.key)}.`]),
       ...(flag.reason === undefined ? [] : [`Refused when set: ${formatProse(sentence(flag.reason))}`]),
     ];
-    out.push(`.TP\n\\fB\\-\\-${escapeRoff(flag.name)}\\fR${value}\n${formatProse(sentence(flag.help))}${notes.map((n) => `\n${n}`).join('')}\n`);
+    out.push(
+      `.TP\n\\fB\\-\\-${escapeRoff(flag.name)}\\fR${value}\n${formatProse(sentence(flag.help))}${notes.map((n) => `\n${n}`).join('')}\n`,
+    );
     if (flag.kind === 'gates')
-      for (const g of featureGates) out.push(`.br\n${escapeRoff(`${g.name}=true|false (${g.stage}, default ${g.value})`)}\n`);
+      for (const g of featureGates)
+        out.push(`.br\n${escapeRoff(`${g.name}=true|false (${g.stage}, default ${g.value})`)}\n`);
   }
   out.push(
     `.SH EXAMPLES\n${memberExamples
-      .map(([about, command]) => `.PP\n${formatProse(about)}\n.PP\n.RS 4\n.nf\n${escapeRoff(`$ ${command}`)}\n.fi\n.RE\n`)
+      .map(
+        ([about, command]) => `.PP\n${formatProse(about)}\n.PP\n.RS 4\n.nf\n${escapeRoff(`$ ${command}`)}\n.fi\n.RE\n`,
+      )
       .join('')
       .replace(/^\.PP\n/, '')}`,
     '.SH SIGNALS\nSIGTERM and SIGINT stop the member in order, and so does the end of the terminal that it was started on (not after nohup). SIGUSR2 turns debug lines on and off.\n',
@@ -152,7 +165,10 @@ const serverAbout = [
 
 const memberExamples = [
   ...serverHelpExamples.map(([about, flags]) => [about, `tsetcd server ${flags}`.trimEnd()] as const),
-  ['Shows what a configuration file amounts to, and starts nothing.', 'tsetcd server --config-file=etcd.conf.yml --check-config'],
+  [
+    'Shows what a configuration file amounts to, and starts nothing.',
+    'tsetcd server --config-file=etcd.conf.yml --check-config',
+  ],
 ] as const;
 
 /** All pages by file name. */
@@ -160,7 +176,9 @@ export function renderManPages(): Map<string, string> {
   const out = new Map<string, string>();
   const walk = (place: ManPageCommand, globals: readonly FlagSpec[]): void => {
     const { words, spec, parent } = place;
-    const siblings = (parent?.commands ?? []).filter((c) => c.hidden !== true).map((c) => manPageName([...words.slice(0, -1), c.name]));
+    const siblings = (parent?.commands ?? [])
+      .filter((c) => c.hidden !== true)
+      .map((c) => manPageName([...words.slice(0, -1), c.name]));
     const children = (spec.commands ?? []).filter((c) => c.hidden !== true);
     const below = children.map((c) => manPageName([...words, c.name]));
     const up = words.length > 1 ? [manPageName(words.slice(0, -1))] : [];
@@ -176,6 +194,9 @@ export function renderManPages(): Map<string, string> {
   };
   walk({ words: ['tsetcd'], spec: { ...clientRootCommand, ...about }, parent: undefined }, allGlobalFlags);
   out.set('tsetcd-server.1', serverPage());
-  walk({ words: ['tsetcd', 'util'], spec: { ...etcdutlRootCommand, name: 'util' }, parent: undefined }, etcdutlGlobalFlags);
+  walk(
+    { words: ['tsetcd', 'util'], spec: { ...etcdutlRootCommand, name: 'util' }, parent: undefined },
+    etcdutlGlobalFlags,
+  );
   return out;
 }

@@ -18,7 +18,8 @@ export const serverCommand: CommandSpec = {
   examples: [
     { command: 'server', about: 'a member to try things with' },
     {
-      command: 'server --name=m2 --join=10.0.0.1 --listen-peer-urls=http://10.0.0.2:2380 --listen-client-urls=http://10.0.0.2:2379',
+      command:
+        'server --name=m2 --join=10.0.0.1 --listen-peer-urls=http://10.0.0.2:2380 --listen-client-urls=http://10.0.0.2:2379',
       about: 'one more member of a running cluster',
     },
     { command: 'server --config-file=etcd.conf.yml --check-config', about: 'what a configuration comes to' },

@@ -9,7 +9,12 @@ import { checkToolOutputFormat, printOfflineToolResult, runOfflineTool, skipCorr
 import { etcdutlSnapshotCommand } from './util/snapshot.ts';
 
 export const etcdutlGlobalFlags: readonly FlagSpec[] = [
-  { name: 'timeout', type: 'duration', default: '10s', usage: 'wait so long for a data directory that is in use; 0 for ever' },
+  {
+    name: 'timeout',
+    type: 'duration',
+    default: '10s',
+    usage: 'wait so long for a data directory that is in use; 0 for ever',
+  },
   {
     name: 'write-out',
     short: 'w',
@@ -59,14 +64,19 @@ const hashkv: CommandSpec = {
   about: ['Shows the hash that `endpoint hashkv` gives on a running member. The file is not changed.'],
   examples: [
     { command: 'util hashkv backup.db', about: 'of a snapshot file' },
-    { command: 'util hashkv default.etcd/member/snap/db --rev=1000', about: 'of a data directory, up to revision 1000' },
+    {
+      command: 'util hashkv default.etcd/member/snap/db --rev=1000',
+      about: 'of a data directory, up to revision 1000',
+    },
   ],
   flags: [{ name: 'rev', type: 'int', usage: 'hash up to this revision; 0 for the latest' }, skipCorruptFlag],
   argCount: 1,
   complete: ['files'],
   async run(inv) {
     checkToolOutputFormat(inv);
-    const h = await runOfflineTool(inv, (offline, tool) => offline.computeOfflineHashKv(tool, inv.args[0] ?? '', inv.flags.int('rev')));
+    const h = await runOfflineTool(inv, (offline, tool) =>
+      offline.computeOfflineHashKv(tool, inv.args[0] ?? '', inv.flags.int('rev')),
+    );
     await printOfflineToolResult(inv, {
       simple: [String(h.hash), String(h.hashRevision), String(h.compactRevision)],
       json: { hash: h.hash, hashRevision: h.hashRevision, compactRevision: h.compactRevision },
@@ -87,7 +97,10 @@ const migrate: CommandSpec = {
   about: ['Changes the storage version of the data directory of a member that does not run.'],
   examples: [
     { command: 'util migrate --data-dir=default.etcd --target-version=3.6', about: 'back to 3.6' },
-    { command: 'util migrate --data-dir=default.etcd --target-version=3.6 --force', about: 'even if something newer would be lost' },
+    {
+      command: 'util migrate --data-dir=default.etcd --target-version=3.6 --force',
+      about: 'even if something newer would be lost',
+    },
   ],
   flags: [
     dataDir,
@@ -121,13 +134,22 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
     about: [about],
     examples: [
       { command: `util ${name} --data-dir=old.etcd --to=new.etcd`, about: 'the member must not run' },
-      { command: `util ${name} --data-dir=old.etcd --wal-dir=/fast/wal --to=new.etcd`, about: 'with its WAL elsewhere' },
+      {
+        command: `util ${name} --data-dir=old.etcd --wal-dir=/fast/wal --to=new.etcd`,
+        about: 'with its WAL elsewhere',
+      },
     ],
     flags: [
       dataDir,
       skipCorruptFlag,
       { name: 'to', type: 'string', value: 'DIR', usage: 'the new data directory, empty or absent', complete: 'files' },
-      { name: 'to-wal-dir', type: 'string', value: 'DIR', usage: 'its WAL directory; inside it when not given', complete: 'files' },
+      {
+        name: 'to-wal-dir',
+        type: 'string',
+        value: 'DIR',
+        usage: 'its WAL directory; inside it when not given',
+        complete: 'files',
+      },
       walDir,
       ...(name === 'migrate-from-etcd' ? [wholeCluster] : []),
     ],

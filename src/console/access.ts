@@ -11,7 +11,10 @@ export interface LoginCredentials {
  * The client options of a logged-in user. All clients of the user share the token, and log in again
  * when the cluster refuses it.
  */
-export function loginClientOptions({ name, password }: LoginCredentials, token: string): Pick<ClientOptions, 'username' | 'password' | 'tokens'> {
+export function loginClientOptions(
+  { name, password }: LoginCredentials,
+  token: string,
+): Pick<ClientOptions, 'username' | 'password' | 'tokens'> {
   let latest = token;
   return { username: name, password, tokens: { load: () => latest, save: (fresh) => void (latest = fresh) } };
 }

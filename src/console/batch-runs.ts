@@ -56,14 +56,18 @@ export class BatchRunScheduler {
   async run(options: BatchRunOptions, work: (run: BatchRun) => Promise<void>): Promise<void> {
     const run = new BatchRun(options);
     const replaced = [...this.#runs].filter((one) => replaces(options, one.options));
-    const earlier = [...this.#runs].filter((one) => replaced.includes(one) || overlap(one.options.ranges, options.ranges));
+    const earlier = [...this.#runs].filter(
+      (one) => replaced.includes(one) || overlap(one.options.ranges, options.ranges),
+    );
     for (const one of replaced) one.stop();
     this.#runs.add(run);
     this.#notifyListeners();
     try {
       if (earlier.some((one) => !one.signal.aborted)) await run.tell({ done: 0, lost: 0, lostKeys: [], waits: true });
       await Promise.race([Promise.all(earlier.map(({ ended }) => ended)), run.stopped]);
-      const isOutdated = this.#undos.some((undo) => undo.written > options.revision && overlap(undo.options.ranges, options.ranges));
+      const isOutdated = this.#undos.some(
+        (undo) => undo.written > options.revision && overlap(undo.options.ranges, options.ranges),
+      );
       if (isOutdated && !isUndoBatch(options))
         throw new BadRequest(
           'Keys were brought back after you had been asked: nothing was changed. Close this and look again.',
@@ -93,7 +97,10 @@ export class BatchRunScheduler {
         resolve(true);
       });
     });
-    if (!isOver) throw new BadRequest('These keys are being changed, perhaps by another page. Stop that, or try again when it has ended.');
+    if (!isOver)
+      throw new BadRequest(
+        'These keys are being changed, perhaps by another page. Stop that, or try again when it has ended.',
+      );
   }
 
   /** Notes the revision at which a change is planned. Undos of later revisions were in another store. */
@@ -117,7 +124,10 @@ export class BatchRunScheduler {
   /** The changes that are lost when the console ends: those under way, and interrupted ones. */
   get unfinished(): readonly { readonly keys: readonly JsonBytes[]; readonly revision: number }[] {
     return [
-      ...[...this.#runs].map(({ options: { ranges, revision } }) => ({ keys: ranges.map((range) => toAccessRange(range).start), revision })),
+      ...[...this.#runs].map(({ options: { ranges, revision } }) => ({
+        keys: ranges.map((range) => toAccessRange(range).start),
+        revision,
+      })),
       ...this.interrupted.all
         .filter(({ settled }) => !settled)
         .map(({ batch, revision }) => ({
@@ -216,7 +226,8 @@ const endOf = ({ key, rangeEnd }: WireRange): Uint8Array => (rangeEnd.length ===
 
 /** Whether two sorted lists of ranges have a key in common. */
 function overlap(some: readonly WireRange[], others: readonly WireRange[]): boolean {
-  const isBefore = (a: WireRange, b: WireRange): boolean => !isUnboundedRangeEnd(endOf(a)) && compareBytes(endOf(a), b.key) <= 0;
+  const isBefore = (a: WireRange, b: WireRange): boolean =>
+    !isUnboundedRangeEnd(endOf(a)) && compareBytes(endOf(a), b.key) <= 0;
   for (let i = 0, k = 0; ;) {
     const [a, b] = [some[i], others[k]];
     if (a === undefined || b === undefined) return false;

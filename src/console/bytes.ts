@@ -1,7 +1,15 @@
 /** Converts bytes, ranges and ids between the forms of the wire and of the page. */
 import { isUtf8 } from 'node:buffer';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import { asBuffer, compareBytes, emptyBytes, isUnboundedRangeEnd, keyAfter, utf8Bytes, utf8Text } from '../base/bytes.ts';
+import {
+  asBuffer,
+  compareBytes,
+  emptyBytes,
+  isUnboundedRangeEnd,
+  keyAfter,
+  utf8Bytes,
+  utf8Text,
+} from '../base/bytes.ts';
 import type { ConsoleErrorResponse, JsonBytes, JsonKeyValue, KeyMetadata, AccessRange } from './protocol.ts';
 
 /** The error for a question that makes no sense. */
@@ -52,7 +60,10 @@ export function parseWireRange(value: unknown): WireRange {
   const key = parseJsonBytes(start, 'the start of a range');
   if (single === true) return { key, rangeEnd: emptyBytes };
   // gRPC does not accept an empty key. The first possible key is a zero byte.
-  return { key: key.length === 0 ? noEnd : key, rangeEnd: end === undefined ? noEnd : parseJsonBytes(end, 'the end of a range') };
+  return {
+    key: key.length === 0 ? noEnd : key,
+    rangeEnd: end === undefined ? noEnd : parseJsonBytes(end, 'the end of a range'),
+  };
 }
 
 export function toAccessRange({ key, rangeEnd }: WireRange): AccessRange {
@@ -75,7 +86,8 @@ export function mergeOverlappingRanges(given: readonly WireRange[]): readonly Wi
     const end = before === undefined ? emptyBytes : endOf(before);
     if (before !== undefined && isUnboundedRangeEnd(end)) break;
     if (before === undefined || compareBytes(range.key, end) >= 0) ranges.push(range);
-    else if (isUnboundedRangeEnd(endOf(range)) || compareBytes(endOf(range), end) > 0) ranges.push({ key: end, rangeEnd: endOf(range) });
+    else if (isUnboundedRangeEnd(endOf(range)) || compareBytes(endOf(range), end) > 0)
+      ranges.push({ key: end, rangeEnd: endOf(range) });
   }
   return ranges;
 }

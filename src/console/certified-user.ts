@@ -17,6 +17,8 @@ export function userFromTokenOrCert({ token, tls }: Pick<ClientOptions, 'token' 
 
 /** The second part of a JWT has its claims. */
 function parseJwtUser(token: string): string {
-  const claims = JSON.parse(Buffer.from(token.split('.')[1] ?? '', 'base64url').toString()) as { readonly username?: unknown };
+  const claims = JSON.parse(Buffer.from(token.split('.')[1] ?? '', 'base64url').toString()) as {
+    readonly username?: unknown;
+  };
   return typeof claims.username === 'string' ? claims.username : '';
 }

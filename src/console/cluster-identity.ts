@@ -56,7 +56,12 @@ export interface StoreIdentityProof {
  * @param before  the last proof, or an empty text
  * @throws RpcError
  */
-export async function createStoreIdentityProof(access: ClusterAccess, range: WireRange, before: string, signal: AbortSignal): Promise<StoreIdentityProof> {
+export async function createStoreIdentityProof(
+  access: ClusterAccess,
+  range: WireRange,
+  before: string,
+  signal: AbortSignal,
+): Promise<StoreIdentityProof> {
   if (before !== '') {
     // The visitor may have lost the right to read these keys, and their values may have grown.
     const same = await prove(access, parseProof(before.split('/')[1] ?? ''), signal).catch(() => undefined);
@@ -64,7 +69,9 @@ export async function createStoreIdentityProof(access: ClusterAccess, range: Wir
     if (same !== undefined && same.keys >= provingKeys / 2) return same;
   }
   // On a slow way, large values do not arrive in time.
-  const sample = await access.client.call(KV.range, { ...range, limit: sampledKeys }, { timeoutMs: clusterCallTimeoutMs, signal }).catch(() => undefined);
+  const sample = await access.client
+    .call(KV.range, { ...range, limit: sampledKeys }, { timeoutMs: clusterCallTimeoutMs, signal })
+    .catch(() => undefined);
   const chosen = { range: toAccessRange(range), keysOnly: sample === undefined || exceedsValueBudget(sample.kvs) };
   try {
     return await prove(access, chosen, signal);
@@ -81,7 +88,11 @@ async function prove(
   signal: AbortSignal,
 ): Promise<StoreIdentityProof & { readonly keys: number }> {
   const read = parseWireRange(range);
-  const { kvs, header } = await client.call(KV.range, { ...read, limit: provingKeys, keysOnly }, { timeoutMs: clusterCallTimeoutMs, signal });
+  const { kvs, header } = await client.call(
+    KV.range,
+    { ...read, limit: provingKeys, keysOnly },
+    { timeoutMs: clusterCallTimeoutMs, signal },
+  );
   const revision = header?.revision ?? 0;
   const isLarge = exceedsValueBudget(kvs);
   const last = kvs.at(-1);
@@ -97,7 +108,8 @@ async function prove(
   return { proof: `${idToHex(header?.clusterId ?? 0n)}/${text}`, revision, keys: kvs.length };
 }
 
-const exceedsValueBudget = (kvs: readonly KeyValue[]): boolean => kvs.reduce((sum, { value }) => sum + value.length, 0) > valuesBytes;
+const exceedsValueBudget = (kvs: readonly KeyValue[]): boolean =>
+  kvs.reduce((sum, { value }) => sum + value.length, 0) > valuesBytes;
 
 function hashKeyValues(kvs: readonly KeyValue[], keysOnly: boolean): string {
   const hash = createHash('sha256');
@@ -115,7 +127,11 @@ function hashKeyValues(kvs: readonly KeyValue[], keysOnly: boolean): string {
  * if the page does not know it
  * @throws RpcError if no member answers: whoever answers next may belong to another cluster
  */
-export async function isConnectedToOtherCluster(access: ClusterAccess, shown: string | undefined, signal: AbortSignal): Promise<boolean> {
+export async function isConnectedToOtherCluster(
+  access: ClusterAccess,
+  shown: string | undefined,
+  signal: AbortSignal,
+): Promise<boolean> {
   if (shown === undefined || shown === '') return false;
   const [id, proof = ''] = shown.split('/');
   try {
@@ -162,11 +178,19 @@ interface HistoryComparison {
  * Returns undefined if nobody can tell: the revision is compacted, or the visitor lost the right to
  * read these keys.
  */
-async function compareHistory({ client }: ClusterAccess, proof: Proof, signal: AbortSignal): Promise<HistoryComparison | undefined> {
+async function compareHistory(
+  { client }: ClusterAccess,
+  proof: Proof,
+  signal: AbortSignal,
+): Promise<HistoryComparison | undefined> {
   const { revision, keysOnly, hash } = proof;
   const request = { ...parseWireRange(proof.range), revision, keysOnly, limit: provingKeys };
   const read = async (serializable: boolean): Promise<HistoryComparison> => {
-    const { kvs, header } = await client.call(KV.range, { ...request, serializable }, { timeoutMs: clusterCallTimeoutMs, signal });
+    const { kvs, header } = await client.call(
+      KV.range,
+      { ...request, serializable },
+      { timeoutMs: clusterCallTimeoutMs, signal },
+    );
     // A gRPC proxy may send 0.
     const id = header?.clusterId || undefined;
     return { id: id === undefined ? undefined : idToHex(id), isSame: hashKeyValues(kvs, keysOnly) === hash };
@@ -186,4 +210,5 @@ async function compareHistory({ client }: ClusterAccess, proof: Proof, signal: A
   }
 }
 
-const isFutureRevisionError = (error: unknown): boolean => error instanceof RpcError && error.message === errors.futureRev.message;
+const isFutureRevisionError = (error: unknown): boolean =>
+  error instanceof RpcError && error.message === errors.futureRev.message;

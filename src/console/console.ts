@@ -15,7 +15,13 @@ import type { Log } from '../base/log.ts';
 import { utf8Text } from '../base/bytes.ts';
 import type { Client } from '../client/client.ts';
 import { etcdErrorName, WatchCanceledError } from '../client/errors.ts';
-import { type HttpHandler, type HttpRequest, type HttpResponse, readRequestBody, type UpgradeHandler } from '../wire/http.ts';
+import {
+  type HttpHandler,
+  type HttpRequest,
+  type HttpResponse,
+  readRequestBody,
+  type UpgradeHandler,
+} from '../wire/http.ts';
 import { acceptWebSocket, refuseUpgrade } from '../wire/websocket.ts';
 import type { ClusterAccess, LoginCredentials } from './access.ts';
 import { BadRequest } from './bytes.ts';
@@ -23,7 +29,13 @@ import { DownloadTickets } from './downloads.ts';
 import { parseHostHeader, isForwardedByProxy, waitForResponseDrain } from './http.ts';
 import { LoginVerifier } from './login-verifier.ts';
 import { BatchRunScheduler } from './batch-runs.ts';
-import { handleApplyBatch, handleForgetBatch, handleListInterrupted, handlePlanBatch, handleStopBatch } from './methods/batch.ts';
+import {
+  handleApplyBatch,
+  handleForgetBatch,
+  handleListInterrupted,
+  handlePlanBatch,
+  handleStopBatch,
+} from './methods/batch.ts';
 import { handleAuthChange } from './methods/administer.ts';
 import { handleClusterState } from './methods/cluster.ts';
 import { handleChangeFeed } from './methods/feed.ts';
@@ -195,7 +207,8 @@ export class WebConsole {
     }
     const path = request.path.split('?', 1)[0] ?? '';
     if (request.method === 'GET' || request.method === 'HEAD') this.#get(path, request, response);
-    else if (request.method === 'POST' && path.startsWith('/api/')) this.#post(path.slice('/api/'.length), request, response);
+    else if (request.method === 'POST' && path.startsWith('/api/'))
+      this.#post(path.slice('/api/'.length), request, response);
     else fail(response, 405, { error: 'the console takes GET and POST' });
   };
 
@@ -203,7 +216,10 @@ export class WebConsole {
   #refusal(request: HttpRequest): string | undefined {
     const refusal = this.#findRefusalReason(request);
     if (refusal !== undefined)
-      this.#options.log.warn('rejecting a request to the console', { host: request.host, origin: request.headers.get('origin') ?? '' });
+      this.#options.log.warn('rejecting a request to the console', {
+        host: request.host,
+        origin: request.headers.get('origin') ?? '',
+      });
     return refusal;
   }
 
@@ -247,15 +263,26 @@ export class WebConsole {
     readRequestBody(request, consoleRequestBytesMax, (body, aborted) => {
       if (aborted) return;
       if (body === undefined) {
-        fail(response, 413, { error: `this is too large: the console takes at most ${consoleRequestBytesMax / 1024 / 1024} MB at once` });
+        fail(response, 413, {
+          error: `this is too large: the console takes at most ${consoleRequestBytesMax / 1024 / 1024} MB at once`,
+        });
         return;
       }
-      this.#respond(name, body, request, response, signal).catch((error: unknown) => this.#handleError(response, error, mutatingMethods.has(name)));
+      this.#respond(name, body, request, response, signal).catch((error: unknown) =>
+        this.#handleError(response, error, mutatingMethods.has(name)),
+      );
     });
   }
 
-  async #respond(name: string, body: Uint8Array, request: HttpRequest, response: HttpResponse, signal: AbortSignal): Promise<void> {
-    if (!/^application\/json\b/.test(request.headers.get('content-type') ?? '')) throw new BadRequest('the question is no JSON');
+  async #respond(
+    name: string,
+    body: Uint8Array,
+    request: HttpRequest,
+    response: HttpResponse,
+    signal: AbortSignal,
+  ): Promise<void> {
+    if (!/^application\/json\b/.test(request.headers.get('content-type') ?? ''))
+      throw new BadRequest('the question is no JSON');
     let ask: unknown;
     try {
       ask = JSON.parse(utf8Text(body));
@@ -279,16 +306,28 @@ export class WebConsole {
     };
     if (clusterBoundMethods.has(name)) await checkCluster();
     if (name === 'ticket') return succeed(response, { path: await this.#downloads.add(access, ask as never, signal) });
-    const method = Object.hasOwn(methods, name) ? (methods[name as keyof typeof methods] as Method<ConsoleMethodName>) : undefined;
+    const method = Object.hasOwn(methods, name)
+      ? (methods[name as keyof typeof methods] as Method<ConsoleMethodName>)
+      : undefined;
     if (method === undefined) return fail(response, 404, { error: `there is no method ${JSON.stringify(name)}` });
-    if (this.#options.readOnly && mutatingMethods.has(name)) return fail(response, 403, { error: 'this console only reads', reason: 'read-only' });
+    if (this.#options.readOnly && mutatingMethods.has(name))
+      return fail(response, 403, { error: 'this console only reads', reason: 'read-only' });
     const send = async (line: unknown): Promise<void> => {
       if (!response.headSent) response.head(200, { ...commonHeaders, ...streamHeaders });
       if (!response.write(`${JSON.stringify(line)}\n`)) await waitForResponseDrain(response, signal);
       signal.throwIfAborted();
     };
     const { clock } = this.#options;
-    const answer = await method({ access, ask: ask as never, clock, signal, runs: this.#runs, cluster, checkCluster, send });
+    const answer = await method({
+      access,
+      ask: ask as never,
+      clock,
+      signal,
+      runs: this.#runs,
+      cluster,
+      checkCluster,
+      send,
+    });
     if (response.headSent) response.end();
     else succeed(response, answer ?? {});
   }
@@ -327,8 +366,10 @@ export class WebConsole {
 
   async #login(login: Partial<LoginCredentials>, request: HttpRequest, response: HttpResponse): Promise<void> {
     const { name, password } = login;
-    if (typeof name !== 'string' || typeof password !== 'string' || name === '') throw new BadRequest('name and password are missing');
-    if (this.#inFlight >= loginsMax) return fail(response, 429, { error: 'others are logging in just now: try again in a moment' });
+    if (typeof name !== 'string' || typeof password !== 'string' || name === '')
+      throw new BadRequest('name and password are missing');
+    if (this.#inFlight >= loginsMax)
+      return fail(response, 429, { error: 'others are logging in just now: try again in a moment' });
     this.#inFlight++;
     try {
       const token = await this.#logins.tokenFor({ name, password });
@@ -341,7 +382,10 @@ export class WebConsole {
 
   async #me(access: ClusterAccess, signal: AbortSignal): Promise<ConsoleResponse<'me'>> {
     const { readOnly, program } = this.#options;
-    const [visitor, clusterId] = await Promise.all([resolveUserPermissions(access, signal), fetchConnectedClusterId(access, signal)]);
+    const [visitor, clusterId] = await Promise.all([
+      resolveUserPermissions(access, signal),
+      fetchConnectedClusterId(access, signal),
+    ]);
     return {
       user: access.user,
       ...visitor,
@@ -376,9 +420,13 @@ const learnerText =
  * The answer for an error of the visitor or of the cluster; undefined for a fault of the console
  * itself.
  */
-function errorToFailure(error: unknown, isWrite: boolean): { readonly status: number; readonly failure: ConsoleErrorResponse } | undefined {
+function errorToFailure(
+  error: unknown,
+  isWrite: boolean,
+): { readonly status: number; readonly failure: ConsoleErrorResponse } | undefined {
   if (error instanceof BadRequest) return { status: 400, failure: { error: error.message, reason: error.reason } };
-  if (error instanceof ClusterMismatchError) return { status: 409, failure: { error: error.message, reason: 'other-cluster' } };
+  if (error instanceof ClusterMismatchError)
+    return { status: 409, failure: { error: error.message, reason: 'other-cluster' } };
   if (error instanceof WatchCanceledError && error.reason === 'permissionDenied')
     return { status: 403, failure: { error: errors.permissionDenied.message, reason: 'denied' } };
   if (error instanceof WatchCanceledError && needLogin.has(error.reason))
@@ -388,7 +436,8 @@ function errorToFailure(error: unknown, isWrite: boolean): { readonly status: nu
   if (!(error instanceof RpcError)) return undefined;
   const reason = etcdErrorName(error.status);
   if (needLogin.has(reason)) return { status: 401, failure: { error: error.message, reason: 'login' } };
-  if (error.message === errors.permissionDenied.message) return { status: 403, failure: { error: error.message, reason: 'denied' } };
+  if (error.message === errors.permissionDenied.message)
+    return { status: 403, failure: { error: error.message, reason: 'denied' } };
   if (reason === 'notSupportedForLearner') return { status: 502, failure: { error: learnerText } };
   let cause: Error = error;
   while (cause.cause instanceof Error) cause = cause.cause;

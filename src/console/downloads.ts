@@ -46,7 +46,8 @@ export class DownloadTickets {
     const writer = createDownloadWriter(access, download, this.#clock);
     await preflightDownload(access, download, signal);
     const now = this.#clock.mono();
-    for (const [id, ticket] of this.#tickets) if (ticket.untilMs < now || this.#tickets.size >= ticketsMax) this.#tickets.delete(id);
+    for (const [id, ticket] of this.#tickets)
+      if (ticket.untilMs < now || this.#tickets.size >= ticketsMax) this.#tickets.delete(id);
     const ticket = randomBytes(24).toString('base64url');
     this.#tickets.set(ticket, { writer, untilMs: now + ticketMs });
     return `/download/${ticket}`;
@@ -64,15 +65,19 @@ async function preflightDownload(access: ClusterAccess, download: DownloadReques
   if (download.what === 'snapshot') await connectToMemberById(access, download.member);
   else if (download.what === 'export') {
     const [first] = download.ranges;
-    if (first !== undefined) await readRangeWithStaleFallback(access, { ...parseWireRange(first), limit: 1, keysOnly: true }, signal);
-    if (await isClusterLeaderless(access, { timeoutMs: clusterCallTimeoutMs, signal })) await refuseLeased(access, parseRanges(download.ranges), signal);
+    if (first !== undefined)
+      await readRangeWithStaleFallback(access, { ...parseWireRange(first), limit: 1, keysOnly: true }, signal);
+    if (await isClusterLeaderless(access, { timeoutMs: clusterCallTimeoutMs, signal }))
+      await refuseLeased(access, parseRanges(download.ranges), signal);
   } else {
     const request = { key: parseJsonBytes(download.key, 'the key'), revision: download.revision ?? 0, countOnly: true };
-    if ((await readRangeWithStaleFallback(access, request, signal)).count === 0) throw new BadRequest('there is no such key any more');
+    if ((await readRangeWithStaleFallback(access, request, signal)).count === 0)
+      throw new BadRequest('there is no such key any more');
   }
 }
 
-const parseRanges = (ranges: unknown): readonly WireRange[] => mergeOverlappingRanges(requireArrayField(ranges, 'ranges', rangesMax).map(parseWireRange));
+const parseRanges = (ranges: unknown): readonly WireRange[] =>
+  mergeOverlappingRanges(requireArrayField(ranges, 'ranges', rangesMax).map(parseWireRange));
 
 /**
  * An export has the lifetime of each lease, which members tell only while there is a leader.
@@ -141,7 +146,13 @@ function writeDownloadHeaders(response: HttpResponse, name: string): void {
   });
 }
 
-async function sendSnapshot(access: ClusterAccess, id: string, clock: Clock, response: HttpResponse, signal: AbortSignal): Promise<void> {
+async function sendSnapshot(
+  access: ClusterAccess,
+  id: string,
+  clock: Clock,
+  response: HttpResponse,
+  signal: AbortSignal,
+): Promise<void> {
   const { client, name } = await connectToMemberById(access, id);
   const { stream } = await client.connection.stream(Maintenance.snapshot, { signal });
   await new Promise<void>((resolve, reject) => {
@@ -174,14 +185,22 @@ async function sendExport(
   response: HttpResponse,
   signal: AbortSignal,
 ): Promise<void> {
-  const { header } = await readRangeWithStaleFallback(access, { key: ranges[0]?.key ?? new Uint8Array(1), countOnly: true }, signal);
+  const { header } = await readRangeWithStaleFallback(
+    access,
+    { key: ranges[0]?.key ?? new Uint8Array(1), countOnly: true },
+    signal,
+  );
   const revision = header?.revision ?? 0;
   const ttls = new Map<bigint, number>();
   const ttlOf = async (lease: bigint): Promise<number> => {
     if (lease === 0n) return 0;
     let ttl = ttls.get(lease);
     if (ttl === undefined) {
-      ttl = Math.max(0, (await access.client.call(Lease.leaseTimeToLive, { ID: lease }, { timeoutMs: clusterCallTimeoutMs, signal })).grantedTTL);
+      ttl = Math.max(
+        0,
+        (await access.client.call(Lease.leaseTimeToLive, { ID: lease }, { timeoutMs: clusterCallTimeoutMs, signal }))
+          .grantedTTL,
+      );
       ttls.set(lease, ttl);
     }
     return ttl;

@@ -25,7 +25,15 @@ export function parseHostHeader(host: string): string {
  * Headers that proxies add. No page can make a browser send them, and a visitor who adds them only
  * loses rights.
  */
-const proxyHeaders = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto', 'x-forwarded-server', 'x-real-ip', 'via'];
+const proxyHeaders = [
+  'forwarded',
+  'x-forwarded-for',
+  'x-forwarded-host',
+  'x-forwarded-proto',
+  'x-forwarded-server',
+  'x-real-ip',
+  'via',
+];
 
 /** Whether a proxy forwarded the request. Then its address is the proxy's, not the visitor's. */
 export function isForwardedByProxy({ headers }: Pick<HttpRequest, 'headers'>): boolean {

@@ -82,7 +82,10 @@ export class InterruptedBatchStore {
 
   /** Bytes that may still be copied. */
   get room(): number {
-    return this.#kept.reduce((room, { copies, incompleteBytes }) => room - (copies?.bytes ?? 0) - incompleteBytes, copiedBytesMax);
+    return this.#kept.reduce(
+      (room, { copies, incompleteBytes }) => room - (copies?.bytes ?? 0) - incompleteBytes,
+      copiedBytesMax,
+    );
   }
 
   /**
@@ -105,4 +108,5 @@ export class InterruptedBatchStore {
   }
 }
 
-const matchesUserAndPlan = ({ change }: RetainedBatchWithCopies, user: string, plan: string): boolean => change.user === user && change.plan === plan;
+const matchesUserAndPlan = ({ change }: RetainedBatchWithCopies, user: string, plan: string): boolean =>
+  change.user === user && change.plan === plan;

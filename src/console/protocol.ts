@@ -208,7 +208,12 @@ export interface LeaseSummary {
 export interface LockSummary {
   readonly name: JsonBytes;
   /** The first one holds the lock, or leads. The others wait in this order. */
-  readonly holders: readonly { readonly key: JsonBytes; readonly lease: string; readonly ttl: number; readonly value: JsonBytes }[];
+  readonly holders: readonly {
+    readonly key: JsonBytes;
+    readonly lease: string;
+    readonly ttl: number;
+    readonly value: JsonBytes;
+  }[];
 }
 
 export interface ConsolePermission {
@@ -258,7 +263,12 @@ export type AdminOperation =
   | { readonly what: 'promote-member'; readonly member: string }
   | { readonly what: 'remove-member'; readonly member: string }
   /** Refused when other keys than these are attached to the lease now. */
-  | { readonly what: 'revoke-lease'; readonly lease: string; readonly keys: readonly JsonBytes[]; readonly keyCount: number };
+  | {
+      readonly what: 'revoke-lease';
+      readonly lease: string;
+      readonly keys: readonly JsonBytes[];
+      readonly keyCount: number;
+    };
 
 /** A value that the page showed. */
 export interface DisplayedKeyRevision {
@@ -341,7 +351,12 @@ export interface InterruptedBatch {
 /** A change of users, roles or permissions. */
 export type AuthChangeRequest =
   /** With a permission, the user gets it from a new role of the same name. */
-  | { readonly what: 'add-user'; readonly name: string; readonly password: string; readonly permission?: ConsolePermission | undefined }
+  | {
+      readonly what: 'add-user';
+      readonly name: string;
+      readonly password: string;
+      readonly permission?: ConsolePermission | undefined;
+    }
   | { readonly what: 'delete-user'; readonly name: string }
   | { readonly what: 'set-password'; readonly name: string; readonly password: string }
   | { readonly what: 'give-role' | 'take-role'; readonly name: string; readonly role: string }
@@ -356,16 +371,34 @@ export type AuthChangeRequest =
 export interface ConsoleMethods {
   me: { ask: object; answer: CurrentUserInfo };
   folder: {
-    ask: { readonly within: JsonKeyRange; readonly prefix: JsonBytes; readonly separator: string; readonly limit?: number | undefined };
+    ask: {
+      readonly within: JsonKeyRange;
+      readonly prefix: JsonBytes;
+      readonly separator: string;
+      readonly limit?: number | undefined;
+    };
     answer: PrefixListPage;
   };
-  counts: { ask: { readonly ranges: readonly AccessRange[] }; answer: { readonly counts: readonly KeyCountAtRevision[] } };
+  counts: {
+    ask: { readonly ranges: readonly AccessRange[] };
+    answer: { readonly counts: readonly KeyCountAtRevision[] };
+  };
   key: {
     ask: { readonly key: JsonBytes; readonly revision?: number | undefined };
-    answer: { readonly pair?: JsonKeyValue | undefined; readonly revision: number; readonly ttl?: number | undefined; readonly kind: ValueKind };
+    answer: {
+      readonly pair?: JsonKeyValue | undefined;
+      readonly revision: number;
+      readonly ttl?: number | undefined;
+      readonly kind: ValueKind;
+    };
   };
   render: {
-    ask: { readonly value: JsonBytes; readonly as: ServerDecodedFormat; readonly schema?: string | undefined; readonly type?: string | undefined };
+    ask: {
+      readonly value: JsonBytes;
+      readonly as: ServerDecodedFormat;
+      readonly schema?: string | undefined;
+      readonly type?: string | undefined;
+    };
     answer: { readonly json: string };
   };
   /** The message types of a `.proto` file. */
@@ -432,7 +465,10 @@ export interface ConsoleMethods {
     ask: { readonly after?: string | undefined };
     answer: { readonly leases: readonly LeaseSummary[]; readonly total: number; readonly next?: string | undefined };
   };
-  locks: { ask: object; answer: { readonly locks: readonly LockSummary[]; readonly looked: number; readonly leases: number } };
+  locks: {
+    ask: object;
+    answer: { readonly locks: readonly LockSummary[]; readonly looked: number; readonly leases: number };
+  };
   users: {
     ask: object;
     answer: {

@@ -34,7 +34,11 @@ const leaderlessUntil = new WeakMap<ClusterAccess, number>();
 const lastReadHadQuorum = new WeakSet<ClusterAccess>();
 
 /** Reads linearizably; if the cluster has no leader, reads what one member has. */
-export async function readRangeWithStaleFallback(access: ClusterAccess, request: MessageInit<RangeRequest>, signal?: AbortSignal): Promise<RangeResponse> {
+export async function readRangeWithStaleFallback(
+  access: ClusterAccess,
+  request: MessageInit<RangeRequest>,
+  signal?: AbortSignal,
+): Promise<RangeResponse> {
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
   const serializable = { ...request, serializable: true };
   // When there is a leader again, a member may still be behind what the page has shown.
@@ -42,7 +46,10 @@ export async function readRangeWithStaleFallback(access: ClusterAccess, request:
     return access.client.call(KV.range, serializable, options);
   try {
     const read = access.client.call(KV.range, request, options);
-    if (!lastReadHadQuorum.has(access) && (await Promise.race([read.then(() => false), isClusterLeaderless(access, options)])))
+    if (
+      !lastReadHadQuorum.has(access) &&
+      (await Promise.race([read.then(() => false), isClusterLeaderless(access, options)]))
+    )
       throw new RpcError(errors.noLeader);
     const answer = await read;
     lastReadHadQuorum.add(access);
@@ -68,7 +75,11 @@ export async function readRangeWithStaleFallback(access: ClusterAccess, request:
 /** Whether a read was not answered, or only a learner could answer it. */
 function isWithoutQuorum(error: unknown): boolean {
   if (!(error instanceof RpcError)) return false;
-  return error.code === Code.DeadlineExceeded || error.code === Code.Unavailable || etcdErrorName(error.status) === 'notSupportedForLearner';
+  return (
+    error.code === Code.DeadlineExceeded ||
+    error.code === Code.Unavailable ||
+    etcdErrorName(error.status) === 'notSupportedForLearner'
+  );
 }
 
 export interface KeyValuePage {
@@ -95,7 +106,12 @@ export async function* readRangePages(
     try {
       page = await readRangeWithStaleFallback(access, { ...range, key, limit, revision, keysOnly }, signal);
     } catch (error) {
-      if (revision === 0 || options.revision !== undefined || !(error instanceof RpcError) || error.message !== errors.compacted.message)
+      if (
+        revision === 0 ||
+        options.revision !== undefined ||
+        !(error instanceof RpcError) ||
+        error.message !== errors.compacted.message
+      )
         throw error;
       revision = 0;
       continue;

@@ -11,6 +11,8 @@ export interface NamedMember {
 }
 
 export function formatNewMemberFlags({ id, peerUrls }: NamedMember, members: readonly NamedMember[]): string {
-  const initial = members.flatMap((m) => m.peerUrls.map((url) => `${m.id === id ? namePlaceholder : m.name || m.id}=${url}`));
+  const initial = members.flatMap((m) =>
+    m.peerUrls.map((url) => `${m.id === id ? namePlaceholder : m.name || m.id}=${url}`),
+  );
   return `--name ${namePlaceholder} --initial-advertise-peer-urls '${peerUrls.join(',')}' --initial-cluster '${initial.join(',')}' --initial-cluster-state existing`;
 }

@@ -17,7 +17,11 @@ const bignumBytesMax = 1024;
 
 /** How byte strings are shown. `text`: as text if they are UTF-8, otherwise as base64. */
 type BytesAs = 'text' | 'base64' | 'base64url' | 'hex';
-const encodings: Readonly<Record<number, BytesAs>> = { [Tag.Base64Url]: 'base64url', [Tag.Base64]: 'base64', [Tag.Hex]: 'hex' };
+const encodings: Readonly<Record<number, BytesAs>> = {
+  [Tag.Base64Url]: 'base64url',
+  [Tag.Base64]: 'base64',
+  [Tag.Hex]: 'hex',
+};
 
 /** Whether a value begins with the tag "self-described CBOR". */
 export function isCbor(value: Uint8Array): boolean {
@@ -124,7 +128,8 @@ class CborReader {
     if (tag !== Tag.Bignum && tag !== Tag.NegativeBignum) return this.item(depth, encodings[tag] ?? bytesAs);
     const [major, info] = this.#head();
     const bytes = major === Major.Bytes ? this.#string(major, info) : undefined;
-    if (bytes === undefined || bytes.length > bignumBytesMax) throw new ProtoDecodeError('invalid CBOR: a bignum is malformed or too long');
+    if (bytes === undefined || bytes.length > bignumBytesMax)
+      throw new ProtoDecodeError('invalid CBOR: a bignum is malformed or too long');
     const magnitude = BigInt(`0x0${bytes.toString('hex')}`);
     return narrowBigint(tag === Tag.Bignum ? magnitude : -1n - magnitude);
   }

@@ -40,7 +40,9 @@ export function toEditableValue(value: Uint8Array, decoded: DecodedValue): Edita
       const text = `${indentedJson(decoded.json())}\n`;
       const bytesOf = (changed: string): Uint8Array => encodeMsgpack(parseJsonTree(changed));
       const exact = { text, ending: '.json', bytesOf };
-      return equalBytes(bytesOf(text), value) ? exact : { ...exact, readOnly: 'this MessagePack has more than JSON can say' };
+      return equalBytes(bytesOf(text), value)
+        ? exact
+        : { ...exact, readOnly: 'this MessagePack has more than JSON can say' };
     }
     default:
       return { text: `${decoded.text()}\n`, ending: '.yaml', readOnly: readOnly[decoded.form], bytesOf: () => value };

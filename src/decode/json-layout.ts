@@ -21,7 +21,10 @@ export function compactJson(text: string): string {
 
 /** Puts a JSON text on one line with a space after each comma and colon, as Python does. */
 export function spacedJson(text: string): string {
-  return compactJson(text).replace(/("[^"\\]*(?:\\.[^"\\]*)*")|[,:]/g, (t, quoted: string | undefined) => quoted ?? `${t} `);
+  return compactJson(text).replace(
+    /("[^"\\]*(?:\\.[^"\\]*)*")|[,:]/g,
+    (t, quoted: string | undefined) => quoted ?? `${t} `,
+  );
 }
 
 /** Puts each item of a JSON text on its own line. */
@@ -39,7 +42,8 @@ const [quote, backslash, comma, colon] = [0x22, 0x5c, 0x2c, 0x3a];
 export const isJsonOpenBracket = (c: number): boolean => c === 0x7b || c === 0x5b;
 export const isJsonCloseBracket = (c: number): boolean => c === 0x7d || c === 0x5d;
 const isWhitespace = (c: number): boolean => c === 0x20 || (c >= 9 && c <= 13);
-const isPunctuation = (c: number): boolean => c === comma || c === colon || isJsonOpenBracket(c) || isJsonCloseBracket(c);
+const isPunctuation = (c: number): boolean =>
+  c === comma || c === colon || isJsonOpenBracket(c) || isJsonCloseBracket(c);
 
 /** The position of the next token, or the end of the text. */
 export function skipJsonWhitespace(text: string, at: number): number {
@@ -123,7 +127,14 @@ class WhitespaceStyle {
   between(before: number, sign: number): string {
     if (before === 0) return '';
     const exact = this.#most(before * 128 + sign);
-    if (exact !== undefined || isJsonCloseBracket(sign) || sign === comma || sign === colon || isJsonOpenBracket(before)) return exact ?? '';
+    if (
+      exact !== undefined ||
+      isJsonCloseBracket(sign) ||
+      sign === comma ||
+      sign === colon ||
+      isJsonOpenBracket(before)
+    )
+      return exact ?? '';
     // A text with one item has no comma, so take the whitespace after its colons.
     return this.#most(before * 128) ?? this.#most((before === comma ? colon : comma) * 128) ?? '';
   }
@@ -145,7 +156,11 @@ export function restoreJsonWhitespace(original: string, laidOut: string, changed
   let head = 0;
   while (head < shorter && laidOut.charCodeAt(head) === changed.charCodeAt(head)) head++;
   let tail = 0;
-  while (tail < shorter - head && laidOut.charCodeAt(laidOut.length - 1 - tail) === changed.charCodeAt(changed.length - 1 - tail)) tail++;
+  while (
+    tail < shorter - head &&
+    laidOut.charCodeAt(laidOut.length - 1 - tail) === changed.charCodeAt(changed.length - 1 - tail)
+  )
+    tail++;
 
   // Both texts have the same tokens, so step through them together.
   let [at, there] = [skipJsonWhitespace(original, 0), skipJsonWhitespace(laidOut, 0)];
@@ -176,5 +191,9 @@ export function restoreJsonWhitespace(original: string, laidOut: string, changed
     before = sign;
     from = skipJsonWhitespace(changed, next);
   }
-  return out + (at < original.length ? blanks.between(before, punctuationAt(original, at)) : original.slice(end, at)) + original.slice(at);
+  return (
+    out +
+    (at < original.length ? blanks.between(before, punctuationAt(original, at)) : original.slice(end, at)) +
+    original.slice(at)
+  );
 }

@@ -85,7 +85,10 @@ export function stringifyDecodedJson(content: unknown): string {
     if (Array.isArray(v)) return within(v, () => `[${v.map(json).join(',')}]`);
     if (typeof v === 'object' && v !== null) {
       const fields = v instanceof Map ? [...(v as Map<unknown, unknown>)] : Object.entries(v);
-      return within(v, () => `{${fields.map(([name, item]) => `${JSON.stringify(nameOf(name))}:${json(item)}`).join(',')}}`);
+      return within(
+        v,
+        () => `{${fields.map(([name, item]) => `${JSON.stringify(nameOf(name))}:${json(item)}`).join(',')}}`,
+      );
     }
     if (typeof v === 'bigint') return String(v);
     if (typeof v === 'number' && !Number.isFinite(v)) return `"${v}"`;

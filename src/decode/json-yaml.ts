@@ -82,7 +82,8 @@ export function* jsonToYamlChunks(json: string, length: number): Generator<strin
     const first = json.charCodeAt(at);
     const indent = inner === undefined ? '' : `${inner.indent}  `;
     const content = isJsonOpenBracket(first) ? skipJsonWhitespace(json, end) : 0;
-    if (!isJsonOpenBracket(first)) out += `${inner === undefined ? '' : ' '}${scalar(json.slice(at, end), indent === '' ? '  ' : indent)}`;
+    if (!isJsonOpenBracket(first))
+      out += `${inner === undefined ? '' : ' '}${scalar(json.slice(at, end), indent === '' ? '  ' : indent)}`;
     else if (isJsonCloseBracket(json.charCodeAt(content))) {
       out += `${inner === undefined ? '' : ' '}${first === brace ? '{}' : '[]'}`;
       end = content + 1;

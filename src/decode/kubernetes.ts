@@ -73,7 +73,9 @@ export function decodeKubernetes(value: Uint8Array): Json {
     } else if (tag === 0x12) raw = envelope.bytes();
     else envelope.skip(tag);
   }
-  const place = Object.hasOwn(schema.kinds, `${apiVersion}/${kind}`) ? schema.kinds[`${apiVersion}/${kind}`] : undefined;
+  const place = Object.hasOwn(schema.kinds, `${apiVersion}/${kind}`)
+    ? schema.kinds[`${apiVersion}/${kind}`]
+    : undefined;
   if (place === undefined) throw new ProtoDecodeError(`${apiVersion} ${kind} is not known here`);
   const reader = new ProtoReader(raw);
   return { apiVersion, kind, ...readMessage(place, reader, raw.length) };

@@ -9,6 +9,7 @@ const [lineFeed, carriageReturn] = [10, 13];
  */
 export function stripAddedFinalNewline(before: Uint8Array, saved: Uint8Array): Uint8Array {
   if (before.length === 0 || before.at(-1) === lineFeed || saved.at(-1) !== lineFeed) return saved;
-  const isDos = saved.at(-2) === carriageReturn && before.at(-1) !== carriageReturn && asBuffer(before).includes('\r\n');
+  const isDos =
+    saved.at(-2) === carriageReturn && before.at(-1) !== carriageReturn && asBuffer(before).includes('\r\n');
   return saved.subarray(0, isDos ? -2 : -1);
 }

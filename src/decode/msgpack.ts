@@ -100,7 +100,8 @@ class MsgpackReader {
   #extension(length: number): unknown {
     const type = this.#take(1).readInt8();
     const data = this.#take(length);
-    if (type !== -1) return new Map<string, unknown>([...Object.entries({ extension: type, data: data.toString('base64') })]);
+    if (type !== -1)
+      return new Map<string, unknown>([...Object.entries({ extension: type, data: data.toString('base64') })]);
     const [seconds, nanos] =
       length === 4
         ? [data.readUInt32BE(), 0]
@@ -136,7 +137,12 @@ export function encodeMsgpack(content: JsonTree): Uint8Array {
     if (size > 0) bytes.writeUIntBE(value, 1, size);
     writer.raw(bytes.subarray(0, 1 + size));
   };
-  const sized = (length: number, small: number, smallMax: number, [first8, first16, first32]: readonly [number, number, number]): void => {
+  const sized = (
+    length: number,
+    small: number,
+    smallMax: number,
+    [first8, first16, first32]: readonly [number, number, number],
+  ): void => {
     if (length <= smallMax) head(small | length, 0, 0);
     else if (length < 0x100 && first8 !== 0) head(first8, 1, length);
     else if (length < 0x10000) head(first16, 2, length);
@@ -151,7 +157,8 @@ export function encodeMsgpack(content: JsonTree): Uint8Array {
       [0xd2, 4],
     ] as const)
       if (n < 0n && BigInt.asIntN(size * 8, n) === n) return head(first, size, Number(BigInt.asUintN(size * 8, n)));
-    if (BigInt.asUintN(64, n) !== n && BigInt.asIntN(64, n) !== n) throw new ProtoDecodeError(`${n} is too large for MessagePack`);
+    if (BigInt.asUintN(64, n) !== n && BigInt.asIntN(64, n) !== n)
+      throw new ProtoDecodeError(`${n} is too large for MessagePack`);
     bytes[0] = n < 0n ? 0xd3 : 0xcf;
     bytes.writeBigUInt64BE(BigInt.asUintN(64, n), 1);
     writer.raw(bytes);

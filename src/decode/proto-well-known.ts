@@ -68,5 +68,7 @@ export function wellKnownTypeToJson(type: string, message: Json): unknown {
       return kind === undefined || kind === 'null_value' ? null : message[kind];
     }
   }
-  return /^(Double|Float|U?Int(32|64)|Bool|String|Bytes)Value$/.test(name) ? (message['value'] ?? emptyValues[name] ?? 0) : message;
+  return /^(Double|Float|U?Int(32|64)|Bool|String|Bytes)Value$/.test(name)
+    ? (message['value'] ?? emptyValues[name] ?? 0)
+    : message;
 }

@@ -18,7 +18,20 @@ const namesMax = 20;
 export class ProtoSchemaError extends Error {}
 
 const scalars: ReadonlySet<string> = new Set([
-  ...['double', 'float', 'int32', 'int64', 'uint32', 'uint64', 'sint32', 'sint64', 'fixed32', 'fixed64', 'sfixed32', 'sfixed64'],
+  ...[
+    'double',
+    'float',
+    'int32',
+    'int64',
+    'uint32',
+    'uint64',
+    'sint32',
+    'sint64',
+    'fixed32',
+    'fixed64',
+    'sfixed32',
+    'sfixed64',
+  ],
   ...['bool', 'string', 'bytes'],
 ]);
 
@@ -67,7 +80,8 @@ class Parser {
 
   #expect(wanted: string): void {
     const word = this.#next();
-    if (word !== wanted) throw new ProtoSchemaError(`the schema has ${JSON.stringify(word)} where ${JSON.stringify(wanted)} is awaited`);
+    if (word !== wanted)
+      throw new ProtoSchemaError(`the schema has ${JSON.stringify(word)} where ${JSON.stringify(wanted)} is awaited`);
   }
 
   /**
@@ -90,7 +104,8 @@ class Parser {
     if (negative) this.#at++;
     const word = this.#next();
     const value = Number(word);
-    if (!Number.isSafeInteger(value)) throw new ProtoSchemaError(`the schema has ${JSON.stringify(word)} where a number is awaited`);
+    if (!Number.isSafeInteger(value))
+      throw new ProtoSchemaError(`the schema has ${JSON.stringify(word)} where a number is awaited`);
     return negative ? -value : value;
   }
 
@@ -176,10 +191,13 @@ export function decodeProto(value: Uint8Array, schema: string, type: string): un
 export function createProtoDecoder(schema: string, type?: string): (value: Uint8Array) => unknown {
   const parsed = parse(schema);
   const names = [...parsed.messages.keys()];
-  const fitting = type === undefined ? names : parsed.messages.has(type) ? [type] : names.filter((name) => name.endsWith(`.${type}`));
+  const fitting =
+    type === undefined ? names : parsed.messages.has(type) ? [type] : names.filter((name) => name.endsWith(`.${type}`));
   const [name] = fitting;
-  if (name === undefined) throw new ProtoSchemaError(type === undefined ? 'the schema has no message' : `the schema has no message ${type}`);
-  if (fitting.length > 1) throw new ProtoSchemaError(`the schema has several messages: name one of ${fitting.slice(0, namesMax).join(', ')}`);
+  if (name === undefined)
+    throw new ProtoSchemaError(type === undefined ? 'the schema has no message' : `the schema has no message ${type}`);
+  if (fitting.length > 1)
+    throw new ProtoSchemaError(`the schema has several messages: name one of ${fitting.slice(0, namesMax).join(', ')}`);
   const known = parse(wellKnownTypesSchema);
   for (const [type, fields] of known.messages) if (!parsed.messages.has(type)) parsed.messages.set(type, fields);
   for (const [type, values] of known.enums) if (!parsed.enums.has(type)) parsed.enums.set(type, values);
@@ -233,7 +251,8 @@ class Decoder {
     }
     const list = (out[name] ??= []) as unknown[];
     const packed =
-      wire === 2 && (type === 'string' || type === 'bytes' ? false : scalars.has(type) || this.#enumName(scope, type) !== undefined);
+      wire === 2 &&
+      (type === 'string' || type === 'bytes' ? false : scalars.has(type) || this.#enumName(scope, type) !== undefined);
     if (!packed) {
       list.push(this.#value(scope, type, wire));
       return;

@@ -3,9 +3,21 @@ import { isUtf8 } from 'node:buffer';
 import { ProtoDecodeError } from '../api/proto-io.ts';
 import { utf8Text } from '../base/bytes.ts';
 import { decodeCbor, isCbor } from './cbor.ts';
-import { skipJsonWhitespace, isJsonCloseBracket, compactJson, indentedJson, isJsonOpenBracket, jsonTokenEnd } from './json-layout.ts';
+import {
+  skipJsonWhitespace,
+  isJsonCloseBracket,
+  compactJson,
+  indentedJson,
+  isJsonOpenBracket,
+  jsonTokenEnd,
+} from './json-layout.ts';
 import { validateJson, stringifyDecodedJson } from './json-text.ts';
-import { decodeKubernetes, type KubernetesEncryptionInfo, isKubernetesProtobuf, parseKubernetesEncryption } from './kubernetes.ts';
+import {
+  decodeKubernetes,
+  type KubernetesEncryptionInfo,
+  isKubernetesProtobuf,
+  parseKubernetesEncryption,
+} from './kubernetes.ts';
 import { decodeMsgpack } from './msgpack.ts';
 import { createProtoDecoder } from './proto.ts';
 import { parseYaml, formatAsYaml } from './yaml-text.ts';
@@ -68,7 +80,8 @@ function checkDepth(json: string): string {
   let depth = 0;
   for (let at = skipJsonWhitespace(json, 0); at < json.length; at = skipJsonWhitespace(json, jsonTokenEnd(json, at))) {
     if (isJsonCloseBracket(json.charCodeAt(at))) depth--;
-    else if (isJsonOpenBracket(json.charCodeAt(at)) && ++depth > depthMax) throw new ProtoDecodeError('the value nests too deep');
+    else if (isJsonOpenBracket(json.charCodeAt(at)) && ++depth > depthMax)
+      throw new ProtoDecodeError('the value nests too deep');
   }
   return json;
 }
@@ -161,12 +174,19 @@ function autoDecode(value: Uint8Array): DecodedValue {
   const stored = decodeApiServerValue(value);
   if (stored !== undefined) return stored;
   if (!isUtf8(value) || value.includes(0)) {
-    const content = firstSuccessfulDecode(value, value.length <= parsedMax ? [allowFinalNewline(decodeMsgpackMap)] : []);
+    const content = firstSuccessfulDecode(
+      value,
+      value.length <= parsedMax ? [allowFinalNewline(decodeMsgpackMap)] : [],
+    );
     if (content === undefined) throw new ProtoDecodeError('it is neither text nor of another form that is known');
     return content;
   }
   const all = utf8Text(value);
-  const decoders = /^\s*[[{]/.test(all) ? [json] : /^(---\s*$|[\w./-]+:(\s|$))/m.test(all) && all.trim().includes('\n') ? [yaml] : [];
+  const decoders = /^\s*[[{]/.test(all)
+    ? [json]
+    : /^(---\s*$|[\w./-]+:(\s|$))/m.test(all) && all.trim().includes('\n')
+      ? [yaml]
+      : [];
   return (value.length <= parsedMax ? firstSuccessfulDecode(value, decoders) : undefined) ?? text(value);
 }
 

@@ -8,10 +8,15 @@ import { networkInterfaces } from 'node:os';
 export interface RouteTableSources {
   /** @throws when the file does not exist */
   readonly readFile: (path: string) => string;
-  readonly interfaces: () => Readonly<Record<string, readonly { readonly family: string; readonly address: string }[] | undefined>>;
+  readonly interfaces: () => Readonly<
+    Record<string, readonly { readonly family: string; readonly address: string }[] | undefined>
+  >;
 }
 
-const systemRouteSources: RouteTableSources = { readFile: (path) => readFileSync(path, 'latin1'), interfaces: networkInterfaces };
+const systemRouteSources: RouteTableSources = {
+  readFile: (path) => readFileSync(path, 'latin1'),
+  interfaces: networkInterfaces,
+};
 
 /** `RTF_REJECT`: marks a destination as unreachable. */
 const routeRejectFlag = 0x200;
@@ -22,7 +27,8 @@ const routeRejectFlag = 0x200;
  * default routes, the last one counts. Source: etcd's `pkg/netutil`, "GetDefaultHost", which reads
  * the same tables from the kernel by netlink.
  */
-export function findDefaultRouteAddress({ readFile, interfaces }: RouteTableSources = systemRouteSources): string | undefined {
+export function findDefaultRouteAddress({ readFile, interfaces }: RouteTableSources = systemRouteSources):
+  string | undefined {
   const rows = (path: string): string[][] => {
     try {
       return readFile(path)
@@ -33,11 +39,14 @@ export function findDefaultRouteAddress({ readFile, interfaces }: RouteTableSour
     }
   };
   // Columns: interface, destination, gateway, flags, references, uses, metric, mask.
-  const v4 = rows('/proc/net/route').findLast((r) => r[1] === '00000000' && r[7] === '00000000' && (Number(`0x${r[3]}`) & routeRejectFlag) === 0);
+  const v4 = rows('/proc/net/route').findLast(
+    (r) => r[1] === '00000000' && r[7] === '00000000' && (Number(`0x${r[3]}`) & routeRejectFlag) === 0,
+  );
   // Columns: destination, its prefix length, source, its prefix length, next hop, metric,
   // references, uses, flags, interface.
   const v6 = rows('/proc/net/ipv6_route').findLast(
-    (r) => /^0{32}$/.test(r[0] ?? '') && r[1] === '00' && (Number(`0x${r[8]}`) & routeRejectFlag) === 0 && r[9] !== 'lo',
+    (r) =>
+      /^0{32}$/.test(r[0] ?? '') && r[1] === '00' && (Number(`0x${r[8]}`) & routeRejectFlag) === 0 && r[9] !== 'lo',
   );
   const addressOf = (name: string | undefined, family: string): string | undefined => {
     try {

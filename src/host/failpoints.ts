@@ -17,14 +17,53 @@ import type { FailpointController } from '../base/failpoint.ts';
 
 /** etcd's failpoints, and additional ones in tsetcd's own store. */
 export const failpointNames: readonly string[] = [
-  ...['raftBeforeLeaderSend', 'raftBeforeFollowerSend', 'raftBeforeSave', 'raftAfterSave', 'raftBeforeSaveSnap', 'raftAfterSaveSnap'],
-  ...['raftBeforeWALSaveSnaphot', 'raftAfterWALRelease', 'raftBeforeApplySnap', 'raftAfterApplySnap', 'raftBeforeAdvance'],
-  ...['raftDropHeartbeat', 'applyBeforeOpenSnapshot', 'applyAfterOpenSnapshot', 'beforeApplyOneEntryNormal', 'beforeApplyOneConfChange'],
-  ...['beforePublishing', 'walBeforeSync', 'walAfterSync', 'beforeCommit', 'afterCommit', 'beforeStartDBTxn', 'afterStartDBTxn'],
+  ...[
+    'raftBeforeLeaderSend',
+    'raftBeforeFollowerSend',
+    'raftBeforeSave',
+    'raftAfterSave',
+    'raftBeforeSaveSnap',
+    'raftAfterSaveSnap',
+  ],
+  ...[
+    'raftBeforeWALSaveSnaphot',
+    'raftAfterWALRelease',
+    'raftBeforeApplySnap',
+    'raftAfterApplySnap',
+    'raftBeforeAdvance',
+  ],
+  ...[
+    'raftDropHeartbeat',
+    'applyBeforeOpenSnapshot',
+    'applyAfterOpenSnapshot',
+    'beforeApplyOneEntryNormal',
+    'beforeApplyOneConfChange',
+  ],
+  ...[
+    'beforePublishing',
+    'walBeforeSync',
+    'walAfterSync',
+    'beforeCommit',
+    'afterCommit',
+    'beforeStartDBTxn',
+    'afterStartDBTxn',
+  ],
   ...['commitBeforePreCommitHook', 'commitAfterPreCommitHook', 'beforeWritebackBuf', 'afterWritebackBuf'],
-  ...['compactBeforeCommitScheduledCompact', 'compactAfterCommitScheduledCompact', 'compactBeforeCommitBatch', 'compactAfterCommitBatch'],
+  ...[
+    'compactBeforeCommitScheduledCompact',
+    'compactAfterCommitScheduledCompact',
+    'compactBeforeCommitBatch',
+    'compactAfterCommitBatch',
+  ],
   ...['compactAfterAcquiredBatchTxLock', 'compactBeforeSetFinishedCompact', 'compactAfterSetFinishedCompact'],
-  ...['defragBeforeCopy', 'defragBeforeRename', 'defragOpenFileError', 'defragdbFail', 'beforeSendWatchResponse', 'beforeRangeStreamChunk'],
+  ...[
+    'defragBeforeCopy',
+    'defragBeforeRename',
+    'defragOpenFileError',
+    'defragdbFail',
+    'beforeSendWatchResponse',
+    'beforeRangeStreamChunk',
+  ],
   ...['beforeCheckpointInLeaseRenew', 'beforeServeHTTPLeaseRenew', 'beforeLookupWhenLeaseTimeToLive'],
   ...['beforeLookupWhenForwardLeaseTimeToLive', 'afterIsMemberExist'],
   ...['checkpointBeforePages', 'checkpointBeforePublish', 'checkpointAfterPublish'],
@@ -154,7 +193,8 @@ export class Failpoints implements FailpointController {
 
   hit(name: string): string | undefined {
     const term = this.#run(name);
-    if (term?.action === 'sleep') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, parseSleepMs(term.value));
+    if (term?.action === 'sleep')
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, parseSleepMs(term.value));
     return term?.action === 'return' ? (term.value ?? '') : undefined;
   }
 
@@ -200,7 +240,12 @@ export function createFailpointServer(points: Failpoints): Server {
   });
 }
 
-function handleFailpointRequest(points: Failpoints, request: IncomingMessage, response: ServerResponse, body: string): void {
+function handleFailpointRequest(
+  points: Failpoints,
+  request: IncomingMessage,
+  response: ServerResponse,
+  body: string,
+): void {
   const reply = (status: number, text: string): void => {
     response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8' });
     response.end(text);

@@ -38,5 +38,7 @@ export function limitMallocRetention(ffi: MallocFfi | undefined = loadExecutable
 }
 
 function loadExecutableFfi(): MallocFfi | undefined {
-  return readEmbeddedAsset('workers/disk.cjs') === undefined ? undefined : (process.getBuiltinModule('node:ffi') as unknown as MallocFfi);
+  return readEmbeddedAsset('workers/disk.cjs') === undefined
+    ? undefined
+    : (process.getBuiltinModule('node:ffi') as unknown as MallocFfi);
 }

@@ -8,7 +8,8 @@ const saltBytes = 16;
 export function runPasswordJob(job: PasswordJob): PasswordJobResult {
   const { id } = job;
   try {
-    if (job.kind === 'compare') return { id, matches: compareSync(job.password, job.hash), hash: '', failure: undefined };
+    if (job.kind === 'compare')
+      return { id, matches: compareSync(job.password, job.hash), hash: '', failure: undefined };
     if (truncates(job.password)) return { id, matches: false, hash: '', failure: 'too-long' };
     return { id, matches: false, hash: hashSync(job.password, generateSalt(job.cost)), failure: undefined };
   } catch {

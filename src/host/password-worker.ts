@@ -48,7 +48,11 @@ export class PasswordWorker {
     });
   }
 
-  compare(password: string, hash: string, done: (failure: PasswordJobFailure | undefined, matches: boolean) => void): void {
+  compare(
+    password: string,
+    hash: string,
+    done: (failure: PasswordJobFailure | undefined, matches: boolean) => void,
+  ): void {
     const pair = `${hash}\n${password}`;
     const same = this.#comparing.get(pair);
     if (same !== undefined) {

@@ -63,7 +63,9 @@ export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
     };
     const start = performance.now();
     const telling = setInterval(() => {
-      log.warn('still stopping; a second signal ends the process at once', { took: formatDuration(performance.now() - start) });
+      log.warn('still stopping; a second signal ends the process at once', {
+        took: formatDuration(performance.now() - start),
+      });
     }, shutdownLogIntervalMs);
     void stop().then(
       () => {

@@ -16,7 +16,11 @@ const gcBuckets = [0.001, 0.01, 0.1, 1, 2, 5];
 export function startRuntimeMetrics(): JsRuntimeMetrics {
   const delay = monitorEventLoopDelay({ resolution: resolutionMs });
   delay.enable();
-  const gc = { minor: new Histogram(gcBuckets), major: new Histogram(gcBuckets), incremental: new Histogram(gcBuckets) };
+  const gc = {
+    minor: new Histogram(gcBuckets),
+    major: new Histogram(gcBuckets),
+    incremental: new Histogram(gcBuckets),
+  };
   const turns = new EventLoopBlockTimes();
   // New objects are allocated in the young generation, which is collected when it is full.
   const young = (): { size: number; used: number } => {
@@ -30,7 +34,11 @@ export function startRuntimeMetrics(): JsRuntimeMetrics {
     for (const entry of list.getEntries()) {
       const kind = (entry as unknown as { detail?: { kind?: number } }).detail?.kind;
       const into =
-        kind === constants.NODE_PERFORMANCE_GC_MINOR ? gc.minor : kind === constants.NODE_PERFORMANCE_GC_MAJOR ? gc.major : gc.incremental;
+        kind === constants.NODE_PERFORMANCE_GC_MINOR
+          ? gc.minor
+          : kind === constants.NODE_PERFORMANCE_GC_MAJOR
+            ? gc.major
+            : gc.incremental;
       into.observe(entry.duration / 1000);
       turns.note('gc', entry.duration);
       if (into === gc.minor) collected += size;

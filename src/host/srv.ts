@@ -35,14 +35,20 @@ function resolver(): Resolver {
  * search list.
  * @throws Error with Go's message
  */
-export async function lookupSrv(service: string, domain: string, resolvConf = '/etc/resolv.conf'): Promise<SrvRecord[]> {
+export async function lookupSrv(
+  service: string,
+  domain: string,
+  resolvConf = '/etc/resolv.conf',
+): Promise<SrvRecord[]> {
   const name = `_${service}._tcp.${domain}`;
   const asked = resolver();
   let failure: unknown;
   for (const full of dnsSearchNames(name, parseResolvConf(readFileOrEmpty(resolvConf), hostname()))) {
     try {
       const found = await asked.resolveSrv(full.replace(/\.$/, ''));
-      return sortByPriorityAndWeight(found.map((r) => ({ target: r.name.replace(/\.$/, ''), port: r.port, priority: r.priority, weight: r.weight })));
+      return sortByPriorityAndWeight(
+        found.map((r) => ({ target: r.name.replace(/\.$/, ''), port: r.port, priority: r.priority, weight: r.weight })),
+      );
     } catch (error) {
       // Report an unresponsive server rather than a missing name.
       if (failure === undefined || reason(failure) === noSuchHost) failure = error;
@@ -121,7 +127,8 @@ export async function discoverClients(domain: string, serviceName: string): Prom
     ['http', 'etcd-client'],
   ] as const) {
     try {
-      for (const record of await lookupSrv(`${service}${suffix}`, domain)) out.push({ url: `${scheme}://${formatSrvAddress(record)}`, record });
+      for (const record of await lookupSrv(`${service}${suffix}`, domain))
+        out.push({ url: `${scheme}://${formatSrvAddress(record)}`, record });
     } catch (error) {
       failures.push((error as Error).message);
     }

@@ -11,8 +11,12 @@ const codeRangeSizeMb = 32;
 
 /** @param name  the name of its source file in `src/host/workers` or `src/workers` */
 export function startWorkerThread(name: string, given: WorkerOptions = {}): Worker {
-  const options = isAddressSpaceLimited() ? { ...given, resourceLimits: { codeRangeSizeMb, ...given.resourceLimits } } : given;
+  const options = isAddressSpaceLimited()
+    ? { ...given, resourceLimits: { codeRangeSizeMb, ...given.resourceLimits } }
+    : given;
   const text = embeddedWorkerSources[name];
   // Needed because options of the process could make Node treat the code as an ES module.
-  return text === undefined ? new Worker(workerFileUrl(name), options) : new Worker(text, { execArgv: [], ...options, eval: true });
+  return text === undefined
+    ? new Worker(workerFileUrl(name), options)
+    : new Worker(text, { execArgv: [], ...options, eval: true });
 }

@@ -75,7 +75,11 @@ function startHelper(job: StoreBuildJob, helper: HelperThreadChannel, log: Log |
  * Builds a store's directory from a bbolt file; resolves when everything is synced.
  * @throws StoreBuildError
  */
-export function createStoreBuilder({ unsafeNoFsync }: { readonly unsafeNoFsync: boolean }): (from: string, to: string) => Promise<void> {
+export function createStoreBuilder({
+  unsafeNoFsync,
+}: {
+  readonly unsafeNoFsync: boolean;
+}): (from: string, to: string) => Promise<void> {
   return (from, to) => run({ from, to, unsafeNoFsync });
 }
 
@@ -84,6 +88,10 @@ export function createStoreBuilder({ unsafeNoFsync }: { readonly unsafeNoFsync: 
  * damaged rows, which only the member itself may judge.
  * @throws StoreBuildError
  */
-export function createIndexBuilder({ unsafeNoFsync }: { readonly unsafeNoFsync: boolean }): (dir: string, log: Log) => Promise<void> {
+export function createIndexBuilder({
+  unsafeNoFsync,
+}: {
+  readonly unsafeNoFsync: boolean;
+}): (dir: string, log: Log) => Promise<void> {
   return (dir, log) => run({ to: dir, unsafeNoFsync }, log);
 }

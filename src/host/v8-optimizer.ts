@@ -14,7 +14,10 @@ interface OptimiserFlags {
  * of bytecode.
  */
 const budgetBytes = 66 * 1024;
-const interruptBudgetFlags: OptimiserFlags = { young: `--interrupt-budget=${8 * budgetBytes}`, grown: `--interrupt-budget=${budgetBytes}` };
+const interruptBudgetFlags: OptimiserFlags = {
+  young: `--interrupt-budget=${8 * budgetBytes}`,
+  grown: `--interrupt-budget=${budgetBytes}`,
+};
 /** From V8 13 (Node 24) on there is also a fast compiler, which is sufficient for that time. */
 const compilerTierFlags: OptimiserFlags = { young: '--turbo-filter=-*', grown: '--turbo-filter=*' };
 
@@ -49,4 +52,8 @@ export function deferV8Optimisation(clock: Clock, compiler: V8OptimiserControl =
   });
 }
 
-const realOptimiserControl: V8OptimiserControl = { v8: process.versions.v8, cpuMs: realHeapControl.cpuMs, setFlag: setFlagsFromString };
+const realOptimiserControl: V8OptimiserControl = {
+  v8: process.versions.v8,
+  cpuMs: realHeapControl.cpuMs,
+  setFlag: setFlagsFromString,
+};

@@ -112,7 +112,8 @@ export async function issueCertificate(
     );
   const ca = readCa(dir);
   const caEnd = Date.parse(ca.certificate.validTo);
-  if (caEnd <= options.nowMs) throw new CertificateError(`the authority in ${dir} has expired`, 'make a new one: cert init --force');
+  if (caEnd <= options.nowMs)
+    throw new CertificateError(`the authority in ${dir} has expired`, 'make a new one: cert init --force');
   const files = { certFile: join(dir, `${name}.crt`), keyFile: join(dir, `${name}.key`) };
   refuseExisting([files.certFile, files.keyFile], options.force);
   // A certificate must not outlive its authority.
@@ -125,14 +126,21 @@ export async function issueCertificate(
     ca: { cert: ca.certPem, key: ca.keyPem },
     extensions: [
       { name: 'basicConstraints', cA: false, critical: true },
-      { name: 'keyUsage', digitalSignature: true, ...(kind === 'rsa' ? { keyEncipherment: true } : {}), critical: true },
+      {
+        name: 'keyUsage',
+        digitalSignature: true,
+        ...(kind === 'rsa' ? { keyEncipherment: true } : {}),
+        critical: true,
+      },
       { name: 'extKeyUsage', serverAuth: purpose !== 'client', clientAuth: purpose !== 'server' },
       ...(hosts.length === 0
         ? []
         : [
             {
               name: 'subjectAltName' as const,
-              altNames: [...new Set(hosts)].map((h) => (isIP(h) === 0 ? { type: 2 as const, value: h } : { type: 7 as const, ip: h })),
+              altNames: [...new Set(hosts)].map((h) =>
+                isIP(h) === 0 ? { type: 2 as const, value: h } : { type: 7 as const, ip: h },
+              ),
             },
           ]),
     ],
@@ -153,7 +161,8 @@ export async function issueCertificate(
  */
 function resignWithExactCaName(pem: string, authority: X509Certificate, key: KeyObject): string {
   const der = new X509Certificate(pem).raw;
-  const parts = (bytes: Buffer, of = parseDerValue(bytes, 0, bytes.length)): DerValue[] => (of && parseDerChildren(bytes, of)) ?? [];
+  const parts = (bytes: Buffer, of = parseDerValue(bytes, 0, bytes.length)): DerValue[] =>
+    (of && parseDerChildren(bytes, of)) ?? [];
   const cut = (bytes: Buffer, value: DerValue | undefined): Buffer => bytes.subarray(value?.start, value?.to);
   // The fields are: version, serial number, algorithm, issuer, validity, subject.
   const [body, algorithm] = parts(der);
@@ -161,7 +170,9 @@ function resignWithExactCaName(pem: string, authority: X509Certificate, key: Key
   const own = parts(authority.raw, parts(authority.raw)[0]);
   const name = cut(authority.raw, own[own[0]?.tag === 0xa0 ? 5 : 4]);
   const signed = encodeDer(0x30, ...fields.map((f, i) => (i === 3 ? name : cut(der, f))));
-  return encodePem(encodeDer(0x30, signed, cut(der, algorithm), encodeDer(0x03, Buffer.from([0]), sign('sha256', signed, key))));
+  return encodePem(
+    encodeDer(0x30, signed, cut(der, algorithm), encodeDer(0x03, Buffer.from([0]), sign('sha256', signed, key))),
+  );
 }
 
 function encodeDer(tag: number, ...content: readonly Buffer[]): Buffer {
@@ -179,7 +190,10 @@ function keyOptions(kind: 'ec' | 'rsa') {
   return { keyType: kind, algorithm: 'sha256', ...(kind === 'ec' ? { curve: 'P-256' as const } : { keySize: 3072 }) };
 }
 
-function validityPeriod(o: { readonly days: number; readonly nowMs: number }): { notBeforeDate: Date; notAfterDate: Date } {
+function validityPeriod(o: { readonly days: number; readonly nowMs: number }): {
+  notBeforeDate: Date;
+  notAfterDate: Date;
+} {
   if (!(o.days >= 1 && o.days <= 36_500)) throw new CertificateError(`--days ${o.days} is not between 1 and 36500`);
   return { notBeforeDate: new Date(o.nowMs - backdateMs), notAfterDate: new Date(o.nowMs + o.days * dayMs) };
 }
@@ -187,7 +201,10 @@ function validityPeriod(o: { readonly days: number; readonly nowMs: number }): {
 /** Refuses characters that would end the common name and begin another part of the subject. */
 function checkName(name: string): void {
   if (!/^[\p{L}\p{N}][\p{L}\p{N} ._@:/-]{0,62}$/u.test(name) || name.endsWith(' '))
-    throw new CertificateError(`${JSON.stringify(name)} cannot be a common name`, 'use up to 63 letters, digits, blanks and . _ @ : / -');
+    throw new CertificateError(
+      `${JSON.stringify(name)} cannot be a common name`,
+      'use up to 63 letters, digits, blanks and . _ @ : / -',
+    );
 }
 
 function checkHost(host: string): void {
@@ -253,7 +270,8 @@ function fileError(path: string, error: unknown): CertificateError {
 export interface CertificateFinding {
   /** `error`: the member or client cannot work; `warning`: it soon may not. */
   readonly level: 'ok' | 'warning' | 'error';
-  readonly about: 'file' | 'key' | 'permissions' | 'validity' | 'chain' | 'usage' | 'names' | 'common name' | 'strength';
+  readonly about:
+    'file' | 'key' | 'permissions' | 'validity' | 'chain' | 'usage' | 'names' | 'common name' | 'strength';
   readonly text: string;
   /** What to do about it. */
   readonly advice: string;
@@ -307,13 +325,22 @@ const weakSignatures: readonly (readonly [string, string])[] = [
  */
 export function inspectCertificate(o: CertificateCheckOptions): CertificateReport {
   const findings: CertificateFinding[] = [];
-  const add = (level: CertificateFinding['level'], about: CertificateFinding['about'], text: string, advice = ''): void =>
-    void findings.push({ level, about, text, advice });
+  const add = (
+    level: CertificateFinding['level'],
+    about: CertificateFinding['about'],
+    text: string,
+    advice = '',
+  ): void => void findings.push({ level, about, text, advice });
   const read = (path: string): string | undefined => {
     try {
       return readText(path);
     } catch (error) {
-      add('error', 'file', (error as Error).message, 'is the path right, and may the user that runs the member read it?');
+      add(
+        'error',
+        'file',
+        (error as Error).message,
+        'is the path right, and may the user that runs the member read it?',
+      );
       return undefined;
     }
   };
@@ -361,7 +388,8 @@ export function inspectCertificate(o: CertificateCheckOptions): CertificateRepor
       'there is no common name: with --client-cert-auth nobody is recognized by it',
       'issue one with --cn USER',
     );
-  else if (commonName !== '') add('ok', 'common name', o.purpose === 'client' ? `the user is ${commonName}` : commonName);
+  else if (commonName !== '')
+    add('ok', 'common name', o.purpose === 'client' ? `the user is ${commonName}` : commonName);
   examineStrength(leaf, add);
   return {
     findings,
@@ -378,9 +406,19 @@ export function inspectCertificate(o: CertificateCheckOptions): CertificateRepor
   };
 }
 
-type AddFinding = (level: CertificateFinding['level'], about: CertificateFinding['about'], text: string, advice?: string) => void;
+type AddFinding = (
+  level: CertificateFinding['level'],
+  about: CertificateFinding['about'],
+  text: string,
+  advice?: string,
+) => void;
 
-function examineKey(file: string, leaf: X509Certificate | undefined, read: (path: string) => string | undefined, add: AddFinding): void {
+function examineKey(
+  file: string,
+  leaf: X509Certificate | undefined,
+  read: (path: string) => string | undefined,
+  add: AddFinding,
+): void {
   const pem = read(file);
   if (pem === undefined) return;
   if (/-----BEGIN ENCRYPTED PRIVATE KEY-----|Proc-Type: 4,ENCRYPTED/.test(pem)) {
@@ -406,11 +444,22 @@ function examineKey(file: string, leaf: X509Certificate | undefined, read: (path
   }
   if (leaf !== undefined) {
     if (leaf.checkPrivateKey(key)) add('ok', 'key', 'the key goes with the certificate');
-    else add('error', 'key', 'the key is not the one of the certificate', 'take the pair that was made together, or issue anew');
+    else
+      add(
+        'error',
+        'key',
+        'the key is not the one of the certificate',
+        'take the pair that was made together, or issue anew',
+      );
   }
   const mode = statSync(file).mode & 0o777;
   if ((mode & 0o077) !== 0)
-    add('warning', 'permissions', `${file} can be read or written by others (${mode.toString(8).padStart(4, '0')})`, `chmod 600 ${file}`);
+    add(
+      'warning',
+      'permissions',
+      `${file} can be read or written by others (${mode.toString(8).padStart(4, '0')})`,
+      `chmod 600 ${file}`,
+    );
   else add('ok', 'permissions', `${file} is its owner's alone`);
 }
 
@@ -418,8 +467,10 @@ function examineValidity(c: X509Certificate, what: string, nowMs: number, add: A
   const from = Date.parse(c.validFrom);
   const to = Date.parse(c.validTo);
   const days = Math.floor((to - nowMs) / dayMs);
-  if (Number.isNaN(from) || Number.isNaN(to)) add('error', 'validity', `the times of ${what} cannot be read`, 'issue anew');
-  else if (from > nowMs) add('error', 'validity', `${what} is not valid before ${formatDate(from)}`, 'is the clock of this machine right?');
+  if (Number.isNaN(from) || Number.isNaN(to))
+    add('error', 'validity', `the times of ${what} cannot be read`, 'issue anew');
+  else if (from > nowMs)
+    add('error', 'validity', `${what} is not valid before ${formatDate(from)}`, 'is the clock of this machine right?');
   else if (to <= nowMs)
     add(
       'error',
@@ -428,7 +479,12 @@ function examineValidity(c: X509Certificate, what: string, nowMs: number, add: A
       'issue a new one and put it in place: members take it up without a restart',
     );
   else if (days < expiryWarningDays)
-    add('warning', 'validity', `${what} expires in ${days} days, on ${formatDate(to)}`, 'issue a new one and put it in place');
+    add(
+      'warning',
+      'validity',
+      `${what} expires in ${days} days, on ${formatDate(to)}`,
+      'issue a new one and put it in place',
+    );
   else add('ok', 'validity', `${what} is valid until ${formatDate(to)} (${days} days)`);
 }
 
@@ -465,7 +521,12 @@ function examineChain(
     const trusted = authorities.find((a) => isSignerOf(a, at));
     if (trusted !== undefined) {
       if (!trusted.ca)
-        add('error', 'chain', `${oneLine(trusted.subject)} in ${file} is no authority: it may not sign`, 'make one: cert init');
+        add(
+          'error',
+          'chain',
+          `${oneLine(trusted.subject)} in ${file} is no authority: it may not sign`,
+          'make one: cert init',
+        );
       else if (!(Date.parse(trusted.validTo) > nowMs && Date.parse(trusted.validFrom) <= nowMs))
         examineValidity(trusted, `the authority ${oneLine(trusted.subject)}`, nowMs, add);
       else examineAsMember(chain, authorities, trusted, { nowMs, purpose }, add);
@@ -503,7 +564,12 @@ function examineAsMember(
   // Validity and usage of the certificate itself are reported separately.
   if (fault === undefined || /expired|key usage/.test(fault)) add('ok', 'chain', `signed by ${oneLine(top.subject)}`);
   else if (fault.endsWith('unknown authority'))
-    add('warning', 'chain', `the issuer's name is not written as ${oneLine(top.subject)} writes it: etcd does not find it`, 'issue anew');
+    add(
+      'warning',
+      'chain',
+      `the issuer's name is not written as ${oneLine(top.subject)} writes it: etcd does not find it`,
+      'issue anew',
+    );
   else add('error', 'chain', fault, 'issue one with: cert issue');
 }
 
@@ -515,37 +581,66 @@ function isSignerOf(authority: X509Certificate, of: X509Certificate): boolean {
   }
 }
 
-function examineUsage(leaf: X509Certificate, usages: readonly string[], purpose: CertificatePurpose, add: AddFinding): void {
-  if (leaf.ca) add('warning', 'usage', 'the certificate is an authority itself', 'serve with one that it has issued: cert issue');
+function examineUsage(
+  leaf: X509Certificate,
+  usages: readonly string[],
+  purpose: CertificatePurpose,
+  add: AddFinding,
+): void {
+  if (leaf.ca)
+    add('warning', 'usage', 'the certificate is an authority itself', 'serve with one that it has issued: cert issue');
   // Without this extension, every use is allowed.
   if (usages.length === 0 || usages.includes('anyExtendedKeyUsage')) {
     add('ok', 'usage', 'any');
     return;
   }
-  const needs = purpose === 'client' ? ['clientAuth'] : purpose === 'server' ? ['serverAuth'] : ['serverAuth', 'clientAuth'];
+  const needs =
+    purpose === 'client' ? ['clientAuth'] : purpose === 'server' ? ['serverAuth'] : ['serverAuth', 'clientAuth'];
   const missing = needs.filter((n) => !usages.includes(n));
   if (missing.length === 0) add('ok', 'usage', usages.join(', '));
   else {
     const why = purpose === 'member' && missing.includes('clientAuth') ? ': members are clients of each other' : '';
-    add('error', 'usage', `the extended key usage lacks ${missing.join(' and ')}${why}`, `issue one with cert issue --for ${purpose}`);
+    add(
+      'error',
+      'usage',
+      `the extended key usage lacks ${missing.join(' and ')}${why}`,
+      `issue one with cert issue --for ${purpose}`,
+    );
   }
 }
 
-function examineNames(leaf: X509Certificate, names: readonly string[], o: CertificateCheckOptions, add: AddFinding): void {
+function examineNames(
+  leaf: X509Certificate,
+  names: readonly string[],
+  o: CertificateCheckOptions,
+  add: AddFinding,
+): void {
   if (names.length === 0 && o.purpose !== 'client') {
     add('error', 'names', 'there are no alternative names, and a common name is no host name', 'issue one with --host');
     return;
   }
-  const missing = o.hosts.filter((h) => (isIP(h) === 0 ? leaf.checkHost(h, { subject: 'never' }) : leaf.checkIP(h)) === undefined);
+  const missing = o.hosts.filter(
+    (h) => (isIP(h) === 0 ? leaf.checkHost(h, { subject: 'never' }) : leaf.checkIP(h)) === undefined,
+  );
   for (const h of missing)
-    add('error', 'names', `it does not stand for ${h}, only for ${names.join(', ') || 'nothing'}`, `issue one with --host ${h}`);
+    add(
+      'error',
+      'names',
+      `it does not stand for ${h}, only for ${names.join(', ') || 'nothing'}`,
+      `issue one with --host ${h}`,
+    );
   if (missing.length === 0 && names.length > 0) add('ok', 'names', names.join(', '));
 }
 
 function examineStrength(leaf: X509Certificate, add: AddFinding): void {
   const { asymmetricKeyType: kind, asymmetricKeyDetails: details } = leaf.publicKey;
   if (kind === 'rsa' && (details?.modulusLength ?? 0) < rsaBitsMin)
-    add('error', 'strength', `an RSA key of ${details?.modulusLength} bits is too short`, `${rsaBitsMin} or more, or an elliptic curve`);
+    add(
+      'error',
+      'strength',
+      `an RSA key of ${details?.modulusLength} bits is too short`,
+      `${rsaBitsMin} or more, or an elliptic curve`,
+    );
   const raw = leaf.raw.toString('hex');
   const weak = weakSignatures.find(([, der]) => raw.includes(der));
   if (weak !== undefined && leaf.issuer !== leaf.subject)

@@ -29,21 +29,31 @@ export interface FaultToleranceChange {
  * Finds out which of the listed members are running, and who else answers at the endpoints.
  * @param withYoung  reports a missing connection also for members that were just started
  */
-export async function probeClusterHealth(inv: CommandInvocation, members: readonly Member[], clusterId: bigint, withYoung = false): Promise<ClusterHealth> {
+export async function probeClusterHealth(
+  inv: CommandInvocation,
+  members: readonly Member[],
+  clusterId: bigint,
+  withYoung = false,
+): Promise<ClusterHealth> {
   const options = await clientOptionsFromFlags(inv.flags);
   const { endpoints } = await inv.client();
   return checkCluster({ ...options, endpoints }, { members, clusterId, timeoutMs: probeMs, withYoung });
 }
 
 /** The same, without others. */
-export const probeMemberPresence = async (...of: Parameters<typeof probeClusterHealth>): Promise<readonly MemberPresence[]> =>
-  (await probeClusterHealth(...of)).members;
+export const probeMemberPresence = async (
+  ...of: Parameters<typeof probeClusterHealth>
+): Promise<readonly MemberPresence[]> => (await probeClusterHealth(...of)).members;
 
 /**
  * The members whose missing connection with `next` would cost the cluster a spare voter when `next`
  * takes the place of `old`; none if it may do that, as when `old` has no connection with them either.
  */
-export function peersMissingFromSuccessor(next: MemberPresence, old: bigint, present: readonly MemberPresence[]): readonly MemberPresence[] {
+export function peersMissingFromSuccessor(
+  next: MemberPresence,
+  old: bigint,
+  present: readonly MemberPresence[],
+): readonly MemberPresence[] {
   const others = present.filter((m) => m.id !== next.id && m.id !== old);
   const voter = { learner: false, takesPart: true };
   const now = faultTolerance(present.filter((m) => m.id !== next.id));
@@ -52,16 +62,22 @@ export function peersMissingFromSuccessor(next: MemberPresence, old: bigint, pre
   return others.filter((m) => next.apartFrom?.includes(m.id) === true);
 }
 
-const votersOf = (members: readonly QuorumParticipant[]): readonly QuorumParticipant[] => members.filter((m) => !m.learner);
+const votersOf = (members: readonly QuorumParticipant[]): readonly QuorumParticipant[] =>
+  members.filter((m) => !m.learner);
 
 /**
  * @param members  of a cluster that has just answered, so that a majority runs, even if fewer can
  * be reached from here
  * @param then  the members after the change
  */
-export function computeFaultToleranceChange(members: readonly QuorumParticipant[], changed: readonly QuorumParticipant[], then = 'afterwards'): FaultToleranceChange {
+export function computeFaultToleranceChange(
+  members: readonly QuorumParticipant[],
+  changed: readonly QuorumParticipant[],
+  then = 'afterwards',
+): FaultToleranceChange {
   const seen = faultTolerance(members);
-  const unknown = (list: readonly QuorumParticipant[]): number => votersOf(list).filter((m) => m.takesPart === undefined).length;
+  const unknown = (list: readonly QuorumParticipant[]): number =>
+    votersOf(list).filter((m) => m.takesPart === undefined).length;
   const unseen = Math.min(Math.max(0, -seen), unknown(members));
   // A removed member whose state is unknown counts as running.
   const left = Math.max(0, unseen - Math.max(0, unknown(members) - unknown(changed)));

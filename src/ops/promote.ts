@@ -15,7 +15,9 @@ export async function promoteLearner(inv: CommandInvocation, ID: bigint): Promis
     const client = await inv.client();
     const { endpoints } = client;
     // A gRPC proxy does not tell who leads.
-    const found = await checkCluster({ ...(await clientOptionsFromFlags(inv.flags)), endpoints }).catch(() => undefined);
+    const found = await checkCluster({ ...(await clientOptionsFromFlags(inv.flags)), endpoints }).catch(
+      () => undefined,
+    );
     const endpoint = found?.members.find((m) => m.id === found.leader)?.endpoint;
     if (endpoint === undefined) throw error;
     client.endpoints = [endpoint];

@@ -17,8 +17,17 @@ import { formatUnpaddedHexId } from '../commands/printers/simple.ts';
 import { badArgsError, CommandError, ExitCode } from '../commands/process/exit.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../base/text/quote.ts';
 import { listMembersRejectingProxy } from '../commands/cluster/list-members.ts';
-import { readRemovalRecordEndpoints, type MemberRemovalKey, readMemberRemovalRecord } from '../commands/cluster/removal-record.ts';
-import { electionGraceMs, probeClusterHealth, type FaultToleranceChange, computeFaultToleranceChange } from './fault-tolerance-change.ts';
+import {
+  readRemovalRecordEndpoints,
+  type MemberRemovalKey,
+  readMemberRemovalRecord,
+} from '../commands/cluster/removal-record.ts';
+import {
+  electionGraceMs,
+  probeClusterHealth,
+  type FaultToleranceChange,
+  computeFaultToleranceChange,
+} from './fault-tolerance-change.ts';
 
 export const toPrintableText = (text: string): string => quoteIfUnprintable(argumentToBytes(text));
 
@@ -73,7 +82,8 @@ export class ReplacementPlanner {
     const last = readMemberRemovalRecord(this.removalKey({ members, clusterId }), this.#inv.program.env);
     const named = this.#findOldMember(members);
     const isNoted = last?.urls.join() === this.urls.join();
-    const isAnother = last !== undefined && last.id !== '' && named !== undefined && last.id !== formatUnpaddedHexId(named.ID);
+    const isAnother =
+      last !== undefined && last.id !== '' && named !== undefined && last.id !== formatUnpaddedHexId(named.ID);
     // A member with the same name and the new URLs, but another id, is already the new one, unless
     // it has been lost as well since it got its vote.
     const isNext =
@@ -91,12 +101,24 @@ export class ReplacementPlanner {
     const seen = await this.#probeHealth({ members, clusterId }, old);
     this.#checkOneCluster(members, seen);
     const { members: health } = seen;
-    if (old === undefined && next === undefined && noted === undefined && stray === undefined) throw this.#unknownMemberError(members);
+    if (old === undefined && next === undefined && noted === undefined && stray === undefined)
+      throw this.#unknownMemberError(members);
     const was = health.find((m) => m.id === old?.ID);
     this.#checkNames(members, old, next, was);
     const oldId = old === undefined ? (last?.id ?? '') : formatUnpaddedHexId(old.ID);
     const oldClientUrls = old?.clientURLs ?? last?.clientUrls ?? [];
-    return { members, clusterId, old, next, stray, oldId, oldClientUrls, health, was, change: computeToleranceChange(health, was, next) };
+    return {
+      members,
+      clusterId,
+      old,
+      next,
+      stray,
+      oldId,
+      oldClientUrls,
+      health,
+      was,
+      change: computeToleranceChange(health, was, next),
+    };
   }
 
   /** Looks twice before the old member counts as down. */
@@ -116,7 +138,8 @@ export class ReplacementPlanner {
    * @throws CommandError if the question no longer fits the situation
    */
   async checkAgain(plan: ReplacementPlan): Promise<void> {
-    const stepsOf = (p: ReplacementPlan): string => (this.previewAction(p).items ?? []).map((item) => `  ${item}\n`).join('');
+    const stepsOf = (p: ReplacementPlan): string =>
+      (this.previewAction(p).items ?? []).map((item) => `  ${item}\n`).join('');
     const now = stepsOf(await this.plan());
     if (now !== stepsOf(plan))
       throw new CommandError(
@@ -137,7 +160,9 @@ export class ReplacementPlanner {
     try {
       return await this.look();
     } catch (error) {
-      const endpoints = isTransientMembershipError(error) ? readRemovalRecordEndpoints(this, this.given, this.#inv.program.env) : [];
+      const endpoints = isTransientMembershipError(error)
+        ? readRemovalRecordEndpoints(this, this.given, this.#inv.program.env)
+        : [];
       if (endpoints.length === 0) throw error;
       client.endpoints = endpoints;
       return this.look();
@@ -147,7 +172,9 @@ export class ReplacementPlanner {
   #findOldMember(members: readonly Member[]): Member | undefined {
     const named = members.filter((m) => m.name === this.old);
     if (named.length > 1)
-      throw badArgsError(`there are ${named.length} members called ${toPrintableText(this.old)}: give the id of the one that is meant`);
+      throw badArgsError(
+        `there are ${named.length} members called ${toPrintableText(this.old)}: give the id of the one that is meant`,
+      );
     return named[0] ?? members.find((m) => formatUnpaddedHexId(m.ID) === this.old.toLowerCase().replace(/^0+/, ''));
   }
 
@@ -163,7 +190,10 @@ export class ReplacementPlanner {
    */
   #checkOneCluster(members: readonly Member[], { members: health, strangers }: ClusterHealth): void {
     const led = strangers.filter(({ status }) => status !== undefined && status.leader !== 0n);
-    const elsewhere = [...health.filter(leadsOwnCluster), ...led.filter((s) => !members.some((m) => m.ID === s.status?.leader))];
+    const elsewhere = [
+      ...health.filter(leadsOwnCluster),
+      ...led.filter((s) => !members.some((m) => m.ID === s.status?.leader)),
+    ];
     const other = elsewhere.find(({ endpoint = '' }) => this.given.includes(endpoint));
     if (other === undefined) return;
     const names = members.map((m) => (m.name === '' ? formatUnpaddedHexId(m.ID) : toPrintableText(m.name))).join(', ');
@@ -178,14 +208,21 @@ export class ReplacementPlanner {
    * Checks everything that would fail later or affect another member, before anything is changed.
    * @throws CommandError
    */
-  #checkNames(members: readonly Member[], old: Member | undefined, next: Member | undefined, was: MemberPresence | undefined): void {
+  #checkNames(
+    members: readonly Member[],
+    old: Member | undefined,
+    next: Member | undefined,
+    was: MemberPresence | undefined,
+  ): void {
     if (next !== undefined && next.name !== '' && next.name !== this.name)
       throw badArgsError(
         `${this.urls.join(',')} are the peer URLs of ${toPrintableText(next.name)}, which is a member already: give those of ${toPrintableText(this.name)}`,
       );
     const taken = members.find((m) => m !== next && m !== old && m.peerURLs.some((url) => this.urls.includes(url)));
     if (taken !== undefined)
-      throw badArgsError(`${this.urls.join(',')}: some of these are peer URLs of ${toPrintableText(taken.name === '' ? formatUnpaddedHexId(taken.ID) : taken.name)}`);
+      throw badArgsError(
+        `${this.urls.join(',')}: some of these are peer URLs of ${toPrintableText(taken.name === '' ? formatUnpaddedHexId(taken.ID) : taken.name)}`,
+      );
     const served = members.find((m) => m.clientURLs.some((url) => this.urls.includes(url)));
     if (served !== undefined)
       throw badArgsError(
@@ -222,7 +259,12 @@ export class ReplacementPlanner {
 
   previewAction({ members, was: old, stray, change }: ReplacementPlan): ActionPreview {
     const add = `add ${toPrintableText(this.name)} at ${this.urls.join(',')} as a learner, and give it its vote when it has caught up`;
-    const why = old === undefined || old.why === '' ? '' : old.presence === 'gone' ? ', which does not answer' : ` (${toPrintableText(old.why)})`;
+    const why =
+      old === undefined || old.why === ''
+        ? ''
+        : old.presence === 'gone'
+          ? ', which does not answer'
+          : ` (${toPrintableText(old.why)})`;
     const remove = `remove ${toPrintableText(this.old)}${why}`;
     const anew = stray === undefined ? [add] : [`remove ${describeStrayMember(stray)}`, add];
     const steps = old === undefined ? anew : mustRemoveOldMemberFirst(old) ? [remove, ...anew] : [...anew, remove];
@@ -235,13 +277,21 @@ export class ReplacementPlanner {
  * both, a cluster of three would need all its running members. A member in an unknown state counts
  * as running.
  */
-export const mustRemoveOldMemberFirst = (old: MemberPresence | undefined): boolean => old !== undefined && (old.takesPart === false || old.learner);
+export const mustRemoveOldMemberFirst = (old: MemberPresence | undefined): boolean =>
+  old !== undefined && (old.takesPart === false || old.learner);
 
 const isMemberDown = (health: readonly MemberPresence[], { ID }: Member): boolean =>
   health.some((m) => m.id === ID && !m.learner && m.presence === 'gone');
 
-function computeToleranceChange(members: readonly MemberPresence[], old: MemberPresence | undefined, next: Member | undefined): FaultToleranceChange {
-  return computeFaultToleranceChange(members, [...members.filter((m) => m !== old && m.id !== next?.ID), { learner: false, takesPart: true }]);
+function computeToleranceChange(
+  members: readonly MemberPresence[],
+  old: MemberPresence | undefined,
+  next: Member | undefined,
+): FaultToleranceChange {
+  return computeFaultToleranceChange(members, [
+    ...members.filter((m) => m !== old && m.id !== next?.ID),
+    { learner: false, takesPart: true },
+  ]);
 }
 
 /** An etcd that stops, for example because it was removed, cancels the calls that it has. */
@@ -262,7 +312,12 @@ const transientErrors: readonly (ErrorName | 'unknown')[] = [
 /** Whether an error may pass with time. */
 export function isTransientMembershipError(error: unknown): boolean {
   const cause = findRpcErrorCause(error);
-  return cause !== undefined && (transientErrors.includes(etcdErrorName(cause.status)) || unreachableCodes.includes(cause.code) || isForwardedPromoteError(cause));
+  return (
+    cause !== undefined &&
+    (transientErrors.includes(etcdErrorName(cause.status)) ||
+      unreachableCodes.includes(cause.code) ||
+      isForwardedPromoteError(cause))
+  );
 }
 
 /** Whether the cluster refuses a new member because some of its members are not connected. */

@@ -107,5 +107,6 @@ export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
   }
   if (bytes % sectorBytes !== hashBytes) throw brokenSnapshotError(`sha256 checksum not found [bytes: ${bytes}]`);
   const computed = hash.digest();
-  if (!computed.equals(held)) throw brokenSnapshotError(`expected sha256 [${[...held].join(' ')}], got [${[...computed].join(' ')}]`);
+  if (!computed.equals(held))
+    throw brokenSnapshotError(`expected sha256 [${[...held].join(' ')}], got [${[...computed].join(' ')}]`);
 }

@@ -30,7 +30,10 @@ export function startCampaign(r: Raft, kind: CampaignKind): void {
     // A transfer to a new voter often arrives together with the commit of the change that made it a
     // voter.
     if (kind === 'transfer') r.campaignWhenApplied = true;
-    else r.config.log.warn(`${r.name} cannot campaign at term ${r.term} since there are still pending configuration changes to apply`);
+    else
+      r.config.log.warn(
+        `${r.name} cannot campaign at term ${r.term} since there are still pending configuration changes to apply`,
+      );
     return;
   }
   r.config.log.info(`${r.name} is starting a new election at term ${r.term}`);
@@ -42,7 +45,9 @@ export function startCampaign(r: Raft, kind: CampaignKind): void {
 export function countVote(r: Raft, from: bigint, granted: boolean): void {
   r.tracker.recordVote(from, granted);
   const kind = r.state === StateType.PreCandidate ? 'MsgPreVoteResp' : 'MsgVoteResp';
-  r.config.log.info(`${r.name} received ${kind}${granted ? '' : ' rejection'} from ${from.toString(16)} at term ${r.term}`);
+  r.config.log.info(
+    `${r.name} received ${kind}${granted ? '' : ' rejection'} from ${from.toString(16)} at term ${r.term}`,
+  );
   const { granted: yes, refused: no } = r.tracker.votes();
   r.config.log.info(`${r.name} has received ${yes} ${kind} votes and ${no} vote rejections`);
   switch (r.tracker.voteResult()) {
@@ -77,7 +82,9 @@ function sendVoteRequests(r: Raft, type: number, term: number, kind: CampaignKin
     m.term = term;
     m.index = r.log.lastIndex;
     m.logTerm = r.log.lastTerm;
-    r.config.log.info(`${r.name} ${r.logEnd} sent ${messageTypeName(type)} request to ${member.id.toString(16)} at term ${r.term}`);
+    r.config.log.info(
+      `${r.name} ${r.logEnd} sent ${messageTypeName(type)} request to ${member.id.toString(16)} at term ${r.term}`,
+    );
     if (kind === 'transfer') m.context = leaderTransferContext;
     // Send vote requests only when this member's own vote is durable. Otherwise the others could
     // elect it, and after a crash it could vote for another member in the same term.

@@ -172,7 +172,10 @@ export class RaftLog {
     }
     const first = entries[at];
     if (first === undefined) return;
-    invariant(first.Index <= this.lastIndex + 1, 'entries go on from the log without a gap', { first: first.Index, last: this.lastIndex });
+    invariant(first.Index <= this.lastIndex + 1, 'entries go on from the log without a gap', {
+      first: first.Index,
+      last: this.lastIndex,
+    });
     if (first.Index <= this.lastIndex) this.#truncateFrom(first.Index);
     for (; at < entries.length; at++) {
       const entry = entries[at];
@@ -264,9 +267,13 @@ export class RaftLog {
     const end = Math.min(limit, this.#committed, this.#stable);
     const entries = this.slice(this.#applying + 1, end + 1, this.#batchBytesMax - this.#batchBytes);
     const last = entries[entries.length - 1];
-    invariant(last !== undefined && entries[0]?.Index === this.#applying + 1, 'what is to be applied next is in the log', {
-      next: this.#applying + 1,
-    });
+    invariant(
+      last !== undefined && entries[0]?.Index === this.#applying + 1,
+      'what is to be applied next is in the log',
+      {
+        next: this.#applying + 1,
+      },
+    );
     let bytes = 0;
     for (const entry of entries) bytes += entry.Data.length + entryOverheadBytes;
     this.#batches.push({ last: last.Index, bytes });
@@ -297,7 +304,10 @@ export class RaftLog {
 
   /** Replaces the whole log by a snapshot that is newer than the commit index. */
   restore(snapshot: Snapshot, index: number, term: number): void {
-    invariant(index > this.#committed, 'a snapshot moves the commit index forward', { index, committed: this.#committed });
+    invariant(index > this.#committed, 'a snapshot moves the commit index forward', {
+      index,
+      committed: this.#committed,
+    });
     // Entries after the commit index may conflict with those in the snapshot, so none of them
     // counts as stable any more.
     this.#truncateFrom(this.#committed + 1);
@@ -312,7 +322,8 @@ export class RaftLog {
 
   #truncateFrom(index: number): void {
     invariant(index > this.#committed, 'a committed entry is never replaced', { index, committed: this.#committed });
-    if (index > this.#snapshotIndex) this.#entries.length = Math.min(this.#entries.length, index - this.#snapshotIndex - 1);
+    if (index > this.#snapshotIndex)
+      this.#entries.length = Math.min(this.#entries.length, index - this.#snapshotIndex - 1);
     const last = index - 1;
     if (this.#stable > last) this.#stable = last;
     if (this.#written > last) this.#written = last;

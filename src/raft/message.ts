@@ -97,11 +97,24 @@ export function isForwardedMessage(type: MessageType): boolean {
  * Whether all numbers in a message from the network are plausible and its entries are contiguous.
  */
 export function isWellFormedMessage(m: Message): boolean {
-  if (!isValidTermOrIndex(m.term) || !isValidTermOrIndex(m.logTerm) || !isValidTermOrIndex(m.index) || !isValidTermOrIndex(m.commit) || !isValidTermOrIndex(m.rejectHint)) return false;
+  if (
+    !isValidTermOrIndex(m.term) ||
+    !isValidTermOrIndex(m.logTerm) ||
+    !isValidTermOrIndex(m.index) ||
+    !isValidTermOrIndex(m.commit) ||
+    !isValidTermOrIndex(m.rejectHint)
+  )
+    return false;
   if (m.type === MessageType.MsgApp) return areContiguous(m);
   if (m.type === MessageType.MsgSnap) {
     const meta = m.snapshot?.metadata;
-    return meta !== undefined && isValidTermOrIndex(meta.index) && isValidTermOrIndex(meta.term) && meta.index > 0 && meta.term <= m.term;
+    return (
+      meta !== undefined &&
+      isValidTermOrIndex(meta.index) &&
+      isValidTermOrIndex(meta.term) &&
+      meta.index > 0 &&
+      meta.term <= m.term
+    );
   }
   return true;
 }
@@ -122,7 +135,8 @@ function areContiguous(m: Message): boolean {
   let index = m.index;
   for (const entry of m.entries) {
     index++;
-    if (entry.Index !== index || entry.Term < term || entry.Term > m.term || !Number.isInteger(entry.Term)) return false;
+    if (entry.Index !== index || entry.Term < term || entry.Term > m.term || !Number.isInteger(entry.Term))
+      return false;
     term = entry.Term;
   }
   return m.logTerm <= m.term;

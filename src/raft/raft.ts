@@ -16,13 +16,34 @@ import { configFromConfState } from './confchange/restore.ts';
 import { campaignIfDue, countVote, startCampaign } from './election.ts';
 import { RaftLog } from './log.ts';
 import { StateType, type RaftConfig, type ReadState, type StepResult } from './machine.ts';
-import { isForwardedMessage, isPeerMessageType, isLocalMessage, isResponseMessage, isWellFormedMessage, isLeaderTransferContext, newRaftMessage, messageTypeName } from './message.ts';
+import {
+  isForwardedMessage,
+  isPeerMessageType,
+  isLocalMessage,
+  isResponseMessage,
+  isWellFormedMessage,
+  isLeaderTransferContext,
+  newRaftMessage,
+  messageTypeName,
+} from './message.ts';
 import { ReadIndexQueue, type ReadIndexRequest } from './read-only.ts';
-import { broadcastAppend, broadcastCommit, broadcastHeartbeat, maybeAdvanceCommit, sendAppendTo } from './replication.ts';
+import {
+  broadcastAppend,
+  broadcastCommit,
+  broadcastHeartbeat,
+  maybeAdvanceCommit,
+  sendAppendTo,
+} from './replication.ts';
 import { recoverRaftState } from './recovery.ts';
 import { stepCandidate } from './step-candidate.ts';
 import { stepFollower } from './step-follower.ts';
-import { stepDownIfQuorumInactive, handOffLeadership, leaveJointIfDue, releaseConfirmedReads, stepLeader } from './step-leader.ts';
+import {
+  stepDownIfQuorumInactive,
+  handOffLeadership,
+  leaveJointIfDue,
+  releaseConfirmedReads,
+  stepLeader,
+} from './step-leader.ts';
 import { ProgressTracker } from './tracker/tracker.ts';
 import {
   EntryType,
@@ -91,7 +112,9 @@ export class Raft {
 
   constructor(config: RaftConfig) {
     invariant(config.id !== noMemberId, 'a member has an id');
-    invariant(config.heartbeatTicks > 0, 'heartbeats come at least every tick', { heartbeatTicks: config.heartbeatTicks });
+    invariant(config.heartbeatTicks > 0, 'heartbeats come at least every tick', {
+      heartbeatTicks: config.heartbeatTicks,
+    });
     invariant(config.electionTicks > config.heartbeatTicks, 'an election takes longer than a heartbeat', {
       electionTicks: config.electionTicks,
     });
@@ -169,9 +192,11 @@ export class Raft {
 
   step(m: Message): StepResult {
     if (isLocalMessage(m.type)) return 'local-message';
-    if (m.to !== this.id || !isPeerMessageType(m.type) || !isWellFormedMessage(m)) return this.#drop(m, 'it is not for this member or makes no sense');
+    if (m.to !== this.id || !isPeerMessageType(m.type) || !isWellFormedMessage(m))
+      return this.#drop(m, 'it is not for this member or makes no sense');
     // A forwarded request may come back to its sender.
-    if (m.from === noMemberId || (m.from === this.id && !isForwardedMessage(m.type))) return this.#drop(m, 'it lacks a sender');
+    if (m.from === noMemberId || (m.from === this.id && !isForwardedMessage(m.type)))
+      return this.#drop(m, 'it lacks a sender');
     if (m.type === MessageType.MsgProp || m.type === MessageType.MsgReadIndex) return this.#stepRole(m);
     if (m.term === 0) return this.#drop(m, 'it lacks a term');
     if (isResponseMessage(m.type) && this.tracker.get(m.from) === undefined) return 'peer-not-found';
@@ -206,7 +231,8 @@ export class Raft {
         // A member that heard from its leader within an election timeout ignores candidates, so
         // that a cut-off member cannot depose a healthy leader. A transfer is exempt: there the
         // leader asked for the vote.
-        const hearsLeader = this.config.checkQuorum && this.lead !== noMemberId && this.electionElapsed < this.config.electionTicks;
+        const hearsLeader =
+          this.config.checkQuorum && this.lead !== noMemberId && this.electionElapsed < this.config.electionTicks;
         if (hearsLeader && !isLeaderTransferContext(m.context)) {
           this.config.log.info(
             `${this.#describeVote('ignored', m)} at term ${this.term}: lease is not expired (remaining ticks: ${this.config.electionTicks - this.electionElapsed})`,
@@ -270,7 +296,8 @@ export class Raft {
     // A learner responds, too: it may have been promoted in a configuration change that it has not
     // received yet.
     const isPre = m.type === MessageType.MsgPreVote;
-    const free = this.vote === m.from || (this.vote === noMemberId && this.lead === noMemberId) || (isPre && m.term > this.term);
+    const free =
+      this.vote === m.from || (this.vote === noMemberId && this.lead === noMemberId) || (isPre && m.term > this.term);
     const grant = free && this.log.isUpToDate(m.logTerm, m.index);
     this.config.log.info(`${this.#describeVote(grant ? 'cast' : 'rejected', m)} at term ${this.term}`);
     const answer = newRaftMessage(isPre ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp, m.from);
@@ -284,7 +311,9 @@ export class Raft {
   }
 
   #drop(m: Message, why: string): StepResult {
-    this.config.log.debug(`${this.name} dropped message ${m.type} from ${m.from.toString(16)} at term ${m.term}: ${why}`);
+    this.config.log.debug(
+      `${this.name} dropped message ${m.type} from ${m.from.toString(16)} at term ${m.term}: ${why}`,
+    );
     return 'dropped';
   }
 
@@ -322,7 +351,8 @@ export class Raft {
     this.#startTerm(term);
     this.lead = lead;
     this.state = StateType.Follower;
-    if (before !== StateType.Follower || termBefore !== term) this.config.log.info(`${this.name} became follower at term ${this.term}`);
+    if (before !== StateType.Follower || termBefore !== term)
+      this.config.log.info(`${this.name} became follower at term ${this.term}`);
   }
 
   becomeCandidate(): void {
@@ -396,7 +426,8 @@ export class Raft {
    * vote that became durable with it, or 0.
    */
   appendDone(electionTerm: number): void {
-    if (electionTerm !== 0 && electionTerm === this.term && this.state === StateType.Candidate) countVote(this, this.id, true);
+    if (electionTerm !== 0 && electionTerm === this.term && this.state === StateType.Candidate)
+      countVote(this, this.id, true);
     if (!this.isLeader()) return;
     const released = this.heldChange !== 0 && this.log.durableCommit >= this.heldChange;
     if (released) this.heldChange = this.log.firstChange(this.log.durableCommit + 1, this.log.committed);
@@ -419,7 +450,8 @@ export class Raft {
 
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
     const changed = applyChangeToConfig(this.tracker.config, toConfChangeV2(change));
-    if (changed.config === undefined) this.config.log.warn(`${this.name} ignored a committed configuration change: ${changed.refused}`);
+    if (changed.config === undefined)
+      this.config.log.warn(`${this.name} ignored a committed configuration change: ${changed.refused}`);
     else if (changed.config !== this.tracker.config) this.switchConfig(changed.config);
     return this.tracker.confState();
   }
@@ -443,7 +475,8 @@ export class Raft {
     // once.
     if (maybeAdvanceCommit(this)) this.onCommitAdvanced();
     else for (const member of this.tracker.members) if (member.id !== this.id) sendAppendTo(this, member, false);
-    if (this.leadTransferee !== noMemberId && !this.tracker.isVoter(this.leadTransferee)) this.leadTransferee = noMemberId;
+    if (this.leadTransferee !== noMemberId && !this.tracker.isVoter(this.leadTransferee))
+      this.leadTransferee = noMemberId;
     // Waiting reads may be confirmed by the new quorum.
     releaseConfirmedReads(this);
     if (this.isLeaving) handOffLeadership(this);
@@ -469,7 +502,9 @@ export class Raft {
     }
     if (this.log.matches(index, term)) {
       // The log already contains all of it; only the commit index was behind.
-      this.config.log.info(`${this.name} ${this.#describeLogState()} fast-forwarded commit to snapshot [index: ${index}, term: ${term}]`);
+      this.config.log.info(
+        `${this.name} ${this.#describeLogState()} fast-forwarded commit to snapshot [index: ${index}, term: ${term}]`,
+      );
       this.log.commitTo(index);
       return false;
     }

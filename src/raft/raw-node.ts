@@ -147,7 +147,8 @@ export class RawNode implements RaftMachine {
     const entries = r.log.unwritten();
     const snapshot = r.log.hasUnwrittenSnapshot ? r.log.pendingSnapshot : undefined;
     const votes = r.term !== this.#hardState.term || r.vote !== this.#hardState.vote;
-    const changesVoters = r.log.firstChange(Math.max(this.#hardState.commit + 1, r.log.firstIndex), r.log.committed) !== 0;
+    const changesVoters =
+      r.log.firstChange(Math.max(this.#hardState.commit + 1, r.log.firstIndex), r.log.committed) !== 0;
     const hardState = votes || r.log.committed !== this.#hardState.commit ? this.#nextHardState() : undefined;
     const ready: Ready = {
       token,
@@ -159,7 +160,11 @@ export class RawNode implements RaftMachine {
       messages: r.messages.length === 0 ? none : r.messages,
       messagesAfterAppend: r.messagesAfterAppend.length === 0 ? none : r.messagesAfterAppend,
       readStates: r.readStates.length === 0 ? none : r.readStates,
-      mustSync: votes || entries.length > 0 || snapshot !== undefined || (hardState !== undefined && (r.heldChange !== 0 || changesVoters)),
+      mustSync:
+        votes ||
+        entries.length > 0 ||
+        snapshot !== undefined ||
+        (hardState !== undefined && (r.heldChange !== 0 || changesVoters)),
     };
     r.log.beginWrite(token);
     if (r.selfVotePending) {
@@ -174,7 +179,10 @@ export class RawNode implements RaftMachine {
   }
 
   appendDone(token: number): void {
-    invariant(token <= this.#lastToken, 'only Readys that were taken are acknowledged', { token, last: this.#lastToken });
+    invariant(token <= this.#lastToken, 'only Readys that were taken are acknowledged', {
+      token,
+      last: this.#lastToken,
+    });
     this.#raft.log.endWrite(token);
     let electionTerm = 0;
     for (let vote = this.#votes[0]; vote !== undefined && vote.token <= token; vote = this.#votes[0]) {

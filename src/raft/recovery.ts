@@ -34,7 +34,8 @@ export function recoverRaftState(config: RaftConfig): RecoveredRaftState {
   const last = entries[entries.length - 1];
   const lastIndex = last?.Index ?? snapshotIndex;
   const lastTerm = last?.Term ?? snapshotTerm;
-  if (hardState.commit > lastIndex) throw new RaftStateError(`committed up to ${hardState.commit}, but the log ends at ${lastIndex}`);
+  if (hardState.commit > lastIndex)
+    throw new RaftStateError(`committed up to ${hardState.commit}, but the log ends at ${lastIndex}`);
   if (config.initial.applied > lastIndex)
     throw new RaftStateError(`applied up to ${config.initial.applied}, but the log ends at ${lastIndex}`);
   const restored = configFromConfState(confState);

@@ -31,7 +31,8 @@ export function broadcastAppend(r: Raft): void {
 export function broadcastCommit(r: Raft): void {
   const members = r.tracker.members;
   if (members.length === 1) return;
-  for (const member of members) if (member.id !== r.id) sendAppendTo(r, member, member.canRaiseCommit(r.announceableCommit));
+  for (const member of members)
+    if (member.id !== r.id) sendAppendTo(r, member, member.canRaiseCommit(r.announceableCommit));
 }
 
 /**
@@ -77,12 +78,15 @@ function sendSnapshotTo(r: Raft, to: Progress): boolean {
   const snapshot = r.snapshotSource?.();
   const meta = snapshot?.metadata;
   // There is no snapshot, or our log does not continue from it: try again later.
-  if (snapshot === undefined || meta === undefined || meta.index + 1 < r.log.firstIndex || meta.index > r.log.committed) return false;
+  if (snapshot === undefined || meta === undefined || meta.index + 1 < r.log.firstIndex || meta.index > r.log.committed)
+    return false;
   to.becomeSnapshot(meta.index);
   const m = newRaftMessage(MessageType.MsgSnap, to.id);
   m.snapshot = snapshot;
   r.send(m);
-  r.config.log.info(`${r.name} sends a snapshot at index ${meta.index} to ${to.id.toString(16)}, its log begins at ${r.log.firstIndex}`);
+  r.config.log.info(
+    `${r.name} sends a snapshot at index ${meta.index} to ${to.id.toString(16)}, its log begins at ${r.log.firstIndex}`,
+  );
   return true;
 }
 
@@ -145,7 +149,9 @@ export function handleHeartbeat(r: Raft, m: Message): StepResult {
   // the leader (`broadcastHeartbeat`). If they are missing here, the log has lost them. The commit
   // index of a MsgApp may be higher, since that message can arrive early.
   if (m.commit > r.log.lastIndex) {
-    r.config.log.warn(`${r.name} has lost entries: ${m.from.toString(16)} knows of ${m.commit}, the log ends at ${r.log.lastIndex}`);
+    r.config.log.warn(
+      `${r.name} has lost entries: ${m.from.toString(16)} knows of ${m.commit}, the log ends at ${r.log.lastIndex}`,
+    );
     return 'log-lost';
   }
   r.log.commitTo(m.commit);
@@ -160,7 +166,9 @@ export function handleSnapshotMessage(r: Raft, m: Message): void {
   if (m.snapshot === undefined || meta === undefined) return;
   const taken = r.restoreSnapshot(m.snapshot, meta.index, meta.term);
   const did = taken ? 'restored' : 'ignored';
-  r.config.log.info(`${r.name} [commit: ${r.log.committed}] ${did} snapshot [index: ${meta.index}, term: ${meta.term}]`);
+  r.config.log.info(
+    `${r.name} [commit: ${r.log.committed}] ${did} snapshot [index: ${meta.index}, term: ${meta.term}]`,
+  );
   const answer = newRaftMessage(MessageType.MsgAppResp, m.from);
   answer.index = taken ? r.log.lastIndex : r.log.committed;
   r.sendAfterAppend(answer);

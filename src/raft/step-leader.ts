@@ -77,7 +77,8 @@ function pushConfChange(r: Raft, entry: Entry): void {
 }
 
 function confChangeRefusal(r: Raft, change: ConfChangeV2): string | undefined {
-  if (r.pendingConfIndex > r.log.applied) return `the one at ${r.pendingConfIndex} may be unapplied, applied is ${r.log.applied}`;
+  if (r.pendingConfIndex > r.log.applied)
+    return `the one at ${r.pendingConfIndex} may be unapplied, applied is ${r.log.applied}`;
   // No other change is pending, so this will still be the configuration when the change is applied.
   return applyChangeToConfig(r.tracker.config, change).refused;
 }
@@ -214,7 +215,9 @@ function mostUpToDateVoter(r: Raft): Progress | undefined {
  * candidate, although it cannot win an election itself.
  */
 export function handOffLeadership(r: Raft): void {
-  const heir = r.tracker.members.find((m) => m.id !== r.id && r.tracker.config.voters.has(m.id) && m.match === r.log.lastIndex);
+  const heir = r.tracker.members.find(
+    (m) => m.id !== r.id && r.tracker.config.voters.has(m.id) && m.match === r.log.lastIndex,
+  );
   if (heir === undefined) return;
   sendTimeoutNow(r, heir);
   r.becomeFollower(r.term, noMemberId);
@@ -224,13 +227,17 @@ function startTransfer(r: Raft, to: Progress): StepResult {
   if (to.id === r.id || !r.tracker.isVoter(to.id)) return 'dropped';
   const name = to.id.toString(16);
   if (r.leadTransferee === to.id) {
-    r.config.log.info(`${r.name} [term ${r.term}] transfer leadership to ${name} is in progress, ignores request to same node ${name}`);
+    r.config.log.info(
+      `${r.name} [term ${r.term}] transfer leadership to ${name} is in progress, ignores request to same node ${name}`,
+    );
     return 'ok';
   }
   // A new request replaces an earlier one. The transfer should be done within an election timeout
   // from now.
   if (r.leadTransferee !== noMemberId) {
-    r.config.log.info(`${r.name} [term ${r.term}] abort previous transferring leadership to ${r.leadTransferee.toString(16)}`);
+    r.config.log.info(
+      `${r.name} [term ${r.term}] abort previous transferring leadership to ${r.leadTransferee.toString(16)}`,
+    );
   }
   r.config.log.info(`${r.name} [term ${r.term}] starts to transfer leadership to ${name}`);
   r.electionElapsed = 0;

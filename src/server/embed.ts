@@ -74,8 +74,11 @@ const openDataDirs = new Set<string>();
 function listenUrl(listen: unknown): string {
   if (typeof listen === 'string') return listen;
   const port = listen === undefined || typeof listen === 'boolean' ? 0 : listen;
-  if (Number.isInteger(port) && (port as number) >= 0 && (port as number) <= portMax) return `http://127.0.0.1:${String(port)}`;
-  throw new TypeError('listen must be true for a free port, the number of a port, or a URL such as "http://127.0.0.1:2379"');
+  if (Number.isInteger(port) && (port as number) >= 0 && (port as number) <= portMax)
+    return `http://127.0.0.1:${String(port)}`;
+  throw new TypeError(
+    'listen must be true for a free port, the number of a port, or a URL such as "http://127.0.0.1:2379"',
+  );
 }
 
 const portMax = 65_535;
@@ -105,11 +108,16 @@ export async function startMember(options: StartMemberOptions = {}): Promise<Emb
 
   conserveAddressSpace();
   const clock = new RealClock();
-  const disk = options.dataDir === undefined ? new MemoryDisk(clock) : new RealDisk({ unsafeNoFsync: config.unsafeNoFsync });
+  const disk =
+    options.dataDir === undefined ? new MemoryDisk(clock) : new RealDisk({ unsafeNoFsync: config.unsafeNoFsync });
   const hostLog: HostLog | undefined =
     options.log === undefined
       ? undefined
-      : createLog({ level: options.log.level ?? 'info', format: 'json', sinks: [openLogSink(options.log.output ?? 'stderr')] });
+      : createLog({
+          level: options.log.level ?? 'info',
+          format: 'json',
+          sinks: [openLogSink(options.log.output ?? 'stderr')],
+        });
   const log: Log = hostLog ?? silentLog;
   // The member's own timers do not keep the process alive, so keep it alive while somebody waits
   // for the start.
@@ -122,7 +130,9 @@ export async function startMember(options: StartMemberOptions = {}): Promise<Emb
       ...embeddedServerOptions(config, clock),
       disk,
       log,
-      ...(options.dataDir === undefined ? {} : { buildStore: createStoreBuilder(config), buildIndex: createIndexBuilder(config) }),
+      ...(options.dataDir === undefined
+        ? {}
+        : { buildStore: createStoreBuilder(config), buildIndex: createIndexBuilder(config) }),
       auditSink: audit,
       listen: options.listen !== undefined && options.listen !== false,
       onFatal:
@@ -136,9 +146,12 @@ export async function startMember(options: StartMemberOptions = {}): Promise<Emb
     audit?.close();
     hostLog?.close();
     if (error instanceof DataDirLockedError && openDataDirs.has(resolve(config.dataDir)))
-      throw new DataDirLockedError(`the data directory ${config.dataDir} is in use by a member of this process: close() it first`, {
-        cause: error,
-      });
+      throw new DataDirLockedError(
+        `the data directory ${config.dataDir} is in use by a member of this process: close() it first`,
+        {
+          cause: error,
+        },
+      );
     throw error;
   }
   if (options.dataDir !== undefined) openDataDirs.add(resolve(config.dataDir));

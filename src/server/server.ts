@@ -212,7 +212,11 @@ class FatalErrorLatch {
 }
 
 /** Starts all parts. Each step adds to `undo` how to close what it has opened. */
-async function startComponents(options: ServerOptions, undo: CleanupStack, stopAll: () => Promise<void>): Promise<RunningServer> {
+async function startComponents(
+  options: ServerOptions,
+  undo: CleanupStack,
+  stopAll: () => Promise<void>,
+): Promise<RunningServer> {
   const { config, disk, clock, log, listen } = options;
   const started = clock.mono();
 
@@ -243,7 +247,8 @@ async function startComponents(options: ServerOptions, undo: CleanupStack, stopA
   let peerHandler = starting;
   const remote = options.remote ?? peers?.createRemoteClusterClient(config, clock, log, peerTls);
   const lone = peers === undefined || remote === undefined ? undefined : new LoneMemberGuard(remote);
-  const answerPeer: HttpHandler = (request, response) => (lone?.refuses(request) === true ? starting : peerHandler)(request, response);
+  const answerPeer: HttpHandler = (request, response) =>
+    (lone?.refuses(request) === true ? starting : peerHandler)(request, response);
   if (peers !== undefined) await servePeers(options, ports, peerTls, answerPeer, undo);
   const state = await recoverRaftState(options, { paths, metrics, fatality, store, urls, remote }, undo);
   const { memberId, clusterId, wal, snapshotter, backend } = state;
@@ -291,18 +296,38 @@ async function startComponents(options: ServerOptions, undo: CleanupStack, stopA
   if (side !== undefined && audit !== undefined) side.onPromoted = (id, peer) => audit.promoted(id, peer);
   if (audit !== undefined) member.duties.onExpired = (lease, revision) => audit.expired(lease, revision);
   const onHandlerError = createHandlerErrorCallback(log, fatality.tell);
-  const { logins, endWaits } = registerServices(table, member, { snapshots, watchTimes: metrics.watchTimes, audit, times, onHandlerError });
+  const { logins, endWaits } = registerServices(table, member, {
+    snapshots,
+    watchTimes: metrics.watchTimes,
+    audit,
+    times,
+    onHandlerError,
+  });
   bindMetrics(options, metrics, member, table, logins);
   logMemberServing(options, member);
 
   const tracing = listen ? await openTracing(options) : undefined;
   if (tracing !== undefined) undo.push(() => tracing.close());
-  const front = listen ? await openClientServer({ options, member, table, metrics, tls, tracing, audit, times }) : undefined;
+  const front = listen
+    ? await openClientServer({ options, member, table, metrics, tls, tracing, audit, times })
+    : undefined;
   for (const port of ports.metrics) {
     log.info('serving metrics', { address: port.url });
     if (front !== undefined) undo.push(front.serveMetrics(port));
   }
-  const running = createRunningServer(options, { made, store, table, metrics, times, audit, ports, front, fatality, endWaits, stopAll });
+  const running = createRunningServer(options, {
+    made,
+    store,
+    table,
+    metrics,
+    times,
+    audit,
+    ports,
+    front,
+    fatality,
+    endWaits,
+    stopAll,
+  });
   options.onBuilt?.(running);
 
   const corruption = new CorruptionMonitor(member, transport);
@@ -314,7 +339,15 @@ async function startComponents(options: ServerOptions, undo: CleanupStack, stopA
     member.start(resolve);
     if (side !== undefined) peerHandler = side.handler;
     undo.push(() => member.stop());
-    const purge = startWalAndSnapshotPurge({ config, clock, log, wal, snapshotter, walDir: paths.walDir, snapDir: paths.snapDir });
+    const purge = startWalAndSnapshotPurge({
+      config,
+      clock,
+      log,
+      wal,
+      snapshotter,
+      walDir: paths.walDir,
+      snapDir: paths.snapDir,
+    });
     undo.push(() => purge.stop());
     for (const port of ports.peer) log.info('serving peer traffic', { address: formatListenAddress(port.url) });
   });
@@ -358,7 +391,11 @@ async function openStore(
   try {
     store = open();
   } catch (error) {
-    if (!(error instanceof StartupRepairError && options.listen && (await repairStartupRowsFromPeers({ server: options, paths, tls: peerTls }, error))))
+    if (!(
+      error instanceof StartupRepairError &&
+      options.listen &&
+      (await repairStartupRowsFromPeers({ server: options, paths, tls: peerTls }, error))
+    ))
       throw error;
     store = open();
   }
@@ -378,7 +415,11 @@ interface RecoveryDependencies extends StoreDependencies {
 }
 
 /** Opens the raft log and snapshots, and recovers the state from them. */
-async function recoverRaftState(options: ServerOptions, parts: RecoveryDependencies, undo: CleanupStack): Promise<BootstrapResult> {
+async function recoverRaftState(
+  options: ServerOptions,
+  parts: RecoveryDependencies,
+  undo: CleanupStack,
+): Promise<BootstrapResult> {
   const { config, disk, clock, log, sizes } = options;
   const { paths, metrics, fatality, store, urls, remote } = parts;
   const state = await bootstrap({
@@ -425,7 +466,8 @@ function reportRemoval(log: Log, fatality: FatalErrorLatch, forcedBy: MemberId |
     if (forcedBy === undefined) log.warn(message);
     else if (forcedBy === noMemberId)
       log.warn(message, {
-        unless: 'the cluster was rescued, or forced to go on with one member: then keep it, since it may have writes that are nowhere else',
+        unless:
+          'the cluster was rescued, or forced to go on with one member: then keep it, since it may have writes that are nowhere else',
       });
     else
       log.warn(
@@ -536,11 +578,23 @@ async function servePeers(
   }
 }
 
-async function serveConsole(options: ServerOptions, front: ClientServer, ports: MemberPorts, running: RunningServer, undo: CleanupStack): Promise<void> {
+async function serveConsole(
+  options: ServerOptions,
+  front: ClientServer,
+  ports: MemberPorts,
+  running: RunningServer,
+  undo: CleanupStack,
+): Promise<void> {
   if (ports.console.length === 0) return;
   const { config, clock, log } = options;
   const { openMemberConsole } = await import('./start/console-server.ts');
-  const served = openMemberConsole({ config, clock, log, channel: (from) => running.channel(from), metrics: () => running.metrics.text() });
+  const served = openMemberConsole({
+    config,
+    clock,
+    log,
+    channel: (from) => running.channel(from),
+    metrics: () => running.metrics.text(),
+  });
   undo.push(() => served.close());
   for (const port of ports.console) {
     log.info('serving the console', { address: port.boundUrl });

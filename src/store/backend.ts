@@ -13,7 +13,8 @@ import type { DiskFile } from '../base/disk.ts';
 import type { ConfState } from '../raft/types.ts';
 
 /** etcd's buckets besides `key`, in etcd's spelling. */
-export type BucketName = 'alarm' | 'auth' | 'authRoles' | 'authUsers' | 'cluster' | 'lease' | 'members' | 'members_removed' | 'meta';
+export type BucketName =
+  'alarm' | 'auth' | 'authRoles' | 'authUsers' | 'cluster' | 'lease' | 'members' | 'members_removed' | 'meta';
 /** In etcd's order. Their numbers on disk are in `bucket-numbers.ts`. */
 export const bucketNames: readonly BucketName[] = [
   'alarm',
@@ -213,7 +214,12 @@ export interface Backend {
    * Adds the versions with `main` ≤ `rev` to `found`, tombstones too. Looks at `max` versions from a
    * place on; undefined = the first. @returns the place at which to continue; undefined at the end
    */
-  versionsUpTo(rev: number, place: KeyIndexPosition | undefined, max: number, found: KeyVersion[]): KeyIndexPosition | undefined;
+  versionsUpTo(
+    rev: number,
+    place: KeyIndexPosition | undefined,
+    max: number,
+    found: KeyVersion[],
+  ): KeyIndexPosition | undefined;
   cursor(range: KeyRange, rev: number, options?: VersionCursorOptions): VersionCursor;
   /** The number of keys that are visible at the newest revision. O(log n). */
   countLatest(range: KeyRange): number;
@@ -272,7 +278,12 @@ export interface Backend {
    * Some may be passed twice.
    * @returns the key with which to continue; undefined at the end
    */
-  eachValue(bucket: Exclude<BucketName, 'meta'>, from: Uint8Array, max: number, show: BucketValueVisitor): Uint8Array | undefined;
+  eachValue(
+    bucket: Exclude<BucketName, 'meta'>,
+    from: Uint8Array,
+    max: number,
+    show: BucketValueVisitor,
+  ): Uint8Array | undefined;
   entries(bucket: BucketName): [Uint8Array, Uint8Array][];
 
   // Durability.

@@ -18,7 +18,9 @@ const numbers = {
   meta: 8,
 } as const satisfies Record<BucketName, number>;
 
-const names = new Map<number, BucketName>(Object.entries(numbers).map(([name, number]) => [number, name as BucketName]));
+const names = new Map<number, BucketName>(
+  Object.entries(numbers).map(([name, number]) => [number, name as BucketName]),
+);
 
 export function bucketNameToNumber(bucket: BucketName): number {
   const number = numbers[bucket] as number | undefined;

@@ -41,7 +41,10 @@ export function isFailedSyncError(error: unknown): error is DiskError {
  * Leaves the mark in `dir` if `error` is a failed sync. Call it before the member stops. Never
  * throws.
  */
-export function writeFailedSyncMarker(place: { readonly disk: Disk; readonly dir: string; readonly log: Log }, error: unknown): void {
+export function writeFailedSyncMarker(
+  place: { readonly disk: Disk; readonly dir: string; readonly log: Log },
+  error: unknown,
+): void {
   if (!isFailedSyncError(error)) return;
   const { disk, dir, log } = place;
   const path = `${dir}/${failedSyncMarkerName}`;
@@ -51,16 +54,22 @@ export function writeFailedSyncMarker(place: { readonly disk: Disk; readonly dir
     const file = disk.open(path, { write: true, create: true });
     marked = true;
     try {
-      file.write(utf8Bytes(`${error.message}\nThe next start writes anew what the disk may not have, and removes this file.\n`), 0);
+      file.write(
+        utf8Bytes(`${error.message}\nThe next start writes anew what the disk may not have, and removes this file.\n`),
+        0,
+      );
     } finally {
       file.close();
     }
   } catch (refused) {
     if (marked) return;
-    log.error('failed to mark a failed sync: mount the file system anew, or restart the machine, before this member starts again', {
-      path,
-      error: refused instanceof Error ? refused.message : String(refused),
-    });
+    log.error(
+      'failed to mark a failed sync: mount the file system anew, or restart the machine, before this member starts again',
+      {
+        path,
+        error: refused instanceof Error ? refused.message : String(refused),
+      },
+    );
   }
 }
 
@@ -97,7 +106,11 @@ export interface PossiblyUnsyncedFile {
  * temporary name
  * @throws DiskError when neither can be synced
  */
-export function rewriteFileDurably(place: { readonly disk: Disk; readonly log: Log }, from: DiskFile, to: PossiblyUnsyncedFile): DiskFile {
+export function rewriteFileDurably(
+  place: { readonly disk: Disk; readonly log: Log },
+  from: DiskFile,
+  to: PossiblyUnsyncedFile,
+): DiskFile {
   const { disk, log } = place;
   let copy: DiskFile;
   try {

@@ -98,7 +98,13 @@ export interface BackgroundRemovalOptions {
  * Removes a directory of large files, if it exists. A thread frees their blocks, which takes
  * milliseconds each.
  */
-export function removeDirInBackground({ disk, dir, aside: wanted, submit, done = () => undefined }: BackgroundRemovalOptions): void {
+export function removeDirInBackground({
+  disk,
+  dir,
+  aside: wanted,
+  submit,
+  done = () => undefined,
+}: BackgroundRemovalOptions): void {
   let aside = wanted;
   let names: readonly string[];
   try {

@@ -26,7 +26,10 @@ export async function defragmentWithLogging(
  * The size of the store as log fields. @param between  fields to insert between the total size and
  * the size in use
  */
-export function databaseSizeLogFields(backend: Pick<Backend, 'sizeBytes' | 'sizeInUseBytes'>, between: LogFields = {}): LogFields {
+export function databaseSizeLogFields(
+  backend: Pick<Backend, 'sizeBytes' | 'sizeInUseBytes'>,
+  between: LogFields = {},
+): LogFields {
   const { sizeBytes, sizeInUseBytes } = backend;
   return {
     'current-db-size-bytes': sizeBytes,

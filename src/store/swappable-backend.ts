@@ -35,7 +35,12 @@ export class SwappableBackend implements BackendDelegate {
   entries(bucket: BucketName): [Uint8Array, Uint8Array][] {
     return this.current.entries(bucket);
   }
-  eachValue(bucket: Exclude<BucketName, 'meta'>, from: Uint8Array, max: number, show: BucketValueVisitor): Uint8Array | undefined {
+  eachValue(
+    bucket: Exclude<BucketName, 'meta'>,
+    from: Uint8Array,
+    max: number,
+    show: BucketValueVisitor,
+  ): Uint8Array | undefined {
     return this.current.eachValue(bucket, from, max, show);
   }
   leaseKeys(lease: bigint, max?: number, from?: Uint8Array): Uint8Array[] {

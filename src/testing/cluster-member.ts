@@ -62,7 +62,14 @@ export class TestClusterMember {
         this.state = 'starting';
         resolve();
       };
-      const options = { ...embeddedServerOptions(config, clock), disk: this.disk, log: silentLog, leaseClock, listen, transport };
+      const options = {
+        ...embeddedServerOptions(config, clock),
+        disk: this.disk,
+        log: silentLog,
+        leaseClock,
+        listen,
+        transport,
+      };
       startServer({ ...options, onBuilt, onFatal: fail }).then(() => {
         if (isCurrent()) this.state = 'serving';
       }, fail);

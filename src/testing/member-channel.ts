@@ -34,7 +34,9 @@ export class TestMemberChannel implements Channel {
   }
 
   connect(): Promise<void> {
-    return this.#dial() === this.#refusing ? Promise.reject(new RpcError(refusedStatus, { unsent: true })) : Promise.resolve();
+    return this.#dial() === this.#refusing
+      ? Promise.reject(new RpcError(refusedStatus, { unsent: true }))
+      : Promise.resolve();
   }
 
   unary<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {

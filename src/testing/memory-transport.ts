@@ -6,7 +6,12 @@ import type { Disk } from '../base/disk.ts';
 import { etcdServerVersion } from '../base/version.ts';
 import type { MemberId, Message } from '../raft/types.ts';
 import type { LeaseInfo, MemberChangeCallback } from '../server/consensus/facade.ts';
-import { type PeerKvHash, toPeerKvHash, type PeerTransport, type PeerVersion } from '../server/consensus/peer-transport.ts';
+import {
+  type PeerKvHash,
+  toPeerKvHash,
+  type PeerTransport,
+  type PeerVersion,
+} from '../server/consensus/peer-transport.ts';
 import type { RunningServer } from '../server/server.ts';
 import { hex16 } from '../server/wal/format.ts';
 import type { BackendView } from '../store/backend.ts';
@@ -67,7 +72,10 @@ export class MemoryTransport implements PeerTransport {
   }
 
   versions(done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void): void {
-    this.#callAllPeers(({ member }, answer) => answer({ server: etcdServerVersion, cluster: member.cluster.version ?? 'not_decided' }), done);
+    this.#callAllPeers(
+      ({ member }, answer) => answer({ server: etcdServerVersion, cluster: member.cluster.version ?? 'not_decided' }),
+      done,
+    );
   }
 
   hashes(revision: number, done: (hashes: ReadonlyMap<MemberId, PeerKvHash | undefined>) => void): void {
@@ -86,7 +94,9 @@ export class MemoryTransport implements PeerTransport {
   }
 
   renewLease(leader: MemberId, id: bigint, done: (error: Status | undefined, ttl: number) => void): void {
-    this.#callPeer(leader, (server) => (server?.member.isLeader === true ? server.member.renewLease(id, done) : done(errors.noLeader, 0)));
+    this.#callPeer(leader, (server) =>
+      server?.member.isLeader === true ? server.member.renewLease(id, done) : done(errors.noLeader, 0),
+    );
   }
 
   leaseTimeToLive(
@@ -96,12 +106,16 @@ export class MemoryTransport implements PeerTransport {
     done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
   ): void {
     this.#callPeer(leader, (server) =>
-      server?.member.isLeader === true ? server.member.leaseTimeToLive(id, withKeys, done) : done(errors.noLeader, undefined),
+      server?.member.isLeader === true
+        ? server.member.leaseTimeToLive(id, withKeys, done)
+        : done(errors.noLeader, undefined),
     );
   }
 
   promoteMember(leader: MemberId, id: MemberId, done: MemberChangeCallback): void {
-    this.#callPeer(leader, (server) => (server === undefined ? done(errors.noLeader, undefined) : server.member.promoteMember(id, done)));
+    this.#callPeer(leader, (server) =>
+      server === undefined ? done(errors.noLeader, undefined) : server.member.promoteMember(id, done),
+    );
   }
 
   stop(): void {}
@@ -117,10 +131,14 @@ export class MemoryTransport implements PeerTransport {
   async #copySnapshot(message: Message, snapshot: BoltSnapshot): Promise<boolean> {
     const pieces: Uint8Array[] = [];
     await snapshot.totalBytes();
-    for (let piece = await snapshot.next(); piece !== undefined; piece = await snapshot.next()) pieces.push(Buffer.from(piece));
+    for (let piece = await snapshot.next(); piece !== undefined; piece = await snapshot.next())
+      pieces.push(Buffer.from(piece));
     const peer = this.#options.reach(message.to);
     if (peer === undefined) return false;
-    const file = peer.disk.open(`${peer.snapDir}/${hex16(message.snapshot?.metadata?.index ?? 0)}.snap.db`, { write: true, create: true });
+    const file = peer.disk.open(`${peer.snapDir}/${hex16(message.snapshot?.metadata?.index ?? 0)}.snap.db`, {
+      write: true,
+      create: true,
+    });
     file.truncate(0);
     for (const piece of pieces) file.write(piece, file.size());
     file.close();

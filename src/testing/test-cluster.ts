@@ -33,7 +33,11 @@ export interface ClusterOptions {
   readonly flags?: Readonly<Record<string, string | number | boolean>> | undefined;
 }
 
-const knownOptions = { members: 'number', listen: 'boolean', flags: true } as const satisfies OptionSchema<ClusterOptions>;
+const knownOptions = {
+  members: 'number',
+  listen: 'boolean',
+  flags: true,
+} as const satisfies OptionSchema<ClusterOptions>;
 
 /**
  * Starts a cluster in this process; resolves once all members serve.
@@ -73,10 +77,19 @@ export class TestCluster {
     // Peer URLs only identify the members: nothing connects to them.
     const peerUrl = (name: string): string => `http://${name}.invalid:2380`;
     for (const [i, name] of names.entries()) {
-      const cluster = { 'initial-cluster': names.map((n) => `${n}=${peerUrl(n)}`).join(), 'initial-advertise-peer-urls': peerUrl(name) };
-      const config = buildEmbeddedConfig({ name, url: endpoints[i] ?? 'http://127.0.0.1:0', flags: { ...flags, ...cluster } });
+      const cluster = {
+        'initial-cluster': names.map((n) => `${n}=${peerUrl(n)}`).join(),
+        'initial-advertise-peer-urls': peerUrl(name),
+      };
+      const config = buildEmbeddedConfig({
+        name,
+        url: endpoints[i] ?? 'http://127.0.0.1:0',
+        flags: { ...flags, ...cluster },
+      });
       const shared = { clock: this.#clock, leaseClock: this.#leaseClock, members: this.#members };
-      this.#members.push(new TestClusterMember({ config: { ...config, listenPeerUrls: [] }, listen: endpoints.length > 0, ...shared }));
+      this.#members.push(
+        new TestClusterMember({ config: { ...config, listenPeerUrls: [] }, listen: endpoints.length > 0, ...shared }),
+      );
     }
     this.client = this.connect();
     this.#keepAlive = setInterval(() => {}, 1 << 30);
@@ -115,7 +128,10 @@ export class TestCluster {
    * how a test cuts one of its own processes off. The other options are those of `connect`.
    */
   connect(
-    options: { readonly member?: string | undefined } & Omit<ClientOptions, 'endpoints' | 'connect' | 'tls' | 'leaseClock'> = {},
+    options: { readonly member?: string | undefined } & Omit<
+      ClientOptions,
+      'endpoints' | 'connect' | 'tls' | 'leaseClock'
+    > = {},
   ): Client {
     if (typeof options !== 'object') throw new TypeError("connect takes options: cluster.connect({ member: 'm1' })");
     this.#checkOpen();
@@ -124,7 +140,9 @@ export class TestCluster {
       const member = this.#members.find((m) => m.name === text);
       const reach = (): TestClusterMember['server'] =>
         member?.state === 'serving' && (only === text || !member.isIsolated) ? member.server : undefined;
-      const channel: TestMemberChannel = new TestMemberChannel(text, this.#clock, reach, () => this.#channels.delete(channel));
+      const channel: TestMemberChannel = new TestMemberChannel(text, this.#clock, reach, () =>
+        this.#channels.delete(channel),
+      );
       this.#channels.add(channel);
       return channel;
     };
@@ -170,7 +188,8 @@ export class TestCluster {
       const leader = this.#find(this.leader);
       const next = member === undefined ? this.#members.find((m) => m.isConnected && m !== leader) : this.#find(member);
       const id = next?.isConnected === true ? next.server?.member.memberId : undefined;
-      if (id === undefined) throw new Error(`${member ?? 'every other member'} is stopped or isolated, and cannot be elected`);
+      if (id === undefined)
+        throw new Error(`${member ?? 'every other member'} is stopped or isolated, and cannot be elected`);
       if (next === leader) return;
       leader.server?.raft.transferLeader(id);
       await this.#waitFor(`${next?.name} to be elected`, () => this.#leader === next);
@@ -200,7 +219,8 @@ export class TestCluster {
    */
   advanceTime(ms: number): Promise<void> {
     return this.#act(async () => {
-      if (!Number.isFinite(ms) || ms < 0) throw new TypeError(`the time must be a number of milliseconds from 0 on, not ${String(ms)}`);
+      if (!Number.isFinite(ms) || ms < 0)
+        throw new TypeError(`the time must be a number of milliseconds from 0 on, not ${String(ms)}`);
       for (let left = ms; ; left -= this.#leaseClock.skip(left)) {
         await this.#settleLeases();
         if (left <= 0) break;
@@ -222,7 +242,9 @@ export class TestCluster {
   }
 
   get #leader(): TestClusterMember | undefined {
-    const connected = this.#members.filter((m) => m.isConnected || (this.#members.length === 1 && m.server !== undefined));
+    const connected = this.#members.filter(
+      (m) => m.isConnected || (this.#members.length === 1 && m.server !== undefined),
+    );
     if (2 * connected.length <= this.#members.length) return undefined;
     const leaders = connected.filter((m) => m.server?.member.isLeader === true);
     return leaders.length === 1 ? leaders[0] : undefined;
@@ -231,7 +253,8 @@ export class TestCluster {
   /** Whether nothing is left to wait for: a majority has a leader and has applied all that is committed, and no other member has one. */
   get #isSettled(): boolean {
     const leader = this.#leader?.server?.member;
-    const hasQuorum = 2 * this.#members.filter((m) => m.isConnected).length > this.#members.length || this.#members.length === 1;
+    const hasQuorum =
+      2 * this.#members.filter((m) => m.isConnected).length > this.#members.length || this.#members.length === 1;
     return this.#members.every(({ server, state, isIsolated }) => {
       if (server === undefined) return true;
       const { member } = server;
@@ -270,7 +293,8 @@ export class TestCluster {
     const deadline = this.#clock.mono() + settleMsMax;
     while (!holds()) {
       const failed = this.#members.find((m) => m.failure !== undefined && m.state !== 'stopped');
-      if (failed !== undefined) throw new Error(`${failed.name} has failed: ${failed.failure?.message}`, { cause: failed.failure });
+      if (failed !== undefined)
+        throw new Error(`${failed.name} has failed: ${failed.failure?.message}`, { cause: failed.failure });
       if (this.#clock.mono() > deadline) throw new Error(`waited ${settleMsMax} ms for ${what}`);
       for (const member of this.#members) member.tick();
       await this.#turns();
@@ -287,7 +311,8 @@ export class TestCluster {
 
   #find(name: string): TestClusterMember {
     const member = this.#members.find((m) => m.name === name);
-    if (member === undefined) throw new TypeError(`the cluster has no member ${String(name)}; its members are ${this.members.join(', ')}`);
+    if (member === undefined)
+      throw new TypeError(`the cluster has no member ${String(name)}; its members are ${this.members.join(', ')}`);
     return member;
   }
 
@@ -306,7 +331,9 @@ function proposeAsRoot(member: Member, request: RaftRequest): Promise<void> {
 /** A member must know its port before it listens, to advertise it. */
 async function findFreeUrls(count: number): Promise<string[]> {
   const servers = Array.from({ length: count }, () => createServer());
-  await Promise.all(servers.map((s) => new Promise<void>((resolve, reject) => s.once('error', reject).listen(0, '127.0.0.1', resolve))));
+  await Promise.all(
+    servers.map((s) => new Promise<void>((resolve, reject) => s.once('error', reject).listen(0, '127.0.0.1', resolve))),
+  );
   const urls = servers.map((s) => `http://127.0.0.1:${(s.address() as AddressInfo).port}`);
   await Promise.all(servers.map((s) => new Promise((resolve) => s.close(resolve))));
   return urls;

@@ -151,20 +151,34 @@ export type ShortResponseRule<Req = never> = boolean | ((request: Req) => boolea
 
 /** The handlers of a server, by gRPC path. Calls to other paths are answered with Unimplemented. */
 export class GrpcHandlerTable {
-  readonly unary = new Map<string, { method: MethodDef; handler: UnaryHandler<unknown, unknown>; short: ShortResponseRule }>();
+  readonly unary = new Map<
+    string,
+    { method: MethodDef; handler: UnaryHandler<unknown, unknown>; short: ShortResponseRule }
+  >();
   readonly streams = new Map<string, { method: MethodDef; handler: StreamHandler<unknown, unknown> }>();
 
   /**
    * `short`: the answers are never much larger than the requests, so they need not wait while much
    * output is pending; or tells this of a request.
    */
-  addUnary<Req, Res>(method: MethodDef<Req, Res>, handler: UnaryHandler<Req, Res>, short: ShortResponseRule<Req> = false): void {
-    const entry = { method: method as MethodDef, handler: handler as unknown as UnaryHandler<unknown, unknown>, short: short as ShortResponseRule };
+  addUnary<Req, Res>(
+    method: MethodDef<Req, Res>,
+    handler: UnaryHandler<Req, Res>,
+    short: ShortResponseRule<Req> = false,
+  ): void {
+    const entry = {
+      method: method as MethodDef,
+      handler: handler as unknown as UnaryHandler<unknown, unknown>,
+      short: short as ShortResponseRule,
+    };
     this.unary.set(method.path, entry);
   }
 
   addStream<Req, Res>(method: MethodDef<Req, Res>, handler: StreamHandler<Req, Res>): void {
-    this.streams.set(method.path, { method: method as MethodDef, handler: handler as unknown as StreamHandler<unknown, unknown> });
+    this.streams.set(method.path, {
+      method: method as MethodDef,
+      handler: handler as unknown as StreamHandler<unknown, unknown>,
+    });
   }
 }
 

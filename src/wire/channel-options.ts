@@ -128,9 +128,18 @@ export function sendTooLargeStatus(bytes: number, bytesMax: number): Status {
 }
 
 /** An answer without the message that a unary call needs. */
-export const missingResponseStatus: Status = { code: Code.Internal, message: 'cardinality violation: received no response message' };
-export const unexpectedCompressionStatus: Status = { code: Code.Internal, message: 'grpc: compressed flag set with identity or empty encoding' };
-export const missingTrailersStatus: Status = { code: Code.Internal, message: 'server closed the stream without sending trailers' };
+export const missingResponseStatus: Status = {
+  code: Code.Internal,
+  message: 'cardinality violation: received no response message',
+};
+export const unexpectedCompressionStatus: Status = {
+  code: Code.Internal,
+  message: 'grpc: compressed flag set with identity or empty encoding',
+};
+export const missingTrailersStatus: Status = {
+  code: Code.Internal,
+  message: 'server closed the stream without sending trailers',
+};
 
 export function receiveTooLargeStatus(bytes: number, bytesMax: number): Status {
   return { code: Code.ResourceExhausted, message: `grpc: received message larger than max (${bytes} vs. ${bytesMax})` };

@@ -5,9 +5,22 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
-import { createSecureContext, type PeerCertificate, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
+import {
+  createSecureContext,
+  type PeerCertificate,
+  type SecureContext,
+  type SecureContextOptions,
+  type TLSSocket,
+} from 'node:tls';
 import { asBuffer } from '../base/bytes.ts';
-import { opensslErrorToGoText, shouldReverifyByGoRules, hostnameMismatchText, peerCertificateChain, isCertValidForHost, TrustedCertificates } from '../base/certificate-chain.ts';
+import {
+  opensslErrorToGoText,
+  shouldReverifyByGoRules,
+  hostnameMismatchText,
+  peerCertificateChain,
+  isCertValidForHost,
+  TrustedCertificates,
+} from '../base/certificate-chain.ts';
 import type { ChannelTls, TlsMaterial } from './channel-options.ts';
 import { loadSystemCAs } from './system-cas.ts';
 
@@ -40,7 +53,8 @@ export class ReloadingClientTls {
   #contextFor(tls: ChannelTls | undefined): ClientTlsContext {
     const { ca, cert, key } = tls ?? {};
     const of = this.#lastMaterial;
-    if (this.#last !== undefined && isSamePem(ca, of.ca) && isSamePem(cert, of.cert) && isSamePem(key, of.key)) return this.#last;
+    if (this.#last !== undefined && isSamePem(ca, of.ca) && isSamePem(cert, of.cert) && isSamePem(key, of.key))
+      return this.#last;
     this.#last = new ClientTlsContext(tls, this.#extraOptions);
     this.#lastMaterial = { ca, cert, key };
     return this.#last;
@@ -55,11 +69,16 @@ function isSamePem(a: Uint8Array | undefined, b: Uint8Array | undefined): boolea
  * The last context without a client certificate. To parse the system's authorities takes 40 ms, and
  * `doctor` opens a dozen connections: on a busy machine their timeouts would pass meanwhile.
  */
-let cachedAnonymousContext: (Pick<SecureContextOptions, 'ca' | 'ciphers'> & { readonly context: SecureContext }) | undefined;
+let cachedAnonymousContext:
+  (Pick<SecureContextOptions, 'ca' | 'ciphers'> & { readonly context: SecureContext }) | undefined;
 
 function anonymousContext(options: SecureContextOptions): SecureContext {
   const { ca, ciphers } = options;
-  if (cachedAnonymousContext === undefined || cachedAnonymousContext.ca !== ca || cachedAnonymousContext.ciphers !== ciphers)
+  if (
+    cachedAnonymousContext === undefined ||
+    cachedAnonymousContext.ca !== ca ||
+    cachedAnonymousContext.ciphers !== ciphers
+  )
     cachedAnonymousContext = { ca, ciphers, context: createSecureContext(options) };
   return cachedAnonymousContext.context;
 }
@@ -85,7 +104,10 @@ export class ClientTlsContext {
       key: pem(tls?.key),
       allowPartialTrustChain: true,
     };
-    this.context = options.cert === undefined && options.key === undefined ? anonymousContext(options) : createSecureContext(options);
+    this.context =
+      options.cert === undefined && options.key === undefined
+        ? anonymousContext(options)
+        : createSecureContext(options);
   }
 
   /**
@@ -100,7 +122,10 @@ export class ClientTlsContext {
     if (!isCertValidForHost(certificate, host)) wrong = hostnameMismatchText(certificate, host);
     else if (socket.authorized) return undefined;
     else if (shouldReverifyByGoRules(socket.authorizationError))
-      wrong = this.#pool().fault(certificate, peerCertificateChain(certificate), { usage: 'server', nowMs: Date.now() });
+      wrong = this.#pool().fault(certificate, peerCertificateChain(certificate), {
+        usage: 'server',
+        nowMs: Date.now(),
+      });
     else wrong = opensslErrorToGoText(socket.authorizationError, certificate, Date.now());
     return wrong === undefined ? undefined : `tls: failed to verify certificate: ${wrong}`;
   }
@@ -123,5 +148,7 @@ export class ClientTlsContext {
 export function verifyServerIdentity(name: string, certificate: PeerCertificate): Error | undefined {
   const x509 = new X509Certificate(certificate.raw);
   const host = { name, isAddress: isIP(name) !== 0 };
-  return isCertValidForHost(x509, host) ? undefined : new Error(`tls: failed to verify certificate: ${hostnameMismatchText(x509, host)}`);
+  return isCertValidForHost(x509, host)
+    ? undefined
+    : new Error(`tls: failed to verify certificate: ${hostnameMismatchText(x509, host)}`);
 }

@@ -14,11 +14,15 @@ export function httpGetText(url: string, tls: ChannelTls | undefined): Promise<s
     const options = url.startsWith('https:')
       ? { ca: pem(ca), cert: pem(cert), key: pem(key), rejectUnauthorized: insecureSkipVerify !== true }
       : {};
-    const request = (url.startsWith('https:') ? httpsGet : httpGet)(url, { ...options, timeout: timeoutMs }, (response) => {
-      const parts: Buffer[] = [];
-      response.on('data', (part: Buffer) => parts.push(part));
-      response.on('end', () => resolve(Buffer.concat(parts).toString('utf8')));
-    });
+    const request = (url.startsWith('https:') ? httpsGet : httpGet)(
+      url,
+      { ...options, timeout: timeoutMs },
+      (response) => {
+        const parts: Buffer[] = [];
+        response.on('data', (part: Buffer) => parts.push(part));
+        response.on('end', () => resolve(Buffer.concat(parts).toString('utf8')));
+      },
+    );
     request.on('timeout', () => request.destroy(new Error(`no answer from ${url} within ${timeoutMs / 1000} s`)));
     request.on('error', reject);
   });

@@ -114,9 +114,14 @@ class GrpcJsChannel implements Channel {
     );
   }
 
-  async unary<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions = {}): Promise<Res> {
+  async unary<Req, Res>(
+    method: MethodDef<Req, Res>,
+    request: MessageInit<Req>,
+    options: CallOptions = {},
+  ): Promise<Res> {
     const body = asBuffer(method.request.encode(request));
-    if (body.length > this.#options.sendBytesMax) throw new RpcError(sendTooLargeStatus(body.length, this.#options.sendBytesMax));
+    if (body.length > this.#options.sendBytesMax)
+      throw new RpcError(sendTooLargeStatus(body.length, this.#options.sendBytesMax));
     const deadline = options.timeoutMs === undefined ? Infinity : Date.now() + options.timeoutMs;
     if (options.signal?.aborted === true) throw new RpcError(canceledStatus, { unsent: true });
     const { refusal } = this.#open;
@@ -138,7 +143,9 @@ class GrpcJsChannel implements Channel {
           options.signal?.removeEventListener('abort', abort);
           if (error !== null) {
             const unsent = wasNotProcessed(error);
-            const status = unsent ? rstStreamToGrpcStatus(Http2ErrorCode.refusedStream) : localStatus(error, canceled, this.#open.closed, deadline);
+            const status = unsent
+              ? rstStreamToGrpcStatus(Http2ErrorCode.refusedStream)
+              : localStatus(error, canceled, this.#open.closed, deadline);
             reject(new RpcError(status, { cause: error, unsent }));
           } else if (response instanceof RpcError) reject(response);
           else resolve(response as Res);
@@ -227,7 +234,8 @@ class GrpcJsChannel implements Channel {
    * shorter; Canceled
    */
   #connect(deadline: number, signal: AbortSignal | undefined): Promise<void> {
-    if (this.#open.closed) return Promise.reject(new RpcError(this.#open.refusal ?? channelClosedStatus, { unsent: true }));
+    if (this.#open.closed)
+      return Promise.reject(new RpcError(this.#open.refusal ?? channelClosedStatus, { unsent: true }));
     const giveUp = Date.now() + this.#options.connectTimeoutMs;
     return new Promise((resolve, reject) => {
       const fail = (status: Status, cause?: RpcError): void => {
@@ -252,14 +260,18 @@ class GrpcJsChannel implements Channel {
           resolve();
           return;
         }
-        const isRefused = this.#options.failFast === true && channel.getConnectivityState(false) === connectivityState.TRANSIENT_FAILURE;
+        const isRefused =
+          this.#options.failFast === true &&
+          channel.getConnectivityState(false) === connectivityState.TRANSIENT_FAILURE;
         if (Date.now() < end && !isRefused) {
           wait();
           return;
         }
         const waited = Math.round(this.#options.connectTimeoutMs - Math.max(0, giveUp - deadline));
         this.#fetchConnectError(deadline < giveUp ? connectErrorLateMs : connectErrorWaitMs, (why) => {
-          const away = dialErrorStatus(isRefused ? why : `no connection to ${this.endpoint} within ${waited}ms${why === '' ? '' : `: ${why}`}`);
+          const away = dialErrorStatus(
+            isRefused ? why : `no connection to ${this.endpoint} within ${waited}ms${why === '' ? '' : `: ${why}`}`,
+          );
           if (deadline < giveUp && !isRefused) fail(deadlineExceededStatus, new RpcError(away, { unsent: true }));
           else fail(away);
         });
@@ -267,7 +279,8 @@ class GrpcJsChannel implements Channel {
       // Do not use `waitForReady`. If the client is closed meanwhile, that makes grpc-js connect
       // once more, and it would try forever.
       const channel = this.#client.getChannel();
-      const wait = (): void => channel.watchConnectivityState(channel.getConnectivityState(true), Math.min(end, Date.now() + waitMs), look);
+      const wait = (): void =>
+        channel.watchConnectivityState(channel.getConnectivityState(true), Math.min(end, Date.now() + waitMs), look);
       look();
     });
   }
@@ -500,7 +513,11 @@ class Credentials extends ChannelCredentials {
   }
 }
 
-function createChannelCredentials(target: ChannelTarget, tls: ChannelTls | undefined, connections: Connections): ChannelCredentials {
+function createChannelCredentials(
+  target: ChannelTarget,
+  tls: ChannelTls | undefined,
+  connections: Connections,
+): ChannelCredentials {
   if (!target.secure) {
     const plain = credentials.createInsecure();
     return new Credentials(false, connections, () => plain);
@@ -514,7 +531,9 @@ function createChannelCredentials(target: ChannelTarget, tls: ChannelTls | undef
   const certificates = new ReloadingClientTls(tls, { ciphers: process.env['GRPC_SSL_CIPHER_SUITES'] });
   // Report unusable certificates now rather than at the first connection.
   certificates.current();
-  return new Credentials(true, connections, () => credentials.createFromSecureContext(certificates.current().context, verify));
+  return new Credentials(true, connections, () =>
+    credentials.createFromSecureContext(certificates.current().context, verify),
+  );
 }
 
 /** @throws RpcError for a name or value that no header can hold */
@@ -576,21 +595,31 @@ const brokenText = 'triggered by internal client error';
 const lostStatus: Status = { code: Code.Unavailable, message: 'error reading from server: EOF' };
 
 /** Replaces the texts of errors from this side by grpc-go's. */
-function localStatus(status: Pick<StatusObject, 'code' | 'details'>, canceled: boolean, closed: boolean, deadline: number): Status {
+function localStatus(
+  status: Pick<StatusObject, 'code' | 'details'>,
+  canceled: boolean,
+  closed: boolean,
+  deadline: number,
+): Status {
   const code = status.code as Code;
   if (code === Code.Canceled && closed) return channelClosedStatus;
   if (code === Code.Canceled && canceled) return canceledStatus;
   // Timers may fire a millisecond early.
   const isOver = Date.now() >= deadline - 2;
   // The server knows the deadline, too, and may reset the stream first.
-  if (isOver && (code === Code.DeadlineExceeded || resetMessages[status.details] === Http2ErrorCode.cancel)) return deadlineExceededStatus;
+  if (isOver && (code === Code.DeadlineExceeded || resetMessages[status.details] === Http2ErrorCode.cancel))
+    return deadlineExceededStatus;
   // grpc-js reports this error when it began a call on a connection that it closed in the same
   // turn. No server sent it, and only its text shows that. Without this case, the client would not
   // fail over.
-  if (code === Code.Internal && (status.details.startsWith(abandonedText) || status.details.includes(brokenText))) return lostStatus;
+  if (code === Code.Internal && (status.details.startsWith(abandonedText) || status.details.includes(brokenText)))
+    return lostStatus;
   // The member died during the call. Give the same error as etcd's client, whichever binding
   // carried the call.
-  if (code === Code.Unavailable && (status.details === 'Connection dropped' || /^(read|write) E[A-Z]+$/.test(status.details)))
+  if (
+    code === Code.Unavailable &&
+    (status.details === 'Connection dropped' || /^(read|write) E[A-Z]+$/.test(status.details))
+  )
     return lostStatus;
   return toGrpcGoStatus(status);
 }
@@ -606,7 +635,8 @@ function toGrpcGoStatus({ code, details }: Partial<Pick<StatusObject, 'code' | '
   if (tooLarge !== null) return receiveTooLargeStatus(Number(tooLarge[1]), Number(tooLarge[2]));
   const http = /^Received HTTP status code (\d+)$/.exec(details)?.[1];
   if (http === '200') return missingTrailersStatus;
-  if (http !== undefined) return { code: code as Code, message: `unexpected HTTP status code received from server: ${http}` };
+  if (http !== undefined)
+    return { code: code as Code, message: `unexpected HTTP status code received from server: ${http}` };
   if (details === 'No message received') return missingResponseStatus;
   const reset = resetMessages[details] ?? /^Received RST_STREAM with code (\d+)/.exec(details)?.[1];
   if (reset !== undefined) return rstStreamToGrpcStatus(Number(reset));

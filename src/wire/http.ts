@@ -76,7 +76,11 @@ export type UpgradeHandler = (request: HttpRequest, socket: Duplex, head: Uint8A
  * Reads the whole body, then calls `done` once: with the bytes; or with undefined when the body
  * exceeds `bytesMax` (the rest is discarded; answer 413) or the client disconnected (`aborted`).
  */
-export function readRequestBody(request: HttpRequest, bytesMax: number, done: (body: Uint8Array | undefined, aborted: boolean) => void): void {
+export function readRequestBody(
+  request: HttpRequest,
+  bytesMax: number,
+  done: (body: Uint8Array | undefined, aborted: boolean) => void,
+): void {
   let parts: Uint8Array[] = [];
   let total = 0;
   let finished = false;

@@ -78,8 +78,12 @@ export class Http1Binding {
     // Missing in Node's types: lets answers continue after the client has closed its sending side.
     (this.#server as Server & { httpAllowHalfOpen: boolean }).httpAllowHalfOpen = true;
     this.#server.on('request', (req: IncomingMessage, res: ServerResponse) => this.#request(req, res));
-    this.#server.on('upgrade', (req: IncomingMessage, socket: Duplex, head: Buffer) => this.#upgrade(req, socket, head));
-    this.#server.on('connect', (req: IncomingMessage, socket: Duplex, head: Buffer) => this.#declineUpgrade(req, socket, head));
+    this.#server.on('upgrade', (req: IncomingMessage, socket: Duplex, head: Buffer) =>
+      this.#upgrade(req, socket, head),
+    );
+    this.#server.on('connect', (req: IncomingMessage, socket: Duplex, head: Buffer) =>
+      this.#declineUpgrade(req, socket, head),
+    );
     this.#server.on('clientError', (error: NodeJS.ErrnoException, socket: Duplex) => {
       // Send no HTTP answer to something that does not look like HTTP, such as a broken HTTP/2
       // preface.
@@ -190,7 +194,8 @@ export class Http1Binding {
   /** Why a request is refused although Node's parser accepted it. */
   #refusal(req: IncomingMessage): { readonly status: number; readonly text: string } | undefined {
     const { rawHeaders } = req;
-    if (rawHeaders.length > 2 * this.#options.limits.headerCountMax) return { status: 431, text: '431 Request Header Fields Too Large' };
+    if (rawHeaders.length > 2 * this.#options.limits.headerCountMax)
+      return { status: 431, text: '431 Request Header Fields Too Large' };
     // With two Host headers, a proxy and this server might each use a different one (RFC 9112
     // §3.2).
     const hosts = rawHeaders.filter((name, i) => i % 2 === 0 && name.toLowerCase() === 'host').length;
@@ -251,7 +256,9 @@ export class Http1Binding {
       if (req.method === 'CONNECT') {
         // CONNECT is not supported: answer like etcd, which treats it as an unknown path.
         socket.on('error', () => {});
-        socket.end(`HTTP/1.1 404 Not Found\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n404 page not found\n`);
+        socket.end(
+          `HTTP/1.1 404 Not Found\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n404 page not found\n`,
+        );
         return;
       }
       socket.unshift(Buffer.concat([Buffer.from(`${text}\r\n`, 'latin1'), head]));
@@ -395,7 +402,14 @@ class Http1Response implements HttpResponse {
     const res = this.#res;
     const { socket } = res;
     if (typeof chunk === 'string' || chunk.length === 0 || chunk.length > directWriteBytesMax) return false;
-    if (!res.headersSent || !res.chunkedEncoding || res.req.method === 'HEAD' || socket === null || res.writableLength > 0) return false;
+    if (
+      !res.headersSent ||
+      !res.chunkedEncoding ||
+      res.req.method === 'HEAD' ||
+      socket === null ||
+      res.writableLength > 0
+    )
+      return false;
     const size = chunk.length.toString(16);
     const piece = Buffer.allocUnsafe(size.length + chunk.length + 2 * lineEnd.length);
     piece.latin1Write(size, 0);

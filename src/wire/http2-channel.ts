@@ -31,7 +31,11 @@ import {
 } from './channel-options.ts';
 import { SocketReadBatcher } from './socket-read-batcher.ts';
 import { httpStatusToGrpcCode, formatGrpcTimeout, parseGrpcStatus } from './grpc-headers.ts';
-import { Http2ClientConnection, type Http2ClientStream as H2Stream, type Http2HeaderFields } from './h2/client-connection.ts';
+import {
+  Http2ClientConnection,
+  type Http2ClientStream as H2Stream,
+  type Http2HeaderFields,
+} from './h2/client-connection.ts';
 import { Http2ErrorCode } from './h2/frames.ts';
 import { GrpcMessageReader } from './message-reader.ts';
 
@@ -106,7 +110,9 @@ class Http2Channel implements Channel {
       stream.onEnd = (status) => {
         // If the deadline passed before there was a connection, add the reason why there was none.
         if (status.code !== Code.OK)
-          reject(new RpcError(status, { unsent: stream.unsent, cause: stream.unsent ? this.#lastConnectError : undefined }));
+          reject(
+            new RpcError(status, { unsent: stream.unsent, cause: stream.unsent ? this.#lastConnectError : undefined }),
+          );
         else if (response === undefined) reject(new RpcError(missingResponseStatus));
         else resolve(response);
       };
@@ -136,7 +142,9 @@ class Http2Channel implements Channel {
 
   #call<Req, Res>(method: MethodDef<Req, Res>, options: CallOptions): Http2Call<Req, Res> {
     const deadline = options.timeoutMs === undefined ? Infinity : performance.now() + options.timeoutMs;
-    const call = new Http2Call<Req, Res>(method, this.#options, deadline, options.signal, () => this.#open.forget(call));
+    const call = new Http2Call<Req, Res>(method, this.#options, deadline, options.signal, () =>
+      this.#open.forget(call),
+    );
     this.#open.add(call);
     const { refusal } = this.#open;
     if (refusal !== undefined) {
@@ -155,7 +163,11 @@ class Http2Channel implements Channel {
     return call;
   }
 
-  #headers(method: MethodDef<never, never> | { readonly path: string }, options: CallOptions, deadline: number): Record<string, string> {
+  #headers(
+    method: MethodDef<never, never> | { readonly path: string },
+    options: CallOptions,
+    deadline: number,
+  ): Record<string, string> {
     const headers: Record<string, string> = {
       ':method': 'POST',
       ':scheme': this.#target.secure ? 'https' : 'http',
@@ -167,7 +179,9 @@ class Http2Channel implements Channel {
     };
     if (deadline !== Infinity) headers['grpc-timeout'] = formatGrpcTimeout(deadline - performance.now());
     for (const [name, value] of Object.entries(options.metadata ?? {})) {
-      headers[name] = name.endsWith('-bin') ? Buffer.from(value, 'latin1').toString('base64').replace(/=+$/, '') : value;
+      headers[name] = name.endsWith('-bin')
+        ? Buffer.from(value, 'latin1').toString('base64').replace(/=+$/, '')
+        : value;
     }
     return headers;
   }
@@ -228,7 +242,8 @@ class Http2Channel implements Channel {
         onClose: (error) => lost(error ?? new Error('connection closed')),
         onGoaway: (code, text) => {
           // As in grpc-go, ping half as often on the next connection.
-          if (code === Http2ErrorCode.enhanceYourCalm && text === 'too_many_pings') this.#pingMs = 2 * clientPingIntervalMs(this.#pingMs);
+          if (code === Http2ErrorCode.enhanceYourCalm && text === 'too_many_pings')
+            this.#pingMs = 2 * clientPingIntervalMs(this.#pingMs);
           if (this.#session === session) this.#session = undefined;
         },
         onReady: () => {
@@ -241,7 +256,10 @@ class Http2Channel implements Channel {
             if (this.#options.keepaliveMs > 0)
               keepAlive(
                 session,
-                { everyMs: clientPingIntervalMs(this.#pingMs), timeoutMs: clientPingTimeoutMs(this.#options.keepaliveTimeoutMs) },
+                {
+                  everyMs: clientPingIntervalMs(this.#pingMs),
+                  timeoutMs: clientPingTimeoutMs(this.#options.keepaliveTimeoutMs),
+                },
                 () => this.#options.keepaliveWithoutCalls === true || this.#open.size > 0,
               );
           }
@@ -282,7 +300,10 @@ class Http2Channel implements Channel {
         checkServerIdentity: () => undefined,
       });
       this.#giveUp = () => socket.destroy(new ConnectAbortedError('connection given up'));
-      const timer = setTimeout(() => socket.destroy(new ConnectAbortedError('connection timed out')), Math.max(1, timeoutMs));
+      const timer = setTimeout(
+        () => socket.destroy(new ConnectAbortedError('connection timed out')),
+        Math.max(1, timeoutMs),
+      );
       socket.on('error', reject);
       socket.on('close', () => {
         clearTimeout(timer);
@@ -348,7 +369,13 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
   #last: Status | undefined;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(method: MethodDef<Req, Res>, options: ChannelOptions, deadline: number, signal: AbortSignal | undefined, forget: () => void) {
+  constructor(
+    method: MethodDef<Req, Res>,
+    options: ChannelOptions,
+    deadline: number,
+    signal: AbortSignal | undefined,
+    forget: () => void,
+  ) {
     this.#method = method;
     this.#options = options;
     this.#deadline = deadline;

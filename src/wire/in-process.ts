@@ -52,7 +52,11 @@ export class InProcessChannel implements Channel {
     return Promise.resolve();
   }
 
-  unary<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: InProcessCallOptions): Promise<Res> {
+  unary<Req, Res>(
+    method: MethodDef<Req, Res>,
+    request: MessageInit<Req>,
+    options?: InProcessCallOptions,
+  ): Promise<Res> {
     return new Promise((resolve, reject) => {
       const body = method.request.encode(request);
       const end = new UnaryEnd(method.response, resolve, reject);
@@ -100,7 +104,9 @@ export class InProcessChannel implements Channel {
       this.#heads.set(path, head);
     }
     const { entry } = head;
-    return metadata === undefined || entry === undefined ? head : new GrpcRequestHead({ entry, metadata: toCallMetadata(metadata) });
+    return metadata === undefined || entry === undefined
+      ? head
+      : new GrpcRequestHead({ entry, metadata: toCallMetadata(metadata) });
   }
 }
 
@@ -314,5 +320,10 @@ class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
 
 function toCallMetadata(given: NonNullable<InProcessCallOptions['metadata']>): CallMetadata {
   if (given instanceof Map) return given as CallMetadata;
-  return new Map(Object.entries(given).map(([name, value]) => [name, [name.endsWith('-bin') ? Buffer.from(value, 'latin1') : value]]));
+  return new Map(
+    Object.entries(given).map(([name, value]) => [
+      name,
+      [name.endsWith('-bin') ? Buffer.from(value, 'latin1') : value],
+    ]),
+  );
 }

@@ -61,7 +61,8 @@ export class KeepalivePolicy {
    * answer as activity.
    */
   tick(nowMs: number): 'nothing' | 'ping' | 'dead' {
-    if (this.#pingSentMs !== Infinity) return nowMs - this.#pingSentMs >= this.#limits.keepaliveTimeoutMs ? 'dead' : 'nothing';
+    if (this.#pingSentMs !== Infinity)
+      return nowMs - this.#pingSentMs >= this.#limits.keepaliveTimeoutMs ? 'dead' : 'nothing';
     if (nowMs - this.#lastActivityMs < this.#limits.keepaliveIntervalMs) return 'nothing';
     this.#pingSentMs = nowMs;
     return 'ping';

@@ -442,7 +442,10 @@ const remoteAddresses = new WeakMap<Socket, string>();
 function socketRemoteAddress(socket: TLSSocket): string {
   // Node has no public property for the socket below a TLS socket.
   const parent = (socket as unknown as { _parent?: Socket })._parent;
-  return formatSocketAddress(socket.remoteAddress, socket.remotePort) ?? (parent === undefined ? '' : (remoteAddresses.get(parent) ?? ''));
+  return (
+    formatSocketAddress(socket.remoteAddress, socket.remotePort) ??
+    (parent === undefined ? '' : (remoteAddresses.get(parent) ?? ''))
+  );
 }
 
 /** The first byte of a TLS connection: the type of a handshake record. */
@@ -494,7 +497,8 @@ function formatSocketAddress(address: string | undefined, port: number | undefin
 
 /** Parses a certificate's alternative names for the log. */
 function parseAltNames(text: string | undefined): Readonly<Record<string, readonly string[]>> {
-  const of = (kind: string): string[] => (text ?? '').split(', ').flatMap((n) => (n.startsWith(kind) ? [n.slice(kind.length)] : []));
+  const of = (kind: string): string[] =>
+    (text ?? '').split(', ').flatMap((n) => (n.startsWith(kind) ? [n.slice(kind.length)] : []));
   return { 'ip-addresses': of('IP Address:'), 'dns-names': of('DNS:') };
 }
 
@@ -510,4 +514,5 @@ function withErrorGuard(handler: HttpHandler, grpc: GrpcServer): HttpHandler {
   };
 }
 
-const notFound: HttpHandler = (_request, response) => sendHttpResponse(response, 404, plainTextContentType, '404 page not found\n');
+const notFound: HttpHandler = (_request, response) =>
+  sendHttpResponse(response, 404, plainTextContentType, '404 page not found\n');

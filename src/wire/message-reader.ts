@@ -93,7 +93,8 @@ export class GrpcMessageReader {
     if (this.#gathered === 0 && head !== undefined && head.length - this.#pos >= missing) {
       this.body = head.subarray(this.#pos, this.#pos + missing);
       this.#skip(missing);
-    } else if (missing === 0) this.body = this.#gathered === 0 ? emptyBody : (this.#assembly as Buffer).subarray(0, this.length);
+    } else if (missing === 0)
+      this.body = this.#gathered === 0 ? emptyBody : (this.#assembly as Buffer).subarray(0, this.length);
     else {
       this.#gather();
       if (this.#gathered < this.length) return false;

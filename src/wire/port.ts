@@ -148,7 +148,8 @@ export function bindServer(address: ListenAddress, failed: (error: Error) => voi
     if (address.path !== undefined) {
       removeSocketFile(address.path);
       server.listen(address.path, listening);
-    } else server.listen({ port: address.port ?? 0, ...(address.host ? { host: address.host } : {}), backlog }, listening);
+    } else
+      server.listen({ port: address.port ?? 0, ...(address.host ? { host: address.host } : {}), backlog }, listening);
   });
 }
 

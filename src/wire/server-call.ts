@@ -212,7 +212,11 @@ export class GrpcServer {
       return refuse(415, Code.InvalidArgument, `invalid gRPC request content-type ${JSON.stringify(contentType)}`);
     }
     if (method !== 'POST') {
-      return refuse(405, Code.Internal, `Received a HEADERS frame with :method ${JSON.stringify(method)} which should be POST`);
+      return refuse(
+        405,
+        Code.Internal,
+        `Received a HEADERS frame with :method ${JSON.stringify(method)} which should be POST`,
+      );
     }
     let timeoutMs = Infinity;
     if (timeout !== undefined) {
@@ -231,7 +235,11 @@ export class GrpcServer {
     if (entry === undefined) return refuse(200, Code.Unimplemented, this.#unknown(path));
     const gzip = encoding === 'gzip';
     if (encoding !== undefined && encoding !== '' && !gzip && encoding !== 'identity') {
-      return refuse(200, Code.Unimplemented, `grpc: Decompressor is not installed for grpc-encoding ${JSON.stringify(encoding)}`);
+      return refuse(
+        200,
+        Code.Unimplemented,
+        `grpc: Decompressor is not installed for grpc-encoding ${JSON.stringify(encoding)}`,
+      );
     }
     return new GrpcRequestHead({ entry, metadata, timeoutMs, gzip, contentType });
   }
@@ -250,7 +258,9 @@ export class GrpcServer {
    */
   admits(openStreams: number): boolean {
     const { concurrentStreamsMax, concurrentStreamsWhenFull, streamsMax } = this.limits;
-    return openStreams < concurrentStreamsMax && (this.openStreams < streamsMax || openStreams < concurrentStreamsWhenFull);
+    return (
+      openStreams < concurrentStreamsMax && (this.openStreams < streamsMax || openStreams < concurrentStreamsWhenFull)
+    );
   }
 
   handlerError(error: unknown): void {
@@ -343,7 +353,14 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
    * `head.entry` must be set, since refused requests get no call. `nowMs` is the monotonic time of
    * arrival. `timeoutMs` is not in the head, so that requests that differ only in it can share one.
    */
-  constructor(server: GrpcServer, head: GrpcRequestHead, carrier: CallTransport, peer: CallPeerInfo, nowMs: number, timeoutMs: number) {
+  constructor(
+    server: GrpcServer,
+    head: GrpcRequestHead,
+    carrier: CallTransport,
+    peer: CallPeerInfo,
+    nowMs: number,
+    timeoutMs: number,
+  ) {
     this.#server = server;
     this.#head = head;
     this.#entry = head.entry as GrpcMethodEntry;
@@ -430,7 +447,11 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
       // The usual case: a whole message in a single piece.
       if (!this.#paused && chunk.length >= 5 && chunk[0] === 0) {
         const length =
-          (((chunk[1] as number) << 24) | ((chunk[2] as number) << 16) | ((chunk[3] as number) << 8) | (chunk[4] as number)) >>> 0;
+          (((chunk[1] as number) << 24) |
+            ((chunk[2] as number) << 16) |
+            ((chunk[3] as number) << 8) |
+            (chunk[4] as number)) >>>
+          0;
         if (length === chunk.length - 5 && length <= this.#server.limits.recvMessageBytesMax) {
           this.#deliver(chunk.subarray(5));
           return;
@@ -538,7 +559,10 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
   send(response: unknown): boolean {
     if (this.done) return false;
     if (this.#head.gzip) this.#sendBody([this.#entry.method.response.encode(response as never)], false);
-    else this.#entry.observer.sent(this.#transport.sendMessage(this.#entry.method.response as ProtoCodec<unknown>, response, false));
+    else
+      this.#entry.observer.sent(
+        this.#transport.sendMessage(this.#entry.method.response as ProtoCodec<unknown>, response, false),
+      );
     return this.#afterSend();
   }
 
@@ -587,7 +611,9 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
     if (this.#isTooLarge(bytes)) return;
     if (last) this.done = true;
     if (this.#head.gzip && bytes >= gzipResponseBytesMin && bytes <= gzipResponseBytesMax) {
-      const zipped = gzipSync(parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts), { level: zlibConstants.Z_BEST_SPEED });
+      const zipped = gzipSync(parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts), {
+        level: zlibConstants.Z_BEST_SPEED,
+      });
       this.#transport.sendParts([zipped], zipped.length, true, last);
     } else this.#transport.sendParts(parts, bytes, false, last);
     this.#entry.observer.sent(bytes);
@@ -605,7 +631,10 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
   #isTooLarge(bytes: number): boolean {
     const limit = this.#server.limits.sendMessageBytesMax;
     if (bytes <= limit) return false;
-    this.refuse({ code: Code.ResourceExhausted, message: `grpc: trying to send message larger than max (${bytes} vs. ${limit})` });
+    this.refuse({
+      code: Code.ResourceExhausted,
+      message: `grpc: trying to send message larger than max (${bytes} vs. ${limit})`,
+    });
     return true;
   }
 
@@ -663,7 +692,8 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
       const flag = reader.flag;
       const body = reader.body;
       if (flag === 0) this.#deliver(body);
-      else if (flag !== 1) this.refuse({ code: Code.Internal, message: `grpc: received unexpected payload format ${flag}` });
+      else if (flag !== 1)
+        this.refuse({ code: Code.Internal, message: `grpc: received unexpected payload format ${flag}` });
       else if (!this.#head.gzip) {
         this.refuse({ code: Code.Internal, message: 'grpc: compressed flag set with identity or empty encoding' });
       } else this.#inflate(body);
@@ -704,7 +734,10 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
   #inflateStatus(error: unknown): Status {
     if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') {
       const limit = this.#server.limits.recvMessageBytesMax;
-      return { code: Code.ResourceExhausted, message: `grpc: received message after decompression larger than max ${limit}` };
+      return {
+        code: Code.ResourceExhausted,
+        message: `grpc: received message after decompression larger than max ${limit}`,
+      };
     }
     return { code: Code.Internal, message: `grpc: failed to decompress the message: ${(error as Error).message}` };
   }
@@ -726,7 +759,8 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
         this.#onHandlerThrow(error);
         return;
       }
-      const what = entry.unary === undefined ? 'failed to unmarshal the received message' : 'error unmarshalling request';
+      const what =
+        entry.unary === undefined ? 'failed to unmarshal the received message' : 'error unmarshalling request';
       this.refuse({ code: Code.Internal, message: `grpc: ${what}: proto: cannot parse invalid wire-format data` });
       return;
     }

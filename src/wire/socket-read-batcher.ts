@@ -96,7 +96,8 @@ export class SocketReadBatcher {
     // Timers may fire up to a millisecond early.
     const isDue = waitedMs + 1 >= this.#gatherMs || gathered >= gatheredBytesMax;
     const untilDueMs = isDue ? this.#gatherMs : this.#gatherMs - waitedMs;
-    if (this.#newBytes < this.#expectedBytes * enoughShare) this.#pauseBytes = Math.max(pauseBytesMin, this.#newBytes / 2);
+    if (this.#newBytes < this.#expectedBytes * enoughShare)
+      this.#pauseBytes = Math.max(pauseBytesMin, this.#newBytes / 2);
     else if (this.#expectedBytes > 0) this.#pauseBytes = Math.min(pauseBytesMax, this.#pauseBytes * pauseGrowth);
     const bytesPerMs = this.#newBytes / Math.max(1, now - this.#checkedAt);
     const pauseMs = Math.min(untilDueMs, this.#pauseBytes / Math.max(1, bytesPerMs));

@@ -51,7 +51,12 @@ export function parseKeyLogSecret(line: Buffer, side: 'CLIENT' | 'SERVER'): Buff
  * without TLS 1.3.
  */
 export function buildServerTlsAlert(socket: TLSSocket, secret: Uint8Array): Buffer | undefined {
-  return alertAfterHandshake(socket, secret, chooseAlertCode(socket), socket.isSessionReused() ? ticketRecordsResumed : ticketRecords);
+  return alertAfterHandshake(
+    socket,
+    secret,
+    chooseAlertCode(socket),
+    socket.isSessionReused() ? ticketRecordsResumed : ticketRecords,
+  );
 }
 
 /**
@@ -63,7 +68,12 @@ export function buildClientTlsAlert(socket: TLSSocket, secret: Uint8Array): Buff
 }
 
 /** A record with a fatal alert, after `sequence` other records with the same key. */
-function alertAfterHandshake(socket: TLSSocket, secret: Uint8Array, alert: number, sequence: number): Buffer | undefined {
+function alertAfterHandshake(
+  socket: TLSSocket,
+  secret: Uint8Array,
+  alert: number,
+  sequence: number,
+): Buffer | undefined {
   if (socket.getProtocol() !== 'TLSv1.3') return undefined;
   const suite = suites.get(socket.getCipher().standardName);
   if (suite === undefined) return undefined;

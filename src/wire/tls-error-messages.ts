@@ -9,7 +9,10 @@ const handshakeMessages = new Map([
   ['ERR_SSL_WRONG_VERSION_NUMBER', 'tls: first record does not look like a TLS handshake'],
   ['ERR_SSL_PACKET_LENGTH_TOO_LONG', 'tls: first record does not look like a TLS handshake'],
   ['ERR_SSL_NO_SHARED_CIPHER', 'tls: no cipher suite supported by both client and server'],
-  ['ERR_SSL_NO_SUITABLE_SIGNATURE_ALGORITHM', "tls: peer doesn't support any of the certificate's signature algorithms"],
+  [
+    'ERR_SSL_NO_SUITABLE_SIGNATURE_ALGORITHM',
+    "tls: peer doesn't support any of the certificate's signature algorithms",
+  ],
   ['ERR_SSL_ALERT_UNKNOWN_CA', 'remote error: tls: unknown certificate authority'],
   ['ERR_SSL_ALERT_BAD_CERTIFICATE', 'remote error: tls: bad certificate'],
   ['ERR_SSL_ALERT_CERTIFICATE_REVOKED', 'remote error: tls: revoked certificate'],
@@ -25,6 +28,9 @@ const handshakeMessages = new Map([
 export function formatTlsHandshakeError(error: Error): string {
   // OpenSSL 3.0 puts the version that introduced an alert into its name; OpenSSL 3.5 writes
   // "SSL/TLS" for the oldest ones.
-  const code = ((error as NodeJS.ErrnoException).code ?? '').replace(/^ERR_SSL_(?:SSLV3|TLSV1|TLSV13|SSL\/TLS)_ALERT_/, 'ERR_SSL_ALERT_');
+  const code = ((error as NodeJS.ErrnoException).code ?? '').replace(
+    /^ERR_SSL_(?:SSLV3|TLSV1|TLSV13|SSL\/TLS)_ALERT_/,
+    'ERR_SSL_ALERT_',
+  );
   return handshakeMessages.get(code) ?? error.message.trim();
 }

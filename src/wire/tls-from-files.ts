@@ -16,7 +16,8 @@ export interface TlsFileNames {
  * @throws Node's error for unreadable files; errors of `check`
  */
 export function loadTlsFromFiles(names: TlsFileNames, check?: (material: TlsMaterial) => void): ChannelTls {
-  const read = (name: string | undefined): Buffer | undefined => (name === undefined || name === '' ? undefined : readFileSync(name));
+  const read = (name: string | undefined): Buffer | undefined =>
+    name === undefined || name === '' ? undefined : readFileSync(name);
   const renew = (): TlsMaterial => {
     const material = { ca: read(names.caFile), cert: read(names.certFile), key: read(names.keyFile) };
     check?.(material);

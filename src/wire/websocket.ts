@@ -30,7 +30,12 @@ export interface WebSocketOptions {
 }
 
 /** Takes over the socket of an upgrade request. */
-export function acceptWebSocket(request: HttpRequest, socket: Duplex, head: Uint8Array, options: WebSocketOptions): void {
+export function acceptWebSocket(
+  request: HttpRequest,
+  socket: Duplex,
+  head: Uint8Array,
+  options: WebSocketOptions,
+): void {
   const key = request.headers.get('sec-websocket-key');
   if (
     request.headers.get('upgrade')?.toLowerCase() !== 'websocket' ||
@@ -74,7 +79,12 @@ class WebSocketCall {
   #ping: Uint8Array | undefined;
   #open = true;
 
-  constructor(request: HttpRequest, socket: Duplex, protocols: string, { handler, bytesMax, single }: WebSocketOptions) {
+  constructor(
+    request: HttpRequest,
+    socket: Duplex,
+    protocols: string,
+    { handler, bytesMax, single }: WebSocketOptions,
+  ) {
     this.#socket = socket;
     this.#bytesMax = bytesMax;
     this.#single = single;
@@ -151,7 +161,11 @@ class WebSocketCall {
     const kind = first & 15;
     const isControl = kind >= opcode.close;
     // Reserved bits and unmasked frames are errors. Control frames must be short and unfragmented.
-    if ((first & 0x70) !== 0 || (second & 128) === 0 || (isControl && (length > controlBytesMax || (first & 128) === 0)))
+    if (
+      (first & 0x70) !== 0 ||
+      (second & 128) === 0 ||
+      (isControl && (length > controlBytesMax || (first & 128) === 0))
+    )
       return this.#close(closeCode.protocol);
     if (length + this.#messageBytes > this.#bytesMax) return this.#close(closeCode.tooBig);
     if (input.length < at + 4 + length) return false;

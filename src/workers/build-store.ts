@@ -46,7 +46,15 @@ async function build({ from, to, unsafeNoFsync }: StoreBuildJob): Promise<void> 
   removeCorruptIndex(disk, to);
   const startSegmentHelper = (): SegmentScanWorker =>
     new HelperThread((helper) => port.postMessage({ helper } satisfies StoreBuildMessage, [helper.port]));
-  const store = openBackend({ ...defaultBackendOptions, disk, clock, log, dir: to, opensDamaged: true, startSegmentHelper });
+  const store = openBackend({
+    ...defaultBackendOptions,
+    disk,
+    clock,
+    log,
+    dir: to,
+    opensDamaged: true,
+    startSegmentHelper,
+  });
   // Do not write this index: the member would open the store without reading every row, and not
   // notice the damage.
   if (store.damagedAtOpen.length > 0) {

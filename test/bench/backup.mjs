@@ -46,7 +46,8 @@ function follow() {
 async function write(client) {
   // Text, since the backup compresses what it writes.
   const text = readFileSync(join(top, 'CHANGELOG.md'), 'latin1');
-  const value = () => text.slice((at = Math.floor(Math.random() * (text.length - Number(flags.bytes)))), at + Number(flags.bytes));
+  const value = () =>
+    text.slice((at = Math.floor(Math.random() * (text.length - Number(flags.bytes)))), at + Number(flags.bytes));
   const started = performance.now();
   let at;
   for (let sent = 0; !isOver; await sleep(tickMs)) {
@@ -64,7 +65,10 @@ async function write(client) {
 /** The last revision in the place; undefined while it is away. */
 function reached() {
   try {
-    return readdirSync(place).reduce((last, name) => Math.max(last, Number(/-(\d+)\.changes$/.exec(name)?.[1] ?? 0)), 0);
+    return readdirSync(place).reduce(
+      (last, name) => Math.max(last, Number(/-(\d+)\.changes$/.exec(name)?.[1] ?? 0)),
+      0,
+    );
   } catch {
     return undefined;
   }
@@ -97,7 +101,9 @@ async function restoreMoments(client, last) {
       const revision = 2 + Math.floor(Math.random() * (last - 1));
       const { hash } = await client.call(rpc.Maintenance.hashKV, { revision });
       await tool('backup', 'restore', `--from=${place}`, `--revision=${revision}`, `--data-dir=${dir}`);
-      const found = JSON.parse(await tool('util', 'hashkv', join(dir, 'member/snap/db'), `--rev=${revision}`, '-w', 'json'));
+      const found = JSON.parse(
+        await tool('util', 'hashkv', join(dir, 'member/snap/db'), `--rev=${revision}`, '-w', 'json'),
+      );
       if (found.hash === hash) equal++;
       else console.error(`revision ${revision}: ${found.hash}, a member has ${hash}`);
       rmSync(dir, { recursive: true });
@@ -148,10 +154,13 @@ try {
     failed,
     behindSeconds: { median: behind[behind.length >> 1]?.toFixed(1), longest: behind.at(-1)?.toFixed(1) },
     cpuOfAMember:
-      cpu === undefined ? 'not measured with --kills' : `${(100 * cpu).toFixed(0)} %: ${micros(own)} of ${micros(member)} µs a change`,
+      cpu === undefined
+        ? 'not measured with --kills'
+        : `${(100 * cpu).toFixed(0)} %: ${micros(own)} of ${micros(member)} µs a change`,
     bytesOfTheChanges: `${(stored / changed).toFixed(2)} times`,
   };
-  if (flags.moments !== '0') figures.equalMoments = `${await restoreMoments(client, acknowledged.at(-1)[0])} of ${flags.moments}`;
+  if (flags.moments !== '0')
+    figures.equalMoments = `${await restoreMoments(client, acknowledged.at(-1)[0])} of ${flags.moments}`;
   console.log(JSON.stringify(figures, undefined, 2));
   client.close();
 } finally {

@@ -65,7 +65,9 @@ function copyToOthers(bytes, saved) {
 
 /** Messages of gRPC: each field is its number in etcd's definitions, and a short text or a small number. */
 const field = (number, value) =>
-  typeof value === 'number' ? Buffer.from([number * 8, value]) : Buffer.concat([Buffer.from([number * 8 + 2, value.length]), value]);
+  typeof value === 'number'
+    ? Buffer.from([number * 8, value])
+    : Buffer.concat([Buffer.from([number * 8 + 2, value.length]), value]);
 const watchResponse = (...fields) => {
   const body = Buffer.concat([field(1, field(3, 1)), ...fields]);
   const head = Buffer.alloc(5);

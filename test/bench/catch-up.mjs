@@ -31,7 +31,13 @@ let connectHttp2;
 /** Loads the control tool's connections. With those of grpc-js, the puts would take a whole processor. */
 async function loadConnections() {
   const entryPoints = [join(top, 'src/wire/http2-channel.ts')];
-  const [{ text }] = buildSync({ entryPoints, bundle: true, write: false, platform: 'node', format: 'esm' }).outputFiles;
+  const [{ text }] = buildSync({
+    entryPoints,
+    bundle: true,
+    write: false,
+    platform: 'node',
+    format: 'esm',
+  }).outputFiles;
   ({ connectHttp2 } = await import(`data:text/javascript,${encodeURIComponent(text)}`));
 }
 
@@ -89,7 +95,9 @@ class SteadyPuts {
 const listens = ({ endpoint }) =>
   new Promise((resolve) => {
     const [host, port] = endpoint.split(':');
-    const socket = createConnection({ host, port }, () => resolve(!!socket.destroy())).on('error', () => resolve(false));
+    const socket = createConnection({ host, port }, () => resolve(!!socket.destroy())).on('error', () =>
+      resolve(false),
+    );
   });
 
 async function untilCaughtUp(member, leader) {

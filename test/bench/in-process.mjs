@@ -15,7 +15,8 @@ const keys = Array.from({ length: 100_000 }, (_, i) => Buffer.from(String(i).pad
 async function puts(count) {
   let next = 0;
   const caller = async () => {
-    for (let i = next++; i < count; i = next++) await channel.unary(rpc.KV.put, { key: keys[(i * 7919) % keys.length], value });
+    for (let i = next++; i < count; i = next++)
+      await channel.unary(rpc.KV.put, { key: keys[(i * 7919) % keys.length], value });
   };
   await Promise.all(Array.from({ length: callers }, caller));
 }

@@ -50,9 +50,12 @@ async function rebuild(): Promise<void> {
   const wrote = Number(/write_bytes: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))?.[1]) / 1e6;
   const pages = readdirSync(dir).filter((n) => n.endsWith('.pages'));
   const index = pages.reduce((sum, n) => sum + statSync(join(dir, n)).size, 0) / 1e6;
-  if (backend.countLatest({ key: Buffer.alloc(0), end: Buffer.alloc(0) }) !== keys) throw new Error('the new index lacks keys');
+  if (backend.countLatest({ key: Buffer.alloc(0), end: Buffer.alloc(0) }) !== keys)
+    throw new Error('the new index lacks keys');
   const seconds = (performance.now() - start) / 1000;
-  console.log(JSON.stringify({ seconds, cpuSeconds: (user + system) / 1e6, indexMB: index, writtenMB: wrote, peakMB: peak }));
+  console.log(
+    JSON.stringify({ seconds, cpuSeconds: (user + system) / 1e6, indexMB: index, writtenMB: wrote, peakMB: peak }),
+  );
   await backend.close();
 }
 

@@ -31,7 +31,10 @@ async function cluster(starts) {
   const before = await heapMb();
   // Unlike `getActiveResourcesInfo`, this also sees the timers that do not keep the process alive.
   const open = new Set();
-  const hook = createHook({ init: (id, type) => /^(Timeout|TCP)/.test(type) && open.add(id), destroy: (id) => open.delete(id) }).enable();
+  const hook = createHook({
+    init: (id, type) => /^(Timeout|TCP)/.test(type) && open.add(id),
+    destroy: (id) => open.delete(id),
+  }).enable();
   for (let i = 0; i < starts; i++) await cycle();
   for (let i = 0; i < 3; i++) await new Promise(setImmediate);
   hook.disable();
@@ -67,7 +70,10 @@ async function view(endpoint, keys) {
   await writeAll(1);
   const began = performance.now();
   let changed = 0;
-  const live = await reader.view('view/', { parse: JSON.parse, onChange: ({ changes }) => (changed += changes.length) });
+  const live = await reader.view('view/', {
+    parse: JSON.parse,
+    onChange: ({ changes }) => (changed += changes.length),
+  });
   const loaded = performance.now();
   await live.waitFor(await writeAll(2));
   if (changed !== keys || live.size !== keys) throw new Error(`${changed} changes of ${keys} have arrived`);

@@ -28,7 +28,8 @@ export function tool(name, argv, signal) {
     }, 50);
     child.on('close', (code) => {
       clearInterval(poll);
-      if (code !== 0 && signal?.aborted !== true) reject(new Error(`${name} ${argv.join(' ')}: exit ${code}\n${out.slice(-2000)}`));
+      if (code !== 0 && signal?.aborted !== true)
+        reject(new Error(`${name} ${argv.join(' ')}: exit ${code}\n${out.slice(-2000)}`));
       else resolve({ out, cpu });
     });
   });

@@ -43,7 +43,15 @@ export function cpuSeconds(pid) {
 /** One process. */
 export class Member {
   constructor(kind, name, dir, scheme, nodeFlags, program) {
-    Object.assign(this, { kind, name, dir: join(dir, name), log: join(dir, `${name}.log`), scheme, nodeFlags, program });
+    Object.assign(this, {
+      kind,
+      name,
+      dir: join(dir, name),
+      log: join(dir, `${name}.log`),
+      scheme,
+      nodeFlags,
+      program,
+    });
   }
   async takePorts() {
     this.endpoint = `127.0.0.1:${await freePort()}`;
@@ -56,7 +64,16 @@ export class Member {
   }
   command(cluster, extra) {
     const flags = [
-      ...['--name', this.name, '--data-dir', this.dir, '--listen-client-urls', this.url, '--advertise-client-urls', this.url],
+      ...[
+        '--name',
+        this.name,
+        '--data-dir',
+        this.dir,
+        '--listen-client-urls',
+        this.url,
+        '--advertise-client-urls',
+        this.url,
+      ],
       ...['--listen-peer-urls', this.peer, '--initial-advertise-peer-urls', this.peer, '--initial-cluster', cluster],
       ...['--log-level', 'warn', '--quota-backend-bytes', '68719476736', ...extra],
     ];
@@ -97,7 +114,9 @@ export class Member {
           `${this.kind} ended (${this.child.exitCode ?? this.child.signalCode}): ${readFileSync(this.log, 'utf8').slice(-2000)}`,
         );
       if (performance.now() - begun > startMaxMs)
-        throw new Error(`${this.kind} ${this.name} did not become healthy: ${readFileSync(this.log, 'utf8').slice(-2000)}`);
+        throw new Error(
+          `${this.kind} ${this.name} did not become healthy: ${readFileSync(this.log, 'utf8').slice(-2000)}`,
+        );
       await sleep(2);
     }
   }
@@ -133,7 +152,8 @@ export class Cluster {
     if (this.members[0].endpoint === undefined) {
       for (const m of this.members) await m.takePorts();
       if (this.tls) {
-        const cert = (...words) => execFileSync(join(top, 'bin/tsetcd'), ['cert', ...words, '--dir', pki], { stdio: 'ignore' });
+        const cert = (...words) =>
+          execFileSync(join(top, 'bin/tsetcd'), ['cert', ...words, '--dir', pki], { stdio: 'ignore' });
         cert('init');
         cert('issue', 'server', '--host', '127.0.0.1,localhost');
       }
@@ -198,11 +218,14 @@ export class Cluster {
   }
   /** What was written by calls, answers to clients too: Linux counts whole large folios as `write_bytes` for small pages. */
   writtenMB() {
-    const bytes = this.members.map((m) => Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${m.pid}/io`, 'utf8'))?.[1] ?? 0));
+    const bytes = this.members.map((m) =>
+      Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${m.pid}/io`, 'utf8'))?.[1] ?? 0),
+    );
     return bytes.reduce((a, b) => a + b) / 1e6;
   }
   diskMB() {
-    const walk = (p) => (statSync(p).isDirectory() ? readdirSync(p).reduce((a, n) => a + walk(join(p, n)), 0) : statSync(p).blocks * 512);
+    const walk = (p) =>
+      statSync(p).isDirectory() ? readdirSync(p).reduce((a, n) => a + walk(join(p, n)), 0) : statSync(p).blocks * 512;
     return Math.round(walk(this.members[0].dir) / 1e6);
   }
   async stop(signal = 'SIGTERM') {

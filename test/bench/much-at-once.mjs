@@ -54,7 +54,13 @@ export const muchAtOnce = (count) => ({
       // Beside the workers that it starts.
       const outfile = join(top, 'dist/index-rebuild.mjs');
       try {
-        await build({ entryPoints: [join(top, 'test/bench/index-rebuild.ts')], outfile, bundle: true, platform: 'node', format: 'esm' });
+        await build({
+          entryPoints: [join(top, 'test/bench/index-rebuild.ts')],
+          outfile,
+          bundle: true,
+          platform: 'node',
+          format: 'esm',
+        });
         return JSON.parse(execFileSync(process.execPath, [outfile, String(keys), place]).toString());
       } finally {
         rmSync(place, { recursive: true });

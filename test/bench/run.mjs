@@ -42,7 +42,10 @@ async function measure(name, workload, kind) {
     if (!workload.bare) await members.start();
     if (workload.setup) await workload.setup(members);
     if (workload.warm) await workload.warm(members);
-    const figures = await workload.run(members, { keys, seconds: flags.seconds === undefined ? undefined : Number(flags.seconds) });
+    const figures = await workload.run(members, {
+      keys,
+      seconds: flags.seconds === undefined ? undefined : Number(flags.seconds),
+    });
     return { ...(workload.bare ? {} : members.memory()), ...figures };
   } catch (error) {
     console.error(`${name} ${kind}: ${error.message}`);
@@ -53,21 +56,28 @@ async function measure(name, workload, kind) {
   }
 }
 
-const show = (v) => (Number.isNaN(v) ? '-' : v >= 1000 ? Math.round(v).toString() : v >= 10 ? v.toFixed(1) : v.toFixed(3));
+const show = (v) =>
+  Number.isNaN(v) ? '-' : v >= 1000 ? Math.round(v).toString() : v >= 10 ? v.toFixed(1) : v.toFixed(3);
 function spread(runs, field) {
   const values = runs.map((r) => r[field]).filter((v) => v !== undefined && !Number.isNaN(v));
   if (values.length === 0) return { text: '-', mid: NaN };
-  return { text: `${show(median(values))} [${show(Math.min(...values))}…${show(Math.max(...values))}]`, mid: median(values) };
+  return {
+    text: `${show(median(values))} [${show(Math.min(...values))}…${show(Math.max(...values))}]`,
+    mid: median(values),
+  };
 }
 
 const [cpu] = cpus();
 const version = execFileSync(join(bin, 'etcd'), ['--version']).toString().split('\n')[0];
-console.log(`machine: ${cpus().length} × ${cpu.model}, ${Math.round(totalmem() / 2 ** 30)} GiB, Node ${process.version}, ${version}`);
+console.log(
+  `machine: ${cpus().length} × ${cpu.model}, ${Math.round(totalmem() / 2 ** 30)} GiB, Node ${process.version}, ${version}`,
+);
 console.log(`load average at the start: ${loadavg()[0].toFixed(2)}`);
 const results = {};
 const workloads = workloadsFor(count);
 // The name of one, or the beginning of several.
-const isWanted = (name) => wanted.length === 0 || wanted.some((x) => (x in workloads ? x === name : name.startsWith(x)));
+const isWanted = (name) =>
+  wanted.length === 0 || wanted.some((x) => (x in workloads ? x === name : name.startsWith(x)));
 for (const [name, workload] of Object.entries(workloads)) {
   if (!isWanted(name)) continue;
   const kinds = ['etcd', 'tsetcd', ...(workload.beside ? ['zookeeper'] : [])].filter(isKind);

@@ -73,7 +73,11 @@ async function fillBesideEmpty(m, client, { from, to }) {
       seconds += (end - first) / (await fill(m, client, { from: from + first, to: from + end }))['keys/s'];
     }
     const writtenKB = (m.writtenMB() - before) * 1000;
-    return { 'keys/s': count / seconds, '% of an empty one': (100 * emptySeconds) / seconds, 'KB/key': writtenKB / count };
+    return {
+      'keys/s': count / seconds,
+      '% of an empty one': (100 * emptySeconds) / seconds,
+      'KB/key': writtenKB / count,
+    };
   } finally {
     await other?.close();
     await empty.remove();
@@ -103,7 +107,11 @@ async function update(m, client, { keys, seconds }) {
   await compacting;
   console.error(`grown at each compaction, MB: ${grown.join(' ')}`);
   const after = m.diskMB() - before;
-  return { 'puts/s': puts / seconds, 'grown MB': after, 'last third grown MB': after - grown[Math.floor((grown.length * 2) / 3)] };
+  return {
+    'puts/s': puts / seconds,
+    'grown MB': after,
+    'last third grown MB': after - grown[Math.floor((grown.length * 2) / 3)],
+  };
 }
 
 /** A backup of all, changes of one key in a hundred and a compaction, and a backup of what is new. */
@@ -112,7 +120,13 @@ async function backups({ m, client, keys, phase }) {
   const place = join(m.dir, 'backups');
   mkdirSync(place);
   const backup = async () =>
-    void (await promisify(execFile)(join(top, 'bin/tsetcd'), [...m.toolFlags, 'backup', 'run', `--to=${place}`, '--whole-every=24h']));
+    void (await promisify(execFile)(join(top, 'bin/tsetcd'), [
+      ...m.toolFlags,
+      'backup',
+      'run',
+      `--to=${place}`,
+      '--whole-every=24h',
+    ]));
   await phase('backup', backup);
   await fill(m, client, { to: Math.round(keys / 100) });
   await compact(client);
@@ -134,10 +148,14 @@ export const steps = {
     await phase('compaction', () => compact(client));
   },
   updates: ({ m, client, keys, seconds, phase }) => phase('updates', () => update(m, client, { keys, seconds })),
-  hash: ({ m, phase }) => phase('hash', async () => void (await etcdctl(m, 'endpoint', 'hashkv', '--command-timeout=1h'))),
+  hash: ({ m, phase }) =>
+    phase('hash', async () => void (await etcdctl(m, 'endpoint', 'hashkv', '--command-timeout=1h'))),
   async snapshot({ m, phase }) {
     const file = join(m.dir, 'snapshot.db');
-    await phase('snapshot', async () => void (await tool('etcdctl', [...m.toolFlags, 'snapshot', 'save', file, '--command-timeout=1h'])));
+    await phase(
+      'snapshot',
+      async () => void (await tool('etcdctl', [...m.toolFlags, 'snapshot', 'save', file, '--command-timeout=1h'])),
+    );
     rmSync(file, { force: true });
   },
   backups,

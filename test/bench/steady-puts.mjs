@@ -5,12 +5,20 @@ import { sleep } from '../support/wait.mjs';
 const tickMs = 5;
 /** Puts that wait for their answers. A member that leaves more gets fewer a second, which the result shows. */
 const waitingMax = 200;
-const headers = { ':method': 'POST', ':path': '/etcdserverpb.KV/Put', 'content-type': 'application/grpc', te: 'trailers' };
+const headers = {
+  ':method': 'POST',
+  ':path': '/etcdserverpb.KV/Put',
+  'content-type': 'application/grpc',
+  te: 'trailers',
+};
 
 /** A field of bytes, up to 16 KiB. */
 function field(tag, text) {
   const { length } = text;
-  return Buffer.concat([Buffer.from(length < 128 ? [tag, length] : [tag, (length & 127) | 128, length >> 7]), Buffer.from(text, 'latin1')]);
+  return Buffer.concat([
+    Buffer.from(length < 128 ? [tag, length] : [tag, (length & 127) | 128, length >> 7]),
+    Buffer.from(text, 'latin1'),
+  ]);
 }
 
 /** @param key  gives the next key @returns the number of puts that were acknowledged */

@@ -59,7 +59,8 @@ function kvOf(key: Buffer, main: number, lease: number): Buffer {
 function memory(): string {
   const status = readFileSync('/proc/self/status', 'utf8');
   const m = process.memoryUsage();
-  const kb = (name: string): string => `${name} ${(Number(new RegExp(`${name}:\\s+(\\d+)`).exec(status)?.[1] ?? 0) / 1024).toFixed(0)} MB`;
+  const kb = (name: string): string =>
+    `${name} ${(Number(new RegExp(`${name}:\\s+(\\d+)`).exec(status)?.[1] ?? 0) / 1024).toFixed(0)} MB`;
   return `${kb('RssAnon')}, ${kb('VmRSS')} (heap ${(m.heapTotal / 1e6).toFixed(0)}, external ${(m.external / 1e6).toFixed(0)}, buffers ${(m.arrayBuffers / 1e6).toFixed(0)})`;
 }
 
@@ -70,7 +71,8 @@ const cpuMs = (): number => {
 };
 
 /** CPU of the event loop's thread so far, ms. */
-const loopMs = (): number => Number(readFileSync(`/proc/self/task/${process.pid}/schedstat`, 'latin1').split(' ')[0]) / 1e6;
+const loopMs = (): number =>
+  Number(readFileSync(`/proc/self/task/${process.pid}/schedstat`, 'latin1').split(' ')[0]) / 1e6;
 
 /** The longest turn: by the clock, and by the CPU that its thread used. */
 let slowest = 0;
@@ -215,7 +217,9 @@ async function churn(dir: string): Promise<void> {
     return `${((spent / count) * 1000).toFixed(2)} µs CPU a row in the calls, ${((used.user + used.system) / count).toFixed(2)} µs CPU all threads; ${longest()}`;
   };
   console.log(`update    random keys: ${await run(n, false)}; ${memory()}`);
-  console.log(`compact   random keys, old version killed: ${await run(n, true)}; ${memory()}; ${JSON.stringify(b.stats)}`);
+  console.log(
+    `compact   random keys, old version killed: ${await run(n, true)}; ${memory()}; ${JSON.stringify(b.stats)}`,
+  );
   const t = performance.now();
   slowest = 0;
   slowestCpu = 0;
@@ -231,7 +235,9 @@ async function churn(dir: string): Promise<void> {
   await b.defragment();
   done = true;
   await watching;
-  console.log(`defrag    ${(performance.now() - t).toFixed(0)} ms, ${longest()}; disk ${(b.diskBytes / 1e6).toFixed(0)} MB; ${memory()}`);
+  console.log(
+    `defrag    ${(performance.now() - t).toFixed(0)} ms, ${longest()}; disk ${(b.diskBytes / 1e6).toFixed(0)} MB; ${memory()}`,
+  );
   // Up to just before the next checkpoint: the worst case for a restart.
   console.log(`update    ${await run(95_000, false)}; unwritten ${b.unwrittenBytes}`);
   process.kill(process.pid, 'SIGKILL');

@@ -49,7 +49,9 @@ const idleMs = 35_000;
 /** Beside two programs that want a processor each, all the time; they end by themselves should nobody end them. */
 async function besideTwoLoops(work) {
   const loops = [0, 1].map(() =>
-    spawn(process.execPath, ['-e', `for (const end = Date.now() + ${busyMsMax}; Date.now() < end; );`], { stdio: 'ignore' }),
+    spawn(process.execPath, ['-e', `for (const end = Date.now() + ${busyMsMax}; Date.now() < end; );`], {
+      stdio: 'ignore',
+    }),
   );
   try {
     return await work();
@@ -60,7 +62,8 @@ async function besideTwoLoops(work) {
 const busyMsMax = 120_000;
 const range = (members, total, ...flags) =>
   bench(members, total, 'range', 'key', '--clients=1000', '--conns=100', `--total=${total}`, ...flags);
-const txns = (members, total) => ours(members, total, 'txn', '-total', String(total), '-clients', '500', '-conns', '50');
+const txns = (members, total) =>
+  ours(members, total, 'txn', '-total', String(total), '-clients', '500', '-conns', '50');
 const oneKey = (members) => etcdctl(members, 'put', 'key', 'v'.repeat(256));
 const fanOut = (members, watchers, puts) =>
   bench(
@@ -82,7 +85,9 @@ function startTimes(commands, runs, dir) {
   if (spawnSync('hyperfine', ['--version']).status === 0) {
     const file = join(mkdtempSync(join(dir, 'tsetcd-hyperfine-')), 'times.json');
     const quoted = Object.values(commands).map((words) => words.map((w) => `'${w}'`).join(' '));
-    execFileSync('hyperfine', ['-N', '--warmup', '5', '--runs', String(runs), '--export-json', file, ...quoted], { stdio: 'ignore' });
+    execFileSync('hyperfine', ['-N', '--warmup', '5', '--runs', String(runs), '--export-json', file, ...quoted], {
+      stdio: 'ignore',
+    });
     const { results } = JSON.parse(readFileSync(file, 'utf8'));
     rmSync(dirname(file), { recursive: true });
     return Object.fromEntries(Object.keys(commands).map((name, i) => [name, results[i].median * 1000]));
@@ -119,7 +124,9 @@ export function workloadsFor(count) {
   const many = count(200_000);
   const bare = join(top, 'test/bench/bare-put.mjs');
   const library = (...words) =>
-    JSON.parse(execFileSync(node, ['--expose-gc', join(top, 'test/bench/library.mjs'), ...words.map(String)]).toString());
+    JSON.parse(
+      execFileSync(node, ['--expose-gc', join(top, 'test/bench/library.mjs'), ...words.map(String)]).toString(),
+    );
   const watchLatency = {
     warm: (m) => ours(m, count(5000), 'watch-latency', '-total', String(count(5000)), '-rate', '2000'),
     run: (m) => ours(m, count(3000), 'watch-latency', '-total', String(count(3000)), '-rate', '500'),
@@ -127,7 +134,14 @@ export function workloadsFor(count) {
   const kubernetes = {
     async run(m) {
       const before = m.cpu();
-      const { out, cpu } = await tool('kubeload', ['-endpoints', m.endpoints, '-pods', String(count(5000)), '-watchers', '100']);
+      const { out, cpu } = await tool('kubeload', [
+        '-endpoints',
+        m.endpoints,
+        '-pods',
+        String(count(5000)),
+        '-watchers',
+        '100',
+      ]);
       const seen = JSON.parse(out.slice(out.indexOf('{')));
       return { ...seen, serverCpuSeconds: m.cpu() - before, loadCpuSeconds: cpu };
     },
@@ -157,7 +171,11 @@ export function workloadsFor(count) {
     'tls-put-1000': { tls: true, run: (m) => put(m, many, 1000, 100) },
     'tls-range-linear-1000': { tls: true, setup: oneKey, run: (m) => range(m, many) },
     'tls-range-serial-1000': { tls: true, setup: oneKey, run: (m) => range(m, many, '--consistency=s') },
-    'three-put-1000': { members: 3, warm: (m) => put(m, count(50_000), 1000, 100), run: (m) => put(m, many, 1000, 100) },
+    'three-put-1000': {
+      members: 3,
+      warm: (m) => put(m, count(50_000), 1000, 100),
+      run: (m) => put(m, many, 1000, 100),
+    },
     ...muchAtOnce(count),
     ...catchUp(count),
     ...peers(count),
@@ -183,7 +201,12 @@ export function workloadsFor(count) {
     'cli-start': {
       async run(m) {
         const { TSETCD_PROGRAM: single } = process.env;
-        const ctl = m.kind === 'etcd' ? [join(bin, 'etcdctl')] : single === undefined ? [node, join(top, 'bin/tsetcd')] : [resolve(single)];
+        const ctl =
+          m.kind === 'etcd'
+            ? [join(bin, 'etcdctl')]
+            : single === undefined
+              ? [node, join(top, 'bin/tsetcd')]
+              : [resolve(single)];
         const times = startTimes(
           {
             node: [node, '-e', '0'],
@@ -222,12 +245,24 @@ export function workloadsFor(count) {
       once: true,
       async run(m, { keys }) {
         const cpuBefore = m.cpu();
-        const filled = await tool('load', [...m.toolFlags, 'fill', '-keys', String(keys), '-leases', String(Math.round(keys / 10))]);
+        const filled = await tool('load', [
+          ...m.toolFlags,
+          'fill',
+          '-keys',
+          String(keys),
+          '-leases',
+          String(Math.round(keys / 10)),
+        ]);
         const fillCpuUs = ((m.cpu() - cpuBefore) / keys) * 1e6;
         const writtenBytesPerPut = (m.writtenMB() * 1e6) / keys;
         const filledMemory = m.memory();
         const paging = await tool('load', [...m.toolFlags, 'page', '-limit', '500']);
-        const big = await tool('load', [...m.toolFlags, 'bigrange', '-keys', String(Math.min(100_000, Math.round(keys / 10)))]);
+        const big = await tool('load', [
+          ...m.toolFlags,
+          'bigrange',
+          '-keys',
+          String(Math.min(100_000, Math.round(keys / 10))),
+        ]);
         await m.stop();
         const cleanMs = await firstRead(m);
         const cleanCpuMs = m.cpu() * 1000;

@@ -22,7 +22,14 @@ export class ZooKeeperMember extends Member {
     const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
     writeFileSync(config, lines.join(''));
     // The heap that ZooKeeper's own start script gives.
-    await this.run(['java', '-Xmx1000m', '-cp', join(jars, '*'), 'org.apache.zookeeper.server.quorum.QuorumPeerMain', config]);
+    await this.run([
+      'java',
+      '-Xmx1000m',
+      '-cp',
+      join(jars, '*'),
+      'org.apache.zookeeper.server.quorum.QuorumPeerMain',
+      config,
+    ]);
   }
   /** @returns whether it answers "ruok" with "imok" */
   isHealthy() {

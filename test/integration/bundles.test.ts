@@ -16,12 +16,15 @@ describe('the bundles', () => {
 
   // Another Node than the one that built keeps what it compiles by itself.
   const built = existsSync(join(top, 'dist', `cli-${process.version}-${process.arch}.cache`));
-  it.runIf(built).each(['cli.cjs', 'frequent.cjs', 'member.cjs'])('come with compiled code that V8 takes: %s', (name) => {
-    const file = JSON.stringify(join(top, 'dist', name));
-    const check = `const { cacheFile, compile } = require('./bin/load.cjs');
+  it.runIf(built).each(['cli.cjs', 'frequent.cjs', 'member.cjs'])(
+    'come with compiled code that V8 takes: %s',
+    (name) => {
+      const file = JSON.stringify(join(top, 'dist', name));
+      const check = `const { cacheFile, compile } = require('./bin/load.cjs');
 process.stdout.write(String(compile(${file}, require('node:fs').readFileSync(cacheFile(${file}))).cachedDataRejected))`;
-    expect(execFileSync(process.execPath, ['-e', check], { cwd: top, encoding: 'utf8' })).toBe('false');
-  });
+      expect(execFileSync(process.execPath, ['-e', check], { cwd: top, encoding: 'utf8' })).toBe('false');
+    },
+  );
 
   const { frequent, toolFor } = createRequire(import.meta.url)(join(top, 'bin/load.cjs')) as {
     frequent: readonly string[];

@@ -2,7 +2,14 @@
  * Known mistakes, to test the tester: each is put on through a seam that only a simulation has (a disk around the disk, a method of a running
  * member replaced), and each must be found. None of them can be switched on in a server.
  */
-import { DiskError, type DiskFile, type DiskOp, type DiskStat, type DiskThread, type FileOpenOptions } from '../../src/base/disk.ts';
+import {
+  DiskError,
+  type DiskFile,
+  type DiskOp,
+  type DiskStat,
+  type DiskThread,
+  type FileOpenOptions,
+} from '../../src/base/disk.ts';
 import { ConfChangeCodec } from '../../src/api/gen/raftpb.ts';
 import { type MemberId, MessageType, noMemberId } from '../../src/raft/types.ts';
 import { type RaftMachine, type Ready, type ReadState, StateType } from '../../src/raft/machine.ts';
@@ -80,7 +87,8 @@ class ShortSightedDisk extends DiskAround {
     const read = file.read.bind(file);
     file.read = (into, position) => {
       const n = read(into, position);
-      if (position === 0 && n === headerRecordBytes && newerFormatVersion(Buffer.from(into)) !== undefined) into.fill(0);
+      if (position === 0 && n === headerRecordBytes && newerFormatVersion(Buffer.from(into)) !== undefined)
+        into.fill(0);
       return n;
     };
     return file;
@@ -127,7 +135,8 @@ class UnforgivingDisk extends DiskAround {
 
   #end(error: unknown): void {
     const { process } = this.#machine;
-    if (error instanceof DiskError && error.code === this.#code && process !== undefined) this.#machine.ended(process, error);
+    if (error instanceof DiskError && error.code === this.#code && process !== undefined)
+      this.#machine.ended(process, error);
   }
 }
 
@@ -373,7 +382,9 @@ export const bugs: readonly Bug[] = [
     rule: 'G-W-6: a mark vouches for every event up to it',
     knobs: withWatchers,
     built(_process, { member }) {
-      onStream(member.kv.watchers, (stream) => Object.defineProperty(stream, 'progressRev', { get: () => member.kv.currentRev }));
+      onStream(member.kv.watchers, (stream) =>
+        Object.defineProperty(stream, 'progressRev', { get: () => member.kv.currentRev }),
+      );
     },
   },
   {
@@ -468,7 +479,9 @@ export const bugs: readonly Bug[] = [
       let refused: MemberId | undefined;
       const applyConfChange = raft.applyConfChange.bind(raft);
       raft.applyConfChange = (change) =>
-        applyConfChange('nodeId' in change && change.nodeId === noMemberId ? { ...change, nodeId: refused ?? noMemberId } : change);
+        applyConfChange(
+          'nodeId' in change && change.nodeId === noMemberId ? { ...change, nodeId: refused ?? noMemberId } : change,
+        );
       const { changes } = member;
       const apply = changes.apply.bind(changes);
       changes.apply = (entry) => {
@@ -484,7 +497,8 @@ export const bugs: readonly Bug[] = [
     built(process, { raft }, cluster) {
       // What the log says, without a look at what became of it.
       const [ghost] = cluster.oracle.refused;
-      if (process.tookOver && ghost !== undefined) raft.applyConfChange({ id: 0n, type: 0, nodeId: ghost, context: new Uint8Array(0) });
+      if (process.tookOver && ghost !== undefined)
+        raft.applyConfChange({ id: 0n, type: 0, nodeId: ghost, context: new Uint8Array(0) });
     },
   },
   {
@@ -494,7 +508,8 @@ export const bugs: readonly Bug[] = [
     faults: every('emptied', 1500, 0),
     built(_process, { raft }) {
       const step = raft.step.bind(raft);
-      raft.step = (m) => step(m.type === MessageType.MsgHeartbeat ? { ...m, commit: Math.min(m.commit, raft.lastIndex) } : m);
+      raft.step = (m) =>
+        step(m.type === MessageType.MsgHeartbeat ? { ...m, commit: Math.min(m.commit, raft.lastIndex) } : m);
     },
   },
   {
@@ -529,7 +544,8 @@ export const bugs: readonly Bug[] = [
     faults: ({ durationMs }) => {
       const faults: Fault[] = [];
       for (let at = 31_000; at < durationMs; at += 32_000)
-        for (let target = 0; target < 3; target++) faults.push({ at: at + target * 300, kind: 'kill', target, ms: 100, dice: 0 });
+        for (let target = 0; target < 3; target++)
+          faults.push({ at: at + target * 300, kind: 'kill', target, ms: 100, dice: 0 });
       return faults;
     },
     install(cluster) {
@@ -550,7 +566,9 @@ export const bugs: readonly Bug[] = [
       const open = replace(WAL, 'open', (before) => (options, start) => {
         const commit = logged.get(here()) ?? Infinity;
         if (start.index > commit)
-          throw new WalError('snapshot-not-found', `snapshot ${start.index} is above the commit index ${commit}`, { path: options.dir });
+          throw new WalError('snapshot-not-found', `snapshot ${start.index} is above the commit index ${commit}`, {
+            path: options.dir,
+          });
         return before.call(WAL, options, start);
       });
       return () => {
@@ -596,7 +614,11 @@ export const bugs: readonly Bug[] = [
     name: 'reader-given-up',
     rule: 'G-KV-13: a compaction goes on when its reader was given up, however long it takes',
     knobs: (knobs) => {
-      const flags = flag({ ...knobs, flags: flag(knobs, 'compaction-batch-limit', 1) }, 'compaction-sleep-interval', '100ms');
+      const flags = flag(
+        { ...knobs, flags: flag(knobs, 'compaction-batch-limit', 1) },
+        'compaction-sleep-interval',
+        '100ms',
+      );
       const { sizes, ...more } = withRewrites(knobs);
       // Readers are given up while the compaction sleeps.
       return { ...more, flags, sizes: { ...sizes, store: { ...sizes.store, heldMsMax: 40 } } };

@@ -27,7 +27,17 @@ export class History {
   floor = 1;
   /** The same for compactions. */
   compactFloor = 0;
-  readonly counts = { puts: 0, txns: 0, deletes: 0, reads: 0, stale: 0, compactions: 0, unknown: 0, refused: 0, checked: 0 };
+  readonly counts = {
+    puts: 0,
+    txns: 0,
+    deletes: 0,
+    reads: 0,
+    stale: 0,
+    compactions: 0,
+    unknown: 0,
+    refused: 0,
+    checked: 0,
+  };
 }
 
 export const bytes = (s: string): Uint8Array => Buffer.from(s, 'latin1');
@@ -271,16 +281,27 @@ export class KvClient {
   }
 
   /** A write with an answer: it made a revision that nobody had before, or changed nothing. */
-  #wrote(what: string, text: string, rev: number, floor: number, same: (effect: { request: unknown }) => boolean): void {
+  #wrote(
+    what: string,
+    text: string,
+    rev: number,
+    floor: number,
+    same: (effect: { request: unknown }) => boolean,
+  ): void {
     const model = this.#model;
     const { world } = this.#caller;
     this.#history.counts.checked++;
     world.mix(rev);
     const maker = model.makers[rev];
     if (rev > model.rev) return world.fail(`${what} was answered with revision ${rev}, nobody is past ${model.rev}`);
-    if (rev <= floor) return world.fail(`${what} was answered with revision ${rev}, but ${floor} had been answered before it was asked`);
-    if (maker === undefined || !same(maker)) return world.fail(`${what} was answered with revision ${rev}, which another request made`);
-    if (maker.text !== text) world.fail(`${what} at revision ${rev} was answered\n  ${text}\nand should be\n  ${maker.text}`);
+    if (rev <= floor)
+      return world.fail(
+        `${what} was answered with revision ${rev}, but ${floor} had been answered before it was asked`,
+      );
+    if (maker === undefined || !same(maker))
+      return world.fail(`${what} was answered with revision ${rev}, which another request made`);
+    if (maker.text !== text)
+      world.fail(`${what} at revision ${rev} was answered\n  ${text}\nand should be\n  ${maker.text}`);
     this.#history.floor = Math.max(this.#history.floor, rev);
   }
 
@@ -289,22 +310,29 @@ export class KvClient {
     const { world } = this.#caller;
     this.#history.counts.checked++;
     world.mix(rev);
-    if (rev > this.#model.rev) return world.fail(`${what} was answered with revision ${rev}, nobody is past ${this.#model.rev}`);
-    if (rev < floor) return world.fail(`${what} was answered with revision ${rev}, but ${floor} had been answered before it was asked`);
-    if (text !== wanted) world.fail(`${what} at revision ${rev} was answered\n  ${text}\nand should be\n  ${wanted ?? '(a write)'}`);
+    if (rev > this.#model.rev)
+      return world.fail(`${what} was answered with revision ${rev}, nobody is past ${this.#model.rev}`);
+    if (rev < floor)
+      return world.fail(
+        `${what} was answered with revision ${rev}, but ${floor} had been answered before it was asked`,
+      );
+    if (text !== wanted)
+      world.fail(`${what} at revision ${rev} was answered\n  ${text}\nand should be\n  ${wanted ?? '(a write)'}`);
     this.#history.floor = Math.max(this.#history.floor, rev);
   }
 
   #failed(error: RpcError | undefined): void {
     this.#refused = error?.unsent === true;
     const code = error?.status.code;
-    if (code === undefined || code === Code.Unavailable || code === Code.DeadlineExceeded) this.#history.counts.unknown++;
+    if (code === undefined || code === Code.Unavailable || code === Code.DeadlineExceeded)
+      this.#history.counts.unknown++;
     else this.#history.counts.refused++;
     // etcd has no better code for a proposal that raft did not take.
     const dropped = code === Code.Unknown && error?.message.includes('raft proposal dropped') === true;
     // A transaction takes effect although a row of its answer cannot be read.
     const isUnread =
-      error?.status.message === errors.damagedRow.message && this.#caller.cluster.machines.some((m) => m.disk.struck.readError > 0);
+      error?.status.message === errors.damagedRow.message &&
+      this.#caller.cluster.machines.some((m) => m.disk.struck.readError > 0);
     if (isUnread) return;
     if (code === Code.Internal || code === Code.DataLoss || (code === Code.Unknown && !dropped))
       this.#caller.world.fail(`a request failed: ${error?.message ?? ''}`);
@@ -339,7 +367,10 @@ export class KvClient {
         if (answer.ok.deleted > 0)
           this.#wrote(`delete ${latin(range.key)}`, text, rev, floor, (e) => 'deleteRange' in (e.request as object));
         else {
-          const there = this.#model.readOnlyTxn({ compare: [], success: [op({ requestDeleteRange: { ...request } })], failure: [] }, rev);
+          const there = this.#model.readOnlyTxn(
+            { compare: [], success: [op({ requestDeleteRange: { ...request } })], failure: [] },
+            rev,
+          );
           this.#saw(`empty delete ${latin(range.key)}`, `txn true [${text}]`, there, rev, floor);
         }
       } else this.#failed(answer.error);
@@ -363,7 +394,8 @@ export class KvClient {
         const key = used();
         if (key === undefined || dice === 0)
           list.push(op({ requestRange: fullRange({ ...this.#range(), countOnly: random.u32() % 4 === 0 }) }));
-        else if (dice === 1) list.push(op({ requestDeleteRange: { key: bytes(key), rangeEnd: bytes(''), prevKv: true } }));
+        else if (dice === 1)
+          list.push(op({ requestDeleteRange: { key: bytes(key), rangeEnd: bytes(''), prevKv: true } }));
         else
           list.push(
             op({
@@ -386,7 +418,13 @@ export class KvClient {
     const request: TxnRequest = { compare, success, failure: random.u32() % 2 === 0 ? [] : ops() };
     if (random.u32() % 8 === 0)
       request.failure.push(
-        op({ requestTxn: { compare: [this.#compare()], success: [op({ requestRange: fullRange(this.#range()) })], failure: [] } }),
+        op({
+          requestTxn: {
+            compare: [this.#compare()],
+            success: [op({ requestRange: fullRange(this.#range()) })],
+            failure: [],
+          },
+        }),
       );
     const { floor } = this.#history;
     const tag = txnTag(request);
@@ -396,7 +434,8 @@ export class KvClient {
         const rev = answer.ok.header?.revision ?? 0;
         const text = textOf.txn(answer.ok);
         const maker = this.#model.makers[rev]?.request.txn;
-        if (maker !== undefined && txnTag(maker) === tag && wroteSomething(text)) this.#wrote('txn', text, rev, floor, () => true);
+        if (maker !== undefined && txnTag(maker) === tag && wroteSomething(text))
+          this.#wrote('txn', text, rev, floor, () => true);
         else this.#saw('txn', text, this.#model.readOnlyTxn(request, rev), rev, floor);
       } else this.#failed(answer.error);
       this.#rest();
@@ -424,7 +463,12 @@ export class KvClient {
       case 2:
         return { ...base, target: Compare_CompareTarget.MOD, modRevision: near };
       default:
-        return { ...base, target: Compare_CompareTarget.VALUE, result: Compare_CompareResult.NOT_EQUAL, value: bytes('nothing') };
+        return {
+          ...base,
+          target: Compare_CompareTarget.VALUE,
+          result: Compare_CompareResult.NOT_EQUAL,
+          value: bytes('nothing'),
+        };
     }
   }
 
@@ -456,7 +500,8 @@ export class KvClient {
         if (!serializable) this.#saw(what, text, this.#model.rangeText(request, at), rev, floor);
         else {
           const before = life === undefined ? 0 : (this.#staleFloor.get(life) ?? 0);
-          if (rev < before && machine.process === life) world.fail(`${what} went back from revision ${before} to ${rev}`);
+          if (rev < before && machine.process === life)
+            world.fail(`${what} went back from revision ${before} to ${rev}`);
           if (life !== undefined && machine.process === life) this.#staleFloor.set(life, rev);
           if (text !== this.#model.rangeText(request, at))
             world.fail(`${what} was answered\n  ${text}\nand should be\n  ${this.#model.rangeText(request, at)}`);
@@ -482,8 +527,10 @@ export class KvClient {
     this.#history.counts.compactions++;
     this.#caller.call(machine, KV.compact, { revision, physical: random.u32() % 4 === 0 }, (answer) => {
       if ('ok' in answer) {
-        if (revision <= compactFloor) this.#caller.world.fail(`a compaction to ${revision} was answered after one to ${compactFloor}`);
-        if (this.#model.compactRev < revision) this.#caller.world.fail(`a compaction to ${revision} was answered and has not happened`);
+        if (revision <= compactFloor)
+          this.#caller.world.fail(`a compaction to ${revision} was answered after one to ${compactFloor}`);
+        if (this.#model.compactRev < revision)
+          this.#caller.world.fail(`a compaction to ${revision} was answered and has not happened`);
         this.#history.compactFloor = Math.max(this.#history.compactFloor, revision);
       } else this.#failed(answer.error);
       this.#rest();

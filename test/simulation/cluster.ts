@@ -152,7 +152,10 @@ export class Cluster {
   }
 
   refused(machine: Machine, error: unknown, text: string): void {
-    const stack = error instanceof Error && !(error instanceof DiskError) ? ` ${error.stack?.split('\n').slice(1, 6).join(' ') ?? ''}` : '';
+    const stack =
+      error instanceof Error && !(error instanceof DiskError)
+        ? ` ${error.stack?.split('\n').slice(1, 6).join(' ') ?? ''}`
+        : '';
     this.world.fail(`${machine.name} ended: ${text}${stack}`);
   }
 

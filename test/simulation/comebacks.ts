@@ -72,7 +72,8 @@ export function laterFormat(machine: Machine, dice: number, restart: () => void)
   const segments = dir === undefined ? [] : disk.list(dir).filter((name) => name.endsWith('.seg'));
   const path = `${dir ?? ''}/${segments[dice % 2 === 0 ? segments.length - 1 : (dice >>> 1) % segments.length] ?? ''}`;
   const toggle = (): void => {
-    if (disk.stat(path) === undefined) return cluster.world.fail(`${machine.name} has removed ${path}, which is of a later format`);
+    if (disk.stat(path) === undefined)
+      return cluster.world.fail(`${machine.name} has removed ${path}, which is of a later format`);
     disk.flipBit(path, checksumAt, 0);
     disk.flipBit(path, versionAt, 1);
   };
@@ -92,7 +93,8 @@ export function laterFormat(machine: Machine, dice: number, restart: () => void)
 /** After an orderly stop: the database file is not the one that was left, as after `etcdutl defrag` or some time under an etcd. */
 export function touchDatabase(disk: SimDisk): void {
   const mark = `${snapDir}/db.exported`;
-  if (disk.stat(mark) !== undefined && disk.stat(storeDirs[0] as string)?.isDirectory === false) disk.flipBit(mark, 100, 0);
+  if (disk.stat(mark) !== undefined && disk.stat(storeDirs[0] as string)?.isDirectory === false)
+    disk.flipBit(mark, 100, 0);
 }
 
 /**
@@ -102,7 +104,13 @@ export function touchDatabase(disk: SimDisk): void {
 export async function adoptFirst(process: Process, disk: Disk, log: Log): Promise<void> {
   if (disk.stat(snapDir) === undefined || reconcileDatabaseFile(disk, snapDir) !== 'changed') return;
   const { counts } = process.machine.cluster;
-  const paths = { dataDir: 'data', memberDir: 'data/member', walDir: 'data/member/wal', snapDir, backendDir: storeDirs[0] as string };
+  const paths = {
+    dataDir: 'data',
+    memberDir: 'data/member',
+    walDir: 'data/member/wal',
+    snapDir,
+    backendDir: storeDirs[0] as string,
+  };
   await convertEtcdDatabaseInPlace({ disk, clock: process.clock, log, storageLog: log, lockTimeoutMs: 1 }, paths);
   counts.takeOvers++;
   process.tookOver = true;
@@ -199,14 +207,20 @@ export class QuietFaults {
     const { live, network } = this.#cluster;
     const leader = this.#cluster.leader();
     const server = leader?.process?.server;
-    if (leader === undefined || server === undefined || !this.#operator.atRest || this.#operator.isBusy) return undefined;
+    if (leader === undefined || server === undefined || !this.#operator.atRest || this.#operator.isBusy)
+      return undefined;
     const voters = server.member.cluster.members().filter((m) => !m.isLearner);
     if (voters.length < 3 || live.length !== server.member.cluster.members().length) return undefined;
     const well = live.every((m) => {
       const s = m.process?.server;
-      if (s === undefined || m.process?.channel === undefined || m.diskFaulty || m.disk.crashAt !== undefined) return false;
+      if (s === undefined || m.process?.channel === undefined || m.diskFaulty || m.disk.crashAt !== undefined)
+        return false;
       if (live.some((other) => other !== m && network.isCut(m.number, other.number))) return false;
-      return s.member.leader === server.member.memberId && s.raft.term === server.raft.term && s.raft.lastIndex >= server.raft.commit;
+      return (
+        s.member.leader === server.member.memberId &&
+        s.raft.term === server.raft.term &&
+        s.raft.lastIndex >= server.raft.commit
+      );
     });
     return well ? leader : undefined;
   }
@@ -243,7 +257,8 @@ export class QuietFaults {
       // Whoever starts it again has not heard why it stopped: it may not say a word any more.
       machine.stopsFor = ({ server: built }) => {
         over();
-        if (built !== undefined) world.fail(`${machine.name} stopped as it lacks entries that it acknowledged, and takes part again`);
+        if (built !== undefined)
+          world.fail(`${machine.name} stopped as it lacks entries that it acknowledged, and takes part again`);
         this.#operator.replace(machine, id);
       };
       world.after(restartMs, () => machine.start());
@@ -254,7 +269,8 @@ export class QuietFaults {
       if (machine.stopsFor === undefined) return;
       const { process } = machine;
       // It has to be there for that long.
-      if (process?.server === undefined || world.now - process.builtAt < noticeMs) return void world.after(noticeMs, notice);
+      if (process?.server === undefined || world.now - process.builtAt < noticeMs)
+        return void world.after(noticeMs, notice);
       // Another leader finds out what there is, and sends the rest.
       const same = leader.process?.server === server && server.member.isLeader && server.raft.term === term;
       if (same && (isLost() || !older)) world.fail(`${machine.name} lacks entries that it acknowledged, and goes on`);

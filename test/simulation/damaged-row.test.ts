@@ -57,7 +57,8 @@ async function setUp(world: World, cluster: Cluster, wait: Wait) {
   const equalHashes = async (): Promise<void> => {
     await wait('both at one revision', () => applied(first) === applied(second));
     const hashes: (number | undefined)[] = [];
-    for (const m of [first, second]) m.process?.server?.member.kv.hashByRev(0, (_error, result) => hashes.push(result?.hash));
+    for (const m of [first, second])
+      m.process?.server?.member.kv.hashByRev(0, (_error, result) => hashes.push(result?.hash));
     await wait('two hashes', () => hashes.length === 2);
     expect(hashes[0]).toBeDefined();
     expect(hashes[0]).toBe(hashes[1]);
@@ -69,9 +70,13 @@ it(
   'a read of the row is refused until the other member has sent it',
   withCluster(async (world, cluster, wait) => {
     const { first, ask, equalHashes } = await setUp(world, cluster, wait);
-    expect(await ask(first, KV.range, { key, serializable: true })).toMatchObject({ error: { message: errors.awaitedRow.message } });
+    expect(await ask(first, KV.range, { key, serializable: true })).toMatchObject({
+      error: { message: errors.awaitedRow.message },
+    });
     await world.runTo(world.now + 1000, () => false);
-    expect(await ask(first, KV.range, { key, serializable: true })).toMatchObject({ reply: { kvs: [{ value: Buffer.from(value) }] } });
+    expect(await ask(first, KV.range, { key, serializable: true })).toMatchObject({
+      reply: { kvs: [{ value: Buffer.from(value) }] },
+    });
     await equalHashes();
   }),
 );
@@ -84,7 +89,8 @@ it(
     world.at(world.now, first.process, () => {
       const watch = first.process?.channel?.stream(Watch.watch, {});
       if (watch === undefined) throw new Error('the member serves');
-      watch.onMessage = (r) => void events.push(...(r as WatchResponse).events.map((e) => Buffer.from(e.kv?.value ?? []).toString()));
+      watch.onMessage = (r) =>
+        void events.push(...(r as WatchResponse).events.map((e) => Buffer.from(e.kv?.value ?? []).toString()));
       watch.send({ createRequest: { key, startRevision: 1 } } as never);
     });
     await wait('the event', () => events.length > 0);

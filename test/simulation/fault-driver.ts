@@ -88,7 +88,8 @@ export class FaultDriver {
         return;
       case 'clog': {
         counts.clogs++;
-        for (const other of cluster.live) if ((fault.dice >>> other.number) & 1) network.clog(machine.number, other.number, fault.ms);
+        for (const other of cluster.live)
+          if ((fault.dice >>> other.number) & 1) network.clog(machine.number, other.number, fault.ms);
         return;
       }
       case 'reset':
@@ -272,7 +273,14 @@ export class FaultDriver {
       m.disk.sick = undefined;
       m.disk.failsRead = undefined;
       m.refusesSnapshots = false;
-      Object.assign(m.disk.faults, { syncError: 0, writeError: 0, stall: 0, latencyMinMs: 0, latencyMeanMs: 0, freeBytes: 2 ** 40 });
+      Object.assign(m.disk.faults, {
+        syncError: 0,
+        writeError: 0,
+        stall: 0,
+        latencyMinMs: 0,
+        latencyMeanMs: 0,
+        freeBytes: 2 ** 40,
+      });
       if (m.process === undefined) this.#restartIn(m, 1);
     }
     world.trace?.('healed');

@@ -171,7 +171,11 @@ export function planOf(seed: number, also: Shares = {}): Plan {
     ],
     sizes: {
       walSegmentBytes: pick(random, [4, 16, 128]) * 1024,
-      store: { segmentBytes: pick(random, [4, 16, 64]) * 1024, cacheBytes: 4 << 20, checkpointBytes: pick(random, [2, 8, 32]) * 1024 },
+      store: {
+        segmentBytes: pick(random, [4, 16, 64]) * 1024,
+        cacheBytes: 4 << 20,
+        checkpointBytes: pick(random, [2, 8, 32]) * 1024,
+      },
       logCutEntries: pick(random, [1, 5, 20]),
       raftMessageBytes: pick(random, [1, 300, 1 << 20]),
     },
@@ -224,7 +228,12 @@ export function long(plan: Plan): Plan {
       thinkMs: 700,
       watchers: Math.min(1, knobs.watchers),
       leaseClients: 0,
-      flags: [...flags, '--snapshot-count=10', `--max-wals=${1 + (seed % 2)}`, `--max-snapshots=${1 + ((seed >> 1) % 2)}`],
+      flags: [
+        ...flags,
+        '--snapshot-count=10',
+        `--max-wals=${1 + (seed % 2)}`,
+        `--max-snapshots=${1 + ((seed >> 1) % 2)}`,
+      ],
       sizes: { ...knobs.sizes, walSegmentBytes: 4096 },
     },
     faults: plan.faults.map((f) => ({ ...f, at: Math.round(f.at * stretch) })),
@@ -241,7 +250,11 @@ function drawFaults(random: SeededRandom, knobs: Knobs): Fault[] {
   const meanGapMs = pick(random, [300, 700, 1500]);
   // Long enough for another leader, or too short for it.
   const scaleMs = knobs.tickMs * knobs.electionTicks * pick(random, [0.5, 2, 6]);
-  for (let at = 200 + random.float() * meanGapMs; at < knobs.durationMs; at -= Math.log(1 - random.float()) * meanGapMs) {
+  for (
+    let at = 200 + random.float() * meanGapMs;
+    at < knobs.durationMs;
+    at -= Math.log(1 - random.float()) * meanGapMs
+  ) {
     faults.push({
       at: Math.round(at),
       kind: pick(random, kinds),

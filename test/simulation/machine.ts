@@ -181,8 +181,16 @@ export class Machine {
         clock: process.clock,
         random,
         log: this.#log,
-        hasher: { hash: (_p, _c, done) => done(undefined, ''), compare: (_p, _h, done) => done(undefined, false), close() {} },
-        tokens: new SimpleTokenProvider({ clock: process.clock, random: new SeededRandom(random.u32()), ttlMs: 300_000 }),
+        hasher: {
+          hash: (_p, _c, done) => done(undefined, ''),
+          compare: (_p, _h, done) => done(undefined, false),
+          close() {},
+        },
+        tokens: new SimpleTokenProvider({
+          clock: process.clock,
+          random: new SeededRandom(random.u32()),
+          ttlMs: 300_000,
+        }),
         runtime: { name: 'simulator', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
         listen: false,
         transport: process.peers,
@@ -253,7 +261,10 @@ export class Machine {
 
   /** It learned that it is no member any more: while it ran, or at a start, from the store. */
   #saysRemoved(error: unknown): boolean {
-    return error instanceof MemberRemovedError || (error instanceof UnusableDataError && error.message.includes('permanently removed'));
+    return (
+      error instanceof MemberRemovedError ||
+      (error instanceof UnusableDataError && error.message.includes('permanently removed'))
+    );
   }
 
   /** `power`: what is not synced may be lost. */
@@ -290,7 +301,9 @@ function simLog(machine: Machine): Log {
   const line = (level: string, message: string, fields?: Readonly<Record<string, unknown>>): void => {
     if (world.trace === undefined) return;
     const shown =
-      fields === undefined ? '' : ` ${JSON.stringify(fields, (_k, v: unknown) => (typeof v === 'bigint' ? v.toString(16) : v))}`;
+      fields === undefined
+        ? ''
+        : ` ${JSON.stringify(fields, (_k, v: unknown) => (typeof v === 'bigint' ? v.toString(16) : v))}`;
     world.trace(`${machine.name} ${level} ${message}${shown}`);
   };
   const log: Log = {

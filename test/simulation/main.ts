@@ -32,7 +32,8 @@ export async function main(argv: readonly string[]): Promise<number> {
   const trace = argv.includes('--trace') ? (line: string): void => void process.stdout.write(`${line}\n`) : undefined;
   const kinds = argv.includes('--with') ? (argv[argv.indexOf('--with') + 1] ?? '').split(',') : [];
   const also = Object.fromEntries(kinds.map((kind) => [kind as FaultKind, 1]));
-  const planOf = (seed: number): Plan => (argv.includes('--long') ? long(planOfSeed(seed, also)) : planOfSeed(seed, also));
+  const planOf = (seed: number): Plan =>
+    argv.includes('--long') ? long(planOfSeed(seed, also)) : planOfSeed(seed, also);
   const planFile = argv.indexOf('--plan');
   if (planFile >= 0) {
     const plan = JSON.parse(readFileSync(argv[planFile + 1] ?? '', 'utf8')) as Plan;
@@ -74,7 +75,9 @@ export async function main(argv: readonly string[]): Promise<number> {
       console.log(`seed ${seed}: ${result.failure}`);
       if (!argv.includes('--no-shrink') && !argv.includes('--trace')) {
         const small = await shrink(planOf(seed), result.failure);
-        console.log(`shrunk in ${small.runs} runs: ${small.failure}\n${planText(small.plan)}\nplan ${JSON.stringify(small.plan)}`);
+        console.log(
+          `shrunk in ${small.runs} runs: ${small.failure}\n${planText(small.plan)}\nplan ${JSON.stringify(small.plan)}`,
+        );
       }
     }
   }
@@ -102,7 +105,12 @@ export async function main(argv: readonly string[]): Promise<number> {
 }
 
 /** The first seed that finds each. */
-async function huntAll(wanted: readonly Bug[], from: number, seeds: number, trace?: (line: string) => void): Promise<number> {
+async function huntAll(
+  wanted: readonly Bug[],
+  from: number,
+  seeds: number,
+  trace?: (line: string) => void,
+): Promise<number> {
   let missed = 0;
   for (const bug of wanted) {
     let found: string | undefined;

@@ -53,7 +53,8 @@ interface ModelLease {
   readonly keys: Set<string>;
 }
 
-export const latin = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
+export const latin = (bytes: Uint8Array): string =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 
 /** State at one revision, or the state in the middle of a txn. */
 interface View {
@@ -105,7 +106,15 @@ export class Model {
       }
     }
     writer.end();
-    const effect: Effect = { index, request, rev: this.rev, compactRev: this.compactRev, leases: this.leases.size, error, text };
+    const effect: Effect = {
+      index,
+      request,
+      rev: this.rev,
+      compactRev: this.compactRev,
+      leases: this.leases.size,
+      error,
+      text,
+    };
     this.effects[index] = effect;
     if (this.rev !== before) this.makers[this.rev] = effect;
     return effect;
@@ -203,7 +212,11 @@ class Writer {
     const ok = txn.compare.every((c) => holds(this.#view, c));
     for (const op of ok ? txn.success : txn.failure) {
       const error =
-        op.requestPut !== undefined ? this.checkPut(op.requestPut) : op.requestTxn !== undefined ? this.checkTxn(op.requestTxn) : undefined;
+        op.requestPut !== undefined
+          ? this.checkPut(op.requestPut)
+          : op.requestTxn !== undefined
+            ? this.checkTxn(op.requestTxn)
+            : undefined;
       if (error !== undefined) return error;
     }
     return undefined;
@@ -246,7 +259,9 @@ class Writer {
 
   #decide(txn: TxnRequest): Plan {
     const ok = txn.compare.every((c) => holds(this.#view, c));
-    const inner = (ok ? txn.success : txn.failure).map((op) => (op.requestTxn === undefined ? undefined : this.#decide(op.requestTxn)));
+    const inner = (ok ? txn.success : txn.failure).map((op) =>
+      op.requestTxn === undefined ? undefined : this.#decide(op.requestTxn),
+    );
     return { ok, inner };
   }
 

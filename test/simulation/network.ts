@@ -38,7 +38,14 @@ export class Network {
     const key = from * 64 + to;
     let link = this.#links.get(key);
     if (link === undefined) {
-      link = { random: this.#world.random(`link ${key}`), lastArrival: 0, cut: false, upSince: 0, clogUntil: 0, epoch: 0 };
+      link = {
+        random: this.#world.random(`link ${key}`),
+        lastArrival: 0,
+        cut: false,
+        upSince: 0,
+        clogUntil: 0,
+        epoch: 0,
+      };
       this.#links.set(key, link);
     }
     return link;

@@ -64,7 +64,8 @@ export class Operator {
     switch (dice % 6) {
       case 0:
       case 1:
-        if (members.length < membersMax && this.#cluster.machines.length < machinesMax) this.#add((dice >>> 4) % 3 !== 0, done);
+        if (members.length < membersMax && this.#cluster.machines.length < machinesMax)
+          this.#add((dice >>> 4) % 3 !== 0, done);
         else if (some !== undefined) this.#remove(some.id, done);
         else done();
         return;
@@ -145,13 +146,22 @@ export class Operator {
       if (!('ok' in list)) return done();
       const { members } = list.ok;
       const { peerURLs } = members[(dice >>> 8) % members.length] as Listed;
-      this.#caller.call(machine, ClusterRpc.memberAdd, { peerURLs: [...peerURLs], isLearner: (dice >>> 20) % 2 === 0 }, (answer) => {
-        // Whoever had the address may have been removed meanwhile.
-        const owners = 'ok' in answer ? answer.ok.members.filter((m) => m.peerURLs.some((url) => peerURLs.includes(url))).length : 0;
-        if (owners > 1) this.#cluster.world.fail(`the address ${peerURLs.join(',')} was added twice`);
-        if ('error' in answer && answer.error?.message.includes('exists') === true) this.#cluster.counts.refusedChanges++;
-        done();
-      });
+      this.#caller.call(
+        machine,
+        ClusterRpc.memberAdd,
+        { peerURLs: [...peerURLs], isLearner: (dice >>> 20) % 2 === 0 },
+        (answer) => {
+          // Whoever had the address may have been removed meanwhile.
+          const owners =
+            'ok' in answer
+              ? answer.ok.members.filter((m) => m.peerURLs.some((url) => peerURLs.includes(url))).length
+              : 0;
+          if (owners > 1) this.#cluster.world.fail(`the address ${peerURLs.join(',')} was added twice`);
+          if ('error' in answer && answer.error?.message.includes('exists') === true)
+            this.#cluster.counts.refusedChanges++;
+          done();
+        },
+      );
     });
   }
 
@@ -232,11 +242,15 @@ export class Operator {
         }
         if (answer.ok.members.some((m) => m.peerURLs.includes(machine.url))) return start(answer.ok.members);
         this.#caller.call(via, ClusterRpc.memberAdd, { peerURLs: [machine.url], isLearner: asLearner }, (added) => {
-          if ('error' in added) this.#cluster.world.trace?.(`adding ${machine.name}: ${added.error?.message ?? 'no answer'}`);
+          if ('error' in added)
+            this.#cluster.world.trace?.(`adding ${machine.name}: ${added.error?.message ?? 'no answer'}`);
           if ('ok' in added) {
             this.#cluster.counts.memberChanges++;
             start(added.ok.members);
-          } else if (added.error?.status.code === Code.FailedPrecondition || added.error?.message.includes('unhealthy') === true) {
+          } else if (
+            added.error?.status.code === Code.FailedPrecondition ||
+            added.error?.message.includes('unhealthy') === true
+          ) {
             // Refused for good reasons: another time, another machine.
             attempts = attemptsMax;
             later(ask);
@@ -273,7 +287,8 @@ export class Operator {
       this.#caller.call(via, ClusterRpc.memberList, { linearizable: true }, (sure) => {
         if (machine.retired || machine.process !== undefined) return;
         // Removed before it ever came.
-        if ('ok' in sure && !sure.ok.members.some((m) => m.peerURLs.includes(machine.url))) this.#cluster.giveUp(machine);
+        if ('ok' in sure && !sure.ok.members.some((m) => m.peerURLs.includes(machine.url)))
+          this.#cluster.giveUp(machine);
         else again();
       });
     });
@@ -287,7 +302,9 @@ function listedOf(members: readonly ClusterMember[] | undefined): Listed[] {
 function clusterText(cluster: Cluster, own: Machine, members: readonly Listed[]): string {
   return members
     .flatMap((m) =>
-      m.peerURLs.map((url) => `${url === own.url ? own.name : (cluster.machines.find((x) => x.url === url)?.name ?? m.name)}=${url}`),
+      m.peerURLs.map(
+        (url) => `${url === own.url ? own.name : (cluster.machines.find((x) => x.url === url)?.name ?? m.name)}=${url}`,
+      ),
     )
     .join(',');
 }

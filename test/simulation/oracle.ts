@@ -5,7 +5,14 @@
 import { AlarmRequest_AlarmAction, InternalRaftRequest } from '../../src/api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../src/api/gen/raftpb.ts';
 import { StateType } from '../../src/raft/machine.ts';
-import { ConfChangeType, type Entry, EntryType, type MemberId, type Message, MessageType } from '../../src/raft/types.ts';
+import {
+  ConfChangeType,
+  type Entry,
+  EntryType,
+  type MemberId,
+  type Message,
+  MessageType,
+} from '../../src/raft/types.ts';
 import type { RunningServer } from '../../src/server/server.ts';
 import type { Machine, Process } from './machine.ts';
 import { type Effect, Model } from './model.ts';
@@ -117,8 +124,11 @@ export class Oracle {
       watched.applied = entry.Index;
       const rev = member.kv.currentRev;
       if (effect !== undefined && rev !== effect.rev)
-        this.#fail(`${name} is at revision ${rev} after entry ${entry.Index}, not at ${effect.rev}: ${describe(effect)}`);
-      if (effect !== undefined && member.lessor.count !== effect.leases) this.#fail(`${name} has other leases after entry ${entry.Index}`);
+        this.#fail(
+          `${name} is at revision ${rev} after entry ${entry.Index}, not at ${effect.rev}: ${describe(effect)}`,
+        );
+      if (effect !== undefined && member.lessor.count !== effect.leases)
+        this.#fail(`${name} has other leases after entry ${entry.Index}`);
       return true;
     };
     const applyConfChange = member.applyConfChange.bind(member);
@@ -129,7 +139,8 @@ export class Oracle {
       this.checkVoters(process);
       const { type, nodeId } = ConfChangeCodec.decode(entry.Data);
       if (type === ConfChangeType.ConfChangeRemoveNode && member.cluster.isRemoved(nodeId)) this.removed.add(nodeId);
-      if (type === ConfChangeType.ConfChangeAddNode && member.cluster.member(nodeId) === undefined) this.refused.add(nodeId);
+      if (type === ConfChangeType.ConfChangeAddNode && member.cluster.member(nodeId) === undefined)
+        this.refused.add(nodeId);
     };
   }
 
@@ -154,7 +165,9 @@ export class Oracle {
       known++;
       const lateMs = told.time * 1000 - 1_700_000_000_000 - written.atMs;
       if (Math.abs(lateMs) > timeErrorMsMax || told.user !== written.user)
-        this.#fail(`${machine.name} remembers revision ${revision} ${lateMs} ms after it was written, by ${JSON.stringify(told.user)}`);
+        this.#fail(
+          `${machine.name} remembers revision ${revision} ${lateMs} ms after it was written, by ${JSON.stringify(told.user)}`,
+        );
     }
     return known;
   }
@@ -177,7 +190,8 @@ export class Oracle {
     if (known === undefined) {
       this.#entryHash[entry.Index] = hash;
       this.applied = Math.max(this.applied, entry.Index);
-    } else if (known !== hash) this.#fail(`state machine safety: ${name} applies another entry ${entry.Index} than a member before`);
+    } else if (known !== hash)
+      this.#fail(`state machine safety: ${name} applies another entry ${entry.Index} than a member before`);
     this.#world.mix(hash);
   }
 
@@ -186,7 +200,8 @@ export class Oracle {
   sent(process: Process, m: Message): void {
     const { machine } = process;
     const hard = m.type === MessageType.MsgAppResp || (m.type === MessageType.MsgVoteResp && !m.reject);
-    const leads = m.type === MessageType.MsgApp || m.type === MessageType.MsgHeartbeat || m.type === MessageType.MsgSnap;
+    const leads =
+      m.type === MessageType.MsgApp || m.type === MessageType.MsgHeartbeat || m.type === MessageType.MsgSnap;
     if (!hard && !leads) return;
     let p = this.#promised.get(machine);
     if (p === undefined) {
@@ -231,7 +246,8 @@ export class Oracle {
     if (commit > raft.lastIndex) this.#fail(`${name}: committed ${commit}, the log ends at ${raft.lastIndex}`);
     if (state === StateType.Leader && (w.state !== StateType.Leader || w.term !== term)) {
       const other = this.#leaderOf.get(term);
-      if (other !== undefined && other !== w.process) this.#fail(`two leaders in term ${term}: ${other.machine.name} and ${name}`);
+      if (other !== undefined && other !== w.process)
+        this.#fail(`two leaders in term ${term}: ${other.machine.name} and ${name}`);
       this.#leaderOf.set(term, w.process);
       this.elections++;
       for (let i = raft.firstIndex; i < this.#committedTerm.length; i++) {
@@ -242,8 +258,16 @@ export class Oracle {
       }
     }
     // G-R-4: a leader counts only for entries of its own term; those before come along.
-    if (commit > w.commit && state === StateType.Leader && w.state === StateType.Leader && w.term === term && raft.termAt(commit) !== term)
-      this.#fail(`${name} leads term ${term} and committed entry ${commit} of term ${raft.termAt(commit) ?? 0} by counting`);
+    if (
+      commit > w.commit &&
+      state === StateType.Leader &&
+      w.state === StateType.Leader &&
+      w.term === term &&
+      raft.termAt(commit) !== term
+    )
+      this.#fail(
+        `${name} leads term ${term} and committed entry ${commit} of term ${raft.termAt(commit) ?? 0} by counting`,
+      );
     if (commit > w.commit) {
       for (let i = Math.max(w.commit + 1, raft.firstIndex); i <= commit; i++) {
         const t = raft.termAt(i) as number;
@@ -277,7 +301,10 @@ export function describe(effect: Effect): string {
 }
 
 function entryHash(e: Entry): number {
-  let h = Math.imul(e.Index, 0x9e3779b1) ^ Math.imul(e.Term, 0x85ebca6b) ^ (e.Type === EntryType.EntryNormal ? 0 : 77 + e.Type);
+  let h =
+    Math.imul(e.Index, 0x9e3779b1) ^
+    Math.imul(e.Term, 0x85ebca6b) ^
+    (e.Type === EntryType.EntryNormal ? 0 : 77 + e.Type);
   for (let i = 0; i < e.Data.length; i++) h = Math.imul(h ^ (e.Data[i] as number), 0x01000193);
   return h >>> 0;
 }

@@ -11,7 +11,8 @@ it(
     await wait('all members', () => cluster.machines.every(serves) && cluster.leader() !== undefined);
     const former = cluster.leader() as Machine;
     const cut = (isCut: boolean): void => {
-      for (const other of cluster.machines) if (other !== former) cluster.network.cut(other.number, former.number, isCut);
+      for (const other of cluster.machines)
+        if (other !== former) cluster.network.cut(other.number, former.number, isCut);
     };
     former.pausedUntil = world.now + 3000;
     // It learns of the new term a little after its pause.

@@ -33,8 +33,12 @@ export class RefusedSnapshots {
     // The log is released only with the member's own snapshots.
     if (beforeLast === undefined || last === undefined || snapshotIndex === last.snapshotIndex) return;
     const neededAfter = Math.min(beforeLast.applied, snapshotIndex);
-    const [, second] = listWalSegments(machine.disk, walDir).filter(({ name }) => machine.disk.isLocked(`${walDir}/${name}`));
+    const [, second] = listWalSegments(machine.disk, walDir).filter(({ name }) =>
+      machine.disk.isLocked(`${walDir}/${name}`),
+    );
     if (second !== undefined && second.index < neededAfter)
-      machine.cluster.world.fail(`${machine.name} keeps its log before entry ${second.index} for a member that refuses every snapshot`);
+      machine.cluster.world.fail(
+        `${machine.name} keeps its log before entry ${second.index} for a member that refuses every snapshot`,
+      );
   }
 }

@@ -29,7 +29,11 @@ export async function shrink(plan: Plan, failure: string, bug?: Bug): Promise<Sh
   // What comes after the failure has no part in it.
   const at = Number(/\(at ([\d.]+) s\)$/.exec(failure)?.[1] ?? Infinity) * 1000;
   if (at < plan.knobs.durationMs)
-    await attempt({ ...best, knobs: { ...best.knobs, durationMs: Math.ceil(at) + 1 }, faults: best.faults.filter((f) => f.at <= at) });
+    await attempt({
+      ...best,
+      knobs: { ...best.knobs, durationMs: Math.ceil(at) + 1 },
+      faults: best.faults.filter((f) => f.at <= at),
+    });
   for (const kind of faultKinds) {
     const rest = best.faults.filter((f) => f.kind !== kind);
     if (rest.length < best.faults.length) await attempt({ ...best, faults: rest });
@@ -54,7 +58,9 @@ export async function shrink(plan: Plan, failure: string, bug?: Bug): Promise<Sh
     { members: 3 },
   ];
   for (const change of simpler) {
-    const same = Object.entries(change).every(([k, v]) => JSON.stringify(best.knobs[k as keyof Knobs]) === JSON.stringify(v));
+    const same = Object.entries(change).every(
+      ([k, v]) => JSON.stringify(best.knobs[k as keyof Knobs]) === JSON.stringify(v),
+    );
     if (!same) await attempt({ ...best, knobs: { ...best.knobs, ...change } });
   }
   return { plan: best, failure: text, runs };

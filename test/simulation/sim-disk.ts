@@ -83,7 +83,8 @@ export class SimCrash extends Error {
 }
 
 type Pending =
-  { readonly kind: 'write'; readonly position: number; readonly bytes: Uint8Array } | { readonly kind: 'size'; readonly bytes: number };
+  | { readonly kind: 'write'; readonly position: number; readonly bytes: Uint8Array }
+  | { readonly kind: 'size'; readonly bytes: number };
 
 class SimInode {
   readonly mode: number;
@@ -314,7 +315,8 @@ export class SimDisk implements Disk {
     if (node === undefined) throw new DiskError({ code: 'ENOENT', op: 'rename', path: from });
     const target = this.#parent(to, 'rename');
     const there = target.dir.current.get(target.name);
-    if (there instanceof SimDir && there.current.size !== 0) throw new DiskError({ code: 'ENOTEMPTY', op: 'rename', path: to });
+    if (there instanceof SimDir && there.current.size !== 0)
+      throw new DiskError({ code: 'ENOTEMPTY', op: 'rename', path: to });
     this.#change({ removed: [source], added: [{ ...target, node }] });
     if (there instanceof SimInode && there !== node) this.#giveBack(there);
   }
@@ -343,7 +345,8 @@ export class SimDisk implements Disk {
     this.count();
     if (this.#strikes('syncError')) throw new DiskError({ code: 'EIO', op: 'syncDir', path });
     if (this.faults.lyingSync) return;
-    const touches = (c: NameChange): boolean => c.removed.some((r) => r.dir === dir) || c.added.some((a) => a.dir === dir);
+    const touches = (c: NameChange): boolean =>
+      c.removed.some((r) => r.dir === dir) || c.added.some((a) => a.dir === dir);
     for (const change of this.#changes) if (touches(change)) applyChange(change, 'durable');
     this.#changes = this.#changes.filter((c) => !touches(c));
   }
@@ -425,7 +428,8 @@ export class SimDisk implements Disk {
   /** Takes blocks for [from, to). */
   pay(node: SimInode, path: string, from: number, to: number): void {
     const fresh: number[] = [];
-    for (let block = Math.floor(from / blockBytes); block * blockBytes < to; block++) if (!node.blocks.has(block)) fresh.push(block);
+    for (let block = Math.floor(from / blockBytes); block * blockBytes < to; block++)
+      if (!node.blocks.has(block)) fresh.push(block);
     if (fresh.length * blockBytes > this.faults.freeBytes) {
       this.struck.noSpace++;
       throw new DiskError({ code: 'ENOSPC', op: 'write', path });

@@ -156,7 +156,8 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     const write = async (to: UploadBodyWriter): Promise<void> => {
       await snapshot.totalBytes();
       await to.write(lengthPrefixedRaftMessage(message));
-      for (let piece = await snapshot.next(); piece !== undefined && !to.isOver; piece = await snapshot.next()) await to.write(piece);
+      for (let piece = await snapshot.next(); piece !== undefined && !to.isOver; piece = await snapshot.next())
+        await to.write(piece);
     };
     this.#deliver(message, { kind: 'rows', write, close: () => snapshot.close() });
   }
@@ -204,7 +205,10 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     loop.reportSnapshot(to, ok);
   }
 
-  #deliver(message: Message, what: { kind: 'rows' | 'files'; write: (to: UploadBodyWriter) => Promise<void>; close: () => void }): void {
+  #deliver(
+    message: Message,
+    what: { kind: 'rows' | 'files'; write: (to: UploadBodyWriter) => Promise<void>; close: () => void },
+  ): void {
     const process = this.#process;
     const cluster = this.#cluster;
     const target = cluster.machineOf(message.to);
@@ -256,7 +260,10 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
       (error: unknown) => {
         if (!process.alive) return;
         // As the peer room does: raft hears that it failed, and tries again.
-        const isExpected = error instanceof SnapshotExpiredError || error instanceof StoreClosedError || error instanceof StoreCorruptError;
+        const isExpected =
+          error instanceof SnapshotExpiredError ||
+          error instanceof StoreClosedError ||
+          error instanceof StoreCorruptError;
         if (isExpected || (what.kind === 'files' && error instanceof DiskError)) finish(false);
         else process.machine.ended(process, error);
       },
@@ -337,7 +344,8 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
       const there = this.#cluster.machineOf(id)?.process;
       if (there?.alive !== true || there.server === undefined || there.machine.pausedUntil > world.now) continue;
       if (network.isCut(machine.number, there.number) || network.isCut(there.number, machine.number)) continue;
-      if (there.server.member.cluster.isDurablyRemoved(own)) return machine.ended(process, new MemberRemovedError('a peer closes its stream'));
+      if (there.server.member.cluster.isDurablyRemoved(own))
+        return machine.ended(process, new MemberRemovedError('a peer closes its stream'));
     }
   }
 
@@ -417,14 +425,23 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   }
 
   versions(done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void): void {
-    this.#eachPeer<PeerVersion>((s, answer) => answer({ server: etcdServerVersion, cluster: s.member.cluster.version ?? 'not_decided' }), done);
+    this.#eachPeer<PeerVersion>(
+      (s, answer) => answer({ server: etcdServerVersion, cluster: s.member.cluster.version ?? 'not_decided' }),
+      done,
+    );
   }
 
-  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerKvHash | undefined>) => void, members?: readonly PeerAddress[]): void {
+  hashes(
+    rev: number,
+    done: (hashes: ReadonlyMap<MemberId, PeerKvHash | undefined>) => void,
+    members?: readonly PeerAddress[],
+  ): void {
     this.#eachPeer<PeerKvHash>(
       (s, answer) => {
         s.member.kv.hashByRev(Math.max(rev, 0), (error, result) =>
-          answer(error !== undefined || result === undefined ? undefined : toPeerKvHash(result, s.member.kv.currentRev)),
+          answer(
+            error !== undefined || result === undefined ? undefined : toPeerKvHash(result, s.member.kv.currentRev),
+          ),
         );
       },
       done,
@@ -500,7 +517,11 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
 
   // Of a cluster to be joined.
 
-  async #first<T>(urls: readonly string[], timeoutMs: number, handle: (s: RunningServer) => T | undefined): Promise<T | undefined> {
+  async #first<T>(
+    urls: readonly string[],
+    timeoutMs: number,
+    handle: (s: RunningServer) => T | undefined,
+  ): Promise<T | undefined> {
     for (const url of urls) {
       const to = this.#cluster.machines.find((m) => m.url === url && !m.retired);
       const value = await new Promise<T | undefined>((resolve) =>
@@ -514,12 +535,20 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   members(urls: readonly string[], timeoutMs: number): Promise<RemoteClusterView | undefined> {
     return this.#first(urls, timeoutMs, ({ member }) => {
       const members: readonly ClusterMember[] = member.cluster.members();
-      return members.length === 0 ? undefined : { clusterId: member.clusterId, members: members.map((m) => ({ ...m })) };
+      return members.length === 0
+        ? undefined
+        : { clusterId: member.clusterId, members: members.map((m) => ({ ...m })) };
     });
   }
 
-  version(urls: readonly string[], timeoutMs: number): Promise<{ readonly server: string; readonly cluster: string } | undefined> {
-    return this.#first(urls, timeoutMs, ({ member }) => ({ server: etcdServerVersion, cluster: member.cluster.version ?? 'not_decided' }));
+  version(
+    urls: readonly string[],
+    timeoutMs: number,
+  ): Promise<{ readonly server: string; readonly cluster: string } | undefined> {
+    return this.#first(urls, timeoutMs, ({ member }) => ({
+      server: etcdServerVersion,
+      cluster: member.cluster.version ?? 'not_decided',
+    }));
   }
 
   async downgradeEnabled(): Promise<boolean> {
@@ -547,7 +576,13 @@ class Upload {
   #over = false;
   readonly #broken = (): void => this.abort();
 
-  constructor(from: Process, to: Machine, pieces: readonly Uint8Array[], kind: 'rows' | 'files', done: (ok: boolean) => void) {
+  constructor(
+    from: Process,
+    to: Machine,
+    pieces: readonly Uint8Array[],
+    kind: 'rows' | 'files',
+    done: (ok: boolean) => void,
+  ) {
     this.#from = from;
     this.#to = to;
     this.#pieces = pieces;
@@ -579,7 +614,9 @@ class Upload {
       world.at(world.now, receiver, () => {
         const answer = (ok: boolean): void => this.#answer(receiver, ok);
         this.#request ??=
-          this.#kind === 'files' ? receiver.peers.takeStore(this.#from, answer) : receiver.peers.takeSnapshot(this.#from, answer);
+          this.#kind === 'files'
+            ? receiver.peers.takeStore(this.#from, answer)
+            : receiver.peers.takeSnapshot(this.#from, answer);
         const piece = this.#pieces[at];
         if (piece === undefined) this.#request.onEnd?.();
         else {

@@ -50,7 +50,9 @@ export async function run(plan: Plan, options: RunOptions = {}): Promise<RunResu
   cluster.begin();
   const rejected = (reason: unknown): void => {
     if ((reason as { constructor?: { name?: string } } | undefined)?.constructor?.name === 'SimCrash') return;
-    world.fail(`a promise was rejected and nobody cared: ${reason instanceof Error ? (reason.stack ?? reason.message) : String(reason)}`);
+    world.fail(
+      `a promise was rejected and nobody cared: ${reason instanceof Error ? (reason.stack ?? reason.message) : String(reason)}`,
+    );
   };
   process.on('unhandledRejection', rejected);
   const history = new History();
@@ -141,7 +143,9 @@ function compareNowAndThen(cluster: Cluster): void {
   const { world } = cluster;
   world.after(2000, () => {
     compareNowAndThen(cluster);
-    const members = cluster.live.flatMap((m) => (m.process?.channel === undefined || m.process.server === undefined ? [] : [m.process]));
+    const members = cluster.live.flatMap((m) =>
+      m.process?.channel === undefined || m.process.server === undefined ? [] : [m.process],
+    );
     const rev = Math.min(...members.map((p) => p.server?.member.kv.currentRev ?? 0));
     const seen = new Map<number, { hash: number; name: string }>();
     let first: { bare: boolean; name: string } | undefined;
@@ -152,13 +156,16 @@ function compareNowAndThen(cluster: Cluster): void {
           const { name } = p.machine;
           world.mix(result.hash);
           first ??= { bare: result.bare, name };
-          if (first.bare !== result.bare) world.fail(`at revision ${rev}, one of ${name} and ${first.name} sees keys, the other none`);
+          if (first.bare !== result.bare)
+            world.fail(`at revision ${rev}, one of ${name} and ${first.name} sees keys, the other none`);
           const { compactRevision } = toPeerKvHash(result, 0);
           if (compactRevision === emptyKeyspaceCompactRev) return;
           const other = seen.get(compactRevision);
           if (other === undefined) seen.set(compactRevision, { hash: result.hash, name });
           else if (other.hash !== result.hash)
-            world.fail(`at revision ${rev}, compacted to ${compactRevision}, ${name} and ${other.name} hash to different values`);
+            world.fail(
+              `at revision ${rev}, compacted to ${compactRevision}, ${name} and ${other.name} hash to different values`,
+            );
         }),
       );
     }
@@ -169,7 +176,8 @@ function compareNowAndThen(cluster: Cluster): void {
 async function leasesEnd(cluster: Cluster): Promise<void> {
   const { leases } = cluster.oracle.model;
   await cluster.world.runTo(cluster.world.now + leasesEndMs, () => leases.size === 0);
-  if (leases.size > 0) cluster.world.fail(`${leases.size} leases are still there ${leasesEndMs / 1000} s after their last renewal`);
+  if (leases.size > 0)
+    cluster.world.fail(`${leases.size} leases are still there ${leasesEndMs / 1000} s after their last renewal`);
 }
 
 /** The power goes everywhere at once, and nothing that was not synced is left. */
@@ -181,7 +189,8 @@ async function restartAll(cluster: Cluster): Promise<void> {
     world.after(bootMs, () => m.start());
   }
   await world.runTo(world.now + agreeMs, () => world.events % 50 === 0 && agreed(cluster));
-  if (world.failure === undefined && !agreed(cluster)) world.fail(`no agreement after all members restarted: ${stateOf(cluster)}`);
+  if (world.failure === undefined && !agreed(cluster))
+    world.fail(`no agreement after all members restarted: ${stateOf(cluster)}`);
   if (world.failure === undefined) await compareHashes(cluster);
 }
 
@@ -196,7 +205,8 @@ async function compareHashes(cluster: Cluster): Promise<void> {
     checkRowCount(cluster, machine.name, member.backend);
     // Clocks that are set forth and back make any time right.
     if (cluster.counts.wallJumps === 0) cluster.counts.timesKnown += oracle.checkTimes(machine.process);
-    if (member.kv.currentRev !== model.rev) world.fail(`${machine.name} ends at revision ${member.kv.currentRev}, not at ${model.rev}`);
+    if (member.kv.currentRev !== model.rev)
+      world.fail(`${machine.name} ends at revision ${member.kv.currentRev}, not at ${model.rev}`);
     member.kv.hashByRev(0, (error, result) => {
       if (error !== undefined || result === undefined) world.fail(`${machine.name} has no hash: ${String(error)}`);
       else hashes.set(machine.name, result.hash);
@@ -221,6 +231,7 @@ function checkRowCount({ world }: Cluster, name: string, backend: Backend): void
 
 function diskCounts(cluster: Cluster): Record<string, number> {
   const out: Record<string, number> = {};
-  for (const m of cluster.machines) for (const [k, v] of Object.entries(m.disk.struck)) out[`disk.${k}`] = (out[`disk.${k}`] ?? 0) + v;
+  for (const m of cluster.machines)
+    for (const [k, v] of Object.entries(m.disk.struck)) out[`disk.${k}`] = (out[`disk.${k}`] ?? 0) + v;
   return out;
 }

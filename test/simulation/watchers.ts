@@ -51,7 +51,8 @@ export class WatchClient {
   /** Everything that there is to see has come. */
   get caughtUp(): boolean {
     return (
-      this.#wish === undefined || (this.#created && this.#parts.length === 0 && this.#matching(this.#next, this.#model.rev).length === 0)
+      this.#wish === undefined ||
+      (this.#created && this.#parts.length === 0 && this.#matching(this.#next, this.#model.rev).length === 0)
     );
   }
 
@@ -152,7 +153,8 @@ export class WatchClient {
       const what = m.created ? 'created' : m.canceled ? 'canceled' : `${m.events.length} events`;
       world.trace(`client ${this.#caller.number} watch ${this.#turn}: ${what} at ${rev}, next ${this.#next}`);
     }
-    if (rev > this.#model.rev) return this.#fail(`a header tells of revision ${rev}, nobody is past ${this.#model.rev}`);
+    if (rev > this.#model.rev)
+      return this.#fail(`a header tells of revision ${rev}, nobody is past ${this.#model.rev}`);
     if (m.created) {
       this.#created = true;
       if (this.#from === 0) this.#next = rev + 1;

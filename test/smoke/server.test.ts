@@ -23,7 +23,11 @@ const refused = async (
         `--advertise-client-urls=http://127.0.0.1:${client}`,
         `--listen-peer-urls=http://127.0.0.1:${peer}`,
       ];
-  const r = spawnSync(program, ['server', ...urls, ...args], { encoding: 'utf8', timeout: 20_000, env: { ...process.env, ...env } });
+  const r = spawnSync(program, ['server', ...urls, ...args], {
+    encoding: 'utf8',
+    timeout: 20_000,
+    env: { ...process.env, ...env },
+  });
   return { code: r.status, stderr: r.stderr };
 };
 
@@ -42,7 +46,10 @@ describe('a start that cannot be', () => {
     expect(lastMessage(values.stderr)).toMatchObject({ msg: 'failed to verify flags' });
     const clash = await refused(['--name=a'], { ETCD_NAME: 'a' });
     expect(clash.code).toBe(1);
-    expect(lastMessage(clash.stderr)).toMatchObject({ level: 'fatal', msg: expect.stringContaining('conflicting environment variable') });
+    expect(lastMessage(clash.stderr)).toMatchObject({
+      level: 'fatal',
+      msg: expect.stringContaining('conflicting environment variable'),
+    });
   });
 
   it('reads a configuration file however it was named, and says what is wrong with it', async () => {
@@ -101,10 +108,18 @@ it('lowers the version of cluster and store for a downgrade, and raises it when 
   try {
     await until('the version', async () => JSON.stringify(await version()) === JSON.stringify(of('3.7.0')), 60_000);
     await client.call(rpc.Maintenance.downgrade, { action: 1, version: '3.6.7' });
-    await until('the lower version', async () => JSON.stringify(await version()) === JSON.stringify(of('3.6.0')), 60_000);
+    await until(
+      'the lower version',
+      async () => JSON.stringify(await version()) === JSON.stringify(of('3.6.0')),
+      60_000,
+    );
     expect((await client.status()).downgradeInfo).toMatchObject({ enabled: true, targetVersion: '3.6.0' });
     await client.call(rpc.Maintenance.downgrade, { action: 2 });
-    await until('the version again', async () => JSON.stringify(await version()) === JSON.stringify(of('3.7.0')), 60_000);
+    await until(
+      'the version again',
+      async () => JSON.stringify(await version()) === JSON.stringify(of('3.7.0')),
+      60_000,
+    );
   } finally {
     client.close();
     await member.remove();
@@ -200,7 +215,10 @@ describe('a member', () => {
   });
 
   it('answers probes, version and metrics', async () => {
-    expect(await httpGet(`http://${member.endpoint}/health`)).toEqual({ status: 200, body: '{"health":"true","reason":""}' });
+    expect(await httpGet(`http://${member.endpoint}/health`)).toEqual({
+      status: 200,
+      body: '{"health":"true","reason":""}',
+    });
     expect((await httpGet(`http://${member.endpoint}/livez?verbose`)).body).toBe('[+]serializable_read ok\nok\n');
     const ready = await httpGet(`http://${member.endpoint}/readyz?verbose`);
     for (const check of ['data_corruption', 'serializable_read', 'linearizable_read', 'non_learner'])
@@ -236,7 +254,11 @@ describe('a member', () => {
     expect(JSON.parse(log.at(-1)!)).toMatchObject({ level: 'info', msg: 'closed etcd server' });
     expect(log.some((l) => l.includes(`"msg":"received signal; shutting down","signal":"${word}"`))).toBe(true);
     for (const line of log)
-      expect(JSON.parse(line)).toMatchObject({ level: expect.any(String), ts: expect.any(String), caller: expect.any(String) });
+      expect(JSON.parse(line)).toMatchObject({
+        level: expect.any(String),
+        ts: expect.any(String),
+        caller: expect.any(String),
+      });
     await member.start();
   });
 
@@ -250,7 +272,10 @@ describe('a member', () => {
     writeFileSync(wal, bytes);
     const r = await refused([`--data-dir=${damaged}`]);
     expect(r.code).toBe(20);
-    expect(lastMessage(r.stderr)).toMatchObject({ level: 'fatal', error: expect.stringMatching(/\.wal, offset \d+, record \d+/) });
+    expect(lastMessage(r.stderr)).toMatchObject({
+      level: 'fatal',
+      error: expect.stringMatching(/\.wal, offset \d+, record \d+/),
+    });
 
     const short = join(s.dir, 'short');
     cpSync(member.options.dataDir, short, { recursive: true });

@@ -59,7 +59,11 @@ export class ModelRecorder {
     const clock = (this.#clock = new FakeClock({ wallOffsetMs: options.wallMs }));
     const session = this.#session();
     const tell = (error: unknown): void =>
-      options.log(error instanceof CommandError || error instanceof RpcError ? error.message : backups.describeStorageError(error));
+      options.log(
+        error instanceof CommandError || error instanceof RpcError
+          ? error.message
+          : backups.describeStorageError(error),
+      );
     record(
       {
         clock,
@@ -190,7 +194,8 @@ export class ModelRecorder {
     if (method === Maintenance.status) return { header, raftAppliedIndex: store.index };
     if (method === Auth.authStatus) return { enabled: true, authRevision: 1 };
     if (method === Lease.leaseLeases) return { leases: [keyLease, ...store.leases].map((one) => ({ ID: one })) };
-    if (method === Lease.leaseTimeToLive) return { grantedTTL: ID === keyLease ? 3600 : store.leases.includes(ID ?? 0n) ? markerLeaseTtlSeconds : 0 };
+    if (method === Lease.leaseTimeToLive)
+      return { grantedTTL: ID === keyLease ? 3600 : store.leases.includes(ID ?? 0n) ? markerLeaseTtlSeconds : 0 };
     if (method !== KV.range) throw new TypeError('the model lacks a method');
     if (revision > 0 && revision < store.compacted) throw new RpcError(errors.compacted);
     return { header };

@@ -51,7 +51,8 @@ interface State {
  */
 function contains(later: State, of: State): boolean {
   let earlier = of;
-  while (earlier.branch.from !== undefined && earlier.branch.from.store.revision === earlier.store.revision) earlier = earlier.branch.from;
+  while (earlier.branch.from !== undefined && earlier.branch.from.store.revision === earlier.store.revision)
+    earlier = earlier.branch.from;
   for (let s: State | undefined = later; s !== undefined; s = s.branch.from)
     if (s.branch === earlier.branch) return s.store.revision >= earlier.store.revision;
   return false;
@@ -65,7 +66,9 @@ const hasLasting = ({ store }: State): boolean => {
 /** Reproduces former bugs, to check that the model finds them. */
 export interface Faults {
   /** The functions with the bug. */
-  readonly functions?: Partial<Pick<typeof backups, 'planChainRetention' | 'expiredBackups' | 'readBackupCatalog' | 'filterRemovableBackups'>>;
+  readonly functions?: Partial<
+    Pick<typeof backups, 'planChainRetention' | 'expiredBackups' | 'readBackupCatalog' | 'filterRemovableBackups'>
+  >;
   /** Whether a run may remove the backup that it has just made. */
   readonly madeMayGo?: boolean;
   /** Whether restores are left out, since the bug shows without them. */
@@ -141,7 +144,8 @@ export class BackupWorld {
     else if (what < 50) await this.#follow(this.#one(this.#places), this.#one(this.#clusters));
     else if (what < 75) await this.#run(this.#one(this.#places), this.#one(this.#clusters));
     else if (what < 80) await this.#prune(this.#one(this.#places));
-    else if (what < 84) this.#clocksMs[this.#below(3)] = this.#one([0, 0, -30 * 24 * hourMs, 365 * 24 * hourMs, -2 * hourMs, 5 * 60_000]);
+    else if (what < 84)
+      this.#clocksMs[this.#below(3)] = this.#one([0, 0, -30 * 24 * hourMs, 365 * 24 * hourMs, -2 * hourMs, 5 * 60_000]);
     else if (what < 89) this.#accident(this.#one(this.#clusters));
     else if (what < 90) await this.#setUpTwice(this.#one(this.#clusters), this.#one(this.#places));
     else if (what < 94) this.#copy();
@@ -241,9 +245,15 @@ export class BackupWorld {
       if (line.startsWith('removed')) this.counts.removed++;
     };
     try {
-      await pruneBackups(this.#backups, place, backups.parseRetentionRules(rules), { clusterId, tell, ...(made === undefined ? {} : { made }) });
+      await pruneBackups(this.#backups, place, backups.parseRetentionRules(rules), {
+        clusterId,
+        tell,
+        ...(made === undefined ? {} : { made }),
+      });
     } catch (error) {
-      throw error instanceof Killed ? error : new Lost(`${place.name} cannot be cleared: ${backups.describeStorageError(error)}`);
+      throw error instanceof Killed
+        ? error
+        : new Lost(`${place.name} cannot be cleared: ${backups.describeStorageError(error)}`);
     }
   }
 
@@ -308,7 +318,12 @@ export class BackupWorld {
       return;
     }
     const { base } = plan;
-    const keys = await backups.DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+    const keys = await backups.DecryptionKeyRing.of({
+      key: undefined,
+      identities: [],
+      passphrase: undefined,
+      allowUnencrypted: false,
+    });
     const scratch = new SegmentScratchFile(new RealDisk());
     try {
       const options = { place, files, keys, scratch };
@@ -319,11 +334,17 @@ export class BackupWorld {
       this.log.push(`${place.name}: restore ${base.name} to revision ${changes.revision}`);
       const { store } = this.#states[numberIn(place.files.get(base.name)?.bytes ?? new Uint8Array())] as State;
       const isReplay = changes.revision > store.revision;
-      const last = contiguousSegmentsAfter(groupSegmentsByChain(files).get(base.line ?? '') ?? [], store.revision).find(({ to }) => to >= changes.revision);
+      const last = contiguousSegmentsAfter(groupSegmentsByChain(files).get(base.line ?? '') ?? [], store.revision).find(
+        ({ to }) => to >= changes.revision,
+      );
       const expected = (isReplay ? (this.#endOf.get(last?.name ?? '') as State).store : store).keysAt(changes.revision);
-      const found = await startAndWrite(compactStoreContent(new ReplayedStore(store.content(), changes), changes.compacted));
+      const found = await startAndWrite(
+        compactStoreContent(new ReplayedStore(store.content(), changes), changes.compacted),
+      );
       if (found.revision !== changes.revision || found.keys.join() !== expected.join())
-        throw new Lost(`revision ${changes.revision} was restored as ${found.revision} with ${found.keys.join()}, not ${expected.join()}`);
+        throw new Lost(
+          `revision ${changes.revision} was restored as ${found.revision} with ${found.keys.join()}, not ${expected.join()}`,
+        );
       this.counts.restores++;
       if (isReplay) this.counts.replays++;
     } finally {
@@ -376,7 +397,12 @@ export class BackupWorld {
             const since = await wholeOf(cluster.id);
             if (since !== undefined) write(encodeDifferentialHeader(since, 0, new RetainedRowSet()));
             // Whole ones are larger.
-            write(Buffer.from(`state ${number} after ${since?.revision ?? 0}\n`.padStart(since === undefined ? wholeBytes : 0), 'latin1'));
+            write(
+              Buffer.from(
+                `state ${number} after ${since?.revision ?? 0}\n`.padStart(since === undefined ? wholeBytes : 0),
+                'latin1',
+              ),
+            );
             const unmarked = this.#below(10) === 0;
             if (!unmarked) cluster.store.grant(mark);
             return { clusterId: cluster.id, memberId: 'm', version: '3.7.1', unmarked, since };
@@ -391,14 +417,19 @@ export class BackupWorld {
       if (entry.since !== undefined) this.#checkContinued(place, state, entry);
       if (entry.line !== undefined) this.#lineOf.set(entry.name, entry.line);
       for (const lease of marksServed) cluster.store.revoke(lease);
-      if (rules.length > 0) await this.#clear(place, rules, cluster.id, this.#faults.madeMayGo === true ? undefined : entry);
+      if (rules.length > 0)
+        await this.#clear(place, rules, cluster.id, this.#faults.madeMayGo === true ? undefined : entry);
       this.counts.runs++;
-      if (!place.files.has(entry.name) || !place.files.has(manifestFileName(parseBackupFileName(entry.name)?.stem ?? '')))
+      if (
+        !place.files.has(entry.name) ||
+        !place.files.has(manifestFileName(parseBackupFileName(entry.name)?.stem ?? ''))
+      )
         throw new Lost(`${entry.name} was made, and is gone`);
     } catch (error) {
       if (error instanceof Lost) throw error;
       if (error instanceof backups.BaseMismatch) return this.#run(place, cluster, line, 0);
-      how = error instanceof Killed || error instanceof CommandError ? error.message : backups.describeStorageError(error);
+      how =
+        error instanceof Killed || error instanceof CommandError ? error.message : backups.describeStorageError(error);
     }
     place.changesLeft = Infinity;
     this.log.push(
@@ -414,7 +445,8 @@ export class BackupWorld {
     const whole = place.files.get(since);
     if (whole === undefined) throw new Lost(`${name} needs ${since}, which is gone`);
     const before = this.#states[numberIn(whole.bytes)] as State;
-    if (before.store.rows.length > 0 && !contains(state, before)) throw new Lost(`${name} continues ${since} of another store`);
+    if (before.store.rows.length > 0 && !contains(state, before))
+      throw new Lost(`${name} continues ${since} of another store`);
     this.counts.continued++;
   }
 
@@ -438,7 +470,9 @@ export class BackupWorld {
     const large = this.#below(2) === 0;
     const names = [...from.files.keys()].sort().filter((name) => !large || name.endsWith('.db'));
     const copied = names.slice(0, this.#below(2) === 0 ? names.length : this.#below(names.length + 1));
-    this.log.push(`${from.name} to ${to.name}: ${copied.length} of ${names.length} files${large ? ', without entries' : ''}`);
+    this.log.push(
+      `${from.name} to ${to.name}: ${copied.length} of ${names.length} files${large ? ', without entries' : ''}`,
+    );
     for (const name of copied) {
       const { bytes } = from.files.get(name) ?? { bytes: new Uint8Array() };
       to.put(name, bytes);
@@ -487,11 +521,17 @@ export class BackupWorld {
         !place.unreadable.has(name) &&
         isRestorable(place, place.files.get(name.replace(/json$/, 'db'))?.bytes),
     );
-    if (entries.length !== sound.length) throw new Lost(`${place.name} lists ${entries.length} of ${sound.length} backups`);
+    if (entries.length !== sound.length)
+      throw new Lost(`${place.name} lists ${entries.length} of ${sound.length} backups`);
   }
 
   async #relist(place: MemoryPlace): Promise<void> {
-    const keys = await backups.DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+    const keys = await backups.DecryptionKeyRing.of({
+      key: undefined,
+      identities: [],
+      passphrase: undefined,
+      allowUnencrypted: false,
+    });
     for (const name of (await backups.findBackupsWithoutManifest(place, await place.list())).sort())
       await backups
         .rebuildManifest(place, name, { keys, clusterId: '', check: this.#look })

@@ -10,5 +10,15 @@ export function fileOf(bytes: Uint8Array, path = 'x'): DiskFile {
     into.set(part);
     return part.length;
   };
-  return { path, size: () => bytes.length, read, write: no, truncate: no, allocate: no, sync: no, lock: no, close: () => undefined };
+  return {
+    path,
+    size: () => bytes.length,
+    read,
+    write: no,
+    truncate: no,
+    allocate: no,
+    sync: no,
+    lock: no,
+    close: () => undefined,
+  };
 }

@@ -21,14 +21,25 @@ export class Authority {
     this.dir = dir;
     this.ca = join(dir, 'ca.pem');
     const subject = ['-subj', `/CN=${name}`];
-    if (by === undefined) this.#openssl('req', '-x509', ...newKey('ca.key'), '-out', 'ca.pem', '-days', '30', ...subject);
+    if (by === undefined)
+      this.#openssl('req', '-x509', ...newKey('ca.key'), '-out', 'ca.pem', '-days', '30', ...subject);
     else {
       this.#openssl('req', ...newKey('ca.key'), '-out', 'ca.csr', ...subject);
       const lines = extensions.some((e) => e.startsWith('basicConstraints'))
         ? extensions
         : ['basicConstraints=critical,CA:TRUE', 'keyUsage=critical,keyCertSign,cRLSign', ...extensions];
       writeFileSync(join(dir, 'ext'), `${lines.join('\n')}\n`);
-      const from = ['-CA', by.ca, '-CAkey', join(by.dir, 'ca.key'), '-CAcreateserial', '-days', '20', '-extfile', 'ext'];
+      const from = [
+        '-CA',
+        by.ca,
+        '-CAkey',
+        join(by.dir, 'ca.key'),
+        '-CAcreateserial',
+        '-days',
+        '20',
+        '-extfile',
+        'ext',
+      ];
       this.#openssl('x509', '-req', '-in', 'ca.csr', ...from, '-out', 'ca.pem');
     }
     writeFileSync(join(dir, 'index.txt'), '');
@@ -52,7 +63,14 @@ export class Authority {
     } = {},
   ): Pair {
     const { cn = name, san, usage = 'serverAuth,clientAuth', days = 10, keyIds, keyUsage } = options;
-    this.#openssl('req', ...newKey(`${name}.key`), '-out', `${name}.csr`, '-subj', cn === '' ? '/O=nobody' : `/CN=${cn}`);
+    this.#openssl(
+      'req',
+      ...newKey(`${name}.key`),
+      '-out',
+      `${name}.csr`,
+      '-subj',
+      cn === '' ? '/O=nobody' : `/CN=${cn}`,
+    );
     writeFileSync(
       join(this.dir, 'ext'),
       `extendedKeyUsage=${usage}\n${keyUsage === undefined ? '' : `keyUsage=${keyUsage}\n`}${san === undefined ? '' : `subjectAltName=${san}\n`}${keyIds === false ? 'subjectKeyIdentifier=none\nauthorityKeyIdentifier=none\n' : ''}`,

@@ -73,7 +73,12 @@ export class ProcessCluster {
   }
 
   /** Adds a member with `member add` under a new peer port, but does not start it. */
-  async joiner(name: string, kind: Kind, add: (peerUrl: string) => Promise<void>, args: readonly string[] = []): Promise<MemberProcess> {
+  async joiner(
+    name: string,
+    kind: Kind,
+    add: (peerUrl: string) => Promise<void>,
+    args: readonly string[] = [],
+  ): Promise<MemberProcess> {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const peerUrl = `http://127.0.0.1:${peerPort}`;
     const running = this.members.filter((m) => m.child !== undefined);
@@ -148,7 +153,10 @@ export class ProcessCluster {
       const [first] = all;
       if (first === undefined) return undefined;
       const equal = all.every(
-        (r) => r?.hash === first.hash && r.hashRevision === first.hashRevision && r.compactRevision === first.compactRevision,
+        (r) =>
+          r?.hash === first.hash &&
+          r.hashRevision === first.hashRevision &&
+          r.compactRevision === first.compactRevision,
       );
       return equal ? first.hashRevision : undefined;
     });

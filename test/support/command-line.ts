@@ -64,8 +64,13 @@ export function replace<T extends object>(of: T, by: Partial<T>): () => void {
 /** Replaces standard input by a fresh one, from which nothing was read yet. */
 export function freshInput(): Stdin {
   const fresh = new (stdin.constructor as new () => Stdin)();
-  for (const name of methods) Object.defineProperty(stdin, name, { value: fresh[name].bind(fresh), configurable: true });
-  Object.defineProperty(stdin, 'isText', { get: () => fresh.isText, set: (v: boolean) => (fresh.isText = v), configurable: true });
+  for (const name of methods)
+    Object.defineProperty(stdin, name, { value: fresh[name].bind(fresh), configurable: true });
+  Object.defineProperty(stdin, 'isText', {
+    get: () => fresh.isText,
+    set: (v: boolean) => (fresh.isText = v),
+    configurable: true,
+  });
   return fresh;
 }
 
@@ -116,7 +121,9 @@ export function startLine(words: readonly string[], options: LineOptions = {}): 
   // Capture the output of child processes, too.
   const restoreChildren = replace(child, {
     spawn: ((file: string, args: string[], given: child.SpawnOptions) => {
-      const stdio = Array.isArray(given.stdio) ? given.stdio.map((s, fd) => (fd > 0 && s === 'inherit' ? 'pipe' : s)) : given.stdio;
+      const stdio = Array.isArray(given.stdio)
+        ? given.stdio.map((s, fd) => (fd > 0 && s === 'inherit' ? 'pipe' : s))
+        : given.stdio;
       const started = spawn(file, args, { ...given, stdio });
       if (stdio !== given.stdio) {
         started.stdout?.on('data', (bytes: Buffer) => take(1, bytes));
@@ -147,8 +154,18 @@ export function startLine(words: readonly string[], options: LineOptions = {}): 
   let ended = false;
   const run = async (): Promise<RanBytes> => {
     try {
-      const code = await runProgram(options.program ?? 'tsetcd', words, { NO_COLOR: '1', TERM: 'dumb', ...options.env });
-      return { code, stdout: text(1), stderr: text(2), out: Buffer.concat(written[1] ?? []), err: Buffer.concat(written[2] ?? []) };
+      const code = await runProgram(options.program ?? 'tsetcd', words, {
+        NO_COLOR: '1',
+        TERM: 'dumb',
+        ...options.env,
+      });
+      return {
+        code,
+        stdout: text(1),
+        stderr: text(2),
+        out: Buffer.concat(written[1] ?? []),
+        err: Buffer.concat(written[2] ?? []),
+      };
     } finally {
       ended = true;
       restoreConnecting();
@@ -232,7 +249,10 @@ export class Desk {
   }
 
   /** Runs a command line that must fail. Returns its message without `Error: `. */
-  async fails(words: readonly string[], options: LineOptions = {}): Promise<{ readonly code: number | null; readonly error: string }> {
+  async fails(
+    words: readonly string[],
+    options: LineOptions = {},
+  ): Promise<{ readonly code: number | null; readonly error: string }> {
     const { code, stderr } = await this.run(words, options);
     return { code, error: stderr.replace(/^Error: /, '').trimEnd() };
   }
@@ -240,7 +260,8 @@ export class Desk {
   /** Writes several keys. Returns the revision of the last one. */
   async put(pairs: Readonly<Record<string, string>>): Promise<number> {
     let revision = 0;
-    for (const [key, value] of Object.entries(pairs)) revision = (await this.member.client.put(key, value)).header?.revision ?? 0;
+    for (const [key, value] of Object.entries(pairs))
+      revision = (await this.member.client.put(key, value)).header?.revision ?? 0;
     return revision;
   }
 

@@ -196,7 +196,13 @@ export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void 
           thread.submit([{ kind: 'read', file, into, position }], (error) => resolve(error?.code ?? into.toString())),
         );
       };
-      expect(await Promise.all([read(4, 0), read(4, 5), read(0, 9), read(4, 6), read(1, 9)])).toEqual(['some', 'text', '', 'EIO', 'EIO']);
+      expect(await Promise.all([read(4, 0), read(4, 5), read(0, 9), read(4, 6), read(1, 9)])).toEqual([
+        'some',
+        'text',
+        '',
+        'EIO',
+        'EIO',
+      ]);
       file.close();
       thread.close();
     });
@@ -221,7 +227,11 @@ export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void 
           resolve();
         });
       });
-      expect(errors.map((e) => e && [e.code, e.op, e.path])).toEqual([['ENOENT', 'unlink', `${top}/missing`], undefined, undefined]);
+      expect(errors.map((e) => e && [e.code, e.op, e.path])).toEqual([
+        ['ENOENT', 'unlink', `${top}/missing`],
+        undefined,
+        undefined,
+      ]);
       expect(disk.list(top)).toEqual(['f']);
       expect(bytesOf(`${top}/f`)).toBe('ok');
       thread.close();

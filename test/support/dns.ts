@@ -89,7 +89,10 @@ export class DnsServer {
 }
 
 function srvRecord({ priority = 0, weight = 0, port, target }: Srv): Buffer {
-  const name = Buffer.concat([...target.split('.').map((l) => Buffer.concat([Buffer.of(l.length), Buffer.from(l)])), Buffer.of(0)]);
+  const name = Buffer.concat([
+    ...target.split('.').map((l) => Buffer.concat([Buffer.of(l.length), Buffer.from(l)])),
+    Buffer.of(0),
+  ]);
   const head = Buffer.alloc(6);
   [priority, weight, port].forEach((v, i) => head.writeUInt16BE(v, 2 * i));
   return record(typeSrv, Buffer.concat([head, name]));

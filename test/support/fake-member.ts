@@ -42,7 +42,9 @@ export class FakeCluster {
     const members: MessageInit<Member>[] = [];
     const listeners = fakes.map((fake, i) => new ClientListener(listening(fake, BigInt(i + 1), members)));
     for (const listener of listeners) await listener.listen({ host: '127.0.0.1', port: 0 });
-    const endpoints = listeners.map((l, i) => `${fakes[i]?.tls === undefined ? 'http' : 'https'}://127.0.0.1:${l.port}`);
+    const endpoints = listeners.map(
+      (l, i) => `${fakes[i]?.tls === undefined ? 'http' : 'https'}://127.0.0.1:${l.port}`,
+    );
     fakes.forEach(({ name, member }, i) =>
       members.push({
         ID: BigInt(i + 1),
@@ -66,7 +68,15 @@ function listening(fake: FakeMember, memberId: bigint, members: readonly Message
     table.addUnary(method, (call) => call.replyEncoded([method.response.encode(response())]));
   const header = { clusterId: fake.clusterId ?? 7n, memberId, revision: 1000 };
   const size = { dbSize: 20_000, dbSizeInUse: 20_000, dbSizeQuota: 2 ** 31 };
-  answer(Maintenance.status, () => ({ header, version: '3.7.1', ...size, leader: 1n, raftIndex: 9, raftAppliedIndex: 9, ...fake.status }));
+  answer(Maintenance.status, () => ({
+    header,
+    version: '3.7.1',
+    ...size,
+    leader: 1n,
+    raftIndex: 9,
+    raftAppliedIndex: 9,
+    ...fake.status,
+  }));
   answer(Maintenance.alarm, () => ({ header }));
   answer(Maintenance.hashKV, () => ({ header, hash: fake.hash ?? 42, compactRevision: 5, hashRevision: 1000 }));
   answer(Cluster.memberList, () => ({ header, members }));
@@ -78,7 +88,9 @@ function listening(fake: FakeMember, memberId: bigint, members: readonly Message
   table.addUnary(Auth.authStatus, (call) => call.fail(errors.permissionDenied));
   const { metrics = [] } = fake;
   const page = (): string =>
-    ['etcd_server_has_leader 1', ...(typeof metrics === 'function' ? metrics() : metrics)].map((line) => `${line}\n`).join('');
+    ['etcd_server_has_leader 1', ...(typeof metrics === 'function' ? metrics() : metrics)]
+      .map((line) => `${line}\n`)
+      .join('');
   return {
     grpc: new GrpcServer({ table, limits: defaultWireLimits, clock: new RealClock() }),
     http: (_request, response) => {

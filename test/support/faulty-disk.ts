@@ -4,7 +4,8 @@
 import { DiskError, type DiskFile, type DiskStat, type FileOpenOptions } from '../../src/base/disk.ts';
 import { MemoryDisk } from '../../src/base/memory-disk.ts';
 
-export type FaultyOp = 'open' | 'list' | 'stat' | 'read' | 'write' | 'truncate' | 'sync' | 'rename' | 'unlink' | 'syncDir';
+export type FaultyOp =
+  'open' | 'list' | 'stat' | 'read' | 'write' | 'truncate' | 'sync' | 'rename' | 'unlink' | 'syncDir';
 
 export class FaultyDisk extends MemoryDisk {
   /**

@@ -11,7 +11,10 @@ const lowest = 10_000;
  */
 const highest = (() => {
   try {
-    return Math.min(32_000, Number(readFileSync('/proc/sys/net/ipv4/ip_local_port_range', 'latin1').split(/\s/)[0]) - 1);
+    return Math.min(
+      32_000,
+      Number(readFileSync('/proc/sys/net/ipv4/ip_local_port_range', 'latin1').split(/\s/)[0]) - 1,
+    );
   } catch {
     return 32_000;
   }

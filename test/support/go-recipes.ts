@@ -16,7 +16,9 @@ export class GoSide {
   #next = 0;
 
   constructor(path: string, endpoint: string, ttlSeconds = 60) {
-    this.#child = spawn(path, ['-endpoints', endpoint, '-ttl', String(ttlSeconds)], { stdio: ['pipe', 'pipe', 'inherit'] });
+    this.#child = spawn(path, ['-endpoints', endpoint, '-ttl', String(ttlSeconds)], {
+      stdio: ['pipe', 'pipe', 'inherit'],
+    });
     createInterface({ input: this.#child.stdout! }).on('line', (line) => {
       const [, id = '', how, result = ''] = /^(\S+) (ok|error) ?(.*)$/.exec(line) ?? [];
       if (how === 'ok') this.#open.get(id)?.resolve(result);

@@ -16,7 +16,9 @@ if (prototype[mark] !== true) {
     const [first, second] = (Array.isArray(args[0]) ? args[0] : args) as unknown[];
     const host = typeof first === 'object' && first !== null ? (first as { host?: unknown }).host : second;
     if (typeof host !== 'string' || isOwn(host)) return connect.apply(this, args);
-    setImmediate(() => this.destroy(Object.assign(new Error(`connect EHOSTUNREACH ${host}`), { code: 'EHOSTUNREACH' })));
+    setImmediate(() =>
+      this.destroy(Object.assign(new Error(`connect EHOSTUNREACH ${host}`), { code: 'EHOSTUNREACH' })),
+    );
     return this;
   } as typeof prototype.connect;
 }

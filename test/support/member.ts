@@ -122,14 +122,26 @@ export class MemberProcess {
     const peer = `http://127.0.0.1:${o.peerPort}`;
     const advertised = `http://127.0.0.1:${o.advertisedPeerPort ?? o.peerPort}`;
     const flags = [
-      ...['--name', name, '--data-dir', o.dataDir, '--listen-client-urls', this.url, '--advertise-client-urls', this.url],
+      ...[
+        '--name',
+        name,
+        '--data-dir',
+        o.dataDir,
+        '--listen-client-urls',
+        this.url,
+        '--advertise-client-urls',
+        this.url,
+      ],
       ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', advertised],
       ...(o.initialCluster === '' ? [] : ['--initial-cluster', o.initialCluster ?? `${name}=${advertised}`]),
       ...(o.args ?? []),
     ];
     const ours = o.link === undefined ? [...command, 'server'] : [...command.slice(0, -1), o.link];
     const words = o.command ?? (o.kind === 'etcd' ? [join(referenceBin, 'etcd')] : ours);
-    const { child, exit } = spawnServer([...words, ...flags], { logFile: this.logFile, env: { ...process.env, ...o.env, ...env } });
+    const { child, exit } = spawnServer([...words, ...flags], {
+      logFile: this.logFile,
+      env: { ...process.env, ...o.env, ...env },
+    });
     this.child = child;
     this.exit = exit;
   }
@@ -156,7 +168,9 @@ export class MemberProcess {
       );
     } catch (error) {
       if (ended || !(error instanceof Error)) throw error;
-      throw new Error(`${error.message}; process ${this.pid}: ${stateOf(this.pid)}\n${this.log.slice(-4000)}`, { cause: error });
+      throw new Error(`${error.message}; process ${this.pid}: ${stateOf(this.pid)}\n${this.log.slice(-4000)}`, {
+        cause: error,
+      });
     }
   }
 
@@ -185,7 +199,9 @@ function stateOf(pid: number): string {
 }
 
 /** One member in a scratch folder. `remove`, or the end of the test file, ends it and deletes the folder. */
-export async function oneMember(options: Partial<MemberOptions> = {}): Promise<MemberProcess & { remove(): Promise<void> }> {
+export async function oneMember(
+  options: Partial<MemberOptions> = {},
+): Promise<MemberProcess & { remove(): Promise<void> }> {
   const place = scratch();
   const [clientPort = 0, peerPort = 0] = await freePorts(2);
   const member = new MemberProcess({ dataDir: join(place.dir, 'data'), clientPort, peerPort, ...options });

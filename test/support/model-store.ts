@@ -115,11 +115,13 @@ export class ModelStore {
 
   /** @param after  leaves out all rows up to this revision */
   show(tracer: Fingerprinter, after = 0): void {
-    for (const memberID of this.alarms) tracer.addEntry('alarm', AlarmMember.encode({ memberID, alarm: 2 }), Buffer.alloc(0));
+    for (const memberID of this.alarms)
+      tracer.addEntry('alarm', AlarmMember.encode({ memberID, alarm: 2 }), Buffer.alloc(0));
     for (const lease of this.leases) tracer.addEntry('lease', u64(lease), Buffer.alloc(0));
     for (const id of this.members) tracer.addEntry('members', Buffer.from(id), Buffer.from('{}'));
     tracer.addEntry('meta', Buffer.from('consistent_index'), u64(this.index));
-    if (this.compacted > 0) tracer.addEntry('meta', Buffer.from('finishedCompactRev'), encodeRevisionKey(this.compacted, 0));
+    if (this.compacted > 0)
+      tracer.addEntry('meta', Buffer.from('finishedCompactRev'), encodeRevisionKey(this.compacted, 0));
     tracer.addEntry('meta', Buffer.from('term'), u64(this.term));
     for (const row of this.rowsAfter(after)) tracer.addRow(row);
   }
@@ -130,7 +132,13 @@ export class ModelStore {
       .map(({ main, key, tombstone, created, version, value, leased }) => {
         const lease = leased && !tombstone ? keyLease : 0n;
         const fields = { createRevision: created, modRevision: main, version, value: Buffer.from(value), lease };
-        return { main, sub: 0, tombstone, lease, value: KeyValue.encode({ key: Buffer.from(key), ...(tombstone ? {} : fields) }) };
+        return {
+          main,
+          sub: 0,
+          tombstone,
+          lease,
+          value: KeyValue.encode({ key: Buffer.from(key), ...(tombstone ? {} : fields) }),
+        };
       });
   }
 
@@ -154,6 +162,11 @@ export class ModelStore {
       const left = this.rowsAfter(0).values();
       return { next: () => left.next().value, close: () => undefined };
     };
-    return { path: 'model', rows, entries: (name) => buckets[name] ?? [], walk: (name) => (buckets[name] ?? []).values() };
+    return {
+      path: 'model',
+      rows,
+      entries: (name) => buckets[name] ?? [],
+      walk: (name) => (buckets[name] ?? []).values(),
+    };
   }
 }

@@ -10,7 +10,11 @@ export const memberForEach = (use: Use): void => start(beforeEach, afterEach, us
 /** The same with one member for all tests. */
 export const memberForAll = (use: Use): void => start(beforeAll, afterAll, use);
 
-function start(before: typeof beforeEach | typeof beforeAll, after: typeof afterEach | typeof afterAll, use: Use): void {
+function start(
+  before: typeof beforeEach | typeof beforeAll,
+  after: typeof afterEach | typeof afterAll,
+  use: Use,
+): void {
   let member: EmbeddedMember;
   before(async () => {
     member = await startMember();

@@ -16,7 +16,10 @@ export interface OwnSockets {
  * @param ports  allowed ports of 127.0.0.1
  * @param onDial  called with each socket that begins to connect to one of them
  */
-export function onlyOwnSockets(ports: readonly number[], onDial: (socket: net.Socket) => void = () => undefined): OwnSockets {
+export function onlyOwnSockets(
+  ports: readonly number[],
+  onDial: (socket: net.Socket) => void = () => undefined,
+): OwnSockets {
   const refused: string[] = [];
   const connect = net.Socket.prototype.connect as (this: net.Socket, ...args: unknown[]) => net.Socket;
   const guarded = function (this: net.Socket, ...args: unknown[]): net.Socket {
@@ -26,12 +29,18 @@ export function onlyOwnSockets(ports: readonly number[], onDial: (socket: net.So
       net.TcpSocketConnectOpts & net.IpcSocketConnectOpts
     >;
     // HTTP requests have the path null.
-    if ((path ?? undefined) === undefined && ['127.0.0.1', 'localhost', undefined].includes(host) && ports.includes(Number(port))) {
+    if (
+      (path ?? undefined) === undefined &&
+      ['127.0.0.1', 'localhost', undefined].includes(host) &&
+      ports.includes(Number(port))
+    ) {
       onDial(this);
       return connect.apply(this, args);
     }
     refused.push(path ?? `${host}:${port}`);
-    setImmediate(() => this.destroy(Object.assign(new Error('connect ECONNREFUSED: not of this test'), { code: 'ECONNREFUSED' })));
+    setImmediate(() =>
+      this.destroy(Object.assign(new Error('connect ECONNREFUSED: not of this test'), { code: 'ECONNREFUSED' })),
+    );
     return this;
   };
   const restore = replace(net.Socket.prototype, { connect: guarded as typeof net.Socket.prototype.connect });

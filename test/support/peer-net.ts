@@ -185,7 +185,8 @@ export class PeerNet {
     if (from !== undefined && to !== undefined) return this.#cut.has(`${from}>${to}`);
     const known = [...this.#names.values()];
     return (
-      known.length > 1 && known.every((n) => n === from || n === to || this.#cut.has(from === undefined ? `${n}>${to}` : `${from}>${n}`))
+      known.length > 1 &&
+      known.every((n) => n === from || n === to || this.#cut.has(from === undefined ? `${n}>${to}` : `${from}>${n}`))
     );
   }
 }

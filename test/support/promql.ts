@@ -41,7 +41,11 @@ export class SeriesTable {
   scrape(
     at: number,
     own: Readonly<Record<string, string>>,
-    samples: readonly { readonly name: string; readonly labels: Readonly<Record<string, string>>; readonly value: number }[],
+    samples: readonly {
+      readonly name: string;
+      readonly labels: Readonly<Record<string, string>>;
+      readonly value: number;
+    }[],
   ): void {
     for (const s of samples) this.add({ ...s.labels, ...own, __name__: s.name }, at, s.value);
     this.add({ ...own, __name__: 'up' }, at, 1);
@@ -63,7 +67,8 @@ export class SeriesTable {
   /** A copy with changed values, to simulate a member in trouble. */
   changed(change: (labels: Readonly<Record<string, string>>, point: Point) => number): SeriesTable {
     const other = new SeriesTable();
-    for (const { labels, points } of this.#series.values()) for (const p of points) other.add(labels, p.at, change(labels, p));
+    for (const { labels, points } of this.#series.values())
+      for (const p of points) other.add(labels, p.at, change(labels, p));
     return other;
   }
 
@@ -102,14 +107,25 @@ interface Grouping {
 
 type Node =
   | { readonly kind: 'number'; readonly value: number }
-  | { readonly kind: 'selector'; readonly name: string; readonly matchers: readonly Matcher[]; readonly range: number | undefined }
+  | {
+      readonly kind: 'selector';
+      readonly name: string;
+      readonly matchers: readonly Matcher[];
+      readonly range: number | undefined;
+    }
   | { readonly kind: 'subquery'; readonly of: Node; readonly range: number; readonly step: number }
   | { readonly kind: 'call'; readonly name: string; readonly args: readonly Node[] }
   | { readonly kind: 'aggregate'; readonly name: string; readonly of: Node; readonly grouping: Grouping | undefined }
   | { readonly kind: 'binary'; readonly op: string; readonly bool: boolean; readonly left: Node; readonly right: Node };
 
 const aggregations = new Set(['sum', 'max', 'min', 'count', 'avg']);
-const levels: readonly (readonly string[])[] = [['or'], ['and', 'unless'], ['==', '!=', '<=', '>=', '<', '>'], ['+', '-'], ['*', '/', '%']];
+const levels: readonly (readonly string[])[] = [
+  ['or'],
+  ['and', 'unless'],
+  ['==', '!=', '<=', '>=', '<', '>'],
+  ['+', '-'],
+  ['*', '/', '%'],
+];
 
 function parse(text: string): Node {
   const tokens = text.match(
@@ -196,7 +212,11 @@ class Parser {
     if (this.#peek() === '(') return { kind: 'call', name: token, args: this.#list('(', ')', () => this.binary(0)) };
     const matchers =
       this.#peek() === '{'
-        ? this.#list('{', '}', () => ({ label: this.#take(), op: this.#take(), value: JSON.parse(this.#take()) as string }))
+        ? this.#list('{', '}', () => ({
+            label: this.#take(),
+            op: this.#take(),
+            value: JSON.parse(this.#take()) as string,
+          }))
         : [];
     return { kind: 'selector', name: token, matchers, range: undefined };
   }
@@ -219,7 +239,15 @@ class Parser {
   }
 }
 
-const unitSeconds: Readonly<Record<string, number>> = { ms: 0.001, s: 1, m: 60, h: 3600, d: 86_400, w: 604_800, y: 31_536_000 };
+const unitSeconds: Readonly<Record<string, number>> = {
+  ms: 0.001,
+  s: 1,
+  m: 60,
+  h: 3600,
+  d: 86_400,
+  w: 604_800,
+  y: 31_536_000,
+};
 
 function seconds(text: string): number {
   const m = /^(\d+(?:\.\d+)?)(ms|[smhdwy])$/.exec(text);
@@ -259,11 +287,18 @@ function vector(value: Value): Vector {
 }
 
 function matrix(value: Value): Matrix {
-  if (typeof value === 'number' || (value.length > 0 && !isMatrix(value))) throw new Error('a range vector was expected');
+  if (typeof value === 'number' || (value.length > 0 && !isMatrix(value)))
+    throw new Error('a range vector was expected');
   return value as Matrix;
 }
 
-function select(name: string, matchers: readonly Matcher[], range: number | undefined, table: SeriesTable, at: number): Vector | Matrix {
+function select(
+  name: string,
+  matchers: readonly Matcher[],
+  range: number | undefined,
+  table: SeriesTable,
+  at: number,
+): Vector | Matrix {
   const found = table.named(name).filter((s) => matchers.every((m) => matches(m, s.labels[m.label] ?? '')));
   if (range !== undefined)
     return found
@@ -336,7 +371,10 @@ function call(name: string, args: readonly Node[], table: SeriesTable, at: numbe
     case 'absent': {
       const node = args[0];
       if (vector(argument(0)).length > 0) return [];
-      const equal = node?.kind === 'selector' ? node.matchers.filter((m) => m.op === '=').map((m) => [m.label, m.value] as const) : [];
+      const equal =
+        node?.kind === 'selector'
+          ? node.matchers.filter((m) => m.op === '=').map((m) => [m.label, m.value] as const)
+          : [];
       return [{ labels: Object.fromEntries(equal), value: 1 }];
     }
     default:
@@ -382,7 +420,10 @@ function predicted(points: readonly Point[], at: number, ahead: number): number 
 }
 
 function quantiles(q: number, buckets: Vector): Vector {
-  const groups = new Map<string, { labels: Readonly<Record<string, string>>; bounds: { le: number; count: number }[] }>();
+  const groups = new Map<
+    string,
+    { labels: Readonly<Record<string, string>>; bounds: { le: number; count: number }[] }
+  >();
   for (const { labels, value } of buckets) {
     const le = labels['le'];
     if (le === undefined) continue;

@@ -87,6 +87,7 @@ export async function startProxy(
   const address = `127.0.0.1:${port}`;
   const own = kind === 'grpc-proxy' ? [`--advertise-client-url=${address}`] : [];
   const flags = [kind, 'start', `--endpoints=${endpoints.join(',')}`, `--listen-addr=${address}`, ...own, ...args];
-  const command = options.reference === true ? [join(referenceBin, 'etcd'), ...flags] : [process.execPath, program, ...flags];
+  const command =
+    options.reference === true ? [join(referenceBin, 'etcd'), ...flags] : [process.execPath, program, ...flags];
   return new ProxyProcess(kind, command, port).start();
 }

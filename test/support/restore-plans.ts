@@ -2,11 +2,20 @@
 import type { BackupCatalog, Manifest } from '../../src/backup/catalog.ts';
 import type { StorageFileInfo } from '../../src/backup/storage/storage.ts';
 import { findHigherRevisionPlan, findDivergedBackup } from '../../src/backup/restore/restore-advice.ts';
-import { planRestore, RestoreGraph, type RestorePlan, type RestoreTarget } from '../../src/backup/restore/restore-planner.ts';
+import {
+  planRestore,
+  RestoreGraph,
+  type RestorePlan,
+  type RestoreTarget,
+} from '../../src/backup/restore/restore-planner.ts';
 
 /** The base of the best plan. */
-export const choose = ({ entries }: BackupCatalog, location: string, target: RestoreTarget & { nowMs?: number }, files: StorageFileInfo[] = []): Manifest =>
-  planRestore(new RestoreGraph(entries, files, target.nowMs), target, location)[0].base;
+export const choose = (
+  { entries }: BackupCatalog,
+  location: string,
+  target: RestoreTarget & { nowMs?: number },
+  files: StorageFileInfo[] = [],
+): Manifest => planRestore(new RestoreGraph(entries, files, target.nowMs), target, location)[0].base;
 
 const plansBeside = ({ entries }: BackupCatalog, base: Manifest): RestorePlan[] =>
   planRestore(new RestoreGraph(entries, []), { clusterId: base.clusterId }, '').filter((plan) => plan.base !== base);

@@ -16,7 +16,9 @@ const peerUrl = 'http://127.0.0.1:2380';
  * Restores a store to a disk in memory, starts a member on it without sockets, and writes a key.
  * @returns the revision before that write, and the keys in the form of `ModelStore.keysAt`
  */
-export async function startAndWrite(content: StoreContent): Promise<{ readonly revision: number; readonly keys: string[] }> {
+export async function startAndWrite(
+  content: StoreContent,
+): Promise<{ readonly revision: number; readonly keys: string[] }> {
   const clock = new RealClock();
   const flags = { 'initial-cluster': `m=${peerUrl}`, 'initial-advertise-peer-urls': peerUrl };
   const config = { ...buildEmbeddedConfig({ name: 'm', url: 'http://127.0.0.1:0', flags }), listenPeerUrls: [] };
@@ -25,7 +27,11 @@ export async function startAndWrite(content: StoreContent): Promise<{ readonly r
   const file = disk.open('snapshot.db', { write: true, create: true });
   await writeStoreAsSnapshot(content, clock, (bytes) => file.write(bytes, file.size()));
   file.close();
-  const cluster = { initialCluster: flags['initial-cluster'], initialAdvertisePeerUrls: peerUrl, initialClusterToken: 'restored' };
+  const cluster = {
+    initialCluster: flags['initial-cluster'],
+    initialAdvertisePeerUrls: peerUrl,
+    initialClusterToken: 'restored',
+  };
   await restoreSnapshot(
     { disk, clock, log: silentLog, storageLog: silentLog, lockTimeoutMs: 0 },
     {
@@ -58,7 +64,9 @@ export async function startAndWrite(content: StoreContent): Promise<{ readonly r
     });
     const { kvs } = await client.get('', { prefix: true });
     const { header } = await client.put('written', 'after the restore');
-    const keys = kvs.map((kv) => `${Buffer.from(kv.key).toString()}=${Buffer.from(kv.value).toString()}@${kv.modRevision}`);
+    const keys = kvs.map(
+      (kv) => `${Buffer.from(kv.key).toString()}=${Buffer.from(kv.value).toString()}@${kv.modRevision}`,
+    );
     return { revision: header.revision - 1, keys: keys.sort() };
   } finally {
     client.close();

@@ -27,7 +27,8 @@ export const writtenMs = Date.UTC(2026, 0, 2, 3, 4, 5);
 const iso = new Date(writtenMs).toISOString();
 const clockMaxMs = 15 * 60_000;
 
-export const md5 = (body: Buffer, encoding: 'hex' | 'base64' = 'hex'): string => createHash('md5').update(body).digest(encoding);
+export const md5 = (body: Buffer, encoding: 'hex' | 'base64' = 'hex'): string =>
+  createHash('md5').update(body).digest(encoding);
 export const errorOf = (code: string, message = ''): string =>
   `<?xml version="1.0" encoding="UTF-8"?>\n<Error><Code>${code}</Code><Message>${message}</Message><RequestId>1</RequestId></Error>`;
 const result = (name: string, content: string): string =>
@@ -61,7 +62,13 @@ export class S3Service {
       request.on('end', () => {
         const url = new URL(request.url ?? '', 'http://service');
         const key = decodeURIComponent(url.pathname.replace('/bkt/', ''));
-        const one = { method: request.method ?? '', key, query: url.searchParams, headers: request.headers, body: Buffer.concat(parts) };
+        const one = {
+          method: request.method ?? '',
+          key,
+          query: url.searchParams,
+          headers: request.headers,
+          body: Buffer.concat(parts),
+        };
         this.asked.push(`${one.method} ${key}${[...url.searchParams.keys()].map((name) => ` ${name}`).join('')}`);
         const answer = this.#answer(one);
         if (answer === 'cut') return request.socket.destroy();
@@ -100,7 +107,8 @@ export class S3Service {
 
   /** Refuses invalid requests before they are carried out. */
   #check({ method, headers, query, body }: Asked): Answer | undefined {
-    const [, y, mo, d, h, mi, s] = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/.exec(String(headers['x-amz-date'])) ?? [];
+    const [, y, mo, d, h, mi, s] =
+      /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/.exec(String(headers['x-amz-date'])) ?? [];
     const ms = Date.UTC(Number(y), Number(mo) - 1, Number(d), Number(h), Number(mi), Number(s));
     if (!(Math.abs(ms - this.clock()) <= clockMaxMs)) return { status: 403, body: errorOf('RequestTimeTooSkewed') };
     if (headers['x-amz-content-sha256'] !== createHash('sha256').update(body).digest('hex'))
@@ -149,7 +157,9 @@ export class S3Service {
       return { status: 200, headers: { etag: `"${md5(body)}"` } };
     }
     if (method === 'POST') {
-      const wanted = upload.parts.map((part, i) => `<Part><PartNumber>${i + 1}</PartNumber><ETag>&quot;${md5(part)}&quot;</ETag></Part>`);
+      const wanted = upload.parts.map(
+        (part, i) => `<Part><PartNumber>${i + 1}</PartNumber><ETag>&quot;${md5(part)}&quot;</ETag></Part>`,
+      );
       if (body.toString() !== `<CompleteMultipartUpload>${wanted.join('')}</CompleteMultipartUpload>`)
         return { status: 400, body: errorOf('InvalidPart') };
       this.files.set(key, Buffer.concat(upload.parts));
@@ -165,20 +175,25 @@ export class S3Service {
     const contents = names
       .slice(from, from + 2)
       .map(
-        (name) => `<Contents>${this.#key(name)}<LastModified>${iso}</LastModified><Size>${this.files.get(name)?.length}</Size></Contents>`,
+        (name) =>
+          `<Contents>${this.#key(name)}<LastModified>${iso}</LastModified><Size>${this.files.get(name)?.length}</Size></Contents>`,
       );
     const more = from + 2 < names.length;
     const next = more ? `<NextContinuationToken>+/=${from + 2}</NextContinuationToken>` : '';
     return {
       status: 200,
-      body: result('ListBucketResult', `<IsTruncated>${more}</IsTruncated>${next}${contents.join('')}${this.#encoding()}`),
+      body: result(
+        'ListBucketResult',
+        `<IsTruncated>${more}</IsTruncated>${next}${contents.join('')}${this.#encoding()}`,
+      ),
     };
   }
 
   #listUploads(query: URLSearchParams): Answer {
     const [keyMarker, idMarker] = [query.get('key-marker') ?? '', query.get('upload-id-marker') ?? ''];
     const left = [...this.uploads].filter(
-      ([id, { key }]) => key.startsWith(query.get('prefix') ?? '') && (key > keyMarker || (key === keyMarker && id > idMarker)),
+      ([id, { key }]) =>
+        key.startsWith(query.get('prefix') ?? '') && (key > keyMarker || (key === keyMarker && id > idMarker)),
     );
     const [id, last] = left[1] ?? [];
     const next =
@@ -187,7 +202,10 @@ export class S3Service {
         : `<IsTruncated>true</IsTruncated><NextKeyMarker>${this.#name(last.key)}</NextKeyMarker><NextUploadIdMarker>${inXml(id ?? '')}</NextUploadIdMarker>`;
     const some = left
       .slice(0, 2)
-      .map(([one, { key }]) => `<Upload>${this.#key(key)}<UploadId>${inXml(one)}</UploadId><Initiated>${iso}</Initiated></Upload>`);
+      .map(
+        ([one, { key }]) =>
+          `<Upload>${this.#key(key)}<UploadId>${inXml(one)}</UploadId><Initiated>${iso}</Initiated></Upload>`,
+      );
     return { status: 200, body: result('ListMultipartUploadsResult', `${next}${some.join('')}${this.#encoding()}`) };
   }
 
@@ -196,7 +214,9 @@ export class S3Service {
   }
 
   #name(name: string): string {
-    return this.encodes ? encodeURIComponent(name).replaceAll('%20', '+').replaceAll("'", '%27').replaceAll('%2F', '/') : inXml(name);
+    return this.encodes
+      ? encodeURIComponent(name).replaceAll('%20', '+').replaceAll("'", '%27').replaceAll('%2F', '/')
+      : inXml(name);
   }
 
   #encoding(): string {

@@ -82,7 +82,10 @@ export async function motoServer(): Promise<Pick<S3Server, 'env' | 'remove'> | u
  * The variables with which the program finds the service, and which hide the machine's own S3
  * settings.
  */
-export function variables(endpoint: string, keys: { readonly id: string; readonly secret: string }): Readonly<Record<string, string>> {
+export function variables(
+  endpoint: string,
+  keys: { readonly id: string; readonly secret: string },
+): Readonly<Record<string, string>> {
   return {
     AWS_ACCESS_KEY_ID: keys.id,
     AWS_SECRET_ACCESS_KEY: keys.secret,

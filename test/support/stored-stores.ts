@@ -44,7 +44,8 @@ export function filesOf(
 ): Map<string, Buffer> {
   const tar = gunzipSync(readFileSync(join(top, `${name}.tar.gz`)));
   const files = new Map<string, Buffer>();
-  const text = (from: number, bytes: number): string => tar.toString('latin1', from, from + bytes).replace(/\0.*$/s, '');
+  const text = (from: number, bytes: number): string =>
+    tar.toString('latin1', from, from + bytes).replace(/\0.*$/s, '');
   // A tar file consists of blocks of 512 bytes: a header with name, size in octal and type, then
   // the content.
   for (let at = 0; at < tar.length && tar[at] !== 0;) {

@@ -73,7 +73,11 @@ export function isInstalled(kind: SystemProxyKind): boolean {
 }
 
 /** Starts a proxy for a member. @throws with the program's error output if it ends at once */
-export async function startSystemProxy(kind: SystemProxyKind, upstream: string, idleSeconds = 3600): Promise<RunningProxy> {
+export async function startSystemProxy(
+  kind: SystemProxyKind,
+  upstream: string,
+  idleSeconds = 3600,
+): Promise<RunningProxy> {
   const place = scratch();
   const [port = 0] = await freePorts(1);
   const file = join(place.dir, 'proxy.conf');

@@ -25,8 +25,13 @@ export class Terminal {
     const command = `stty rows ${options.rows ?? 24} cols 100; exec ${words.map(shellWord).join(' ')}`;
     const env: NodeJS.ProcessEnv = { ...process.env, TERM: 'xterm', SHELL: '/bin/sh', ...options.env };
     // Remove variables that would make the program behave as if nobody looked at the terminal.
-    for (const name of ['CI', 'NO_COLOR', 'FORCE_COLOR', 'PAGER']) if (options.env?.[name] === undefined) delete env[name];
-    this.#child = spawn('script', ['-qefc', command, '/dev/null'], { env, cwd: options.cwd, stdio: ['pipe', 'pipe', 'pipe'] });
+    for (const name of ['CI', 'NO_COLOR', 'FORCE_COLOR', 'PAGER'])
+      if (options.env?.[name] === undefined) delete env[name];
+    this.#child = spawn('script', ['-qefc', command, '/dev/null'], {
+      env,
+      cwd: options.cwd,
+      stdio: ['pipe', 'pipe', 'pipe'],
+    });
     this.#child.stdout?.setEncoding('utf8').on('data', (d: string) => (this.#text += d));
     this.#child.stderr?.setEncoding('utf8').on('data', (d: string) => (this.#text += d));
     this.#child.stdin?.on('error', () => undefined);
@@ -46,7 +51,9 @@ export class Terminal {
     try {
       await until(JSON.stringify(what), () => this.#text.indexOf(what, this.#seen) >= 0);
     } catch (error) {
-      throw new Error(`${(error as Error).message}; on the screen: ${JSON.stringify(this.#text.slice(this.#seen))}`, { cause: error });
+      throw new Error(`${(error as Error).message}; on the screen: ${JSON.stringify(this.#text.slice(this.#seen))}`, {
+        cause: error,
+      });
     }
     this.#seen = this.#text.indexOf(what, this.#seen) + what.length;
   }

@@ -19,7 +19,8 @@ type Content = Record<string, string>;
 export async function checkViews({ client, readers, faults }: ViewStage, seed: number, rounds: number): Promise<void> {
   const next = random(seed);
   const below = (n: number): number => Math.floor(next() * n);
-  const retry = <T>(call: () => Promise<T>): Promise<T> => until('an answer', () => call().catch(() => undefined), 60_000);
+  const retry = <T>(call: () => Promise<T>): Promise<T> =>
+    until('an answer', () => call().catch(() => undefined), 60_000);
   const options = { timeoutMs: 1000 };
 
   /** The prefix at each revision, read from the store before that is compacted. */

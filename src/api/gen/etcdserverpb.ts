@@ -124,346 +124,347 @@ export interface InternalRaftRequest {
   downgradeInfoSet: DowngradeInfoSetRequest | undefined;
   downgradeVersionTest: DowngradeVersionTestRequest | undefined;
 }
-export const InternalRaftRequest: ProtoCodec<InternalRaftRequest> = /* @__PURE__ */ createProtoCodec<InternalRaftRequest>({
-  typeName: 'etcdserverpb.InternalRaftRequest',
-  create() {
-    return {
-      ID: 0n,
-      range: undefined,
-      put: undefined,
-      deleteRange: undefined,
-      txn: undefined,
-      compaction: undefined,
-      leaseGrant: undefined,
-      leaseRevoke: undefined,
-      alarm: undefined,
-      leaseCheckpoint: undefined,
-      header: undefined,
-      authEnable: undefined,
-      authDisable: undefined,
-      authenticate: undefined,
-      authStatus: undefined,
-      authUserAdd: undefined,
-      authUserDelete: undefined,
-      authUserGet: undefined,
-      authUserChangePassword: undefined,
-      authUserGrantRole: undefined,
-      authUserRevokeRole: undefined,
-      authUserList: undefined,
-      authRoleList: undefined,
-      authRoleAdd: undefined,
-      authRoleDelete: undefined,
-      authRoleGet: undefined,
-      authRoleGrantPermission: undefined,
-      authRoleRevokePermission: undefined,
-      clusterVersionSet: undefined,
-      clusterMemberAttrSet: undefined,
-      downgradeInfoSet: undefined,
-      downgradeVersionTest: undefined,
-    };
-  },
-  write(m, w) {
-    if (m.ID !== undefined && m.ID !== 0n) {
-      w.varint32(8);
-      w.bigint64(m.ID);
-    }
-    if (m.range !== undefined) {
-      w.varint32(26);
-      const mark = w.beginMessage();
-      RangeRequest.write(m.range, w);
-      w.endMessage(mark);
-    }
-    if (m.put !== undefined) {
-      w.varint32(34);
-      const mark = w.beginMessage();
-      PutRequest.write(m.put, w);
-      w.endMessage(mark);
-    }
-    if (m.deleteRange !== undefined) {
-      w.varint32(42);
-      const mark = w.beginMessage();
-      DeleteRangeRequest.write(m.deleteRange, w);
-      w.endMessage(mark);
-    }
-    if (m.txn !== undefined) {
-      w.varint32(50);
-      const mark = w.beginMessage();
-      TxnRequest.write(m.txn, w);
-      w.endMessage(mark);
-    }
-    if (m.compaction !== undefined) {
-      w.varint32(58);
-      const mark = w.beginMessage();
-      CompactionRequest.write(m.compaction, w);
-      w.endMessage(mark);
-    }
-    if (m.leaseGrant !== undefined) {
-      w.varint32(66);
-      const mark = w.beginMessage();
-      LeaseGrantRequest.write(m.leaseGrant, w);
-      w.endMessage(mark);
-    }
-    if (m.leaseRevoke !== undefined) {
-      w.varint32(74);
-      const mark = w.beginMessage();
-      LeaseRevokeRequest.write(m.leaseRevoke, w);
-      w.endMessage(mark);
-    }
-    if (m.alarm !== undefined) {
-      w.varint32(82);
-      const mark = w.beginMessage();
-      AlarmRequest.write(m.alarm, w);
-      w.endMessage(mark);
-    }
-    if (m.leaseCheckpoint !== undefined) {
-      w.varint32(90);
-      const mark = w.beginMessage();
-      LeaseCheckpointRequest.write(m.leaseCheckpoint, w);
-      w.endMessage(mark);
-    }
-    if (m.header !== undefined) {
-      w.varint32(802);
-      const mark = w.beginMessage();
-      RequestHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.authEnable !== undefined) {
-      w.varint32(8002);
-      const mark = w.beginMessage();
-      AuthEnableRequest.write(m.authEnable, w);
-      w.endMessage(mark);
-    }
-    if (m.authDisable !== undefined) {
-      w.varint32(8090);
-      const mark = w.beginMessage();
-      AuthDisableRequest.write(m.authDisable, w);
-      w.endMessage(mark);
-    }
-    if (m.authenticate !== undefined) {
-      w.varint32(8098);
-      const mark = w.beginMessage();
-      InternalAuthenticateRequest.write(m.authenticate, w);
-      w.endMessage(mark);
-    }
-    if (m.authStatus !== undefined) {
-      w.varint32(8106);
-      const mark = w.beginMessage();
-      AuthStatusRequest.write(m.authStatus, w);
-      w.endMessage(mark);
-    }
-    if (m.authUserAdd !== undefined) {
-      w.varint32(8802);
-      const mark = w.beginMessage();
-      AuthUserAddRequest.write(m.authUserAdd, w);
-      w.endMessage(mark);
-    }
-    if (m.authUserDelete !== undefined) {
-      w.varint32(8810);
-      const mark = w.beginMessage();
-      AuthUserDeleteRequest.write(m.authUserDelete, w);
-      w.endMessage(mark);
-    }
-    if (m.authUserGet !== undefined) {
-      w.varint32(8818);
-      const mark = w.beginMessage();
-      AuthUserGetRequest.write(m.authUserGet, w);
-      w.endMessage(mark);
-    }
-    if (m.authUserChangePassword !== undefined) {
-      w.varint32(8826);
-      const mark = w.beginMessage();
-      AuthUserChangePasswordRequest.write(m.authUserChangePassword, w);
-      w.endMessage(mark);
-    }
-    if (m.authUserGrantRole !== undefined) {
-      w.varint32(8834);
-      const mark = w.beginMessage();
-      AuthUserGrantRoleRequest.write(m.authUserGrantRole, w);
-      w.endMessage(mark);
-    }
-    if (m.authUserRevokeRole !== undefined) {
-      w.varint32(8842);
-      const mark = w.beginMessage();
-      AuthUserRevokeRoleRequest.write(m.authUserRevokeRole, w);
-      w.endMessage(mark);
-    }
-    if (m.authUserList !== undefined) {
-      w.varint32(8850);
-      const mark = w.beginMessage();
-      AuthUserListRequest.write(m.authUserList, w);
-      w.endMessage(mark);
-    }
-    if (m.authRoleList !== undefined) {
-      w.varint32(8858);
-      const mark = w.beginMessage();
-      AuthRoleListRequest.write(m.authRoleList, w);
-      w.endMessage(mark);
-    }
-    if (m.authRoleAdd !== undefined) {
-      w.varint32(9602);
-      const mark = w.beginMessage();
-      AuthRoleAddRequest.write(m.authRoleAdd, w);
-      w.endMessage(mark);
-    }
-    if (m.authRoleDelete !== undefined) {
-      w.varint32(9610);
-      const mark = w.beginMessage();
-      AuthRoleDeleteRequest.write(m.authRoleDelete, w);
-      w.endMessage(mark);
-    }
-    if (m.authRoleGet !== undefined) {
-      w.varint32(9618);
-      const mark = w.beginMessage();
-      AuthRoleGetRequest.write(m.authRoleGet, w);
-      w.endMessage(mark);
-    }
-    if (m.authRoleGrantPermission !== undefined) {
-      w.varint32(9626);
-      const mark = w.beginMessage();
-      AuthRoleGrantPermissionRequest.write(m.authRoleGrantPermission, w);
-      w.endMessage(mark);
-    }
-    if (m.authRoleRevokePermission !== undefined) {
-      w.varint32(9634);
-      const mark = w.beginMessage();
-      AuthRoleRevokePermissionRequest.write(m.authRoleRevokePermission, w);
-      w.endMessage(mark);
-    }
-    if (m.clusterVersionSet !== undefined) {
-      w.varint32(10402);
-      const mark = w.beginMessage();
-      ClusterVersionSetRequest.write(m.clusterVersionSet, w);
-      w.endMessage(mark);
-    }
-    if (m.clusterMemberAttrSet !== undefined) {
-      w.varint32(10410);
-      const mark = w.beginMessage();
-      ClusterMemberAttrSetRequest.write(m.clusterMemberAttrSet, w);
-      w.endMessage(mark);
-    }
-    if (m.downgradeInfoSet !== undefined) {
-      w.varint32(10418);
-      const mark = w.beginMessage();
-      DowngradeInfoSetRequest.write(m.downgradeInfoSet, w);
-      w.endMessage(mark);
-    }
-    if (m.downgradeVersionTest !== undefined) {
-      w.varint32(79202);
-      const mark = w.beginMessage();
-      DowngradeVersionTestRequest.write(m.downgradeVersionTest, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = InternalRaftRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 8:
-          m.ID = r.bigUint64();
-          break;
-        case 26:
-          m.range = RangeRequest.read(r, r.messageEnd());
-          break;
-        case 34:
-          m.put = PutRequest.read(r, r.messageEnd());
-          break;
-        case 42:
-          m.deleteRange = DeleteRangeRequest.read(r, r.messageEnd());
-          break;
-        case 50:
-          m.txn = TxnRequest.read(r, r.messageEnd());
-          break;
-        case 58:
-          m.compaction = CompactionRequest.read(r, r.messageEnd());
-          break;
-        case 66:
-          m.leaseGrant = LeaseGrantRequest.read(r, r.messageEnd());
-          break;
-        case 74:
-          m.leaseRevoke = LeaseRevokeRequest.read(r, r.messageEnd());
-          break;
-        case 82:
-          m.alarm = AlarmRequest.read(r, r.messageEnd());
-          break;
-        case 90:
-          m.leaseCheckpoint = LeaseCheckpointRequest.read(r, r.messageEnd());
-          break;
-        case 802:
-          m.header = RequestHeader.read(r, r.messageEnd());
-          break;
-        case 8002:
-          m.authEnable = AuthEnableRequest.read(r, r.messageEnd());
-          break;
-        case 8090:
-          m.authDisable = AuthDisableRequest.read(r, r.messageEnd());
-          break;
-        case 8098:
-          m.authenticate = InternalAuthenticateRequest.read(r, r.messageEnd());
-          break;
-        case 8106:
-          m.authStatus = AuthStatusRequest.read(r, r.messageEnd());
-          break;
-        case 8802:
-          m.authUserAdd = AuthUserAddRequest.read(r, r.messageEnd());
-          break;
-        case 8810:
-          m.authUserDelete = AuthUserDeleteRequest.read(r, r.messageEnd());
-          break;
-        case 8818:
-          m.authUserGet = AuthUserGetRequest.read(r, r.messageEnd());
-          break;
-        case 8826:
-          m.authUserChangePassword = AuthUserChangePasswordRequest.read(r, r.messageEnd());
-          break;
-        case 8834:
-          m.authUserGrantRole = AuthUserGrantRoleRequest.read(r, r.messageEnd());
-          break;
-        case 8842:
-          m.authUserRevokeRole = AuthUserRevokeRoleRequest.read(r, r.messageEnd());
-          break;
-        case 8850:
-          m.authUserList = AuthUserListRequest.read(r, r.messageEnd());
-          break;
-        case 8858:
-          m.authRoleList = AuthRoleListRequest.read(r, r.messageEnd());
-          break;
-        case 9602:
-          m.authRoleAdd = AuthRoleAddRequest.read(r, r.messageEnd());
-          break;
-        case 9610:
-          m.authRoleDelete = AuthRoleDeleteRequest.read(r, r.messageEnd());
-          break;
-        case 9618:
-          m.authRoleGet = AuthRoleGetRequest.read(r, r.messageEnd());
-          break;
-        case 9626:
-          m.authRoleGrantPermission = AuthRoleGrantPermissionRequest.read(r, r.messageEnd());
-          break;
-        case 9634:
-          m.authRoleRevokePermission = AuthRoleRevokePermissionRequest.read(r, r.messageEnd());
-          break;
-        case 10402:
-          m.clusterVersionSet = ClusterVersionSetRequest.read(r, r.messageEnd());
-          break;
-        case 10410:
-          m.clusterMemberAttrSet = ClusterMemberAttrSetRequest.read(r, r.messageEnd());
-          break;
-        case 10418:
-          m.downgradeInfoSet = DowngradeInfoSetRequest.read(r, r.messageEnd());
-          break;
-        case 79202:
-          m.downgradeVersionTest = DowngradeVersionTestRequest.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const InternalRaftRequest: ProtoCodec<InternalRaftRequest> =
+  /* @__PURE__ */ createProtoCodec<InternalRaftRequest>({
+    typeName: 'etcdserverpb.InternalRaftRequest',
+    create() {
+      return {
+        ID: 0n,
+        range: undefined,
+        put: undefined,
+        deleteRange: undefined,
+        txn: undefined,
+        compaction: undefined,
+        leaseGrant: undefined,
+        leaseRevoke: undefined,
+        alarm: undefined,
+        leaseCheckpoint: undefined,
+        header: undefined,
+        authEnable: undefined,
+        authDisable: undefined,
+        authenticate: undefined,
+        authStatus: undefined,
+        authUserAdd: undefined,
+        authUserDelete: undefined,
+        authUserGet: undefined,
+        authUserChangePassword: undefined,
+        authUserGrantRole: undefined,
+        authUserRevokeRole: undefined,
+        authUserList: undefined,
+        authRoleList: undefined,
+        authRoleAdd: undefined,
+        authRoleDelete: undefined,
+        authRoleGet: undefined,
+        authRoleGrantPermission: undefined,
+        authRoleRevokePermission: undefined,
+        clusterVersionSet: undefined,
+        clusterMemberAttrSet: undefined,
+        downgradeInfoSet: undefined,
+        downgradeVersionTest: undefined,
+      };
+    },
+    write(m, w) {
+      if (m.ID !== undefined && m.ID !== 0n) {
+        w.varint32(8);
+        w.bigint64(m.ID);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.range !== undefined) {
+        w.varint32(26);
+        const mark = w.beginMessage();
+        RangeRequest.write(m.range, w);
+        w.endMessage(mark);
+      }
+      if (m.put !== undefined) {
+        w.varint32(34);
+        const mark = w.beginMessage();
+        PutRequest.write(m.put, w);
+        w.endMessage(mark);
+      }
+      if (m.deleteRange !== undefined) {
+        w.varint32(42);
+        const mark = w.beginMessage();
+        DeleteRangeRequest.write(m.deleteRange, w);
+        w.endMessage(mark);
+      }
+      if (m.txn !== undefined) {
+        w.varint32(50);
+        const mark = w.beginMessage();
+        TxnRequest.write(m.txn, w);
+        w.endMessage(mark);
+      }
+      if (m.compaction !== undefined) {
+        w.varint32(58);
+        const mark = w.beginMessage();
+        CompactionRequest.write(m.compaction, w);
+        w.endMessage(mark);
+      }
+      if (m.leaseGrant !== undefined) {
+        w.varint32(66);
+        const mark = w.beginMessage();
+        LeaseGrantRequest.write(m.leaseGrant, w);
+        w.endMessage(mark);
+      }
+      if (m.leaseRevoke !== undefined) {
+        w.varint32(74);
+        const mark = w.beginMessage();
+        LeaseRevokeRequest.write(m.leaseRevoke, w);
+        w.endMessage(mark);
+      }
+      if (m.alarm !== undefined) {
+        w.varint32(82);
+        const mark = w.beginMessage();
+        AlarmRequest.write(m.alarm, w);
+        w.endMessage(mark);
+      }
+      if (m.leaseCheckpoint !== undefined) {
+        w.varint32(90);
+        const mark = w.beginMessage();
+        LeaseCheckpointRequest.write(m.leaseCheckpoint, w);
+        w.endMessage(mark);
+      }
+      if (m.header !== undefined) {
+        w.varint32(802);
+        const mark = w.beginMessage();
+        RequestHeader.write(m.header, w);
+        w.endMessage(mark);
+      }
+      if (m.authEnable !== undefined) {
+        w.varint32(8002);
+        const mark = w.beginMessage();
+        AuthEnableRequest.write(m.authEnable, w);
+        w.endMessage(mark);
+      }
+      if (m.authDisable !== undefined) {
+        w.varint32(8090);
+        const mark = w.beginMessage();
+        AuthDisableRequest.write(m.authDisable, w);
+        w.endMessage(mark);
+      }
+      if (m.authenticate !== undefined) {
+        w.varint32(8098);
+        const mark = w.beginMessage();
+        InternalAuthenticateRequest.write(m.authenticate, w);
+        w.endMessage(mark);
+      }
+      if (m.authStatus !== undefined) {
+        w.varint32(8106);
+        const mark = w.beginMessage();
+        AuthStatusRequest.write(m.authStatus, w);
+        w.endMessage(mark);
+      }
+      if (m.authUserAdd !== undefined) {
+        w.varint32(8802);
+        const mark = w.beginMessage();
+        AuthUserAddRequest.write(m.authUserAdd, w);
+        w.endMessage(mark);
+      }
+      if (m.authUserDelete !== undefined) {
+        w.varint32(8810);
+        const mark = w.beginMessage();
+        AuthUserDeleteRequest.write(m.authUserDelete, w);
+        w.endMessage(mark);
+      }
+      if (m.authUserGet !== undefined) {
+        w.varint32(8818);
+        const mark = w.beginMessage();
+        AuthUserGetRequest.write(m.authUserGet, w);
+        w.endMessage(mark);
+      }
+      if (m.authUserChangePassword !== undefined) {
+        w.varint32(8826);
+        const mark = w.beginMessage();
+        AuthUserChangePasswordRequest.write(m.authUserChangePassword, w);
+        w.endMessage(mark);
+      }
+      if (m.authUserGrantRole !== undefined) {
+        w.varint32(8834);
+        const mark = w.beginMessage();
+        AuthUserGrantRoleRequest.write(m.authUserGrantRole, w);
+        w.endMessage(mark);
+      }
+      if (m.authUserRevokeRole !== undefined) {
+        w.varint32(8842);
+        const mark = w.beginMessage();
+        AuthUserRevokeRoleRequest.write(m.authUserRevokeRole, w);
+        w.endMessage(mark);
+      }
+      if (m.authUserList !== undefined) {
+        w.varint32(8850);
+        const mark = w.beginMessage();
+        AuthUserListRequest.write(m.authUserList, w);
+        w.endMessage(mark);
+      }
+      if (m.authRoleList !== undefined) {
+        w.varint32(8858);
+        const mark = w.beginMessage();
+        AuthRoleListRequest.write(m.authRoleList, w);
+        w.endMessage(mark);
+      }
+      if (m.authRoleAdd !== undefined) {
+        w.varint32(9602);
+        const mark = w.beginMessage();
+        AuthRoleAddRequest.write(m.authRoleAdd, w);
+        w.endMessage(mark);
+      }
+      if (m.authRoleDelete !== undefined) {
+        w.varint32(9610);
+        const mark = w.beginMessage();
+        AuthRoleDeleteRequest.write(m.authRoleDelete, w);
+        w.endMessage(mark);
+      }
+      if (m.authRoleGet !== undefined) {
+        w.varint32(9618);
+        const mark = w.beginMessage();
+        AuthRoleGetRequest.write(m.authRoleGet, w);
+        w.endMessage(mark);
+      }
+      if (m.authRoleGrantPermission !== undefined) {
+        w.varint32(9626);
+        const mark = w.beginMessage();
+        AuthRoleGrantPermissionRequest.write(m.authRoleGrantPermission, w);
+        w.endMessage(mark);
+      }
+      if (m.authRoleRevokePermission !== undefined) {
+        w.varint32(9634);
+        const mark = w.beginMessage();
+        AuthRoleRevokePermissionRequest.write(m.authRoleRevokePermission, w);
+        w.endMessage(mark);
+      }
+      if (m.clusterVersionSet !== undefined) {
+        w.varint32(10402);
+        const mark = w.beginMessage();
+        ClusterVersionSetRequest.write(m.clusterVersionSet, w);
+        w.endMessage(mark);
+      }
+      if (m.clusterMemberAttrSet !== undefined) {
+        w.varint32(10410);
+        const mark = w.beginMessage();
+        ClusterMemberAttrSetRequest.write(m.clusterMemberAttrSet, w);
+        w.endMessage(mark);
+      }
+      if (m.downgradeInfoSet !== undefined) {
+        w.varint32(10418);
+        const mark = w.beginMessage();
+        DowngradeInfoSetRequest.write(m.downgradeInfoSet, w);
+        w.endMessage(mark);
+      }
+      if (m.downgradeVersionTest !== undefined) {
+        w.varint32(79202);
+        const mark = w.beginMessage();
+        DowngradeVersionTestRequest.write(m.downgradeVersionTest, w);
+        w.endMessage(mark);
+      }
+    },
+    read(r, end) {
+      const m = InternalRaftRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 8:
+            m.ID = r.bigUint64();
+            break;
+          case 26:
+            m.range = RangeRequest.read(r, r.messageEnd());
+            break;
+          case 34:
+            m.put = PutRequest.read(r, r.messageEnd());
+            break;
+          case 42:
+            m.deleteRange = DeleteRangeRequest.read(r, r.messageEnd());
+            break;
+          case 50:
+            m.txn = TxnRequest.read(r, r.messageEnd());
+            break;
+          case 58:
+            m.compaction = CompactionRequest.read(r, r.messageEnd());
+            break;
+          case 66:
+            m.leaseGrant = LeaseGrantRequest.read(r, r.messageEnd());
+            break;
+          case 74:
+            m.leaseRevoke = LeaseRevokeRequest.read(r, r.messageEnd());
+            break;
+          case 82:
+            m.alarm = AlarmRequest.read(r, r.messageEnd());
+            break;
+          case 90:
+            m.leaseCheckpoint = LeaseCheckpointRequest.read(r, r.messageEnd());
+            break;
+          case 802:
+            m.header = RequestHeader.read(r, r.messageEnd());
+            break;
+          case 8002:
+            m.authEnable = AuthEnableRequest.read(r, r.messageEnd());
+            break;
+          case 8090:
+            m.authDisable = AuthDisableRequest.read(r, r.messageEnd());
+            break;
+          case 8098:
+            m.authenticate = InternalAuthenticateRequest.read(r, r.messageEnd());
+            break;
+          case 8106:
+            m.authStatus = AuthStatusRequest.read(r, r.messageEnd());
+            break;
+          case 8802:
+            m.authUserAdd = AuthUserAddRequest.read(r, r.messageEnd());
+            break;
+          case 8810:
+            m.authUserDelete = AuthUserDeleteRequest.read(r, r.messageEnd());
+            break;
+          case 8818:
+            m.authUserGet = AuthUserGetRequest.read(r, r.messageEnd());
+            break;
+          case 8826:
+            m.authUserChangePassword = AuthUserChangePasswordRequest.read(r, r.messageEnd());
+            break;
+          case 8834:
+            m.authUserGrantRole = AuthUserGrantRoleRequest.read(r, r.messageEnd());
+            break;
+          case 8842:
+            m.authUserRevokeRole = AuthUserRevokeRoleRequest.read(r, r.messageEnd());
+            break;
+          case 8850:
+            m.authUserList = AuthUserListRequest.read(r, r.messageEnd());
+            break;
+          case 8858:
+            m.authRoleList = AuthRoleListRequest.read(r, r.messageEnd());
+            break;
+          case 9602:
+            m.authRoleAdd = AuthRoleAddRequest.read(r, r.messageEnd());
+            break;
+          case 9610:
+            m.authRoleDelete = AuthRoleDeleteRequest.read(r, r.messageEnd());
+            break;
+          case 9618:
+            m.authRoleGet = AuthRoleGetRequest.read(r, r.messageEnd());
+            break;
+          case 9626:
+            m.authRoleGrantPermission = AuthRoleGrantPermissionRequest.read(r, r.messageEnd());
+            break;
+          case 9634:
+            m.authRoleRevokePermission = AuthRoleRevokePermissionRequest.read(r, r.messageEnd());
+            break;
+          case 10402:
+            m.clusterVersionSet = ClusterVersionSetRequest.read(r, r.messageEnd());
+            break;
+          case 10410:
+            m.clusterMemberAttrSet = ClusterMemberAttrSetRequest.read(r, r.messageEnd());
+            break;
+          case 10418:
+            m.downgradeInfoSet = DowngradeInfoSetRequest.read(r, r.messageEnd());
+            break;
+          case 79202:
+            m.downgradeVersionTest = DowngradeVersionTestRequest.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface EmptyResponse {}
 export const EmptyResponse: ProtoCodec<EmptyResponse> = /* @__PURE__ */ createProtoCodec<EmptyResponse>({
@@ -973,53 +974,54 @@ export interface DeleteRangeResponse {
   deleted: number;
   prevKvs: KeyValue[];
 }
-export const DeleteRangeResponse: ProtoCodec<DeleteRangeResponse> = /* @__PURE__ */ createProtoCodec<DeleteRangeResponse>({
-  typeName: 'etcdserverpb.DeleteRangeResponse',
-  create() {
-    return { header: undefined, deleted: 0, prevKvs: [] };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.deleted !== undefined && m.deleted !== 0) {
-      w.varint32(16);
-      w.int64(m.deleted);
-    }
-    if (m.prevKvs !== undefined)
-      for (const e of m.prevKvs) {
-        w.varint32(26);
+export const DeleteRangeResponse: ProtoCodec<DeleteRangeResponse> =
+  /* @__PURE__ */ createProtoCodec<DeleteRangeResponse>({
+    typeName: 'etcdserverpb.DeleteRangeResponse',
+    create() {
+      return { header: undefined, deleted: 0, prevKvs: [] };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
         const mark = w.beginMessage();
-        KeyValue.write(e, w);
+        ResponseHeader.write(m.header, w);
         w.endMessage(mark);
       }
-  },
-  read(r, end) {
-    const m = DeleteRangeResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        case 16:
-          m.deleted = r.int64();
-          break;
-        case 26:
-          m.prevKvs.push(KeyValue.read(r, r.messageEnd()));
-          break;
-        default:
-          r.skip(tag);
+      if (m.deleted !== undefined && m.deleted !== 0) {
+        w.varint32(16);
+        w.int64(m.deleted);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.prevKvs !== undefined)
+        for (const e of m.prevKvs) {
+          w.varint32(26);
+          const mark = w.beginMessage();
+          KeyValue.write(e, w);
+          w.endMessage(mark);
+        }
+    },
+    read(r, end) {
+      const m = DeleteRangeResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          case 16:
+            m.deleted = r.int64();
+            break;
+          case 26:
+            m.prevKvs.push(KeyValue.read(r, r.messageEnd()));
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface RequestOp {
   requestRange: RangeRequest | undefined;
@@ -1929,29 +1931,30 @@ export const WatchCancelRequest: ProtoCodec<WatchCancelRequest> = /* @__PURE__ *
 });
 
 export interface WatchProgressRequest {}
-export const WatchProgressRequest: ProtoCodec<WatchProgressRequest> = /* @__PURE__ */ createProtoCodec<WatchProgressRequest>({
-  typeName: 'etcdserverpb.WatchProgressRequest',
-  create() {
-    return {};
-  },
-  write(m, w) {
-    void m;
-    void w;
-  },
-  read(r, end) {
-    const m = WatchProgressRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        default:
-          r.skip(tag);
+export const WatchProgressRequest: ProtoCodec<WatchProgressRequest> =
+  /* @__PURE__ */ createProtoCodec<WatchProgressRequest>({
+    typeName: 'etcdserverpb.WatchProgressRequest',
+    create() {
+      return {};
+    },
+    write(m, w) {
+      void m;
+      void w;
+    },
+    read(r, end) {
+      const m = WatchProgressRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          default:
+            r.skip(tag);
+        }
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface WatchResponse {
   header: ResponseHeader | undefined;
@@ -2188,36 +2191,37 @@ export const LeaseRevokeRequest: ProtoCodec<LeaseRevokeRequest> = /* @__PURE__ *
 export interface LeaseRevokeResponse {
   header: ResponseHeader | undefined;
 }
-export const LeaseRevokeResponse: ProtoCodec<LeaseRevokeResponse> = /* @__PURE__ */ createProtoCodec<LeaseRevokeResponse>({
-  typeName: 'etcdserverpb.LeaseRevokeResponse',
-  create() {
-    return { header: undefined };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = LeaseRevokeResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const LeaseRevokeResponse: ProtoCodec<LeaseRevokeResponse> =
+  /* @__PURE__ */ createProtoCodec<LeaseRevokeResponse>({
+    typeName: 'etcdserverpb.LeaseRevokeResponse',
+    create() {
+      return { header: undefined };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = LeaseRevokeResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface LeaseCheckpoint {
   ID: bigint;
@@ -2262,193 +2266,198 @@ export const LeaseCheckpoint: ProtoCodec<LeaseCheckpoint> = /* @__PURE__ */ crea
 export interface LeaseCheckpointRequest {
   checkpoints: LeaseCheckpoint[];
 }
-export const LeaseCheckpointRequest: ProtoCodec<LeaseCheckpointRequest> = /* @__PURE__ */ createProtoCodec<LeaseCheckpointRequest>({
-  typeName: 'etcdserverpb.LeaseCheckpointRequest',
-  create() {
-    return { checkpoints: [] };
-  },
-  write(m, w) {
-    if (m.checkpoints !== undefined)
-      for (const e of m.checkpoints) {
-        w.varint32(10);
-        const mark = w.beginMessage();
-        LeaseCheckpoint.write(e, w);
-        w.endMessage(mark);
+export const LeaseCheckpointRequest: ProtoCodec<LeaseCheckpointRequest> =
+  /* @__PURE__ */ createProtoCodec<LeaseCheckpointRequest>({
+    typeName: 'etcdserverpb.LeaseCheckpointRequest',
+    create() {
+      return { checkpoints: [] };
+    },
+    write(m, w) {
+      if (m.checkpoints !== undefined)
+        for (const e of m.checkpoints) {
+          w.varint32(10);
+          const mark = w.beginMessage();
+          LeaseCheckpoint.write(e, w);
+          w.endMessage(mark);
+        }
+    },
+    read(r, end) {
+      const m = LeaseCheckpointRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.checkpoints.push(LeaseCheckpoint.read(r, r.messageEnd()));
+            break;
+          default:
+            r.skip(tag);
+        }
       }
-  },
-  read(r, end) {
-    const m = LeaseCheckpointRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.checkpoints.push(LeaseCheckpoint.read(r, r.messageEnd()));
-          break;
-        default:
-          r.skip(tag);
-      }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface LeaseCheckpointResponse {
   header: ResponseHeader | undefined;
 }
-export const LeaseCheckpointResponse: ProtoCodec<LeaseCheckpointResponse> = /* @__PURE__ */ createProtoCodec<LeaseCheckpointResponse>({
-  typeName: 'etcdserverpb.LeaseCheckpointResponse',
-  create() {
-    return { header: undefined };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = LeaseCheckpointResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const LeaseCheckpointResponse: ProtoCodec<LeaseCheckpointResponse> =
+  /* @__PURE__ */ createProtoCodec<LeaseCheckpointResponse>({
+    typeName: 'etcdserverpb.LeaseCheckpointResponse',
+    create() {
+      return { header: undefined };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = LeaseCheckpointResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface LeaseKeepAliveRequest {
   ID: bigint;
 }
-export const LeaseKeepAliveRequest: ProtoCodec<LeaseKeepAliveRequest> = /* @__PURE__ */ createProtoCodec<LeaseKeepAliveRequest>({
-  typeName: 'etcdserverpb.LeaseKeepAliveRequest',
-  create() {
-    return { ID: 0n };
-  },
-  write(m, w) {
-    if (m.ID !== undefined && m.ID !== 0n) {
-      w.varint32(8);
-      w.bigint64(m.ID);
-    }
-  },
-  read(r, end) {
-    const m = LeaseKeepAliveRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 8:
-          m.ID = r.bigInt64();
-          break;
-        default:
-          r.skip(tag);
+export const LeaseKeepAliveRequest: ProtoCodec<LeaseKeepAliveRequest> =
+  /* @__PURE__ */ createProtoCodec<LeaseKeepAliveRequest>({
+    typeName: 'etcdserverpb.LeaseKeepAliveRequest',
+    create() {
+      return { ID: 0n };
+    },
+    write(m, w) {
+      if (m.ID !== undefined && m.ID !== 0n) {
+        w.varint32(8);
+        w.bigint64(m.ID);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = LeaseKeepAliveRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 8:
+            m.ID = r.bigInt64();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface LeaseKeepAliveResponse {
   header: ResponseHeader | undefined;
   ID: bigint;
   TTL: number;
 }
-export const LeaseKeepAliveResponse: ProtoCodec<LeaseKeepAliveResponse> = /* @__PURE__ */ createProtoCodec<LeaseKeepAliveResponse>({
-  typeName: 'etcdserverpb.LeaseKeepAliveResponse',
-  create() {
-    return { header: undefined, ID: 0n, TTL: 0 };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.ID !== undefined && m.ID !== 0n) {
-      w.varint32(16);
-      w.bigint64(m.ID);
-    }
-    if (m.TTL !== undefined && m.TTL !== 0) {
-      w.varint32(24);
-      w.int64(m.TTL);
-    }
-  },
-  read(r, end) {
-    const m = LeaseKeepAliveResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        case 16:
-          m.ID = r.bigInt64();
-          break;
-        case 24:
-          m.TTL = r.int64();
-          break;
-        default:
-          r.skip(tag);
+export const LeaseKeepAliveResponse: ProtoCodec<LeaseKeepAliveResponse> =
+  /* @__PURE__ */ createProtoCodec<LeaseKeepAliveResponse>({
+    typeName: 'etcdserverpb.LeaseKeepAliveResponse',
+    create() {
+      return { header: undefined, ID: 0n, TTL: 0 };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.ID !== undefined && m.ID !== 0n) {
+        w.varint32(16);
+        w.bigint64(m.ID);
+      }
+      if (m.TTL !== undefined && m.TTL !== 0) {
+        w.varint32(24);
+        w.int64(m.TTL);
+      }
+    },
+    read(r, end) {
+      const m = LeaseKeepAliveResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          case 16:
+            m.ID = r.bigInt64();
+            break;
+          case 24:
+            m.TTL = r.int64();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface LeaseTimeToLiveRequest {
   ID: bigint;
   keys: boolean;
 }
-export const LeaseTimeToLiveRequest: ProtoCodec<LeaseTimeToLiveRequest> = /* @__PURE__ */ createProtoCodec<LeaseTimeToLiveRequest>({
-  typeName: 'etcdserverpb.LeaseTimeToLiveRequest',
-  create() {
-    return { ID: 0n, keys: false };
-  },
-  write(m, w) {
-    if (m.ID !== undefined && m.ID !== 0n) {
-      w.varint32(8);
-      w.bigint64(m.ID);
-    }
-    if (m.keys === true) {
-      w.varint32(16);
-      w.varint32(m.keys ? 1 : 0);
-    }
-  },
-  read(r, end) {
-    const m = LeaseTimeToLiveRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 8:
-          m.ID = r.bigInt64();
-          break;
-        case 16:
-          m.keys = r.bool();
-          break;
-        default:
-          r.skip(tag);
+export const LeaseTimeToLiveRequest: ProtoCodec<LeaseTimeToLiveRequest> =
+  /* @__PURE__ */ createProtoCodec<LeaseTimeToLiveRequest>({
+    typeName: 'etcdserverpb.LeaseTimeToLiveRequest',
+    create() {
+      return { ID: 0n, keys: false };
+    },
+    write(m, w) {
+      if (m.ID !== undefined && m.ID !== 0n) {
+        w.varint32(8);
+        w.bigint64(m.ID);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.keys === true) {
+        w.varint32(16);
+        w.varint32(m.keys ? 1 : 0);
+      }
+    },
+    read(r, end) {
+      const m = LeaseTimeToLiveRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 8:
+            m.ID = r.bigInt64();
+            break;
+          case 16:
+            m.keys = r.bool();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface LeaseTimeToLiveResponse {
   header: ResponseHeader | undefined;
@@ -2457,65 +2466,66 @@ export interface LeaseTimeToLiveResponse {
   grantedTTL: number;
   keys: Uint8Array[];
 }
-export const LeaseTimeToLiveResponse: ProtoCodec<LeaseTimeToLiveResponse> = /* @__PURE__ */ createProtoCodec<LeaseTimeToLiveResponse>({
-  typeName: 'etcdserverpb.LeaseTimeToLiveResponse',
-  create() {
-    return { header: undefined, ID: 0n, TTL: 0, grantedTTL: 0, keys: [] };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.ID !== undefined && m.ID !== 0n) {
-      w.varint32(16);
-      w.bigint64(m.ID);
-    }
-    if (m.TTL !== undefined && m.TTL !== 0) {
-      w.varint32(24);
-      w.int64(m.TTL);
-    }
-    if (m.grantedTTL !== undefined && m.grantedTTL !== 0) {
-      w.varint32(32);
-      w.int64(m.grantedTTL);
-    }
-    if (m.keys !== undefined)
-      for (const e of m.keys) {
-        w.varint32(42);
-        w.bytes(e);
+export const LeaseTimeToLiveResponse: ProtoCodec<LeaseTimeToLiveResponse> =
+  /* @__PURE__ */ createProtoCodec<LeaseTimeToLiveResponse>({
+    typeName: 'etcdserverpb.LeaseTimeToLiveResponse',
+    create() {
+      return { header: undefined, ID: 0n, TTL: 0, grantedTTL: 0, keys: [] };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-  },
-  read(r, end) {
-    const m = LeaseTimeToLiveResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        case 16:
-          m.ID = r.bigInt64();
-          break;
-        case 24:
-          m.TTL = r.int64();
-          break;
-        case 32:
-          m.grantedTTL = r.int64();
-          break;
-        case 42:
-          m.keys.push(r.bytes());
-          break;
-        default:
-          r.skip(tag);
+      if (m.ID !== undefined && m.ID !== 0n) {
+        w.varint32(16);
+        w.bigint64(m.ID);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.TTL !== undefined && m.TTL !== 0) {
+        w.varint32(24);
+        w.int64(m.TTL);
+      }
+      if (m.grantedTTL !== undefined && m.grantedTTL !== 0) {
+        w.varint32(32);
+        w.int64(m.grantedTTL);
+      }
+      if (m.keys !== undefined)
+        for (const e of m.keys) {
+          w.varint32(42);
+          w.bytes(e);
+        }
+    },
+    read(r, end) {
+      const m = LeaseTimeToLiveResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          case 16:
+            m.ID = r.bigInt64();
+            break;
+          case 24:
+            m.TTL = r.int64();
+            break;
+          case 32:
+            m.grantedTTL = r.int64();
+            break;
+          case 42:
+            m.keys.push(r.bytes());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface LeaseLeasesRequest {}
 export const LeaseLeasesRequest: ProtoCodec<LeaseLeasesRequest> = /* @__PURE__ */ createProtoCodec<LeaseLeasesRequest>({
@@ -2578,46 +2588,47 @@ export interface LeaseLeasesResponse {
   header: ResponseHeader | undefined;
   leases: LeaseStatus[];
 }
-export const LeaseLeasesResponse: ProtoCodec<LeaseLeasesResponse> = /* @__PURE__ */ createProtoCodec<LeaseLeasesResponse>({
-  typeName: 'etcdserverpb.LeaseLeasesResponse',
-  create() {
-    return { header: undefined, leases: [] };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.leases !== undefined)
-      for (const e of m.leases) {
-        w.varint32(18);
+export const LeaseLeasesResponse: ProtoCodec<LeaseLeasesResponse> =
+  /* @__PURE__ */ createProtoCodec<LeaseLeasesResponse>({
+    typeName: 'etcdserverpb.LeaseLeasesResponse',
+    create() {
+      return { header: undefined, leases: [] };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
         const mark = w.beginMessage();
-        LeaseStatus.write(e, w);
+        ResponseHeader.write(m.header, w);
         w.endMessage(mark);
       }
-  },
-  read(r, end) {
-    const m = LeaseLeasesResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        case 18:
-          m.leases.push(LeaseStatus.read(r, r.messageEnd()));
-          break;
-        default:
-          r.skip(tag);
+      if (m.leases !== undefined)
+        for (const e of m.leases) {
+          w.varint32(18);
+          const mark = w.beginMessage();
+          LeaseStatus.write(e, w);
+          w.endMessage(mark);
+        }
+    },
+    read(r, end) {
+      const m = LeaseLeasesResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          case 18:
+            m.leases.push(LeaseStatus.read(r, r.messageEnd()));
+            break;
+          default:
+            r.skip(tag);
+        }
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface Member {
   ID: bigint;
@@ -2784,165 +2795,169 @@ export const MemberAddResponse: ProtoCodec<MemberAddResponse> = /* @__PURE__ */ 
 export interface MemberRemoveRequest {
   ID: bigint;
 }
-export const MemberRemoveRequest: ProtoCodec<MemberRemoveRequest> = /* @__PURE__ */ createProtoCodec<MemberRemoveRequest>({
-  typeName: 'etcdserverpb.MemberRemoveRequest',
-  create() {
-    return { ID: 0n };
-  },
-  write(m, w) {
-    if (m.ID !== undefined && m.ID !== 0n) {
-      w.varint32(8);
-      w.bigint64(m.ID);
-    }
-  },
-  read(r, end) {
-    const m = MemberRemoveRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 8:
-          m.ID = r.bigUint64();
-          break;
-        default:
-          r.skip(tag);
+export const MemberRemoveRequest: ProtoCodec<MemberRemoveRequest> =
+  /* @__PURE__ */ createProtoCodec<MemberRemoveRequest>({
+    typeName: 'etcdserverpb.MemberRemoveRequest',
+    create() {
+      return { ID: 0n };
+    },
+    write(m, w) {
+      if (m.ID !== undefined && m.ID !== 0n) {
+        w.varint32(8);
+        w.bigint64(m.ID);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = MemberRemoveRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 8:
+            m.ID = r.bigUint64();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface MemberRemoveResponse {
   header: ResponseHeader | undefined;
   members: Member[];
 }
-export const MemberRemoveResponse: ProtoCodec<MemberRemoveResponse> = /* @__PURE__ */ createProtoCodec<MemberRemoveResponse>({
-  typeName: 'etcdserverpb.MemberRemoveResponse',
-  create() {
-    return { header: undefined, members: [] };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.members !== undefined)
-      for (const e of m.members) {
-        w.varint32(18);
+export const MemberRemoveResponse: ProtoCodec<MemberRemoveResponse> =
+  /* @__PURE__ */ createProtoCodec<MemberRemoveResponse>({
+    typeName: 'etcdserverpb.MemberRemoveResponse',
+    create() {
+      return { header: undefined, members: [] };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
         const mark = w.beginMessage();
-        Member.write(e, w);
+        ResponseHeader.write(m.header, w);
         w.endMessage(mark);
       }
-  },
-  read(r, end) {
-    const m = MemberRemoveResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        case 18:
-          m.members.push(Member.read(r, r.messageEnd()));
-          break;
-        default:
-          r.skip(tag);
+      if (m.members !== undefined)
+        for (const e of m.members) {
+          w.varint32(18);
+          const mark = w.beginMessage();
+          Member.write(e, w);
+          w.endMessage(mark);
+        }
+    },
+    read(r, end) {
+      const m = MemberRemoveResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          case 18:
+            m.members.push(Member.read(r, r.messageEnd()));
+            break;
+          default:
+            r.skip(tag);
+        }
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface MemberUpdateRequest {
   ID: bigint;
   peerURLs: string[];
 }
-export const MemberUpdateRequest: ProtoCodec<MemberUpdateRequest> = /* @__PURE__ */ createProtoCodec<MemberUpdateRequest>({
-  typeName: 'etcdserverpb.MemberUpdateRequest',
-  create() {
-    return { ID: 0n, peerURLs: [] };
-  },
-  write(m, w) {
-    if (m.ID !== undefined && m.ID !== 0n) {
-      w.varint32(8);
-      w.bigint64(m.ID);
-    }
-    if (m.peerURLs !== undefined)
-      for (const e of m.peerURLs) {
-        w.varint32(18);
-        w.string(e);
+export const MemberUpdateRequest: ProtoCodec<MemberUpdateRequest> =
+  /* @__PURE__ */ createProtoCodec<MemberUpdateRequest>({
+    typeName: 'etcdserverpb.MemberUpdateRequest',
+    create() {
+      return { ID: 0n, peerURLs: [] };
+    },
+    write(m, w) {
+      if (m.ID !== undefined && m.ID !== 0n) {
+        w.varint32(8);
+        w.bigint64(m.ID);
       }
-  },
-  read(r, end) {
-    const m = MemberUpdateRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 8:
-          m.ID = r.bigUint64();
-          break;
-        case 18:
-          m.peerURLs.push(r.string());
-          break;
-        default:
-          r.skip(tag);
+      if (m.peerURLs !== undefined)
+        for (const e of m.peerURLs) {
+          w.varint32(18);
+          w.string(e);
+        }
+    },
+    read(r, end) {
+      const m = MemberUpdateRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 8:
+            m.ID = r.bigUint64();
+            break;
+          case 18:
+            m.peerURLs.push(r.string());
+            break;
+          default:
+            r.skip(tag);
+        }
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface MemberUpdateResponse {
   header: ResponseHeader | undefined;
   members: Member[];
 }
-export const MemberUpdateResponse: ProtoCodec<MemberUpdateResponse> = /* @__PURE__ */ createProtoCodec<MemberUpdateResponse>({
-  typeName: 'etcdserverpb.MemberUpdateResponse',
-  create() {
-    return { header: undefined, members: [] };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.members !== undefined)
-      for (const e of m.members) {
-        w.varint32(18);
+export const MemberUpdateResponse: ProtoCodec<MemberUpdateResponse> =
+  /* @__PURE__ */ createProtoCodec<MemberUpdateResponse>({
+    typeName: 'etcdserverpb.MemberUpdateResponse',
+    create() {
+      return { header: undefined, members: [] };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
         const mark = w.beginMessage();
-        Member.write(e, w);
+        ResponseHeader.write(m.header, w);
         w.endMessage(mark);
       }
-  },
-  read(r, end) {
-    const m = MemberUpdateResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        case 18:
-          m.members.push(Member.read(r, r.messageEnd()));
-          break;
-        default:
-          r.skip(tag);
+      if (m.members !== undefined)
+        for (const e of m.members) {
+          w.varint32(18);
+          const mark = w.beginMessage();
+          Member.write(e, w);
+          w.endMessage(mark);
+        }
+    },
+    read(r, end) {
+      const m = MemberUpdateResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          case 18:
+            m.members.push(Member.read(r, r.messageEnd()));
+            break;
+          default:
+            r.skip(tag);
+        }
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface MemberListRequest {
   linearizable: boolean;
@@ -3024,79 +3039,81 @@ export const MemberListResponse: ProtoCodec<MemberListResponse> = /* @__PURE__ *
 export interface MemberPromoteRequest {
   ID: bigint;
 }
-export const MemberPromoteRequest: ProtoCodec<MemberPromoteRequest> = /* @__PURE__ */ createProtoCodec<MemberPromoteRequest>({
-  typeName: 'etcdserverpb.MemberPromoteRequest',
-  create() {
-    return { ID: 0n };
-  },
-  write(m, w) {
-    if (m.ID !== undefined && m.ID !== 0n) {
-      w.varint32(8);
-      w.bigint64(m.ID);
-    }
-  },
-  read(r, end) {
-    const m = MemberPromoteRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 8:
-          m.ID = r.bigUint64();
-          break;
-        default:
-          r.skip(tag);
+export const MemberPromoteRequest: ProtoCodec<MemberPromoteRequest> =
+  /* @__PURE__ */ createProtoCodec<MemberPromoteRequest>({
+    typeName: 'etcdserverpb.MemberPromoteRequest',
+    create() {
+      return { ID: 0n };
+    },
+    write(m, w) {
+      if (m.ID !== undefined && m.ID !== 0n) {
+        w.varint32(8);
+        w.bigint64(m.ID);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = MemberPromoteRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 8:
+            m.ID = r.bigUint64();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface MemberPromoteResponse {
   header: ResponseHeader | undefined;
   members: Member[];
 }
-export const MemberPromoteResponse: ProtoCodec<MemberPromoteResponse> = /* @__PURE__ */ createProtoCodec<MemberPromoteResponse>({
-  typeName: 'etcdserverpb.MemberPromoteResponse',
-  create() {
-    return { header: undefined, members: [] };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.members !== undefined)
-      for (const e of m.members) {
-        w.varint32(18);
+export const MemberPromoteResponse: ProtoCodec<MemberPromoteResponse> =
+  /* @__PURE__ */ createProtoCodec<MemberPromoteResponse>({
+    typeName: 'etcdserverpb.MemberPromoteResponse',
+    create() {
+      return { header: undefined, members: [] };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
         const mark = w.beginMessage();
-        Member.write(e, w);
+        ResponseHeader.write(m.header, w);
         w.endMessage(mark);
       }
-  },
-  read(r, end) {
-    const m = MemberPromoteResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        case 18:
-          m.members.push(Member.read(r, r.messageEnd()));
-          break;
-        default:
-          r.skip(tag);
+      if (m.members !== undefined)
+        for (const e of m.members) {
+          w.varint32(18);
+          const mark = w.beginMessage();
+          Member.write(e, w);
+          w.endMessage(mark);
+        }
+    },
+    read(r, end) {
+      const m = MemberPromoteResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          case 18:
+            m.members.push(Member.read(r, r.messageEnd()));
+            break;
+          default:
+            r.skip(tag);
+        }
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface DefragmentRequest {}
 export const DefragmentRequest: ProtoCodec<DefragmentRequest> = /* @__PURE__ */ createProtoCodec<DefragmentRequest>({
@@ -3771,41 +3788,42 @@ export interface AuthenticateRequest {
   name: string;
   password: string;
 }
-export const AuthenticateRequest: ProtoCodec<AuthenticateRequest> = /* @__PURE__ */ createProtoCodec<AuthenticateRequest>({
-  typeName: 'etcdserverpb.AuthenticateRequest',
-  create() {
-    return { name: '', password: '' };
-  },
-  write(m, w) {
-    if (m.name !== undefined && m.name.length !== 0) {
-      w.varint32(10);
-      w.string(m.name);
-    }
-    if (m.password !== undefined && m.password.length !== 0) {
-      w.varint32(18);
-      w.string(m.password);
-    }
-  },
-  read(r, end) {
-    const m = AuthenticateRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.name = r.string();
-          break;
-        case 18:
-          m.password = r.string();
-          break;
-        default:
-          r.skip(tag);
+export const AuthenticateRequest: ProtoCodec<AuthenticateRequest> =
+  /* @__PURE__ */ createProtoCodec<AuthenticateRequest>({
+    typeName: 'etcdserverpb.AuthenticateRequest',
+    create() {
+      return { name: '', password: '' };
+    },
+    write(m, w) {
+      if (m.name !== undefined && m.name.length !== 0) {
+        w.varint32(10);
+        w.string(m.name);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.password !== undefined && m.password.length !== 0) {
+        w.varint32(18);
+        w.string(m.password);
+      }
+    },
+    read(r, end) {
+      const m = AuthenticateRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.name = r.string();
+            break;
+          case 18:
+            m.password = r.string();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthUserAddRequest {
   name: string;
@@ -3900,34 +3918,35 @@ export const AuthUserGetRequest: ProtoCodec<AuthUserGetRequest> = /* @__PURE__ *
 export interface AuthUserDeleteRequest {
   name: string;
 }
-export const AuthUserDeleteRequest: ProtoCodec<AuthUserDeleteRequest> = /* @__PURE__ */ createProtoCodec<AuthUserDeleteRequest>({
-  typeName: 'etcdserverpb.AuthUserDeleteRequest',
-  create() {
-    return { name: '' };
-  },
-  write(m, w) {
-    if (m.name !== undefined && m.name.length !== 0) {
-      w.varint32(10);
-      w.string(m.name);
-    }
-  },
-  read(r, end) {
-    const m = AuthUserDeleteRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.name = r.string();
-          break;
-        default:
-          r.skip(tag);
+export const AuthUserDeleteRequest: ProtoCodec<AuthUserDeleteRequest> =
+  /* @__PURE__ */ createProtoCodec<AuthUserDeleteRequest>({
+    typeName: 'etcdserverpb.AuthUserDeleteRequest',
+    create() {
+      return { name: '' };
+    },
+    write(m, w) {
+      if (m.name !== undefined && m.name.length !== 0) {
+        w.varint32(10);
+        w.string(m.name);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = AuthUserDeleteRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.name = r.string();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthUserChangePasswordRequest {
   name: string;
@@ -3982,48 +4001,49 @@ export interface AuthUserGrantRoleRequest {
   user: string;
   role: string;
 }
-export const AuthUserGrantRoleRequest: ProtoCodec<AuthUserGrantRoleRequest> = /* @__PURE__ */ createProtoCodec<AuthUserGrantRoleRequest>({
-  typeName: 'etcdserverpb.AuthUserGrantRoleRequest',
-  create() {
-    return { user: '', role: '' };
-  },
-  write(m, w) {
-    if (m.user !== undefined && m.user.length !== 0) {
-      w.varint32(10);
-      w.string(m.user);
-    }
-    if (m.role !== undefined && m.role.length !== 0) {
-      w.varint32(18);
-      w.string(m.role);
-    }
-  },
-  read(r, end) {
-    const m = AuthUserGrantRoleRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.user = r.string();
-          break;
-        case 18:
-          m.role = r.string();
-          break;
-        default:
-          r.skip(tag);
+export const AuthUserGrantRoleRequest: ProtoCodec<AuthUserGrantRoleRequest> =
+  /* @__PURE__ */ createProtoCodec<AuthUserGrantRoleRequest>({
+    typeName: 'etcdserverpb.AuthUserGrantRoleRequest',
+    create() {
+      return { user: '', role: '' };
+    },
+    write(m, w) {
+      if (m.user !== undefined && m.user.length !== 0) {
+        w.varint32(10);
+        w.string(m.user);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.role !== undefined && m.role.length !== 0) {
+        w.varint32(18);
+        w.string(m.role);
+      }
+    },
+    read(r, end) {
+      const m = AuthUserGrantRoleRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.user = r.string();
+            break;
+          case 18:
+            m.role = r.string();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthUserRevokeRoleRequest {
   name: string;
   role: string;
 }
-export const AuthUserRevokeRoleRequest: ProtoCodec<AuthUserRevokeRoleRequest> = /* @__PURE__ */ createProtoCodec<AuthUserRevokeRoleRequest>(
-  {
+export const AuthUserRevokeRoleRequest: ProtoCodec<AuthUserRevokeRoleRequest> =
+  /* @__PURE__ */ createProtoCodec<AuthUserRevokeRoleRequest>({
     typeName: 'etcdserverpb.AuthUserRevokeRoleRequest',
     create() {
       return { name: '', role: '' };
@@ -4057,8 +4077,7 @@ export const AuthUserRevokeRoleRequest: ProtoCodec<AuthUserRevokeRoleRequest> = 
       r.leave(r.pos, end);
       return m;
     },
-  },
-);
+  });
 
 export interface AuthRoleAddRequest {
   name: string;
@@ -4125,86 +4144,89 @@ export const AuthRoleGetRequest: ProtoCodec<AuthRoleGetRequest> = /* @__PURE__ *
 });
 
 export interface AuthUserListRequest {}
-export const AuthUserListRequest: ProtoCodec<AuthUserListRequest> = /* @__PURE__ */ createProtoCodec<AuthUserListRequest>({
-  typeName: 'etcdserverpb.AuthUserListRequest',
-  create() {
-    return {};
-  },
-  write(m, w) {
-    void m;
-    void w;
-  },
-  read(r, end) {
-    const m = AuthUserListRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        default:
-          r.skip(tag);
+export const AuthUserListRequest: ProtoCodec<AuthUserListRequest> =
+  /* @__PURE__ */ createProtoCodec<AuthUserListRequest>({
+    typeName: 'etcdserverpb.AuthUserListRequest',
+    create() {
+      return {};
+    },
+    write(m, w) {
+      void m;
+      void w;
+    },
+    read(r, end) {
+      const m = AuthUserListRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          default:
+            r.skip(tag);
+        }
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthRoleListRequest {}
-export const AuthRoleListRequest: ProtoCodec<AuthRoleListRequest> = /* @__PURE__ */ createProtoCodec<AuthRoleListRequest>({
-  typeName: 'etcdserverpb.AuthRoleListRequest',
-  create() {
-    return {};
-  },
-  write(m, w) {
-    void m;
-    void w;
-  },
-  read(r, end) {
-    const m = AuthRoleListRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        default:
-          r.skip(tag);
+export const AuthRoleListRequest: ProtoCodec<AuthRoleListRequest> =
+  /* @__PURE__ */ createProtoCodec<AuthRoleListRequest>({
+    typeName: 'etcdserverpb.AuthRoleListRequest',
+    create() {
+      return {};
+    },
+    write(m, w) {
+      void m;
+      void w;
+    },
+    read(r, end) {
+      const m = AuthRoleListRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          default:
+            r.skip(tag);
+        }
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthRoleDeleteRequest {
   role: string;
 }
-export const AuthRoleDeleteRequest: ProtoCodec<AuthRoleDeleteRequest> = /* @__PURE__ */ createProtoCodec<AuthRoleDeleteRequest>({
-  typeName: 'etcdserverpb.AuthRoleDeleteRequest',
-  create() {
-    return { role: '' };
-  },
-  write(m, w) {
-    if (m.role !== undefined && m.role.length !== 0) {
-      w.varint32(10);
-      w.string(m.role);
-    }
-  },
-  read(r, end) {
-    const m = AuthRoleDeleteRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.role = r.string();
-          break;
-        default:
-          r.skip(tag);
+export const AuthRoleDeleteRequest: ProtoCodec<AuthRoleDeleteRequest> =
+  /* @__PURE__ */ createProtoCodec<AuthRoleDeleteRequest>({
+    typeName: 'etcdserverpb.AuthRoleDeleteRequest',
+    create() {
+      return { role: '' };
+    },
+    write(m, w) {
+      if (m.role !== undefined && m.role.length !== 0) {
+        w.varint32(10);
+        w.string(m.role);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = AuthRoleDeleteRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.role = r.string();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthRoleGrantPermissionRequest {
   name: string;
@@ -4335,36 +4357,37 @@ export const AuthEnableResponse: ProtoCodec<AuthEnableResponse> = /* @__PURE__ *
 export interface AuthDisableResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthDisableResponse: ProtoCodec<AuthDisableResponse> = /* @__PURE__ */ createProtoCodec<AuthDisableResponse>({
-  typeName: 'etcdserverpb.AuthDisableResponse',
-  create() {
-    return { header: undefined };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = AuthDisableResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const AuthDisableResponse: ProtoCodec<AuthDisableResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthDisableResponse>({
+    typeName: 'etcdserverpb.AuthDisableResponse',
+    create() {
+      return { header: undefined };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = AuthDisableResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthStatusResponse {
   header: ResponseHeader | undefined;
@@ -4420,154 +4443,158 @@ export interface AuthenticateResponse {
   header: ResponseHeader | undefined;
   token: string;
 }
-export const AuthenticateResponse: ProtoCodec<AuthenticateResponse> = /* @__PURE__ */ createProtoCodec<AuthenticateResponse>({
-  typeName: 'etcdserverpb.AuthenticateResponse',
-  create() {
-    return { header: undefined, token: '' };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.token !== undefined && m.token.length !== 0) {
-      w.varint32(18);
-      w.string(m.token);
-    }
-  },
-  read(r, end) {
-    const m = AuthenticateResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        case 18:
-          m.token = r.string();
-          break;
-        default:
-          r.skip(tag);
+export const AuthenticateResponse: ProtoCodec<AuthenticateResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthenticateResponse>({
+    typeName: 'etcdserverpb.AuthenticateResponse',
+    create() {
+      return { header: undefined, token: '' };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.token !== undefined && m.token.length !== 0) {
+        w.varint32(18);
+        w.string(m.token);
+      }
+    },
+    read(r, end) {
+      const m = AuthenticateResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          case 18:
+            m.token = r.string();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthUserAddResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthUserAddResponse: ProtoCodec<AuthUserAddResponse> = /* @__PURE__ */ createProtoCodec<AuthUserAddResponse>({
-  typeName: 'etcdserverpb.AuthUserAddResponse',
-  create() {
-    return { header: undefined };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = AuthUserAddResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const AuthUserAddResponse: ProtoCodec<AuthUserAddResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthUserAddResponse>({
+    typeName: 'etcdserverpb.AuthUserAddResponse',
+    create() {
+      return { header: undefined };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = AuthUserAddResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthUserGetResponse {
   header: ResponseHeader | undefined;
   roles: string[];
 }
-export const AuthUserGetResponse: ProtoCodec<AuthUserGetResponse> = /* @__PURE__ */ createProtoCodec<AuthUserGetResponse>({
-  typeName: 'etcdserverpb.AuthUserGetResponse',
-  create() {
-    return { header: undefined, roles: [] };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.roles !== undefined)
-      for (const e of m.roles) {
-        w.varint32(18);
-        w.string(e);
+export const AuthUserGetResponse: ProtoCodec<AuthUserGetResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthUserGetResponse>({
+    typeName: 'etcdserverpb.AuthUserGetResponse',
+    create() {
+      return { header: undefined, roles: [] };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-  },
-  read(r, end) {
-    const m = AuthUserGetResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        case 18:
-          m.roles.push(r.string());
-          break;
-        default:
-          r.skip(tag);
+      if (m.roles !== undefined)
+        for (const e of m.roles) {
+          w.varint32(18);
+          w.string(e);
+        }
+    },
+    read(r, end) {
+      const m = AuthUserGetResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          case 18:
+            m.roles.push(r.string());
+            break;
+          default:
+            r.skip(tag);
+        }
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthUserDeleteResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthUserDeleteResponse: ProtoCodec<AuthUserDeleteResponse> = /* @__PURE__ */ createProtoCodec<AuthUserDeleteResponse>({
-  typeName: 'etcdserverpb.AuthUserDeleteResponse',
-  create() {
-    return { header: undefined };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = AuthUserDeleteResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const AuthUserDeleteResponse: ProtoCodec<AuthUserDeleteResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthUserDeleteResponse>({
+    typeName: 'etcdserverpb.AuthUserDeleteResponse',
+    create() {
+      return { header: undefined };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = AuthUserDeleteResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthUserChangePasswordResponse {
   header: ResponseHeader | undefined;
@@ -4607,8 +4634,8 @@ export const AuthUserChangePasswordResponse: ProtoCodec<AuthUserChangePasswordRe
 export interface AuthUserGrantRoleResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthUserGrantRoleResponse: ProtoCodec<AuthUserGrantRoleResponse> = /* @__PURE__ */ createProtoCodec<AuthUserGrantRoleResponse>(
-  {
+export const AuthUserGrantRoleResponse: ProtoCodec<AuthUserGrantRoleResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthUserGrantRoleResponse>({
     typeName: 'etcdserverpb.AuthUserGrantRoleResponse',
     create() {
       return { header: undefined };
@@ -4637,8 +4664,7 @@ export const AuthUserGrantRoleResponse: ProtoCodec<AuthUserGrantRoleResponse> = 
       r.leave(r.pos, end);
       return m;
     },
-  },
-);
+  });
 
 export interface AuthUserRevokeRoleResponse {
   header: ResponseHeader | undefined;
@@ -4678,201 +4704,206 @@ export const AuthUserRevokeRoleResponse: ProtoCodec<AuthUserRevokeRoleResponse> 
 export interface AuthRoleAddResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthRoleAddResponse: ProtoCodec<AuthRoleAddResponse> = /* @__PURE__ */ createProtoCodec<AuthRoleAddResponse>({
-  typeName: 'etcdserverpb.AuthRoleAddResponse',
-  create() {
-    return { header: undefined };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = AuthRoleAddResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const AuthRoleAddResponse: ProtoCodec<AuthRoleAddResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthRoleAddResponse>({
+    typeName: 'etcdserverpb.AuthRoleAddResponse',
+    create() {
+      return { header: undefined };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = AuthRoleAddResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthRoleGetResponse {
   header: ResponseHeader | undefined;
   perm: Permission[];
 }
-export const AuthRoleGetResponse: ProtoCodec<AuthRoleGetResponse> = /* @__PURE__ */ createProtoCodec<AuthRoleGetResponse>({
-  typeName: 'etcdserverpb.AuthRoleGetResponse',
-  create() {
-    return { header: undefined, perm: [] };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.perm !== undefined)
-      for (const e of m.perm) {
-        w.varint32(18);
+export const AuthRoleGetResponse: ProtoCodec<AuthRoleGetResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthRoleGetResponse>({
+    typeName: 'etcdserverpb.AuthRoleGetResponse',
+    create() {
+      return { header: undefined, perm: [] };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
         const mark = w.beginMessage();
-        Permission.write(e, w);
+        ResponseHeader.write(m.header, w);
         w.endMessage(mark);
       }
-  },
-  read(r, end) {
-    const m = AuthRoleGetResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        case 18:
-          m.perm.push(Permission.read(r, r.messageEnd()));
-          break;
-        default:
-          r.skip(tag);
+      if (m.perm !== undefined)
+        for (const e of m.perm) {
+          w.varint32(18);
+          const mark = w.beginMessage();
+          Permission.write(e, w);
+          w.endMessage(mark);
+        }
+    },
+    read(r, end) {
+      const m = AuthRoleGetResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          case 18:
+            m.perm.push(Permission.read(r, r.messageEnd()));
+            break;
+          default:
+            r.skip(tag);
+        }
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthRoleListResponse {
   header: ResponseHeader | undefined;
   roles: string[];
 }
-export const AuthRoleListResponse: ProtoCodec<AuthRoleListResponse> = /* @__PURE__ */ createProtoCodec<AuthRoleListResponse>({
-  typeName: 'etcdserverpb.AuthRoleListResponse',
-  create() {
-    return { header: undefined, roles: [] };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.roles !== undefined)
-      for (const e of m.roles) {
-        w.varint32(18);
-        w.string(e);
+export const AuthRoleListResponse: ProtoCodec<AuthRoleListResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthRoleListResponse>({
+    typeName: 'etcdserverpb.AuthRoleListResponse',
+    create() {
+      return { header: undefined, roles: [] };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-  },
-  read(r, end) {
-    const m = AuthRoleListResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        case 18:
-          m.roles.push(r.string());
-          break;
-        default:
-          r.skip(tag);
+      if (m.roles !== undefined)
+        for (const e of m.roles) {
+          w.varint32(18);
+          w.string(e);
+        }
+    },
+    read(r, end) {
+      const m = AuthRoleListResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          case 18:
+            m.roles.push(r.string());
+            break;
+          default:
+            r.skip(tag);
+        }
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthUserListResponse {
   header: ResponseHeader | undefined;
   users: string[];
 }
-export const AuthUserListResponse: ProtoCodec<AuthUserListResponse> = /* @__PURE__ */ createProtoCodec<AuthUserListResponse>({
-  typeName: 'etcdserverpb.AuthUserListResponse',
-  create() {
-    return { header: undefined, users: [] };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-    if (m.users !== undefined)
-      for (const e of m.users) {
-        w.varint32(18);
-        w.string(e);
+export const AuthUserListResponse: ProtoCodec<AuthUserListResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthUserListResponse>({
+    typeName: 'etcdserverpb.AuthUserListResponse',
+    create() {
+      return { header: undefined, users: [] };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-  },
-  read(r, end) {
-    const m = AuthUserListResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        case 18:
-          m.users.push(r.string());
-          break;
-        default:
-          r.skip(tag);
+      if (m.users !== undefined)
+        for (const e of m.users) {
+          w.varint32(18);
+          w.string(e);
+        }
+    },
+    read(r, end) {
+      const m = AuthUserListResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          case 18:
+            m.users.push(r.string());
+            break;
+          default:
+            r.skip(tag);
+        }
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthRoleDeleteResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthRoleDeleteResponse: ProtoCodec<AuthRoleDeleteResponse> = /* @__PURE__ */ createProtoCodec<AuthRoleDeleteResponse>({
-  typeName: 'etcdserverpb.AuthRoleDeleteResponse',
-  create() {
-    return { header: undefined };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = AuthRoleDeleteResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const AuthRoleDeleteResponse: ProtoCodec<AuthRoleDeleteResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthRoleDeleteResponse>({
+    typeName: 'etcdserverpb.AuthRoleDeleteResponse',
+    create() {
+      return { header: undefined };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = AuthRoleDeleteResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthRoleGrantPermissionResponse {
   header: ResponseHeader | undefined;
@@ -4947,33 +4978,34 @@ export const AuthRoleRevokePermissionResponse: ProtoCodec<AuthRoleRevokePermissi
 export interface RangeStreamResponse {
   rangeResponse: RangeResponse | undefined;
 }
-export const RangeStreamResponse: ProtoCodec<RangeStreamResponse> = /* @__PURE__ */ createProtoCodec<RangeStreamResponse>({
-  typeName: 'etcdserverpb.RangeStreamResponse',
-  create() {
-    return { rangeResponse: undefined };
-  },
-  write(m, w) {
-    if (m.rangeResponse !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      RangeResponse.write(m.rangeResponse, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = RangeStreamResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.rangeResponse = RangeResponse.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const RangeStreamResponse: ProtoCodec<RangeStreamResponse> =
+  /* @__PURE__ */ createProtoCodec<RangeStreamResponse>({
+    typeName: 'etcdserverpb.RangeStreamResponse',
+    create() {
+      return { rangeResponse: undefined };
+    },
+    write(m, w) {
+      if (m.rangeResponse !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        RangeResponse.write(m.rangeResponse, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = RangeStreamResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.rangeResponse = RangeResponse.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });

@@ -37,36 +37,42 @@ export const HealthCheckRequest: ProtoCodec<HealthCheckRequest> = /* @__PURE__ *
 export interface HealthCheckResponse {
   status: HealthCheckResponse_ServingStatus;
 }
-export const HealthCheckResponse: ProtoCodec<HealthCheckResponse> = /* @__PURE__ */ createProtoCodec<HealthCheckResponse>({
-  typeName: 'grpc.health.v1.HealthCheckResponse',
-  create() {
-    return { status: 0 };
-  },
-  write(m, w) {
-    if (m.status !== undefined && m.status !== 0) {
-      w.varint32(8);
-      w.int64(m.status);
-    }
-  },
-  read(r, end) {
-    const m = HealthCheckResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 8:
-          m.status = r.int32();
-          break;
-        default:
-          r.skip(tag);
+export const HealthCheckResponse: ProtoCodec<HealthCheckResponse> =
+  /* @__PURE__ */ createProtoCodec<HealthCheckResponse>({
+    typeName: 'grpc.health.v1.HealthCheckResponse',
+    create() {
+      return { status: 0 };
+    },
+    write(m, w) {
+      if (m.status !== undefined && m.status !== 0) {
+        w.varint32(8);
+        w.int64(m.status);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = HealthCheckResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 8:
+            m.status = r.int32();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
-export const HealthCheckResponse_ServingStatus = { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 } as const;
+export const HealthCheckResponse_ServingStatus = {
+  UNKNOWN: 0,
+  SERVING: 1,
+  NOT_SERVING: 2,
+  SERVICE_UNKNOWN: 3,
+} as const;
 export type HealthCheckResponse_ServingStatus = number;
 
 export interface HealthListRequest {}

@@ -53,67 +53,69 @@ export const Lease: ProtoCodec<Lease> = /* @__PURE__ */ createProtoCodec<Lease>(
 export interface LeaseInternalRequest {
   LeaseTimeToLiveRequest: LeaseTimeToLiveRequest | undefined;
 }
-export const LeaseInternalRequest: ProtoCodec<LeaseInternalRequest> = /* @__PURE__ */ createProtoCodec<LeaseInternalRequest>({
-  typeName: 'leasepb.LeaseInternalRequest',
-  create() {
-    return { LeaseTimeToLiveRequest: undefined };
-  },
-  write(m, w) {
-    if (m.LeaseTimeToLiveRequest !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      LeaseTimeToLiveRequest.write(m.LeaseTimeToLiveRequest, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = LeaseInternalRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.LeaseTimeToLiveRequest = LeaseTimeToLiveRequest.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const LeaseInternalRequest: ProtoCodec<LeaseInternalRequest> =
+  /* @__PURE__ */ createProtoCodec<LeaseInternalRequest>({
+    typeName: 'leasepb.LeaseInternalRequest',
+    create() {
+      return { LeaseTimeToLiveRequest: undefined };
+    },
+    write(m, w) {
+      if (m.LeaseTimeToLiveRequest !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        LeaseTimeToLiveRequest.write(m.LeaseTimeToLiveRequest, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = LeaseInternalRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.LeaseTimeToLiveRequest = LeaseTimeToLiveRequest.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface LeaseInternalResponse {
   LeaseTimeToLiveResponse: LeaseTimeToLiveResponse | undefined;
 }
-export const LeaseInternalResponse: ProtoCodec<LeaseInternalResponse> = /* @__PURE__ */ createProtoCodec<LeaseInternalResponse>({
-  typeName: 'leasepb.LeaseInternalResponse',
-  create() {
-    return { LeaseTimeToLiveResponse: undefined };
-  },
-  write(m, w) {
-    if (m.LeaseTimeToLiveResponse !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      LeaseTimeToLiveResponse.write(m.LeaseTimeToLiveResponse, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = LeaseInternalResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.LeaseTimeToLiveResponse = LeaseTimeToLiveResponse.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const LeaseInternalResponse: ProtoCodec<LeaseInternalResponse> =
+  /* @__PURE__ */ createProtoCodec<LeaseInternalResponse>({
+    typeName: 'leasepb.LeaseInternalResponse',
+    create() {
+      return { LeaseTimeToLiveResponse: undefined };
+    },
+    write(m, w) {
+      if (m.LeaseTimeToLiveResponse !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        LeaseTimeToLiveResponse.write(m.LeaseTimeToLiveResponse, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = LeaseInternalResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.LeaseTimeToLiveResponse = LeaseTimeToLiveResponse.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });

@@ -138,34 +138,35 @@ export const Member: ProtoCodec<Member> = /* @__PURE__ */ createProtoCodec<Membe
 export interface ClusterVersionSetRequest {
   ver: string;
 }
-export const ClusterVersionSetRequest: ProtoCodec<ClusterVersionSetRequest> = /* @__PURE__ */ createProtoCodec<ClusterVersionSetRequest>({
-  typeName: 'membershippb.ClusterVersionSetRequest',
-  create() {
-    return { ver: '' };
-  },
-  write(m, w) {
-    if (m.ver !== undefined && m.ver.length !== 0) {
-      w.varint32(10);
-      w.string(m.ver);
-    }
-  },
-  read(r, end) {
-    const m = ClusterVersionSetRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.ver = r.string();
-          break;
-        default:
-          r.skip(tag);
+export const ClusterVersionSetRequest: ProtoCodec<ClusterVersionSetRequest> =
+  /* @__PURE__ */ createProtoCodec<ClusterVersionSetRequest>({
+    typeName: 'membershippb.ClusterVersionSetRequest',
+    create() {
+      return { ver: '' };
+    },
+    write(m, w) {
+      if (m.ver !== undefined && m.ver.length !== 0) {
+        w.varint32(10);
+        w.string(m.ver);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = ClusterVersionSetRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.ver = r.string();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface ClusterMemberAttrSetRequest {
   memberID: bigint;
@@ -214,38 +215,39 @@ export interface DowngradeInfoSetRequest {
   enabled: boolean;
   ver: string;
 }
-export const DowngradeInfoSetRequest: ProtoCodec<DowngradeInfoSetRequest> = /* @__PURE__ */ createProtoCodec<DowngradeInfoSetRequest>({
-  typeName: 'membershippb.DowngradeInfoSetRequest',
-  create() {
-    return { enabled: false, ver: '' };
-  },
-  write(m, w) {
-    if (m.enabled === true) {
-      w.varint32(8);
-      w.varint32(m.enabled ? 1 : 0);
-    }
-    if (m.ver !== undefined && m.ver.length !== 0) {
-      w.varint32(18);
-      w.string(m.ver);
-    }
-  },
-  read(r, end) {
-    const m = DowngradeInfoSetRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 8:
-          m.enabled = r.bool();
-          break;
-        case 18:
-          m.ver = r.string();
-          break;
-        default:
-          r.skip(tag);
+export const DowngradeInfoSetRequest: ProtoCodec<DowngradeInfoSetRequest> =
+  /* @__PURE__ */ createProtoCodec<DowngradeInfoSetRequest>({
+    typeName: 'membershippb.DowngradeInfoSetRequest',
+    create() {
+      return { enabled: false, ver: '' };
+    },
+    write(m, w) {
+      if (m.enabled === true) {
+        w.varint32(8);
+        w.varint32(m.enabled ? 1 : 0);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.ver !== undefined && m.ver.length !== 0) {
+        w.varint32(18);
+        w.string(m.ver);
+      }
+    },
+    read(r, end) {
+      const m = DowngradeInfoSetRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 8:
+            m.enabled = r.bool();
+            break;
+          case 18:
+            m.ver = r.string();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });

@@ -6,8 +6,8 @@ import type { MethodDef } from './methods.ts';
 export interface ExportTraceServiceRequest {
   resourceSpans: ResourceSpans[];
 }
-export const ExportTraceServiceRequest: ProtoCodec<ExportTraceServiceRequest> = /* @__PURE__ */ createProtoCodec<ExportTraceServiceRequest>(
-  {
+export const ExportTraceServiceRequest: ProtoCodec<ExportTraceServiceRequest> =
+  /* @__PURE__ */ createProtoCodec<ExportTraceServiceRequest>({
     typeName: 'opentelemetry.proto.collector.trace.v1.ExportTraceServiceRequest',
     create() {
       return { resourceSpans: [] };
@@ -37,8 +37,7 @@ export const ExportTraceServiceRequest: ProtoCodec<ExportTraceServiceRequest> = 
       r.leave(r.pos, end);
       return m;
     },
-  },
-);
+  });
 
 export interface ExportTraceServiceResponse {
   partialSuccess: ExportTracePartialSuccess | undefined;
@@ -79,8 +78,8 @@ export interface ExportTracePartialSuccess {
   rejectedSpans: number;
   errorMessage: string;
 }
-export const ExportTracePartialSuccess: ProtoCodec<ExportTracePartialSuccess> = /* @__PURE__ */ createProtoCodec<ExportTracePartialSuccess>(
-  {
+export const ExportTracePartialSuccess: ProtoCodec<ExportTracePartialSuccess> =
+  /* @__PURE__ */ createProtoCodec<ExportTracePartialSuccess>({
     typeName: 'opentelemetry.proto.collector.trace.v1.ExportTracePartialSuccess',
     create() {
       return { rejectedSpans: 0, errorMessage: '' };
@@ -114,8 +113,7 @@ export const ExportTracePartialSuccess: ProtoCodec<ExportTracePartialSuccess> = 
       r.leave(r.pos, end);
       return m;
     },
-  },
-);
+  });
 
 export const TraceService = {
   export: {

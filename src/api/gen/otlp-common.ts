@@ -101,38 +101,39 @@ export interface InstrumentationScope {
   name: string;
   version: string;
 }
-export const InstrumentationScope: ProtoCodec<InstrumentationScope> = /* @__PURE__ */ createProtoCodec<InstrumentationScope>({
-  typeName: 'opentelemetry.proto.common.v1.InstrumentationScope',
-  create() {
-    return { name: '', version: '' };
-  },
-  write(m, w) {
-    if (m.name !== undefined && m.name.length !== 0) {
-      w.varint32(10);
-      w.string(m.name);
-    }
-    if (m.version !== undefined && m.version.length !== 0) {
-      w.varint32(18);
-      w.string(m.version);
-    }
-  },
-  read(r, end) {
-    const m = InstrumentationScope.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.name = r.string();
-          break;
-        case 18:
-          m.version = r.string();
-          break;
-        default:
-          r.skip(tag);
+export const InstrumentationScope: ProtoCodec<InstrumentationScope> =
+  /* @__PURE__ */ createProtoCodec<InstrumentationScope>({
+    typeName: 'opentelemetry.proto.common.v1.InstrumentationScope',
+    create() {
+      return { name: '', version: '' };
+    },
+    write(m, w) {
+      if (m.name !== undefined && m.name.length !== 0) {
+        w.varint32(10);
+        w.string(m.name);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.version !== undefined && m.version.length !== 0) {
+        w.varint32(18);
+        w.string(m.version);
+      }
+    },
+    read(r, end) {
+      const m = InstrumentationScope.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.name = r.string();
+            break;
+          case 18:
+            m.version = r.string();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });

@@ -71,7 +71,8 @@ export function parseChainState(text: Uint8Array, name: string): BackupChainStat
     [state.revision, state.timeMs, state.idle].every(Number.isSafeInteger) &&
     Array.isArray(state.tail) &&
     state.tail.every((sum) => typeof sum === 'string') &&
-    (state.compaction === undefined || [state.compaction?.compacted, state.compaction?.revision].every(Number.isSafeInteger)) &&
+    (state.compaction === undefined ||
+      [state.compaction?.compacted, state.compaction?.revision].every(Number.isSafeInteger)) &&
     (state.bases === undefined || Array.isArray(state.bases));
   if (!isSound) throw new BackupError(`${name} does not tell how far a continuous backup is`);
   return state as BackupChainState;

@@ -10,7 +10,9 @@ import { readWholeStorageFile } from '../restore/replayed-store.ts';
 const parsedListings = new WeakMap<readonly StorageFileInfo[], ReadonlyMap<string, readonly ParsedSegmentName[]>>();
 
 /** All pieces in a place, grouped by line and sorted by revision. */
-export function groupSegmentsByChain(files: readonly StorageFileInfo[]): ReadonlyMap<string, readonly ParsedSegmentName[]> {
+export function groupSegmentsByChain(
+  files: readonly StorageFileInfo[],
+): ReadonlyMap<string, readonly ParsedSegmentName[]> {
   const known = parsedListings.get(files);
   if (known !== undefined) return known;
   const lines = new Map<string, ParsedSegmentName[]>();
@@ -68,9 +70,15 @@ const isFurther = (a: ParsedSegmentName, b: ParsedSegmentName | undefined): bool
   b === undefined || a.to > b.to || (a.to === b.to && a.timeMs > b.timeMs);
 
 /** The state of each line by id; see `readChainState`. */
-export async function readChainStates(place: BackupStorage, files: readonly StorageFileInfo[]): Promise<Map<string, BackupChainState>> {
+export async function readChainStates(
+  place: BackupStorage,
+  files: readonly StorageFileInfo[],
+): Promise<Map<string, BackupChainState>> {
   const states = new Map<string, BackupChainState>();
-  for (const line of new Set([...files.flatMap(({ name }) => chainStateFilePattern.exec(name)?.[1] ?? []), ...groupSegmentsByChain(files).keys()])) {
+  for (const line of new Set([
+    ...files.flatMap(({ name }) => chainStateFilePattern.exec(name)?.[1] ?? []),
+    ...groupSegmentsByChain(files).keys(),
+  ])) {
     const state = await readChainState(place, files, line);
     if (state !== undefined) states.set(line, state);
   }
@@ -78,15 +86,23 @@ export async function readChainStates(place: BackupStorage, files: readonly Stor
 }
 
 /** The state from the line's file or its last piece, whichever has the higher revision. Files that cannot be read are ignored. */
-export async function readChainState(place: BackupStorage, files: readonly StorageFileInfo[], line: string): Promise<BackupChainState | undefined> {
+export async function readChainState(
+  place: BackupStorage,
+  files: readonly StorageFileInfo[],
+  line: string,
+): Promise<BackupChainState | undefined> {
   const state = await ignoreUnreadable(async () => {
     const text = await place.read(chainStateFileName(line));
     return text === undefined ? undefined : parseChainState(text, chainStateFileName(line));
   });
   const last = lastChangeSegment(groupSegmentsByChain(files).get(line) ?? []);
   if (last === undefined || (state !== undefined && state.revision >= last.to)) return state;
-  const note = await ignoreUnreadable(async () => parseSegmentFile(await readWholeStorageFile(place, last.name), last.name).note);
-  return note && state?.bases ? { ...note, bases: state.bases, ...(state.sums && { sums: state.sums }) } : (note ?? state);
+  const note = await ignoreUnreadable(
+    async () => parseSegmentFile(await readWholeStorageFile(place, last.name), last.name).note,
+  );
+  return note && state?.bases
+    ? { ...note, bases: state.bases, ...(state.sums && { sums: state.sums }) }
+    : (note ?? state);
 }
 
 /** Returns undefined if a file cannot be read or parsed, so that all other lines stay usable. */
@@ -104,9 +120,15 @@ async function ignoreUnreadable<T>(read: () => Promise<T>): Promise<T | undefine
  * Lines with a base that has no readable entry. `relist` may list that base again, and then it
  * needs the changes after it.
  */
-export async function findChainsMissingManifest(place: BackupStorage, files: readonly StorageFileInfo[], entries: readonly Manifest[]): Promise<Set<string>> {
+export async function findChainsMissingManifest(
+  place: BackupStorage,
+  files: readonly StorageFileInfo[],
+  entries: readonly Manifest[],
+): Promise<Set<string>> {
   const listed = new Set(entries.map(({ name }) => name));
-  const alone = new Set(files.map(({ name }) => name).filter((name) => parseBackupFileName(name)?.kind === 'db' && !listed.has(name)));
+  const alone = new Set(
+    files.map(({ name }) => name).filter((name) => parseBackupFileName(name)?.kind === 'db' && !listed.has(name)),
+  );
   if (alone.size === 0) return new Set();
   const states = [...(await readChainStates(place, files))];
   return new Set(states.filter(([, { bases = [] }]) => bases.some((name) => alone.has(name))).map(([line]) => line));

@@ -144,7 +144,13 @@ export class ChangeStream {
   async #followFrom(from: number): Promise<void> {
     this.#seen = 0;
     const { connection, dialMs } = this.#options;
-    const watch = new AllKeysRowWatch({ connection, dialMs, from, isDivided: this.#isFragmented, take: (rows) => this.#takeRows(rows) });
+    const watch = new AllKeysRowWatch({
+      connection,
+      dialMs,
+      from,
+      isDivided: this.#isFragmented,
+      take: (rows) => this.#takeRows(rows),
+    });
     this.#watch = watch;
     try {
       await watch.ended;
@@ -175,7 +181,10 @@ export class ChangeStream {
       if (!this.#isFragmented) this.#hasTried = false;
       tail.add(rows);
       take(main, rows);
-    } else throw new HistoryDiverged(`revision ${tail.last + 1} is missing before ${main}: the cluster was restored or made anew`);
+    } else
+      throw new HistoryDiverged(
+        `revision ${tail.last + 1} is missing before ${main}: the cluster was restored or made anew`,
+      );
     this.#seen = main;
   }
 

@@ -21,11 +21,18 @@ export const compactRevisionForRestore = (compaction: ObservedCompaction | undef
  * @returns undefined if there is no later compaction
  * @throws RpcError
  */
-export async function detectCompaction(client: Client, timeoutMs: number, known: number): Promise<ObservedCompaction | undefined> {
+export async function detectCompaction(
+  client: Client,
+  timeoutMs: number,
+  known: number,
+): Promise<ObservedCompaction | undefined> {
   /** The cluster's revision; undefined if the given one is compacted. */
   const read = async (revision: number): Promise<number | undefined> => {
     try {
-      return (await client.call(KV.range, { key: utf8Bytes('health'), countOnly: true, revision }, { timeoutMs })).header?.revision ?? 0;
+      return (
+        (await client.call(KV.range, { key: utf8Bytes('health'), countOnly: true, revision }, { timeoutMs })).header
+          ?.revision ?? 0
+      );
     } catch (error) {
       if (error instanceof RpcError && etcdErrorName(error.status) === 'compacted') return undefined;
       throw error;

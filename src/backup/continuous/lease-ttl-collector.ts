@@ -113,7 +113,11 @@ export class LeaseTtlCollector {
   async #fetchTtls(): Promise<void> {
     for (let id = this.#next(); id !== undefined; id = this.#next())
       try {
-        const { grantedTTL } = await this.#client.call(Lease.leaseTimeToLive, { ID: id }, { timeoutMs: this.#timeoutMs });
+        const { grantedTTL } = await this.#client.call(
+          Lease.leaseTimeToLive,
+          { ID: id },
+          { timeoutMs: this.#timeoutMs },
+        );
         // Leave out the marks of backups. A mark proves that the cluster has everything written
         // before it, and a store restored from this line may have less.
         const isMark = this.#keylessRequested.delete(id) && grantedTTL === markerLeaseTtlSeconds;

@@ -41,7 +41,11 @@ export interface WatchProgress {
 }
 
 /** @param isIdle  nothing is to be expected: the cluster has no later revision, or the watch is closed on purpose */
-export function classifyWatchProgress(before: WatchProgress, now: WatchProgress, isIdle: boolean): 'healthy' | 'waiting' | 'slow' | 'stuck' {
+export function classifyWatchProgress(
+  before: WatchProgress,
+  now: WatchProgress,
+  isIdle: boolean,
+): 'healthy' | 'waiting' | 'slow' | 'stuck' {
   if (isIdle || now.revision !== before.revision || now.partialRows > before.partialRows) return 'healthy';
   const silentMs = now.atMs - before.atMs;
   if (silentMs > stuckMs) return 'stuck';

@@ -23,7 +23,14 @@ import type { BackupStorage } from '../storage/storage.ts';
 import { isOutOfSpaceError } from '../../commands/backup/prune.ts';
 import { type ObservedCompaction, detectCompaction } from './compactions.ts';
 import { ChangeStream, type ChangeStreamOptions, BackupChainEnded, HistoryDiverged } from './change-stream.ts';
-import { fetchAuthRevision, hasFewerNonRevisionEntries, usesSameEncryptionKey, countNonRevisionEntries, type ResumableChain, findResumableChain } from './resume-chain.ts';
+import {
+  fetchAuthRevision,
+  hasFewerNonRevisionEntries,
+  usesSameEncryptionKey,
+  countNonRevisionEntries,
+  type ResumableChain,
+  findResumableChain,
+} from './resume-chain.ts';
 import { LeaseTtlCollector } from './lease-ttl-collector.ts';
 import { SegmentWriter } from './segment-writer.ts';
 import { backupRevision } from '../restore/chain-path.ts';
@@ -124,7 +131,8 @@ export async function record(
 function withStopDeadline({ clock, stop }: RecorderOptions, work: Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => {
     let timer: Timer | undefined;
-    const expire = (): void => reject(recorderError('the backup location does not answer: the last changes may be missing'));
+    const expire = (): void =>
+      reject(recorderError('the backup location does not answer: the last changes may be missing'));
     const arm = (): void => void (timer = clock.after(stopMsMax, expire));
     if (stop.aborted) arm();
     else stop.addEventListener('abort', arm);
@@ -174,7 +182,11 @@ class ChainRecorder {
   #lastHeartbeat: { readonly fault: string | undefined; readonly atMs: number };
 
   /** Continues an existing chain of this cluster, or begins a new one. */
-  static async resume(options: RecorderOptions, session: RecorderSession, earlier: EarlierChains): Promise<ChainRecorder> {
+  static async resume(
+    options: RecorderOptions,
+    session: RecorderSession,
+    earlier: EarlierChains,
+  ): Promise<ChainRecorder> {
     const { clock, key } = options;
     const { client, timeoutMs } = session;
     const beganMs = clock.wall();
@@ -190,10 +202,22 @@ class ChainRecorder {
       leases.look(joined === undefined),
     ]);
     // Changes are read with the key of their base, so another key needs a new base.
-    const base = joined !== undefined && (await usesSameEncryptionKey(joined, { ...session, key, note: seal?.note })) ? joined.base : undefined;
+    const base =
+      joined !== undefined && (await usesSameEncryptionKey(joined, { ...session, key, note: seal?.note }))
+        ? joined.base
+        : undefined;
     const tail = new ChainTailChecksums(joined?.state.revision ?? revision, joined?.state.tail);
     const coveredMs = joined?.state.timeMs ?? beganMs;
-    return new ChainRecorder(options, session, earlier, { clusterId, tail, coveredMs, idle, seal, leases, joined, base });
+    return new ChainRecorder(options, session, earlier, {
+      clusterId,
+      tail,
+      coveredMs,
+      idle,
+      seal,
+      leases,
+      joined,
+      base,
+    });
   }
 
   private constructor(options: RecorderOptions, session: RecorderSession, earlier: EarlierChains, start: ChainStart) {
@@ -234,7 +258,8 @@ class ChainRecorder {
         // Old backups are removed only after a new one was made. So make one now, since `--keep` may free space.
         if (isOutOfSpaceError(error)) this.#baseWanted.abort();
       },
-      recovered: (revision) => options.log(`${session.place.name} stores changes again: the backup has all up to revision ${revision}`),
+      recovered: (revision) =>
+        options.log(`${session.place.name} stores changes again: the backup has all up to revision ${revision}`),
       stored: (stored) => options.observe?.({ type: 'stored', ...stored }),
       replaced: () => this.#end(),
     });
@@ -276,7 +301,8 @@ class ChainRecorder {
     await this.#writer.end(stop);
     await this.#writer.cover(this.#lag.coveredMs, this.#lag.fault);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
-    if (this.#base === undefined) throw recorderError('stopped before the first full backup: the changes cannot be restored without one');
+    if (this.#base === undefined)
+      throw recorderError('stopped before the first full backup: the changes cannot be restored without one');
     const lack = await drained;
     if (lack !== undefined) throw recorderError(`${lack}: changes behind revision ${this.#tail.last} may be missing`);
   }
@@ -321,11 +347,16 @@ class ChainRecorder {
   async #checkCompaction(): Promise<number> {
     const check = { revision: this.#tail.last, atMs: this.#options.clock.mono() };
     const last = this.#compactionCheck;
-    if (this.#state !== 'draining' && check.revision === last.revision && check.atMs - last.atMs < probeMs) return tickMs;
+    if (this.#state !== 'draining' && check.revision === last.revision && check.atMs - last.atMs < probeMs)
+      return tickMs;
     this.#compactionCheck = check;
     const { facts } = this.#writer;
     try {
-      const found = await detectCompaction(this.#session.client, this.#session.timeoutMs, facts.compaction?.compacted ?? 1);
+      const found = await detectCompaction(
+        this.#session.client,
+        this.#session.timeoutMs,
+        facts.compaction?.compacted ?? 1,
+      );
       if (found !== undefined) this.#compactions.push((facts.compaction = found));
     } catch (error) {
       // The other steps report a cluster that does not answer.
@@ -342,7 +373,10 @@ class ChainRecorder {
     const beganMs = this.#options.clock.mono();
     let failing: RecorderFaultSource = 'cluster';
     try {
-      const [{ revision, clusterId }, idle] = await Promise.all([this.#fetchHeader(), countNonRevisionEntries(client, timeoutMs, facts.idle)]);
+      const [{ revision, clusterId }, idle] = await Promise.all([
+        this.#fetchHeader(),
+        countNonRevisionEntries(client, timeoutMs, facts.idle),
+      ]);
       if (clusterId.toString(16) !== this.#start.clusterId || hasFewerNonRevisionEntries(idle, facts.idle))
         throw new HistoryDiverged('the cluster was restored or made anew');
       if (this.#decide() === 'stopped') return 0;
@@ -353,7 +387,8 @@ class ChainRecorder {
     } catch (error) {
       if (error instanceof BackupChainEnded) throw this.#abandonChain(error);
       // Each attempt asks another endpoint, and one of them may accept the watch. A single one refuses it during an election.
-      if (failing === 'cluster' || ++this.#watchRefusals >= Math.max(2, client.endpoints.length)) this.#report(failing, error);
+      if (failing === 'cluster' || ++this.#watchRefusals >= Math.max(2, client.endpoints.length))
+        this.#report(failing, error);
     }
     return this.#options.clock.mono() - beganMs < tickMs ? tickMs : 0;
   }
@@ -374,7 +409,9 @@ class ChainRecorder {
     }
     if (revision < before.revision)
       throw this.#abandonChain(
-        new HistoryDiverged(`the cluster was restored or made anew: it is at revision ${revision} instead of ${before.revision}`),
+        new HistoryDiverged(
+          `the cluster was restored or made anew: it is at revision ${revision} instead of ${before.revision}`,
+        ),
       );
     this.#lag.markResponsive();
     const now = { revision: this.#tail.last, partialRows: follower.incomplete, atMs: this.#options.clock.mono() };
@@ -427,11 +464,16 @@ class ChainRecorder {
       // Otherwise, a disk that is not mounted would lack the new users until the next base.
       await this.#writer.checkStorage();
       const access = await fetchAuthRevision(this.#session.client, this.#session.timeoutMs);
-      const base = await this.#options.makeBase({ lostLines: this.#earlier.lost, idAt: (revision) => this.#awaitRevision(revision) });
+      const base = await this.#options.makeBase({
+        lostLines: this.#earlier.lost,
+        idAt: (revision) => this.#awaitRevision(revision),
+      });
       const revision = backupRevision(base);
       const { firstRevision } = this.#writer;
       if (revision + 1 < firstRevision)
-        throw recorderError(`${base.name} ends with revision ${revision}, before the changes that follow from ${firstRevision} on`);
+        throw recorderError(
+          `${base.name} ends with revision ${revision}, before the changes that follow from ${firstRevision} on`,
+        );
       if (this.#base === undefined || this.#base === joined?.base)
         this.#options.log(`following every change from revision ${revision + 1} on`);
       this.#base = base;
@@ -458,7 +500,8 @@ class ChainRecorder {
   }
 
   async #untilBaseIsDue(ms: number): Promise<void> {
-    if (ms > 0) await sleepUnlessAborted(this.#options.clock, ms, AbortSignal.any([this.#ended.signal, this.#baseWanted.signal]));
+    if (ms > 0)
+      await sleepUnlessAborted(this.#options.clock, ms, AbortSignal.any([this.#ended.signal, this.#baseWanted.signal]));
   }
 
   /**
@@ -469,7 +512,8 @@ class ChainRecorder {
   async #awaitRevision(revision: number): Promise<string> {
     // An empty store has no changes.
     await this.#waitUntil(changeWaitMs, () => revision <= 1 || this.#changeStream.seen >= revision);
-    if (this.#earlier.ended.has(this.#id)) throw recorderError('no backup was made: the cluster was set back meanwhile');
+    if (this.#earlier.ended.has(this.#id))
+      throw recorderError('no backup was made: the cluster was set back meanwhile');
     return this.#id;
   }
 
@@ -496,13 +540,20 @@ class ChainRecorder {
     if (tail.last >= revision) await this.#checkCompaction();
     this.#end();
     if (tail.last >= revision) return undefined;
-    return this.#lag.fault ?? (revision === Infinity ? 'the cluster does not answer' : `the cluster is at revision ${revision}`);
+    return (
+      this.#lag.fault ??
+      (revision === Infinity ? 'the cluster does not answer' : `the cluster is at revision ${revision}`)
+    );
   }
 
   /** @returns false if the time passed, or the chain ended, before the condition held */
   async #waitUntil(ms: number, holds: () => boolean | Promise<boolean>): Promise<boolean> {
     const { clock } = this.#options;
-    for (const untilMs = clock.mono() + ms; clock.mono() < untilMs && !this.#ended.signal.aborted; await this.#pause(changePollMs))
+    for (
+      const untilMs = clock.mono() + ms;
+      clock.mono() < untilMs && !this.#ended.signal.aborted;
+      await this.#pause(changePollMs)
+    )
       if (await holds()) return true;
     return false;
   }
@@ -524,7 +575,8 @@ class ChainRecorder {
   #report(failing: RecorderFaultSource, error: unknown): void {
     const known = waitErrorToCommandError(error, undefined);
     if (failing === 'cluster') {
-      if (this.#lag.fails(failing, isAuthError(error) ? known.message : 'the cluster does not answer')) this.#reportError(known);
+      if (this.#lag.fails(failing, isAuthError(error) ? known.message : 'the cluster does not answer'))
+        this.#reportError(known);
       return;
     }
     if (!(known instanceof CommandError)) throw known;

@@ -40,7 +40,8 @@ export class ReplicationLag {
     // While changes are made all the time, the line is never at the cluster's revision. So the
     // earlier answer counts until its revision has arrived.
     const { coveredMs } = this;
-    if ((coveredMs < atMs || coveredMs > atMs + clockSetBackMs) && this.#ahead === undefined) this.#ahead = { revision, atMs };
+    if ((coveredMs < atMs || coveredMs > atMs + clockSetBackMs) && this.#ahead === undefined)
+      this.#ahead = { revision, atMs };
   }
 
   /** Until this time, the line has all changes. */

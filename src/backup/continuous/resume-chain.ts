@@ -82,15 +82,23 @@ export async function fetchAuthRevision(client: Client, timeoutMs: number): Prom
  */
 export async function usesSameEncryptionKey(
   { state, base, last }: ResumableChain,
-  { place, disk, key, note }: { place: BackupStorage; disk: Disk; key: BackupEncryption | undefined; note: BackupEncryptor['note'] | undefined },
+  {
+    place,
+    disk,
+    key,
+    note,
+  }: { place: BackupStorage; disk: Disk; key: BackupEncryption | undefined; note: BackupEncryptor['note'] | undefined },
 ): Promise<boolean> {
-  const textOf = (of: Partial<BackupEncryptor['note']> | undefined): string => JSON.stringify([of?.keyId, of?.recipients]);
+  const textOf = (of: Partial<BackupEncryptor['note']> | undefined): string =>
+    JSON.stringify([of?.keyId, of?.recipients]);
   if ([state, base].some((of) => textOf(of) !== textOf(note))) return false;
   if (key?.isOf === undefined) return true;
   if (last === undefined) return false;
   const scratch = new SegmentScratchFile(disk);
   try {
-    return await key.isOf(scratch.add(parseSegmentFile(await readWholeStorageFile(place, last.name), last.name).body, last.name));
+    return await key.isOf(
+      scratch.add(parseSegmentFile(await readWholeStorageFile(place, last.name), last.name).body, last.name),
+    );
   } catch (error) {
     // The piece is damaged, so a new base is needed anyway.
     if (error instanceof BackupError) return false;
@@ -126,7 +134,15 @@ interface ChainSearchResult {
   readonly lost?: string;
 }
 
-export async function findResumableChain({ place, client, timeoutMs, clusterId, revision, ended, compacted }: ResumeChainOptions): Promise<ChainSearchResult> {
+export async function findResumableChain({
+  place,
+  client,
+  timeoutMs,
+  clusterId,
+  revision,
+  ended,
+  compacted,
+}: ResumeChainOptions): Promise<ChainSearchResult> {
   const files = await place.list();
   const lines = groupSegmentsByChain(files);
   const states = [...(await readChainStates(place, files))]
@@ -139,7 +155,8 @@ export async function findResumableChain({ place, client, timeoutMs, clusterId, 
     countNonRevisionEntries(client, timeoutMs, Math.max(...states.map(([, state]) => state.idle))),
   ]);
   const graph = new RestoreGraph(entries, files);
-  const goesFurther = (state: BackupChainState): boolean => state.revision > revision || hasFewerNonRevisionEntries(idle, state.idle);
+  const goesFurther = (state: BackupChainState): boolean =>
+    state.revision > revision || hasFewerNonRevisionEntries(idle, state.idle);
   /** Histories of newer lines whose changes the cluster has lost. */
   const lostHistories = new Set<string>();
   for (const [line, state] of states) {
@@ -158,7 +175,10 @@ export async function findResumableChain({ place, client, timeoutMs, clusterId, 
       state,
       bases: [...new Set([...(state.bases ?? []), ...ofLine.map(({ name }) => name)])].sort(),
       last: lines.get(line)?.at(-1),
-      base: base !== undefined && base.corrupt !== true && graph.pathFrom(base).revision >= state.revision ? base : undefined,
+      base:
+        base !== undefined && base.corrupt !== true && graph.pathFrom(base).revision >= state.revision
+          ? base
+          : undefined,
     };
     return { joined };
   }
@@ -170,7 +190,12 @@ export async function findResumableChain({ place, client, timeoutMs, clusterId, 
  * created again, or restored from an older backup, does not have it (`containment-proof.ts`). Checks later
  * backups too, since each one revokes the marks of earlier ones.
  */
-async function hasMarkerLease(client: Client, timeoutMs: number, entries: readonly Manifest[], base: Manifest | undefined): Promise<boolean> {
+async function hasMarkerLease(
+  client: Client,
+  timeoutMs: number,
+  entries: readonly Manifest[],
+  base: Manifest | undefined,
+): Promise<boolean> {
   if (base === undefined) return true;
   const marked = entries.filter(
     (e) => e.clusterId === base.clusterId && e.revision >= base.revision && e.mark !== undefined && e.unmarked !== true,

@@ -66,7 +66,10 @@ export class AllKeysRowWatch {
     this.ended = new Promise((resolve, reject) => {
       this.#settle = (error) => (error === undefined ? resolve() : reject(error));
     });
-    const late: Status = { code: Code.Unavailable, message: `no member confirmed the watch within ${confirmMs / 1000} s` };
+    const late: Status = {
+      code: Code.Unavailable,
+      message: `no member confirmed the watch within ${confirmMs / 1000} s`,
+    };
     this.#timer = setTimeout(() => this.#onConnectionLost(late), options.dialMs + confirmMs);
     void this.#open();
   }

@@ -81,8 +81,10 @@ export class SegmentRecordWriter {
         into.set(value, at);
         at += value.length;
       }
-    } else if (record.type === SegmentRecordType.lease) at = writeVarint(into, writeBigVarint(into, at, record.id), record.ttlSeconds);
-    else if (record.type === SegmentRecordType.compaction) at = writeVarint(into, writeVarint(into, at, record.compacted), record.revision);
+    } else if (record.type === SegmentRecordType.lease)
+      at = writeVarint(into, writeBigVarint(into, at, record.id), record.ttlSeconds);
+    else if (record.type === SegmentRecordType.compaction)
+      at = writeVarint(into, writeVarint(into, at, record.compacted), record.revision);
     else at = writeVarint(into, writeVarint(into, at, record.sinceMs), record.until);
     this.#used = at;
   }
@@ -184,4 +186,5 @@ export function* decodeSegmentRecords(bytes: Uint8Array, name: string): Generato
   }
 }
 
-const corruptSegmentError = (name: string): BackupError => new BackupError(`${name} holds something that is no record of changes`);
+const corruptSegmentError = (name: string): BackupError =>
+  new BackupError(`${name} holds something that is no record of changes`);

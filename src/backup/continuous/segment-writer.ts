@@ -11,7 +11,13 @@ import type { BackupStorage } from '../storage/storage.ts';
 import { groupSegmentsByChain } from './chain.ts';
 import { chainStateFileName, type BackupChainState, parseChainState, buildChainState } from './chain-state.ts';
 import { compressSegmentRecords, encodeSegmentFile, formatSegmentName, type ParsedSegmentName } from './segment.ts';
-import { type ChangedRow, type LateChangesRecord, type SegmentRecord, SegmentRecordType, SegmentRecordWriter } from './segment-records.ts';
+import {
+  type ChangedRow,
+  type LateChangesRecord,
+  type SegmentRecord,
+  SegmentRecordType,
+  SegmentRecordWriter,
+} from './segment-records.ts';
 import { backupRevision } from '../restore/chain-path.ts';
 import type { ChainTailChecksums } from './tail-checksums.ts';
 
@@ -184,8 +190,15 @@ export class SegmentWriter {
   }
 
   #begin(from: number): PendingSegment {
-    this.#timer = this.#options.clock.after(this.#late === undefined ? segmentMs : lateSegmentMs, () => this.#finishDue());
-    return { from, to: from, timeMs: 0, records: new SegmentRecordWriter(Math.ceil(this.#lastSegmentBytes * bufferGrowthFactor)) };
+    this.#timer = this.#options.clock.after(this.#late === undefined ? segmentMs : lateSegmentMs, () =>
+      this.#finishDue(),
+    );
+    return {
+      from,
+      to: from,
+      timeMs: 0,
+      records: new SegmentRecordWriter(Math.ceil(this.#lastSegmentBytes * bufferGrowthFactor)),
+    };
   }
 
   /**
@@ -235,7 +248,10 @@ export class SegmentWriter {
     const state = this.#written === tail.last ? this.#state(Math.max(timeMs, this.#note?.timeMs ?? 0)) : this.#note;
     if (state === undefined) return;
     await this.checkStorage();
-    await place.write(chainStateFileName(line), Buffer.from(`${JSON.stringify({ ...state, ...seal?.note, bases, sums, fault })}\n`, 'utf8'));
+    await place.write(
+      chainStateFileName(line),
+      Buffer.from(`${JSON.stringify({ ...state, ...seal?.note, bases, sums, fault })}\n`, 'utf8'),
+    );
     this.#newest ??= chainStateFileName(line);
     this.#options.stored?.({ revision: state.revision, untilMs: state.timeMs, bytes: 0 });
   }
@@ -252,7 +268,9 @@ export class SegmentWriter {
     // Another run may have removed the piece after a later backup (`--keep`).
     const covering =
       (groupSegmentsByChain(files).get(line) ?? []).find(({ to }) => to >= this.#written) ??
-      (await readBackupCatalog(place, files)).entries.find((e) => e.line === line && backupRevision(e) >= this.#written);
+      (await readBackupCatalog(place, files)).entries.find(
+        (e) => e.line === line && backupRevision(e) >= this.#written,
+      );
     if (covering !== undefined) {
       // Without changes, the next check would read the whole catalogue again.
       this.#newest = covering.name;
@@ -307,7 +325,9 @@ export class SegmentWriter {
         this.#hasFailed = true;
         if (error instanceof StorageReplaced && clock.mono() - beganMs > replacedMsMax) {
           this.#options.replaced?.();
-          throw new BackupError(`${place.name} still does not have the newest changes: beginning anew with what is there`);
+          throw new BackupError(
+            `${place.name} still does not have the newest changes: beginning anew with what is there`,
+          );
         }
         await sleepUnlessAborted(clock, pauseMs, this.#hurry.signal);
       }
@@ -365,7 +385,9 @@ export class SegmentWriter {
       await this.#merging;
     } catch (error) {
       if (!this.#hurry.signal.aborted) throw error;
-      throw new BackupError(`changes behind revision ${this.#written} are missing in the backup: ${describeStorageError(error)}`);
+      throw new BackupError(
+        `changes behind revision ${this.#written} are missing in the backup: ${describeStorageError(error)}`,
+      );
     } finally {
       stop.removeEventListener('abort', hurry);
     }

@@ -61,7 +61,8 @@ export interface ParsedSegmentName {
   readonly timeMs: number;
 }
 
-const segmentNamePattern = /^etcd-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-([0-9a-f]{8})\.(\d{1,16})-(\d{1,16})\.changes$/;
+const segmentNamePattern =
+  /^etcd-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-([0-9a-f]{8})\.(\d{1,16})-(\d{1,16})\.changes$/;
 
 export function formatSegmentName({ line, from, to, timeMs }: Omit<ParsedSegmentName, 'name'>): string {
   return `etcd-${new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, '')}-${line}.${from}-${to}.changes`;
@@ -70,15 +71,27 @@ export function formatSegmentName({ line, from, to, timeMs }: Omit<ParsedSegment
 /** Returns undefined for other files. */
 export function parseSegmentName(name: string): ParsedSegmentName | undefined {
   const [, y, mo, d, h, mi, s, line = '', from, to] = segmentNamePattern.exec(name) ?? [];
-  const piece = { name, line, from: Number(from), to: Number(to), timeMs: Date.parse(`${y}-${mo}-${d}T${h}:${mi}:${s}Z`) };
+  const piece = {
+    name,
+    line,
+    from: Number(from),
+    to: Number(to),
+    timeMs: Date.parse(`${y}-${mo}-${d}T${h}:${mi}:${s}Z`),
+  };
   return piece.from <= piece.to && !Number.isNaN(piece.timeMs) ? piece : undefined;
 }
 
 /** Compresses records to a part, which other parts can follow. */
 export async function compressSegmentRecords(records: Uint8Array): Promise<Buffer> {
   const chunkSize = Math.min(compressedChunkBytesMax, records.length + compressedChunkBytesMin);
-  const params = { [constants.BROTLI_PARAM_QUALITY]: compressionQuality, [constants.BROTLI_PARAM_SIZE_HINT]: records.length };
-  const packed = await (records.length > inlineBytesMax ? compress : brotliCompressSync)(records, { params, chunkSize });
+  const params = {
+    [constants.BROTLI_PARAM_QUALITY]: compressionQuality,
+    [constants.BROTLI_PARAM_SIZE_HINT]: records.length,
+  };
+  const packed = await (records.length > inlineBytesMax ? compress : brotliCompressSync)(records, {
+    params,
+    chunkSize,
+  });
   const header = Buffer.alloc(partHeaderBytes, partMark);
   header.writeUInt32LE(packed.length, 1);
   // The compressed bytes are a view of a larger buffer, and the copy is kept for minutes.
@@ -86,7 +99,11 @@ export async function compressSegmentRecords(records: Uint8Array): Promise<Buffe
 }
 
 /** Returns the content of a piece's file with these records from `pack`. */
-export function encodeSegmentFile(records: readonly Uint8Array[], note: BackupChainState, seal: BackupEncryptor | undefined): Buffer {
+export function encodeSegmentFile(
+  records: readonly Uint8Array[],
+  note: BackupChainState,
+  seal: BackupEncryptor | undefined,
+): Buffer {
   const text = Buffer.from(JSON.stringify({ ...note, ...seal?.note }), 'utf8');
   const header = Buffer.alloc(headerBytes);
   magic.copy(header);
@@ -120,9 +137,11 @@ export function parseSegmentFile(file: Uint8Array, name: string): VerifiedSegmen
   const bytes = Buffer.from(file.buffer, file.byteOffset, file.length);
   if (bytes.length < headerBytes + digestBytes || !bytes.subarray(0, magic.length).equals(magic))
     throw new BackupError(`${name} is no piece of a continuous backup, or was cut short`);
-  if ((bytes[8] as number) > formatVersion) throw new BackupError(`${name} was written by a newer version`, 'use a newer tsetcd');
+  if ((bytes[8] as number) > formatVersion)
+    throw new BackupError(`${name} was written by a newer version`, 'use a newer tsetcd');
   const end = bytes.length - digestBytes;
-  if (!computeDigest(bytes.subarray(0, end)).equals(bytes.subarray(end))) throw new BackupError(`${name} was altered, damaged or cut short`);
+  if (!computeDigest(bytes.subarray(0, end)).equals(bytes.subarray(end)))
+    throw new BackupError(`${name} was altered, damaged or cut short`);
   const from = headerBytes + bytes.readUInt32LE(12);
   return { note: parseChainState(bytes.subarray(headerBytes, from), name), body: bytes.subarray(from, end) };
 }
@@ -131,7 +150,12 @@ export function parseSegmentFile(file: Uint8Array, name: string): VerifiedSegmen
  * Decrypts the records of a piece into a temporary file. They stay compressed until they are
  * needed. @throws BackupError if no key fits
  */
-export async function decryptSegment({ note, body }: VerifiedSegment, name: string, keys: DecryptionKeyRing, scratch: SegmentScratchFile): Promise<DiskFile> {
+export async function decryptSegment(
+  { note, body }: VerifiedSegment,
+  name: string,
+  keys: DecryptionKeyRing,
+  scratch: SegmentScratchFile,
+): Promise<DiskFile> {
   return keys.open(scratch.add(body, name), { name, ...note });
 }
 

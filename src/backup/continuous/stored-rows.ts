@@ -140,7 +140,11 @@ function decodeEventRow(r: ProtoReader, end: number): WatchedRow {
   }
   const tombstone = type === Event_EventType.DELETE;
   // The store keeps only the key of a deletion.
-  return checkAtEnd({ tombstone, value: tombstone ? r.buf.subarray(keyFrom, keyTo) : r.buf.subarray(from, to), main, lease }, r, end);
+  return checkAtEnd(
+    { tombstone, value: tombstone ? r.buf.subarray(keyFrom, keyTo) : r.buf.subarray(from, to), main, lease },
+    r,
+    end,
+  );
 }
 
 function checkAtEnd<T>(message: T, r: ProtoReader, end: number): T {

@@ -26,7 +26,9 @@ export function describeOrphanedChains(files: readonly StorageFileInfo[], entrie
     if (first === undefined || known.has(line)) return [];
     const last = lastChangeSegment(pieces)?.to;
     const remedy = `if one lost its .json, add "line": "${line}" to the new one`;
-    return [`changes from revision ${first.from} to ${last} cannot be restored: no listed backup leads to them; ${remedy}`];
+    return [
+      `changes from revision ${first.from} to ${last} cannot be restored: no listed backup leads to them; ${remedy}`,
+    ];
   });
 }
 
@@ -51,14 +53,19 @@ function isSuperseded(
  * Returns a line of text for each line that has a base. Treats files that disappear while it reads
  * as removed by `--keep`.
  */
-export async function* verifyBackupChains(place: BackupStorage, files: readonly StorageFileInfo[], entries: readonly Manifest[]): AsyncGenerator<BackupChainCheck, void> {
+export async function* verifyBackupChains(
+  place: BackupStorage,
+  files: readonly StorageFileInfo[],
+  entries: readonly Manifest[],
+): AsyncGenerator<BackupChainCheck, void> {
   const graph = new RestoreGraph(entries, files);
   const states = await readChainStates(place, files);
   for (const chain of graph.chains) {
     const { bases, segments: pieces } = chain;
     const state = states.get(chain.id);
     const stall = state && describeRecorderStall(state);
-    if (state !== undefined && stall !== undefined) yield { isSound: isSuperseded(chain.id, state, states, entries), text: stall };
+    if (state !== undefined && stall !== undefined)
+      yield { isSound: isSuperseded(chain.id, state, states, entries), text: stall };
     const missing = await warnOfMissingChainEnd(place, files, chain.id, state);
     // A copy of a place to which a run writes always lacks some, and can be restored nevertheless.
     if (missing !== undefined) yield { isSound: true, text: missing };

@@ -54,7 +54,9 @@ export class AgeEncryption implements BackupEncryption {
   readonly #passphrase: AgePassphraseRecipient | undefined;
   readonly isOf?: (file: DiskFile) => Promise<boolean>;
 
-  constructor(to: { readonly recipients: readonly string[] } | { readonly passphrase: string; readonly workFactor?: number }) {
+  constructor(
+    to: { readonly recipients: readonly string[] } | { readonly passphrase: string; readonly workFactor?: number },
+  ) {
     this.#recipients = 'recipients' in to ? to.recipients : [];
     this.#passphrase = 'recipients' in to ? undefined : new AgePassphraseRecipient(to.passphrase, to.workFactor);
     if ('passphrase' in to) this.isOf = (file) => passphraseDecryptsAge(file, to.passphrase);
@@ -85,7 +87,12 @@ export class AgeEncryption implements BackupEncryption {
         out(Buffer.concat([header, nonce]));
         return new EncryptingChunkWriter(createChunkCipher(fileKey, nonce), chunkBytes, out);
       },
-      reader: (file) => new DecryptingChunkedFile(file, { from: header.length + nonceBytes, chunkBytes, cipher: createChunkCipher(fileKey, nonce) }),
+      reader: (file) =>
+        new DecryptingChunkedFile(file, {
+          from: header.length + nonceBytes,
+          chunkBytes,
+          cipher: createChunkCipher(fileKey, nonce),
+        }),
     };
   }
 
@@ -116,9 +123,15 @@ export class AgeEncryption implements BackupEncryption {
  */
 function invalidRecipientError(recipient: string): BackupError {
   if (/^AGE-(SECRET-KEY|PLUGIN)-/i.test(recipient))
-    return new BackupError('a secret key of age was given as a recipient', 'give its public key: `age-keygen -y FILE` prints it');
+    return new BackupError(
+      'a secret key of age was given as a recipient',
+      'give its public key: `age-keygen -y FILE` prints it',
+    );
   const what = /^(age1|ssh-)/.test(recipient) ? `"${recipient}"` : 'one of the recipients';
-  return new BackupError(`${what} is no public key of age`, 'age-keygen prints one, age1…; keys of SSH and of plugins are not taken');
+  return new BackupError(
+    `${what} is no public key of age`,
+    'age-keygen prints one, age1…; keys of SSH and of plugins are not taken',
+  );
 }
 
 /** @throws BackupError for the armored (text) format, which can only be read from the beginning */
@@ -148,7 +161,10 @@ export interface AgeSecrets {
 }
 
 /** @throws BackupError if the secrets do not decrypt the file, or if the file was changed */
-export async function openAgeFile(file: DiskFile, { identities, passphrase, legacyPassphrases = [] }: AgeSecrets): Promise<DiskFile> {
+export async function openAgeFile(
+  file: DiskFile,
+  { identities, passphrase, legacyPassphrases = [] }: AgeSecrets,
+): Promise<DiskFile> {
   const begin = Buffer.alloc(Math.min(headerBytesMax, file.size()));
   file.read(begin, 0);
   const mac = begin.indexOf('\n--- ');
@@ -157,7 +173,8 @@ export async function openAgeFile(file: DiskFile, { identities, passphrase, lega
   const header = begin.subarray(0, end + 1);
   const decrypter = new Decrypter();
   for (const identity of identities) decrypter.addIdentity(identity);
-  if (passphrase !== undefined) for (const one of [passphrase, ...legacyPassphrases]) decrypter.addIdentity(new AgePassphraseIdentity(one));
+  if (passphrase !== undefined)
+    for (const one of [passphrase, ...legacyPassphrases]) decrypter.addIdentity(new AgePassphraseIdentity(one));
   let fileKey: Uint8Array;
   try {
     fileKey = await decrypter.decryptHeader(Uint8Array.from(header));
@@ -172,7 +189,11 @@ export async function openAgeFile(file: DiskFile, { identities, passphrase, lega
   }
   const nonce = Buffer.alloc(nonceBytes);
   file.read(nonce, header.length);
-  return new DecryptingChunkedFile(file, { from: header.length + nonceBytes, chunkBytes, cipher: createChunkCipher(fileKey, nonce) });
+  return new DecryptingChunkedFile(file, {
+    from: header.length + nonceBytes,
+    chunkBytes,
+    cipher: createChunkCipher(fileKey, nonce),
+  });
 }
 
 async function passphraseDecryptsAge(file: DiskFile, passphrase: string): Promise<boolean> {
@@ -192,6 +213,8 @@ export async function ageIdentityToRecipient(identity: string): Promise<string> 
   } catch (error) {
     if (/^(AGE-PLUGIN-|-----BEGIN )/.test(identity))
       throw new BackupError('keys of SSH and of plugins open no backup here', '`age --decrypt -i FILE` may open it');
-    throw new BackupError('this is no identity of age', 'it begins with AGE-SECRET-KEY-, and age-keygen makes one', { cause: error });
+    throw new BackupError('this is no identity of age', 'it begins with AGE-SECRET-KEY-, and age-keygen makes one', {
+      cause: error,
+    });
   }
 }

@@ -40,7 +40,9 @@ export class AgePassphraseRecipient implements Recipient {
 
   async wrapFileKey(fileKey: Uint8Array): Promise<Stanza[]> {
     const salt = randomBytes(saltBytes);
-    const c = createCipheriv(algorithm, await deriveScryptKey(this.#passphrase, salt, this.#workFactor), noNonce, { authTagLength: tagBytes });
+    const c = createCipheriv(algorithm, await deriveScryptKey(this.#passphrase, salt, this.#workFactor), noNonce, {
+      authTagLength: tagBytes,
+    });
     const body = Uint8Array.from(Buffer.concat([c.update(fileKey), c.final(), c.getAuthTag()]));
     return [new Stanza(['scrypt', base64Unpadded(salt), String(this.#workFactor)], body)];
   }
@@ -61,7 +63,13 @@ export class AgePassphraseIdentity implements Identity {
     const [kind, salt = '', factor = ''] = stanza?.args ?? [];
     // The format allows no other recipient beside a passphrase. So everyone who can decrypt the
     // file knows that someone with the passphrase made it.
-    if (stanza === undefined || stanzas.length !== 1 || kind !== 'scrypt' || stanza.body.length !== fileKeyBytes + tagBytes) return null;
+    if (
+      stanza === undefined ||
+      stanzas.length !== 1 ||
+      kind !== 'scrypt' ||
+      stanza.body.length !== fileKeyBytes + tagBytes
+    )
+      return null;
     if (!/^[1-9]\d?$/.test(factor) || Number(factor) > workFactorMax)
       throw new Error(`its work factor is ${factor}, and ${workFactorMax} the limit`);
     const key = await deriveScryptKey(this.#passphrase, Buffer.from(salt, 'base64'), Number(factor));

@@ -99,7 +99,8 @@ export class DecryptingChunkedFile implements DiskFile {
     this.#chunks = Math.ceil(body / (layout.chunkBytes + tagBytes));
     this.#bytes = body - this.#chunks * tagBytes;
     // An empty chunk is valid only if it is the only one.
-    if (this.#chunks <= 0 || (this.#chunks > 1 && this.#bytes <= (this.#chunks - 1) * layout.chunkBytes)) throw this.#corruptionError(0);
+    if (this.#chunks <= 0 || (this.#chunks > 1 && this.#bytes <= (this.#chunks - 1) * layout.chunkBytes))
+      throw this.#corruptionError(0);
     // Decrypt the last chunk now: this fails if the file was truncated.
     this.#chunk(this.#chunks - 1);
   }

@@ -46,13 +46,18 @@ export class BackupSecretKey implements BackupEncryption {
     while (end > 0 && (text[end - 1] === 10 || text[end - 1] === 13)) end--;
     const hint = 'make one with: openssl rand -hex 32';
     if (end < keyBytesMin) throw new BackupError(`the key has ${end} bytes, and needs ${keyBytesMin} at least`, hint);
-    if (end > keyBytesMax) throw new BackupError(`the key has more than ${keyBytesMax} bytes: is this the right file?`, hint);
+    if (end > keyBytesMax)
+      throw new BackupError(`the key has more than ${keyBytesMax} bytes: is this the right file?`, hint);
     this.#secret = Uint8Array.from(text.subarray(0, end));
     this.id = this.#derive(Buffer.alloc(0), 'tsetcd backup key id', saltAt - keyIdAt).toString('hex');
   }
 
   async begin(): Promise<BackupEncryptor> {
-    return { note: { keyId: this.id }, writer: (out) => new SecretKeyEncryptingWriter(this, out), reader: (file) => this.open(file) };
+    return {
+      note: { keyId: this.id },
+      writer: (out) => new SecretKeyEncryptingWriter(this, out),
+      reader: (file) => this.open(file),
+    };
   }
 
   open(file: DiskFile): SecretKeyDecryptingFile {
@@ -113,7 +118,8 @@ export class SecretKeyDecryptingFile extends DecryptingChunkedFile {
     const header = readHeader(file);
     if (header === undefined) throw new BackupError(`${file.path} is not an encrypted backup`);
     const id = header.toString('hex', keyIdAt, saltAt);
-    if (id !== key.id) throw new BackupError(`${file.path} was encrypted with the key ${id}, and this one is ${key.id}`);
+    if (id !== key.id)
+      throw new BackupError(`${file.path} was encrypted with the key ${id}, and this one is ${key.id}`);
     const power = header[9] as number;
     if (header[8] !== formatVersion || power < 12 || power > 24)
       throw new BackupError(`${file.path} has a format that this version does not know`, 'use a newer tsetcd');

@@ -62,7 +62,8 @@ export class DecryptionKeyRing {
       );
     }
     if (keyId !== ageKeyId) {
-      if (key === undefined) throw new BackupError(`${name} is encrypted`, 'give --encryption-key-file or --encryption-key-command');
+      if (key === undefined)
+        throw new BackupError(`${name} is encrypted`, 'give --encryption-key-file or --encryption-key-command');
       if (this.#keyWithId(keyId) === undefined)
         throw new BackupError(`${name} was encrypted with the key ${keyId}, and this one is ${key.id}`);
       return;
@@ -70,7 +71,8 @@ export class DecryptionKeyRing {
     // An entry that was made again does not list the recipients.
     if (recipients === undefined && !this.#empty) return;
     if (recipients?.length === 0) {
-      if (passphrase === undefined) throw new BackupError(`${name} is encrypted with a passphrase`, 'give --passphrase-file');
+      if (passphrase === undefined)
+        throw new BackupError(`${name} is encrypted with a passphrase`, 'give --passphrase-file');
     } else if (recipients === undefined || !recipients.some((one) => this.#recipients.includes(one)))
       throw new BackupError(
         `${name} is encrypted${recipients === undefined ? '' : ` for ${recipients.join(', ')}`}`,

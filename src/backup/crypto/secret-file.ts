@@ -19,7 +19,9 @@ export function parsePassphrase(file: Buffer): string | undefined {
 export function passphraseCandidates(file: Buffer): string[] {
   const text = parsePassphrase(file);
   const files = [file, ...(text ? windowsEncodings(text) : [])];
-  return [...new Set([text ?? '', ...files.map((one) => withoutLineEnd(one.toString('utf8')))])].filter((one) => one !== '');
+  return [...new Set([text ?? '', ...files.map((one) => withoutLineEnd(one.toString('utf8')))])].filter(
+    (one) => one !== '',
+  );
 }
 
 /** The key for new backups. A key may be binary, so only a file of ASCII text is converted. */
@@ -35,4 +37,7 @@ export function encryptionKeyCandidates(file: Buffer): Buffer[] {
 }
 
 /** A line as Notepad and PowerShell's `>` save it. */
-const windowsEncodings = (line: string): Buffer[] => [Buffer.from(`\ufeff${line}`, 'utf8'), Buffer.from(`\ufeff${line}\r\n`, 'utf16le')];
+const windowsEncodings = (line: string): Buffer[] => [
+  Buffer.from(`\ufeff${line}`, 'utf8'),
+  Buffer.from(`\ufeff${line}\r\n`, 'utf16le'),
+];

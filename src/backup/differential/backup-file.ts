@@ -101,13 +101,20 @@ const openStoredFile = async (place: BackupStorage, { name }: Pick<Manifest, 'na
   withDisplayPath(await place.open(name), `${place.name}/${name}`);
 
 /** Adds the whole backup, if a decrypted file needs one. @throws BackupError if that is not there */
-export async function attachFullBackup(place: BackupStorage, file: DiskFile, keys: DecryptionKeyRing, last?: FullBackupCache): Promise<DecryptedBackup> {
+export async function attachFullBackup(
+  place: BackupStorage,
+  file: DiskFile,
+  keys: DecryptionKeyRing,
+  last?: FullBackupCache,
+): Promise<DecryptedBackup> {
   const difference = DifferentialBackup.in(file);
   if (difference === undefined) return file;
   const { since } = difference;
   const found = await place.stat(since.name);
   if (found?.bytes !== since.bytes)
-    throw new BackupError(`${file.path} needs ${since.name}, which is ${found === undefined ? 'missing' : 'another file than it was'}`);
+    throw new BackupError(
+      `${file.path} needs ${since.name}, which is ${found === undefined ? 'missing' : 'another file than it was'}`,
+    );
   const open = async (): Promise<DiskFile> => openFullBackup(place, since, keys, since.sha256);
   const whole = await (last?.open(since, open) ?? open());
   const close = (): void => {
@@ -123,7 +130,12 @@ export async function attachFullBackup(place: BackupStorage, file: DiskFile, key
  * somebody may have put in its place
  * @throws BackupError
  */
-async function openFullBackup(place: BackupStorage, entry: Pick<Manifest, 'name' | 'keyId' | 'recipients'>, keys: DecryptionKeyRing, sha256: string): Promise<DiskFile> {
+async function openFullBackup(
+  place: BackupStorage,
+  entry: Pick<Manifest, 'name' | 'keyId' | 'recipients'>,
+  keys: DecryptionKeyRing,
+  sha256: string,
+): Promise<DiskFile> {
   const file = await openStoredFile(place, entry);
   try {
     if (entry.keyId !== undefined && (await hashBackupFile(file)).sha256 !== sha256)
@@ -136,13 +148,18 @@ async function openFullBackup(place: BackupStorage, entry: Pick<Manifest, 'name'
 }
 
 /** The content of a backup, given that of its file. */
-export const mergeBackupContent = ({ difference }: DecryptedBackup, snapshot: StoreContent): StoreContent => difference?.over(snapshot) ?? snapshot;
+export const mergeBackupContent = ({ difference }: DecryptedBackup, snapshot: StoreContent): StoreContent =>
+  difference?.over(snapshot) ?? snapshot;
 
 /**
  * Reads a whole backup as a restore would. @param see  is called with all rows and entries
  * @throws OfflineToolError, BackupError
  */
-export async function verifyBackupContent({ offline, tool }: Tools, file: DecryptedBackup, see?: ContentVisitor): Promise<{ readonly revision: number }> {
+export async function verifyBackupContent(
+  { offline, tool }: Tools,
+  file: DecryptedBackup,
+  see?: ContentVisitor,
+): Promise<{ readonly revision: number }> {
   const { difference } = file;
   if (difference === undefined) return offline.checkSnapshotRestorable(tool, file, see);
   await offline.checkSnapshotRestorable(tool, difference.snapshot);
@@ -158,7 +175,8 @@ export async function verifyBackupContent({ offline, tool }: Tools, file: Decryp
  */
 export async function verifyAgainstManifest({ stored }: OpenedBackup, { sha256, isAltered }: Manifest): Promise<void> {
   // The checksum in an altered entry may be wrong.
-  if (isAltered !== true && (await hashBackupFile(stored)).sha256 !== sha256) throw new ManifestMismatchError(checksumMismatchText);
+  if (isAltered !== true && (await hashBackupFile(stored)).sha256 !== sha256)
+    throw new ManifestMismatchError(checksumMismatchText);
 }
 
 /**
@@ -166,22 +184,32 @@ export async function verifyAgainstManifest({ stored }: OpenedBackup, { sha256, 
  * checked encrypted ones. @throws BackupError
  */
 async function verifyFullBackupChecksum(whole: DiskFile, { since }: DifferentialBackup): Promise<void> {
-  if (since.keyId === undefined && (await hashBackupFile(whole)).sha256 !== since.sha256) throw new BackupError(checksumMismatchText);
+  if (since.keyId === undefined && (await hashBackupFile(whole)).sha256 !== since.sha256)
+    throw new BackupError(checksumMismatchText);
 }
 
 /** Names the whole backup in the errors that reading it causes. @throws FullBackupCorruptError */
-async function withFullBackupErrors<T>({ OfflineToolError }: Tools['offline'], { since }: DifferentialBackup, read: () => Promise<T>): Promise<T> {
+async function withFullBackupErrors<T>(
+  { OfflineToolError }: Tools['offline'],
+  { since }: DifferentialBackup,
+  read: () => Promise<T>,
+): Promise<T> {
   try {
     return await read();
   } catch (error) {
     if (!(error instanceof OfflineToolError || error instanceof BackupError)) throw error;
-    throw new FullBackupCorruptError(`it needs ${since.name}, which is damaged: ${error.message}`, undefined, { cause: error });
+    throw new FullBackupCorruptError(`it needs ${since.name}, which is damaged: ${error.message}`, undefined, {
+      cause: error,
+    });
   }
 }
 
 /** Reads a whole backup. @returns its rows, packed. @throws TooManyRetainedRowsError, OfflineError */
 async function readPackedRows({ offline, tool }: Tools, whole: DiskFile): Promise<Uint8Array> {
   const rows = new RetainedRowSet();
-  await offline.checkSnapshotRestorable(tool, whole, { addRow: ({ main, sub }) => rows.addRow(main, sub), addEntry: () => undefined });
+  await offline.checkSnapshotRestorable(tool, whole, {
+    addRow: ({ main, sub }) => rows.addRow(main, sub),
+    addEntry: () => undefined,
+  });
   return rows.pack();
 }

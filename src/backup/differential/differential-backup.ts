@@ -88,7 +88,8 @@ export class DifferentialBackup {
   static in(file: DiskFile): DifferentialBackup | undefined {
     const header = Buffer.alloc(headerBytes);
     if (file.read(header, 0) < headerBytes || !header.subarray(0, magic.length).equals(magic)) return undefined;
-    if (header[8] !== formatVersion) throw new BackupError(`${file.path} was written by a newer version`, 'use a newer tsetcd');
+    if (header[8] !== formatVersion)
+      throw new BackupError(`${file.path} was written by a newer version`, 'use a newer tsetcd');
     const bytes = header.readUInt32LE(12);
     if (bytes > headBytesMax) throw corruptFileError(file);
     const head = parseHeader(readBytes(file, headerBytes, bytes));
@@ -114,7 +115,8 @@ export class DifferentialBackup {
    */
   checkRows(all: Uint8Array): void {
     const kept = new RetainedRowReader(this.#kept, this.snapshot.path);
-    for (const row = new RetainedRowReader(all, this.since.name); row.main !== Infinity; row.next()) this.#isKept(row, kept);
+    for (const row = new RetainedRowReader(all, this.since.name); row.main !== Infinity; row.next())
+      this.#isKept(row, kept);
     if (kept.main !== Infinity) throw this.#missingRowError(kept);
   }
 
@@ -138,7 +140,8 @@ export class DifferentialBackup {
   }
 
   #isKept({ main, sub }: Revision, kept: RetainedRowReader): boolean {
-    if (main > this.since.revision) throw new BackupError(`${this.since.name} goes further than revision ${this.since.revision}`);
+    if (main > this.since.revision)
+      throw new BackupError(`${this.since.name} goes further than revision ${this.since.revision}`);
     if (main >= this.#compacted) return true;
     if (main > kept.main || (main === kept.main && sub > kept.sub)) throw this.#missingRowError(kept);
     if (main !== kept.main || sub !== kept.sub) return false;
@@ -155,14 +158,16 @@ function parseHeader(text: Buffer): DifferentialHeader | undefined {
   try {
     const head = Object(JSON.parse(text.toString('utf8'))) as DifferentialHeader;
     const { name, bytes, sha256, revision } = Object(head.since) as FullBackupRef;
-    const isSound = [bytes, revision, head.compacted, head.keptBytes].every(Number.isSafeInteger) && typeof sha256 === 'string';
+    const isSound =
+      [bytes, revision, head.compacted, head.keptBytes].every(Number.isSafeInteger) && typeof sha256 === 'string';
     return isSound && parseBackupFileName(name)?.kind === 'db' ? head : undefined;
   } catch {
     return undefined;
   }
 }
 
-const corruptFileError = (file: DiskFile): BackupError => new BackupError(`${file.path} was altered, damaged or cut short`);
+const corruptFileError = (file: DiskFile): BackupError =>
+  new BackupError(`${file.path} was altered, damaged or cut short`);
 
 function readBytes(file: DiskFile, from: number, length: number): Buffer {
   if (!(length >= 0 && from + length <= file.size())) throw corruptFileError(file);

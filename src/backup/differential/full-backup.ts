@@ -9,7 +9,16 @@
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { ageKeyId } from '../crypto/age-file.ts';
 import { BackupError, describeStorageError } from '../backup-error.ts';
-import { type BackupCatalog, type Manifest, manifestFileName, parseManifest, parseBackupFileName, readBackupCatalog, heartbeatFileName, timeFromBackupId } from '../catalog.ts';
+import {
+  type BackupCatalog,
+  type Manifest,
+  manifestFileName,
+  parseManifest,
+  parseBackupFileName,
+  readBackupCatalog,
+  heartbeatFileName,
+  timeFromBackupId,
+} from '../catalog.ts';
 import type { BackupEncryptor } from '../crypto/encryption.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import type { BackupRunHeartbeat } from '../run-heartbeat.ts';
@@ -32,17 +41,26 @@ export interface ChooseFullBackupOptions {
 }
 
 /** Keys as text: the backups that need one another must open with the same ones. */
-const formatKeyIds = (of: Partial<BackupEncryptor['note']> | undefined): string => JSON.stringify([of?.keyId, of?.recipients]);
+const formatKeyIds = (of: Partial<BackupEncryptor['note']> | undefined): string =>
+  JSON.stringify([of?.keyId, of?.recipients]);
 
 /** Undefined if the next backup should be whole. */
-export function chooseBaseFullBackup({ entries }: BackupCatalog, { clusterId, nowMs, everyMs, note }: ChooseFullBackupOptions): Manifest | undefined {
+export function chooseBaseFullBackup(
+  { entries }: BackupCatalog,
+  { clusterId, nowMs, everyMs, note }: ChooseFullBackupOptions,
+): Manifest | undefined {
   // Whether it is the same passphrase is not known without reading the whole backup.
   if (note?.keyId === ageKeyId && (note.recipients ?? []).length === 0) return undefined;
-  const mayBe = (e: Manifest): boolean => e.clusterId === clusterId && e.corrupt !== true && formatKeyIds(e) === formatKeyIds(note);
+  const mayBe = (e: Manifest): boolean =>
+    e.clusterId === clusterId && e.corrupt !== true && formatKeyIds(e) === formatKeyIds(note);
   // A time that has not come yet says nothing.
   const last = entries.find((e) => mayBe(e) && e.timeMs <= nowMs);
   const whole = last?.since === undefined ? last : entries.find((e) => e.name === last.since);
-  if (last === undefined || whole?.trace === undefined || nowMs - whole.timeMs >= everyMs - Math.min(earlyMsMax, everyMs / 10))
+  if (
+    last === undefined ||
+    whole?.trace === undefined ||
+    nowMs - whole.timeMs >= everyMs - Math.min(earlyMsMax, everyMs / 10)
+  )
     return undefined;
   // From a wrong revision on, the difference would lack rows, and with a wrong checksum it could not
   // be restored. Entries of early versions show only the first.
@@ -51,12 +69,18 @@ export function chooseBaseFullBackup({ entries }: BackupCatalog, { clusterId, no
 }
 
 /** Like `chooseBaseFullBackup`; the backup stays until the run has ended. */
-export async function pinBaseFullBackup(place: BackupStorage, hold: BackupRunHeartbeat, options: ChooseFullBackupOptions): Promise<Manifest | undefined> {
+export async function pinBaseFullBackup(
+  place: BackupStorage,
+  hold: BackupRunHeartbeat,
+  options: ChooseFullBackupOptions,
+): Promise<Manifest | undefined> {
   const whole = chooseBaseFullBackup(await readBackupCatalog(place), options);
   if (whole === undefined) return undefined;
   await hold.need(whole.name);
   const stem = parseBackupFileName(whole.name)?.stem ?? '';
-  const isGoing = (await place.read(heartbeatFileName(stem))) !== undefined && !(await isBackupRunComplete(place, heartbeatFileName(stem)));
+  const isGoing =
+    (await place.read(heartbeatFileName(stem))) !== undefined &&
+    !(await isBackupRunComplete(place, heartbeatFileName(stem)));
   return isGoing || (await place.stat(manifestFileName(stem))) === undefined ? undefined : whole;
 }
 
@@ -77,11 +101,13 @@ export function filterRemovableBackups(
   const listed = new Set(entries.map((e) => e.name));
   // A backup without an entry does not say what it needs: it may be any whole one before it.
   const lone = files.filter(({ name }) => parseBackupFileName(name)?.kind === 'db' && !listed.has(name));
-  const mayNeed = (e: Manifest): StorageFileInfo | undefined => lone.find(({ name }) => timeFromBackupId(e.name) <= timeFromBackupId(name));
+  const mayNeed = (e: Manifest): StorageFileInfo | undefined =>
+    lone.find(({ name }) => timeFromBackupId(e.name) <= timeFromBackupId(name));
   const held = gone.filter((e) => e.since === undefined && !needed.has(e.name) && mayNeed(e) !== undefined);
   for (const e of held) needed.add(e.name);
   const [first] = held;
-  if (first !== undefined) tell(`kept ${pluralizeCount(held.length, 'old backup')}: ${mayNeed(first)?.name} may need one of them\n`);
+  if (first !== undefined)
+    tell(`kept ${pluralizeCount(held.length, 'old backup')}: ${mayNeed(first)?.name} may need one of them\n`);
   const free = gone.filter((e) => !needed.has(e.name));
   return [...free.filter((e) => e.since !== undefined), ...free.filter((e) => e.since === undefined)];
 }
@@ -91,7 +117,11 @@ export function filterRemovableBackups(
  * sign of its removal was written.
  * @param known  the entries that were there when the removal was decided
  */
-export async function isFullBackupNeeded(place: BackupStorage, { name }: Manifest, known: readonly Manifest[]): Promise<boolean> {
+export async function isFullBackupNeeded(
+  place: BackupStorage,
+  { name }: Manifest,
+  known: readonly Manifest[],
+): Promise<boolean> {
   const before = new Set(known.map((e) => manifestFileName(parseBackupFileName(e.name)?.stem ?? '')));
   for (const file of await place.list()) {
     const { stem = '', kind } = parseBackupFileName(file.name) ?? {};
@@ -100,7 +130,12 @@ export async function isFullBackupNeeded(place: BackupStorage, { name }: Manifes
       const text = await place.read(file.name);
       // A run that has just ended may have listed its backup after the files.
       if (text === undefined) return true;
-      if (kind === 'run' ? Buffer.from(text).toString('latin1').includes(name) : parseManifest(file.name, text).since === name) return true;
+      if (
+        kind === 'run'
+          ? Buffer.from(text).toString('latin1').includes(name)
+          : parseManifest(file.name, text).since === name
+      )
+        return true;
     } catch (error) {
       // Whatever cannot be understood was left out of the decision, too.
       if (!(error instanceof BackupError)) describeStorageError(error);

@@ -85,7 +85,10 @@ export class RetainedRowSet {
     const bits = (this.#mainMax + 1) * (this.#subMax + 1);
     if (bits <= Math.min(bitsMax, this.#count * bitsPerRowMax)) this.#eachByBits(bits, take);
     else this.#eachSorted(take);
-    return deflateRawSync(Buffer.concat([...parts, part.subarray(0, at)]), { level: compressionLevel, chunkSize: packedBytes });
+    return deflateRawSync(Buffer.concat([...parts, part.subarray(0, at)]), {
+      level: compressionLevel,
+      chunkSize: packedBytes,
+    });
   }
 
   #eachSorted(take: RowCallback): void {

@@ -18,7 +18,11 @@ const attemptsMax = 3;
 export async function takeDifferentialBackup(
   inv: CommandInvocation,
   client: Client,
-  { since, write, stop }: { readonly since: FullBackupRef; readonly write: (bytes: Uint8Array) => void; readonly stop: AbortSignal },
+  {
+    since,
+    write,
+    stop,
+  }: { readonly since: FullBackupRef; readonly write: (bytes: Uint8Array) => void; readonly stop: AbortSignal },
 ): Promise<boolean> {
   // An empty store is at revision 1, without a row.
   const revision = Math.max(1, since.revision);

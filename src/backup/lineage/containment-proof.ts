@@ -93,7 +93,8 @@ export class ContainedBackupSet {
 }
 
 /** Whether a backup's own entry lists another one as contained. */
-export const manifestListsAsContained = (backup: ContainmentProofFields, other: ContainmentProofFields): boolean => parseContainedIds(backup).includes(idOf(other));
+export const manifestListsAsContained = (backup: ContainmentProofFields, other: ContainmentProofFields): boolean =>
+  parseContainedIds(backup).includes(idOf(other));
 
 /**
  * Returns the `contains` fields of a new entry.
@@ -101,7 +102,9 @@ export const manifestListsAsContained = (backup: ContainmentProofFields, other: 
  * @param listed  all backups in the place, sorted from newest to oldest
  * @param since  the whole backup that the new one continues
  */
-export function buildContainmentFields<T extends ContainmentProofFields & { readonly name: string; readonly since?: string }>(
+export function buildContainmentFields<
+  T extends ContainmentProofFields & { readonly name: string; readonly since?: string },
+>(
   found: readonly ContainmentProofFields[],
   listed: readonly T[],
   since?: string,

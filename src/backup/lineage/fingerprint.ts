@@ -48,24 +48,40 @@ export interface StorePosition {
 }
 
 /** Equal for backups that continue one another. */
-export function backupHistoryId({ clusterId, history = '' }: Pick<FingerprintedBackup, 'clusterId' | 'history'>): string {
+export function backupHistoryId({
+  clusterId,
+  history = '',
+}: Pick<FingerprintedBackup, 'clusterId' | 'history'>): string {
   return `${clusterId} ${history}`;
 }
 
 export function isFingerprint(o: unknown): o is Fingerprint {
   const { term, index, compacted, tail, content = '' } = Object(o) as Partial<Record<keyof Fingerprint, unknown>>;
-  return [term, index, compacted].every(Number.isSafeInteger) && typeof tail === 'string' && typeof content === 'string';
+  return (
+    [term, index, compacted].every(Number.isSafeInteger) && typeof tail === 'string' && typeof content === 'string'
+  );
 }
 
 /** The revision at which the trace was taken: that of the newest row, or of a later compaction. */
-export const fingerprintRevision = ({ tail, compacted }: Fingerprint): number => Math.max(1, compacted, parseInt(tail.split(',').at(-1) || '0', 16));
+export const fingerprintRevision = ({ tail, compacted }: Fingerprint): number =>
+  Math.max(1, compacted, parseInt(tail.split(',').at(-1) || '0', 16));
 
 /**
  * Whether one store can have been first at one position and later at the other. Besides term and
  * revision, the number of raft entries without a revision only grows; a restore resets it.
  */
-export function canPositionPrecede({ trace: a, ...before }: StorePosition, { trace: b, ...after }: StorePosition): boolean {
-  if (a === undefined || b === undefined || a.term > b.term || a.compacted > b.compacted || before.revision > after.revision) return false;
+export function canPositionPrecede(
+  { trace: a, ...before }: StorePosition,
+  { trace: b, ...after }: StorePosition,
+): boolean {
+  if (
+    a === undefined ||
+    b === undefined ||
+    a.term > b.term ||
+    a.compacted > b.compacted ||
+    before.revision > after.revision
+  )
+    return false;
   // An empty store is at revision 1.
   return a.index - Math.max(1, before.revision) <= b.index - Math.max(1, after.revision);
 }
@@ -134,7 +150,9 @@ export class Fingerprinter {
    */
   contained(): FingerprintedBackup[] {
     const byContent = this.#content.contained;
-    return this.#earlier.filter((one) => (one.unmarked !== true && this.#foundMarkers.has(one.mark ?? '')) || byContent.has(one));
+    return this.#earlier.filter(
+      (one) => (one.unmarked !== true && this.#foundMarkers.has(one.mark ?? '')) || byContent.has(one),
+    );
   }
 
   /** The CORRUPT alarm names a member, but a snapshot does not say which member it is from. */
@@ -171,7 +189,8 @@ export class Fingerprinter {
         if (!isBefore(one)) return canPositionPrecede(here, one);
         // A mark that is missing after an election shows that the cluster has lost that backup's
         // writes. Within one term nothing is lost: this snapshot was taken just before the grant.
-        const isLost = one.trace.index > proven.trace.index && one.unmarked !== true && one.trace.term !== here.trace.term;
+        const isLost =
+          one.trace.index > proven.trace.index && one.unmarked !== true && one.trace.term !== here.trace.term;
         return canPositionPrecede(one, here) && !isLost;
       });
     return this.contained()

@@ -40,7 +40,8 @@ export interface BackupHistoryOptions {
   tell(line: string): void;
 }
 
-type HistoryMatch = Pick<Manifest, 'revision' | 'history' | 'contains' | 'containsNeeded' | 'trace'> & Required<Pick<BackupResult, 'marksServed'>>;
+type HistoryMatch = Pick<Manifest, 'revision' | 'history' | 'contains' | 'containsNeeded' | 'trace'> &
+  Required<Pick<BackupResult, 'marksServed'>>;
 
 /** Reads a whole snapshot. @throws errors of `check`; NotContinued */
 export async function identifyBackupHistory(snapshot: DiskFile, options: BackupHistoryOptions): Promise<HistoryMatch> {
@@ -59,20 +60,29 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
     );
   const proven = tracer.contained().filter((e) => !corrupt || e.corrupt === true);
   // Without a mark of its own, this backup leaves the earlier marks as the next one's proof.
-  const proof = { ...buildContainmentFields(proven, entries, since?.name), marksServed: corrupt || unmarked ? [] : tracer.foundMarkerLeases };
+  const proof = {
+    ...buildContainmentFields(proven, entries, since?.name),
+    marksServed: corrupt || unmarked ? [] : tracer.foundMarkerLeases,
+  };
   const nearest = tracer.findPredecessor(revision);
   const isLost = entries.some(
-    (e) => e.line !== undefined && lostLines?.has(e.line) === true && nearest !== undefined && backupHistoryId(e) === backupHistoryId(nearest),
+    (e) =>
+      e.line !== undefined &&
+      lostLines?.has(e.line) === true &&
+      nearest !== undefined &&
+      backupHistoryId(e) === backupHistoryId(nearest),
   );
   const from = isLost ? undefined : nearest;
   if (since !== undefined) {
     const contained = new ContainedBackupSet(entries);
     contained.addContentOf(proof);
-    if (!contained.has(since) || from === undefined || backupHistoryId(from) !== backupHistoryId(since)) throw new BaseMismatch(since);
+    if (!contained.has(since) || from === undefined || backupHistoryId(from) !== backupHistoryId(since))
+      throw new BaseMismatch(since);
   }
   // If the earlier backup has no history id, the new one has none either. Early versions wrote no
   // id.
-  if (from !== undefined) return { revision, ...(from.history === undefined ? {} : { history: from.history }), ...proof, trace };
+  if (from !== undefined)
+    return { revision, ...(from.history === undefined ? {} : { history: from.history }), ...proof, trace };
   const [last] = known;
   // The data of a corrupt member says nothing about the history of the cluster.
   if (last !== undefined && !corrupt) {
@@ -89,7 +99,10 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
  * If no entry has a trace, because other versions wrote them, reads the backup with the highest
  * revision again to create one.
  */
-async function fingerprintLegacyBackup(entries: readonly Manifest[], { place, key, check, tell }: BackupHistoryOptions): Promise<(FingerprintedBackup & Manifest)[]> {
+async function fingerprintLegacyBackup(
+  entries: readonly Manifest[],
+  { place, key, check, tell }: BackupHistoryOptions,
+): Promise<(FingerprintedBackup & Manifest)[]> {
   const [furthest] = [...entries].sort((a, b) => b.revision - a.revision);
   if (furthest === undefined) return [];
   try {

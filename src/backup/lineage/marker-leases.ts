@@ -36,7 +36,10 @@ export async function grantMarker(client: Client, lease: bigint, term: number, t
  * in the whole cluster, and a backup must never cause that. Members before 3.6 do not report their
  * quota.
  */
-export function hasQuotaForMarkerLease({ dbSize, dbSizeQuota }: Pick<StatusResponse, 'dbSize' | 'dbSizeQuota'>): boolean {
+export function hasQuotaForMarkerLease({
+  dbSize,
+  dbSizeQuota,
+}: Pick<StatusResponse, 'dbSize' | 'dbSizeQuota'>): boolean {
   return dbSizeQuota <= 0 || dbSize + headroomBytes < dbSizeQuota;
 }
 

@@ -14,7 +14,11 @@ export const segmentNameResolutionMs = 1000;
  * before the moment decides, so a clock that was wrong for a while does not matter.
  * @param way  consecutive pieces after the backup
  */
-export function indexOfSegmentAfterTime(way: readonly ParsedSegmentName[], { timeMs: sinceMs }: Manifest, atMs: number): number {
+export function indexOfSegmentAfterTime(
+  way: readonly ParsedSegmentName[],
+  { timeMs: sinceMs }: Manifest,
+  atMs: number,
+): number {
   const last = way.findLastIndex(({ timeMs }) => timeMs <= atMs && timeMs > sinceMs - segmentNameResolutionMs);
   return way.findIndex(({ timeMs }, i) => i > last && timeMs > atMs);
 }
@@ -23,7 +27,11 @@ export function indexOfSegmentAfterTime(way: readonly ParsedSegmentName[], { tim
  * The pieces of a line that follow a backup without a gap, in order.
  * @param inexact  see `contiguousSegmentsAfter`
  */
-export const segmentsAfter = (entry: Manifest, pieces: readonly ParsedSegmentName[], inexact?: ReadonlySet<string>): ParsedSegmentName[] =>
+export const segmentsAfter = (
+  entry: Manifest,
+  pieces: readonly ParsedSegmentName[],
+  inexact?: ReadonlySet<string>,
+): ParsedSegmentName[] =>
   contiguousSegmentsAfter(pieces, backupRevision(entry), entry.timeMs - segmentNameResolutionMs, inexact);
 
 /**
@@ -33,7 +41,11 @@ export const segmentsAfter = (entry: Manifest, pieces: readonly ParsedSegmentNam
  * @param reached  the last revision that can be reached
  * @param bases  bases of the line, sorted by revision
  */
-export function findSegmentAfterGap(pieces: readonly ParsedSegmentName[], reached: number, bases: readonly Manifest[]): ParsedSegmentName | undefined {
+export function findSegmentAfterGap(
+  pieces: readonly ParsedSegmentName[],
+  reached: number,
+  bases: readonly Manifest[],
+): ParsedSegmentName | undefined {
   const next = pieces.find(({ from }) => from > reached + 1);
   const later = bases.find((base) => backupRevision(base) > reached);
   return next === undefined || (later !== undefined && next.from > backupRevision(later)) ? undefined : next;

@@ -13,12 +13,14 @@ const shardCount = 64;
 export function compactStoreContent(store: StoreContent, revision: number): StoreContent {
   const meta = [...store.walk('meta')];
   const isCompaction = ([key]: [Uint8Array, Uint8Array]): boolean => compactionKeys.includes(utf8Text(key));
-  if (revision <= Math.max(1, ...meta.filter(isCompaction).map(([, value]) => parseRevisionKey(value)?.main ?? 0))) return store;
+  if (revision <= Math.max(1, ...meta.filter(isCompaction).map(([, value]) => parseRevisionKey(value)?.main ?? 0)))
+    return store;
   const compactedMeta = [
     ...meta.filter((entry) => !isCompaction(entry)),
     ...compactionKeys.map((key): [Uint8Array, Uint8Array] => [utf8Bytes(key), encodeRevisionKey(revision, 0)]),
   ].sort(([a], [b]) => Buffer.compare(a, b));
-  const entries = (bucket: BucketName): [Uint8Array, Uint8Array][] => (bucket === 'meta' ? compactedMeta : store.entries(bucket));
+  const entries = (bucket: BucketName): [Uint8Array, Uint8Array][] =>
+    bucket === 'meta' ? compactedMeta : store.entries(bucket);
   let survivors: Float64Array | undefined;
   return {
     path: store.path,

@@ -5,7 +5,13 @@ import type { DecryptionKeyRing } from '../crypto/key-ring.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { backupContainsRevision } from './restore-planner.ts';
 import { groupSegmentsByChain } from '../continuous/chain.ts';
-import { BackupChangeLog, type LateRecordedChanges, type ReplayTarget, SegmentCorruptError, SegmentRemovedError } from './replayed-store.ts';
+import {
+  BackupChangeLog,
+  type LateRecordedChanges,
+  type ReplayTarget,
+  SegmentCorruptError,
+  SegmentRemovedError,
+} from './replayed-store.ts';
 import type { ParsedSegmentName } from '../continuous/segment.ts';
 import { areSegmentsPruned, indexOfSegmentAfterTime, backupRevision, segmentsAfter } from './chain-path.ts';
 import type { SegmentScratchFile } from './scratch-file.ts';
@@ -15,7 +21,11 @@ import type { SegmentScratchFile } from './scratch-file.ts';
  * read.
  * @param way  consecutive pieces after the backup
  */
-function selectNeededSegments(way: readonly ParsedSegmentName[], entry: Manifest, { revision, atMs }: ReplayTarget): readonly ParsedSegmentName[] {
+function selectNeededSegments(
+  way: readonly ParsedSegmentName[],
+  entry: Manifest,
+  { revision, atMs }: ReplayTarget,
+): readonly ParsedSegmentName[] {
   if (revision !== undefined) return revision > entry.revision ? way.filter((piece) => piece.from <= revision) : [];
   if (atMs === undefined) return way;
   const next = indexOfSegmentAfterTime(way, entry, atMs);
@@ -42,7 +52,8 @@ function findUnreachableSegment(
   if (beyond === undefined || (atMs === undefined && later.length > 0)) return undefined;
   // Pieces that `--keep` removed are no gap: a later base contains their changes, and the next
   // piece continues from it.
-  const continues = beyond.from > reached + 1 && later.some((revision) => revision >= beyond.from - 1 && revision < beyond.to);
+  const continues =
+    beyond.from > reached + 1 && later.some((revision) => revision >= beyond.from - 1 && revision < beyond.to);
   return continues && areSegmentsPruned(entry, reached, others) ? undefined : beyond;
 }
 
@@ -105,7 +116,8 @@ export async function readChangesWithRelisting(
     try {
       return { changes: await readChangesToTarget(entry, { ...options, files }), files };
     } catch (error) {
-      if (!(error instanceof SegmentRemovedError || error instanceof SegmentsNotListedError) || attempt === listingsMax) throw error;
+      if (!(error instanceof SegmentRemovedError || error instanceof SegmentsNotListedError) || attempt === listingsMax)
+        throw error;
     }
 }
 
@@ -113,7 +125,10 @@ export async function readChangesWithRelisting(
  * Returns the changes to apply to a backup, or how much of the backup to leave out. @throws
  * BackupError if the wanted moment cannot be restored from it
  */
-export async function readChangesToTarget(entry: Manifest, { files, moment, ...rest }: ReadChangesOptions): Promise<BackupChangeLog> {
+export async function readChangesToTarget(
+  entry: Manifest,
+  { files, moment, ...rest }: ReadChangesOptions,
+): Promise<BackupChangeLog> {
   const { revision } = moment;
   const base = backupRevision(entry);
   if (revision !== undefined && revision < base && !backupContainsRevision(entry, revision))
@@ -135,12 +150,18 @@ export async function readChangesToTarget(entry: Manifest, { files, moment, ...r
     const reached = way.at(-1)?.to ?? base;
     const needed = selectNeededSegments(way, entry, moment);
     const further = way.slice(needed.length, needed.length + lookaheadSegmentsMax);
-    const changes = await BackupChangeLog.read({ ...rest, moment, base, sinceMs: entry.timeMs, pieces: needed, further, inexact }).catch(
-      (error: unknown) => {
-        if (error instanceof SegmentCorruptError) return error;
-        throw error;
-      },
-    );
+    const changes = await BackupChangeLog.read({
+      ...rest,
+      moment,
+      base,
+      sinceMs: entry.timeMs,
+      pieces: needed,
+      further,
+      inexact,
+    }).catch((error: unknown) => {
+      if (error instanceof SegmentCorruptError) return error;
+      throw error;
+    });
     if (changes instanceof SegmentCorruptError) {
       // Try again without this piece, since another run may have written the same changes.
       damaged.set(changes.piece, changes);

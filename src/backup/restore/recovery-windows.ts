@@ -19,7 +19,11 @@ export interface RecoveryWindow {
 }
 
 /** Sorted from oldest to newest. @param entries  entries of the catalogue */
-export async function findRecoveryWindows(place: BackupStorage, files: readonly StorageFileInfo[], entries: readonly Manifest[]): Promise<RecoveryWindow[]> {
+export async function findRecoveryWindows(
+  place: BackupStorage,
+  files: readonly StorageFileInfo[],
+  entries: readonly Manifest[],
+): Promise<RecoveryWindow[]> {
   const graph = new RestoreGraph(entries, files);
   const states = await readChainStates(place, files);
   const spans = graph.chains.flatMap((chain) => {
@@ -28,7 +32,15 @@ export async function findRecoveryWindows(place: BackupStorage, files: readonly 
     return graph.windows(chain).map(({ base, revision: to, timeMs }): RecoveryWindow => {
       const { fault, timeMs: endMs } = to === state.revision ? state : { fault: undefined, timeMs };
       const until = new Date(Math.max(base.timeMs, endMs)).toISOString();
-      return { clusterId: base.clusterId, line: chain.id, from: backupRevision(base), to, since: base.time, until, ...(fault && { fault }) };
+      return {
+        clusterId: base.clusterId,
+        line: chain.id,
+        from: backupRevision(base),
+        to,
+        since: base.time,
+        until,
+        ...(fault && { fault }),
+      };
     });
   });
   return spans.sort((a, b) => (a.since < b.since ? -1 : 1));

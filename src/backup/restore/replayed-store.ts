@@ -10,8 +10,20 @@ import type { DecryptionKeyRing } from '../crypto/key-ring.ts';
 import type { BackupStorage } from '../storage/storage.ts';
 import { markerLeaseTtlSeconds } from '../lineage/containment-proof.ts';
 import { compactRevisionForRestore } from '../continuous/compactions.ts';
-import { decryptSegment, parseSegmentFile, type ParsedSegmentName, type VerifiedSegment, decompressSegmentRecords } from '../continuous/segment.ts';
-import { type LateChangesRecord, type SegmentRecord, decodeSegmentRecords, SegmentRecordType, type RevisionRecord } from '../continuous/segment-records.ts';
+import {
+  decryptSegment,
+  parseSegmentFile,
+  type ParsedSegmentName,
+  type VerifiedSegment,
+  decompressSegmentRecords,
+} from '../continuous/segment.ts';
+import {
+  type LateChangesRecord,
+  type SegmentRecord,
+  decodeSegmentRecords,
+  SegmentRecordType,
+  type RevisionRecord,
+} from '../continuous/segment-records.ts';
 import type { SegmentScratchFile } from './scratch-file.ts';
 import { readWholeDiskFile } from './scratch-file.ts';
 
@@ -122,7 +134,17 @@ export class BackupChangeLog {
   private constructor(
     o: Pick<
       BackupChangeLog,
-      'revision' | 'timeMs' | 'next' | 'doubtfulFrom' | 'leases' | 'untimed' | 'compacted' | 'hasPut' | 'isBeforeBase' | 'late' | 'inexact'
+      | 'revision'
+      | 'timeMs'
+      | 'next'
+      | 'doubtfulFrom'
+      | 'leases'
+      | 'untimed'
+      | 'compacted'
+      | 'hasPut'
+      | 'isBeforeBase'
+      | 'late'
+      | 'inexact'
     > & {
       after: number;
       files: readonly DiskFile[];
@@ -200,7 +222,12 @@ export class BackupChangeLog {
           if (next !== undefined && next.timeMs <= nowMs) passed ??= next.revision;
           next = undefined;
           untimed = record.timeMs < sinceMs - earlyMsMax ? (untimed ?? main) : undefined;
-        } else next ??= { revision: main, timeMs, sinceMs: late !== undefined && main <= late.until ? late.sinceMs : undefined };
+        } else
+          next ??= {
+            revision: main,
+            timeMs,
+            sinceMs: late !== undefined && main <= late.until ? late.sinceMs : undefined,
+          };
       }
     }
     const revision = found?.main ?? after;
@@ -276,7 +303,9 @@ async function readVerifiedSegment(place: BackupStorage, name: string): Promise<
 
 export async function readWholeStorageFile(place: BackupStorage, name: string): Promise<Buffer> {
   const file = await place.open(name).catch(async (error: unknown) => {
-    throw (await place.stat(name)) === undefined ? new SegmentRemovedError(`${name} is not in ${place.name} any more`) : error;
+    throw (await place.stat(name)) === undefined
+      ? new SegmentRemovedError(`${name} is not in ${place.name} any more`)
+      : error;
   });
   try {
     return readWholeDiskFile(file);
@@ -297,7 +326,8 @@ interface SideRecords {
 function addLaterSideRecords(found: SideRecords, file: DiskFile, revision: number): void {
   const { leases, untimed } = found;
   for (const record of decodeSegmentRecords(decompressSegmentRecords(file), file.path))
-    if (record.type === SegmentRecordType.compaction) found.compacted = Math.max(found.compacted, compactRevisionForRestore(record, revision));
+    if (record.type === SegmentRecordType.compaction)
+      found.compacted = Math.max(found.compacted, compactRevisionForRestore(record, revision));
     else if (record.type === SegmentRecordType.lease && record.ttlSeconds > 0 && untimed.delete(record.id))
       leases.set(record.id, record.ttlSeconds);
 }
@@ -314,8 +344,12 @@ function readSideRecords(files: readonly DiskFile[], after: number, revision: nu
         isLater = record.main > revision;
         if (!isLater && record.main > after)
           for (const { tombstone, value } of record.rows) if (!tombstone) used.add(readKeyValueFields(value).lease);
-      } else if (record.type === SegmentRecordType.compaction) compacted = Math.max(compacted, compactRevisionForRestore(record, revision));
-      else if (record.type === SegmentRecordType.lease && (!isLater || (used.has(record.id) && record.ttlSeconds > 0 && !leases.has(record.id))))
+      } else if (record.type === SegmentRecordType.compaction)
+        compacted = Math.max(compacted, compactRevisionForRestore(record, revision));
+      else if (
+        record.type === SegmentRecordType.lease &&
+        (!isLater || (used.has(record.id) && record.ttlSeconds > 0 && !leases.has(record.id)))
+      )
         leases.set(record.id, record.ttlSeconds);
     }
   const hasPut = used.size > 0;
@@ -389,7 +423,8 @@ export class ReplayedStore implements StoreContent {
     if (bucket === 'lease') return yield* this.#readLeases().entries;
     // A cluster with the alarm NOSPACE refuses puts, so a later put shows that it was disarmed.
     for (const entry of this.#base.walk(bucket))
-      if (bucket !== 'alarm' || !this.#changes.hasPut || AlarmMember.decode(entry[0]).alarm !== AlarmType.NOSPACE) yield entry;
+      if (bucket !== 'alarm' || !this.#changes.hasPut || AlarmMember.decode(entry[0]).alarm !== AlarmType.NOSPACE)
+        yield entry;
   }
 
   /**
@@ -409,7 +444,10 @@ export class ReplayedStore implements StoreContent {
       if (!isBeforeBase || TTL !== markerLeaseTtlSeconds || used.has(ID)) leases.set(ID, [key, value]);
     }
     const guessed = new Set([...untimed, ...used].filter((id) => !leases.has(id)));
-    for (const [id, ttl] of [...[...guessed].map((id) => [id, unknownLeaseTtlSeconds] as const), ...this.#changes.leases])
+    for (const [id, ttl] of [
+      ...[...guessed].map((id) => [id, unknownLeaseTtlSeconds] as const),
+      ...this.#changes.leases,
+    ])
       if (ttl === 0) leases.delete(id);
       else leases.set(id, [leaseKey(id), Lease.encode({ ID: id, TTL: ttl })]);
     return (this.#leases = { entries: [...leases.values()].sort(([a], [b]) => Buffer.compare(a, b)), guessed });

@@ -2,7 +2,14 @@
 import { type BackupCatalog, type Manifest, timeFromBackupId } from '../catalog.ts';
 import { backupRevision } from './chain-path.ts';
 import { manifestListsAsContained } from '../lineage/containment-proof.ts';
-import { isCorruptVersusSound, sortMisdatedBackupsLast, rankRestorePlansByRevision, type RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
+import {
+  isCorruptVersusSound,
+  sortMisdatedBackupsLast,
+  rankRestorePlansByRevision,
+  type RestoreGraph,
+  type RestorePlan,
+  type RestoreTarget,
+} from './restore-planner.ts';
 import { backupHistoryId, canPositionPrecede } from '../lineage/fingerprint.ts';
 
 /** One line for each piece of advice. @param others  the other plans, best first */
@@ -20,7 +27,9 @@ export function adviseOnRestorePlan(
     );
   }
   if (revision !== undefined) {
-    const other = others.find((plan) => backupHistoryId(plan.base) !== backupHistoryId(base) && backupRevision(plan.base) <= revision)?.base;
+    const other = others.find(
+      (plan) => backupHistoryId(plan.base) !== backupHistoryId(base) && backupRevision(plan.base) <= revision,
+    )?.base;
     if (other !== undefined)
       lines.push(
         `${other.name} of ${other.time} leads to revision ${revision}, too, in another history of this cluster; --backup=${other.name} --revision=${revision} takes that one`,
@@ -46,7 +55,9 @@ export function adviseOnRestorePlan(
   const lost = findDivergedBackup(base, others);
   if (lost !== undefined && lost.entry !== further?.base) {
     const path = graph.pathFrom(lost.entry);
-    lines.push(`${lost.text} ${lost.entry.name} of ${lost.entry.time}, revision ${path.revision}; ${flags(path)} takes that one`);
+    lines.push(
+      `${lost.text} ${lost.entry.name} of ${lost.entry.time}, revision ${path.revision}; ${flags(path)} takes that one`,
+    );
   }
   return lines;
 }
@@ -57,15 +68,22 @@ const describeCorruptSource = ({ memberId }: Manifest): string =>
 
 function adviseOnClocks({ entries, nowMs }: RestoreGraph, base: Manifest, atMs: number | undefined): string[] {
   const own = entries.filter((e) => e.clusterId === base.clusterId);
-  const later = own.find((e) => e.timeMs > base.timeMs && e.sha256 !== base.sha256 && (atMs === undefined || manifestListsAsContained(base, e)));
+  const later = own.find(
+    (e) =>
+      e.timeMs > base.timeMs && e.sha256 !== base.sha256 && (atMs === undefined || manifestListsAsContained(base, e)),
+  );
   if (later === undefined)
     return atMs === undefined && base.timeMs > nowMs
-      ? [`that time has not come yet: the clock of ${base.host} or of this machine is wrong, and \`backup list\` may show a newer one`]
+      ? [
+          `that time has not come yet: the clock of ${base.host} or of this machine is wrong, and \`backup list\` may show a newer one`,
+        ]
       : [];
   const { name, host, time } = later;
   const container = [base, ...own].find((e) => manifestListsAsContained(e, later));
   if (container === undefined)
-    return [`${name} does not count: its time by the clock of ${host}, ${time}, has not come yet, and another backup goes further`];
+    return [
+      `${name} does not count: its time by the clock of ${host}, ${time}, has not come yet, and another backup goes further`,
+    ];
   const more = atMs === undefined ? '' : ', and it may have later writes than --at wants';
   return [
     `${container === base ? 'it' : container.name} contains ${name}, whose time is later by the clock of ${host}, ${time}: a clock was wrong${more}`,
@@ -73,31 +91,54 @@ function adviseOnClocks({ entries, nowMs }: RestoreGraph, base: Manifest, atMs: 
 }
 
 /** An older backup that leads to a higher revision: a clock was wrong, or the cluster was restored since. The same history comes first. */
-export function findHigherRevisionPlan(graph: RestoreGraph, base: Manifest, others: readonly RestorePlan[]): RestorePlan | undefined {
+export function findHigherRevisionPlan(
+  graph: RestoreGraph,
+  base: Manifest,
+  others: readonly RestorePlan[],
+): RestorePlan | undefined {
   const { revision } = graph.pathFrom(base);
   const isOther = (plan: RestorePlan): number => Number(backupHistoryId(plan.base) !== backupHistoryId(base));
   return others
     .map((plan) => graph.pathFrom(plan.base))
-    .filter((plan) => plan.base.timeMs < base.timeMs && plan.revision > revision && !isCorruptVersusSound(plan.base, base))
+    .filter(
+      (plan) => plan.base.timeMs < base.timeMs && plan.revision > revision && !isCorruptVersusSound(plan.base, base),
+    )
     .sort((a, b) => isOther(a) - isOther(b) || b.revision - a.revision)[0];
 }
 
 /** The newest older backup that this one does not continue, and the words that introduce it. */
-export function findDivergedBackup(base: Manifest, others: readonly RestorePlan[]): { readonly entry: Manifest; readonly text: string } | undefined {
+export function findDivergedBackup(
+  base: Manifest,
+  others: readonly RestorePlan[],
+): { readonly entry: Manifest; readonly text: string } | undefined {
   // The data of a corrupt member says nothing about the history of the cluster.
   if (base.corrupt === true) return undefined;
-  const isContinued = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(base) || (canPositionPrecede(e, base) && manifestListsAsContained(base, e));
-  const older = others.map((plan) => plan.base).filter((e) => e.timeMs < base.timeMs && e.corrupt !== true && !isContinued(e));
+  const isContinued = (e: Manifest): boolean =>
+    backupHistoryId(e) === backupHistoryId(base) || (canPositionPrecede(e, base) && manifestListsAsContained(base, e));
+  const older = others
+    .map((plan) => plan.base)
+    .filter((e) => e.timeMs < base.timeMs && e.corrupt !== true && !isContinued(e));
   const [entry] = sortMisdatedBackupsLast(older);
   if (entry === undefined) return undefined;
   const isUnclear = entry.trace === undefined || base.trace === undefined || canPositionPrecede(entry, base);
-  return { entry, text: isUnclear ? 'nothing shows that this cluster goes on from' : 'this cluster was made anew or restored after' };
+  return {
+    entry,
+    text: isUnclear ? 'nothing shows that this cluster goes on from' : 'this cluster was made anew or restored after',
+  };
 }
 
 /** Plans again after a failure: another base of the same history that gives this revision. */
-export function findFallbackBase(graph: RestoreGraph, failed: Manifest, revision: number, isUsable: (base: Manifest) => boolean): Manifest | undefined {
-  const isSame = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(failed) || (e.line !== undefined && e.line === failed.line);
-  const usable = graph.entries.filter((e) => e.name !== failed.name && isSame(e) && !isCorruptVersusSound(e, failed) && isUsable(e));
+export function findFallbackBase(
+  graph: RestoreGraph,
+  failed: Manifest,
+  revision: number,
+  isUsable: (base: Manifest) => boolean,
+): Manifest | undefined {
+  const isSame = (e: Manifest): boolean =>
+    backupHistoryId(e) === backupHistoryId(failed) || (e.line !== undefined && e.line === failed.line);
+  const usable = graph.entries.filter(
+    (e) => e.name !== failed.name && isSame(e) && !isCorruptVersusSound(e, failed) && isUsable(e),
+  );
   return rankRestorePlansByRevision(graph, usable, revision)[0]?.base;
 }
 

@@ -64,14 +64,18 @@ export class RestoreGraph {
   pathFrom(base: Manifest, atMs = Infinity): RestorePlan {
     const segments = segmentsAfter(base, this.#segments.get(base.line ?? '') ?? []);
     const path = segments.slice(0, indexOfSegmentAfterTime(segments, base, atMs) + 1 || undefined);
-    const timeMs = path.reduce((latest, one) => (one.timeMs <= this.nowMs ? Math.max(latest, one.timeMs) : latest), base.timeMs);
+    const timeMs = path.reduce(
+      (latest, one) => (one.timeMs <= this.nowMs ? Math.max(latest, one.timeMs) : latest),
+      base.timeMs,
+    );
     return { base, revision: path.at(-1)?.to ?? backupRevision(base), timeMs };
   }
 
   /** The longest paths of a chain, oldest first. Every moment on them can be restored. */
   windows({ bases }: BackupChain): RestorePlan[] {
     const windows: RestorePlan[] = [];
-    for (const base of bases) if (backupRevision(base) > (windows.at(-1)?.revision ?? 0)) windows.push(this.pathFrom(base));
+    for (const base of bases)
+      if (backupRevision(base) > (windows.at(-1)?.revision ?? 0)) windows.push(this.pathFrom(base));
     return windows;
   }
 }
@@ -81,16 +85,27 @@ export class RestoreGraph {
  * @returns the plans, best first
  * @throws BackupError if there is none, or if the target may mean several clusters
  */
-export function planRestore(graph: RestoreGraph, target: RestoreTarget, location: string): [RestorePlan, ...RestorePlan[]] {
+export function planRestore(
+  graph: RestoreGraph,
+  target: RestoreTarget,
+  location: string,
+): [RestorePlan, ...RestorePlan[]] {
   const { atMs, revision, clusterId } = target;
   const entries = graph.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
-  const [best, ...others] = revision === undefined ? rankByTime(graph, entries, atMs) : rankRestorePlansByRevision(graph, entries, revision);
+  const [best, ...others] =
+    revision === undefined ? rankByTime(graph, entries, atMs) : rankRestorePlansByRevision(graph, entries, revision);
   if (best === undefined) {
     if (revision !== undefined)
-      throw new BackupError(`no backup leads to revision ${revision}`, '`backup list` shows which revisions can be restored');
+      throw new BackupError(
+        `no backup leads to revision ${revision}`,
+        '`backup list` shows which revisions can be restored',
+      );
     const oldest = entries.at(-1);
-    if (oldest !== undefined) throw new BackupError(`no backup in ${location} is as old as that: the oldest is of ${oldest.time}`);
-    throw new BackupError(`no backup${graph.entries.length === 0 ? '' : ` of the cluster ${clusterId}`} in ${location}`);
+    if (oldest !== undefined)
+      throw new BackupError(`no backup in ${location} is as old as that: the oldest is of ${oldest.time}`);
+    throw new BackupError(
+      `no backup${graph.entries.length === 0 ? '' : ` of the cluster ${clusterId}`} in ${location}`,
+    );
   }
   const bases = [best, ...others].map(({ base }) => base);
   // The user may also mean a cluster whose backups do not lead to the target.
@@ -99,7 +114,11 @@ export function planRestore(graph: RestoreGraph, target: RestoreTarget, location
     const firsts = bases.filter((e, i) => bases.findIndex((one) => one.clusterId === e.clusterId) === i);
     const flags = firsts.map((e) => `--cluster-id=${e.clusterId} (${e.name} by ${e.host})`).join(' or ');
     const which =
-      revision !== undefined ? ` that leads to revision ${revision}` : atMs !== undefined ? ' that had a backup at that time' : '';
+      revision !== undefined
+        ? ` that leads to revision ${revision}`
+        : atMs !== undefined
+          ? ' that had a backup at that time'
+          : '';
     throw new BackupError(`${location} has backups of ${clusters} clusters`, `choose one${which}: ${flags}`);
   }
   const twin = revision === undefined ? findSameIdClusterBackup(best.base, entries, atMs) : undefined;
@@ -119,40 +138,56 @@ export const backupContainsRevision = (e: Manifest, revision: number): boolean =
  * A restored cluster uses the same revisions again, so the newest history comes first. Within one:
  * backups of corrupt members last; the nearest base before the revision; then the nearest after it.
  */
-export function rankRestorePlansByRevision(graph: RestoreGraph, entries: readonly Manifest[], revision: number): RestorePlan[] {
+export function rankRestorePlansByRevision(
+  graph: RestoreGraph,
+  entries: readonly Manifest[],
+  revision: number,
+): RestorePlan[] {
   const histories = [...new Set(entries.map(backupHistoryId))];
   const before = entries.filter((e) => backupRevision(e) <= revision && revision <= graph.pathFrom(e).revision);
   const after = entries.filter((e) => backupRevision(e) > revision && backupContainsRevision(e, revision)).reverse();
   const rank = (e: Manifest): number => 2 * histories.indexOf(backupHistoryId(e)) + Number(e.corrupt === true);
-  return [...before, ...after].sort((a, b) => rank(a) - rank(b)).map((base) => ({ base, revision, timeMs: base.timeMs }));
+  return [...before, ...after]
+    .sort((a, b) => rank(a) - rank(b))
+    .map((base) => ({ base, revision, timeMs: base.timeMs }));
 }
 
 /** The newest backup comes first, unless the changes after another base lead further. */
 function rankByTime(graph: RestoreGraph, entries: readonly Manifest[], atMs: number | undefined): RestorePlan[] {
-  const bases = atMs === undefined ? sortMisdatedBackupsLast(entries, graph.nowMs) : entries.filter((e) => e.timeMs <= atMs);
+  const bases =
+    atMs === undefined ? sortMisdatedBackupsLast(entries, graph.nowMs) : entries.filter((e) => e.timeMs <= atMs);
   const plans = bases.map((base) => graph.pathFrom(base, atMs));
   const [newest] = plans;
   if (newest === undefined) return [];
-  const best = plans.reduce((best, plan) => (supersedes(plan, best, newest.base, atMs ?? Infinity, graph.nowMs) ? plan : best));
+  const best = plans.reduce((best, plan) =>
+    supersedes(plan, best, newest.base, atMs ?? Infinity, graph.nowMs) ? plan : best,
+  );
   return [best, ...plans.filter((plan) => plan !== best)];
 }
 
 /** Whether a path through a chain is better than the best one so far, which has a newer base. */
 function supersedes(plan: RestorePlan, best: RestorePlan, newest: Manifest, atMs: number, nowMs: number): boolean {
   const { base } = plan;
-  if (base.line === undefined || base.clusterId !== newest.clusterId || isCorruptVersusSound(base, best.base)) return false;
+  if (base.line === undefined || base.clusterId !== newest.clusterId || isCorruptVersusSound(base, best.base))
+    return false;
   // A backup without proof begins a history of its own, even if a chain records the same cluster.
   // That chain counts if its changes went on for longer, which those of a lost cluster never do.
-  if (backupHistoryId(base) !== backupHistoryId(newest) && !((canPositionPrecede(base, newest) || canPositionPrecede(newest, base)) && plan.timeMs > best.timeMs))
+  if (
+    backupHistoryId(base) !== backupHistoryId(newest) &&
+    !((canPositionPrecede(base, newest) || canPositionPrecede(newest, base)) && plan.timeMs > best.timeMs)
+  )
     return false;
   if (isCorruptVersusSound(best.base, base)) return plan.revision >= best.revision;
   // After `--force-new-cluster`, the changes of an earlier chain may have higher revisions although they are older.
   const slackMs = best.base.line === undefined ? clockSkewWarningMs : 0;
-  return best.timeMs <= atMs && plan.revision > best.revision && (plan.timeMs + slackMs > best.timeMs || best.timeMs > nowMs);
+  return (
+    best.timeMs <= atMs && plan.revision > best.revision && (plan.timeMs + slackMs > best.timeMs || best.timeMs > nowMs)
+  );
 }
 
 /** A corrupt member's backup never replaces a sound one. */
-export const isCorruptVersusSound = (one: Manifest, than: Manifest): boolean => one.corrupt === true && than.corrupt !== true;
+export const isCorruptVersusSound = (one: Manifest, than: Manifest): boolean =>
+  one.corrupt === true && than.corrupt !== true;
 
 /**
  * Moves backups to the end whose time is known to be wrong: an older backup contains them; or they
@@ -162,7 +197,10 @@ export function sortMisdatedBackupsLast(entries: readonly Manifest[], nowMs = In
   // Early versions wrote no trace and did not distinguish histories.
   const past = entries.filter((e) => e.timeMs <= nowMs && e.trace !== undefined);
   const isAhead = (one: Manifest): boolean =>
-    one.timeMs > nowMs && past.some((e) => backupHistoryId(e) === backupHistoryId(one) && e.revision > one.revision && !isCorruptVersusSound(e, one));
+    one.timeMs > nowMs &&
+    past.some(
+      (e) => backupHistoryId(e) === backupHistoryId(one) && e.revision > one.revision && !isCorruptVersusSound(e, one),
+    );
   const inOlder = new ContainedBackupSet(entries);
   /** By checksum: backups with identical bytes seem to contain one another, so the oldest decides. */
   const isContained = new Map<string, boolean>();
@@ -182,7 +220,11 @@ const alternationsMin = 3;
  * Clusters that were created with the same flags have the same id. If one cluster replaced a lost
  * one, their backups do not alternate.
  */
-function findSameIdClusterBackup(backup: Manifest, entries: readonly Manifest[], atMs = Infinity): Manifest | undefined {
+function findSameIdClusterBackup(
+  backup: Manifest,
+  entries: readonly Manifest[],
+  atMs = Infinity,
+): Manifest | undefined {
   if (backup.corrupt === true) return undefined;
   const sound = entries.filter((e) => e.corrupt !== true);
   const turns = new Map<string, Set<number>>();
@@ -194,6 +236,8 @@ function findSameIdClusterBackup(backup: Manifest, entries: readonly Manifest[],
     if (id !== backupHistoryId(backup)) turns.set(id, (turns.get(id) ?? new Set()).add(own));
     else if (own++ === 0 || one === backup) contained.addContentOf(one);
   }
-  const twins = sound.filter((one) => (turns.get(backupHistoryId(one))?.size ?? 0) >= alternationsMin && !contained.has(one));
+  const twins = sound.filter(
+    (one) => (turns.get(backupHistoryId(one))?.size ?? 0) >= alternationsMin && !contained.has(one),
+  );
   return twins.find((one) => one.timeMs <= atMs) ?? twins[0];
 }

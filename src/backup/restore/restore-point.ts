@@ -54,14 +54,17 @@ export async function openRestorePoint(
   const named = name === '' ? undefined : await backups.readManifestByName(place, name);
   // A backup without a chain needs no other file, however many there are.
   const files = named !== undefined && named.line === undefined ? [] : await place.list();
-  const catalogue = named === undefined ? await backups.readBackupCatalog(place, files) : { entries: [named], problems: [] };
+  const catalogue =
+    named === undefined ? await backups.readBackupCatalog(place, files) : { entries: [named], problems: [] };
   for (const problem of catalogue.problems) writeStderr(`left out: ${problem}\n`);
-  if (named === undefined) for (const text of backups.describeOrphanedChains(files, catalogue.entries)) writeStderr(`${text}\n`);
+  if (named === undefined)
+    for (const text of backups.describeOrphanedChains(files, catalogue.entries)) writeStderr(`${text}\n`);
   const graph = new RestoreGraph(catalogue.entries, files, Date.now() + backups.clockSkewWarningMs);
   let [plan, ...others] = named === undefined ? planRestore(graph, target, place.name) : [graph.pathFrom(named)];
   const moment = { atMs: target.atMs, revision: target.revision ?? (named && backupRevision(named)) };
   const scratch = new SegmentScratchFile(tool.disk);
-  const read = (): ReturnType<typeof readChangesWithRelisting> => readChangesWithRelisting(plan.base, { place, files, keys, scratch, moment });
+  const read = (): ReturnType<typeof readChangesWithRelisting> =>
+    readChangesWithRelisting(plan.base, { place, files, keys, scratch, moment });
   const announce = (): void => {
     const { base } = plan;
     const newer = target.revision === undefined ? warnOfSkippedNewerBackups(catalogue, base, target.atMs) : [];
@@ -96,11 +99,17 @@ export async function openRestorePoint(
     const state = entry.line === undefined ? undefined : await readChainState(place, found.files, entry.line);
     for (const line of await describeChanges(place, { entry, state, ...found }, moment)) writeStderr(`${line}\n`);
     if (named !== undefined && target.revision === undefined && plan.revision > changes.revision)
-      writeStderr(`the changes behind it go on to revision ${plan.revision}: --revision=${plan.revision} takes them, too\n`);
-    const compacted = changes.revision > entry.revision ? Math.max(changes.compacted, compactRevisionForRestore(state?.compaction, changes.revision)) : 0;
+      writeStderr(
+        `the changes behind it go on to revision ${plan.revision}: --revision=${plan.revision} takes them, too\n`,
+      );
+    const compacted =
+      changes.revision > entry.revision
+        ? Math.max(changes.compacted, compactRevisionForRestore(state?.compaction, changes.revision))
+        : 0;
     const reached = graph.entries.filter((e) => e.clusterId === entry.clusterId).map((e) => graph.pathFrom(e).revision);
     const seen = Math.max(state?.revision ?? 0, ...reached);
-    const seenRevision = seen > changes.revision || (state !== undefined && state.fault === undefined) ? seen : undefined;
+    const seenRevision =
+      seen > changes.revision || (state !== undefined && state.fault === undefined) ? seen : undefined;
     return { entry, changes, compacted, seenRevision, close: () => scratch.close() };
   } catch (error) {
     scratch.close();
@@ -112,14 +121,25 @@ export async function openRestorePoint(
       e.revision >= revision && (isBroken ? revision > error.reached : keys.fits(e) && e.timeMs > plan.base.timeMs);
     const detour = findFallbackBase(graph, plan.base, revision, isUsable);
     if (detour === undefined) throw error;
-    throw new BackupError(error.message, `a later backup does not need that file: --backup=${detour.name} --revision=${revision}`, {
-      cause: error,
-    });
+    throw new BackupError(
+      error.message,
+      `a later backup does not need that file: --backup=${detour.name} --revision=${revision}`,
+      {
+        cause: error,
+      },
+    );
   }
 }
 
-const isLaterState = (newer: RestorePlan | undefined, plan: RestorePlan, changes: BackupChangeLog): newer is RestorePlan =>
-  newer !== undefined && newer.base.corrupt !== true && newer.base.timeMs > plan.base.timeMs && newer.revision > changes.revision;
+const isLaterState = (
+  newer: RestorePlan | undefined,
+  plan: RestorePlan,
+  changes: BackupChangeLog,
+): newer is RestorePlan =>
+  newer !== undefined &&
+  newer.base.corrupt !== true &&
+  newer.base.timeMs > plan.base.timeMs &&
+  newer.revision > changes.revision;
 
 /** Says which changes are applied, and why they may not be exactly those that the user wants. */
 async function describeChanges(
@@ -129,7 +149,10 @@ async function describeChanges(
     changes,
     state,
     files,
-  }: Pick<RestorePoint, 'entry' | 'changes'> & { readonly state: BackupChainState | undefined; readonly files: readonly StorageFileInfo[] },
+  }: Pick<RestorePoint, 'entry' | 'changes'> & {
+    readonly state: BackupChainState | undefined;
+    readonly files: readonly StorageFileInfo[];
+  },
   { atMs, revision }: ReplayTarget,
 ): Promise<string[]> {
   const { timeMs, next } = changes;
@@ -153,6 +176,7 @@ async function describeChanges(
   // The state tells nothing about changes that end earlier, as after `--keep`. And a run that was
   // killed may have noted its state before it made the backup.
   const untilMs = Math.max(entry.timeMs, state.revision > changes.revision ? (timeMs ?? 0) : state.timeMs);
-  if (atMs !== undefined && atMs > untilMs) lines.push(`the backup reaches up to ${time(untilMs)}: later changes are not in it`);
+  if (atMs !== undefined && atMs > untilMs)
+    lines.push(`the backup reaches up to ${time(untilMs)}: later changes are not in it`);
   return lines;
 }

@@ -11,23 +11,36 @@ import { segmentNameResolutionMs, backupRevision, segmentsAfter } from './chain-
  * Compares the clocks of all machines that recorded the changes. Returns messages if they disagree
  * about what had been changed by the chosen time.
  */
-export function clockSkewWarnings(entry: Manifest, files: readonly StorageFileInfo[], changes: BackupChangeLog, atMs: number): string[] {
+export function clockSkewWarnings(
+  entry: Manifest,
+  files: readonly StorageFileInfo[],
+  changes: BackupChangeLog,
+  atMs: number,
+): string[] {
   const { revision, doubtfulFrom = Infinity } = changes;
   const base = backupRevision(entry);
   const pieces = groupSegmentsByChain(files).get(entry.line ?? '') ?? [];
   const way = new Set(segmentsAfter(entry, pieces, changes.inexact));
   const nowMs = Date.now();
   const others = pieces.filter((piece) => !way.has(piece) && !changes.inexact.has(piece.name) && piece.timeMs <= nowMs);
-  const from = Math.min(doubtfulFrom, others.find(({ to, timeMs }) => to <= revision && timeMs > atMs)?.from ?? Infinity);
-  const isLeftOut = ({ to, timeMs }: ParsedSegmentName): boolean => to > revision && timeMs > entry.timeMs && timeMs + segmentNameResolutionMs <= atMs;
+  const from = Math.min(
+    doubtfulFrom,
+    others.find(({ to, timeMs }) => to <= revision && timeMs > atMs)?.from ?? Infinity,
+  );
+  const isLeftOut = ({ to, timeMs }: ParsedSegmentName): boolean =>
+    to > revision && timeMs > entry.timeMs && timeMs + segmentNameResolutionMs <= atMs;
   const to = others.findLast(isLeftOut)?.to;
   // Another backup may lead to a revision before this one.
   const flags = (last: number): string => `${last < base ? '' : `--backup=${entry.name} `}--revision=${last}`;
   return [
     ...(from === Infinity
       ? []
-      : [`a clock was wrong: changes from revision ${from} on may be later than --at; ${flags(from - 1)} leaves them out`]),
-    ...(to === undefined ? [] : [`by the clock of another machine, revision ${to} had been made by then, too; ${flags(to)} takes it`]),
+      : [
+          `a clock was wrong: changes from revision ${from} on may be later than --at; ${flags(from - 1)} leaves them out`,
+        ]),
+    ...(to === undefined
+      ? []
+      : [`by the clock of another machine, revision ${to} had been made by then, too; ${flags(to)} takes it`]),
   ];
 }
 
@@ -45,7 +58,8 @@ export async function warnOfMissingChainEnd(
   if (state === undefined)
     return `the changes of a continuous backup (${chainStateFileName(line)}, *.changes) are missing in ${place.name}: they were not copied, or somebody removed them`;
   const { revision } = state;
-  const lastIn = (files: readonly StorageFileInfo[]): number => lastChangeSegment(groupSegmentsByChain(files).get(line) ?? [])?.to ?? 0;
+  const lastIn = (files: readonly StorageFileInfo[]): number =>
+    lastChangeSegment(groupSegmentsByChain(files).get(line) ?? [])?.to ?? 0;
   if (lastIn(listed) >= revision) return undefined;
   // List the files again, since a run may have written more before it updated the state.
   const files = await place.list();
@@ -57,5 +71,8 @@ export async function warnOfMissingChainEnd(
 
 /** Says since when and why a continuous backup gets no changes. Undefined if it does. */
 export function describeRecorderStall({ fault, timeMs, revision }: BackupChainState): string | undefined {
-  return fault && `the continuous backup has had no changes since ${new Date(timeMs).toISOString()}, revision ${revision}: ${fault}`;
+  return (
+    fault &&
+    `the continuous backup has had no changes since ${new Date(timeMs).toISOString()}, revision ${revision}: ${fault}`
+  );
 }

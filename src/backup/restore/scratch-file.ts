@@ -30,7 +30,17 @@ export class SegmentScratchFile {
       const part = into.subarray(0, Math.max(0, size - at));
       return part.length === 0 ? 0 : this.#file.read(part, from + at);
     };
-    return { path, size: () => size, read, write: throwUnsupported, truncate: throwUnsupported, allocate: throwUnsupported, sync: throwUnsupported, lock: throwUnsupported, close: () => undefined };
+    return {
+      path,
+      size: () => size,
+      read,
+      write: throwUnsupported,
+      truncate: throwUnsupported,
+      allocate: throwUnsupported,
+      sync: throwUnsupported,
+      lock: throwUnsupported,
+      close: () => undefined,
+    };
   }
 
   close(): void {

@@ -14,7 +14,11 @@ import { type DecryptedBackup, mergeBackupContent } from '../differential/backup
 export const openSnapshotAsStore = (file: DecryptedBackup): StoreContent =>
   mergeBackupContent(file, new BoltStore(new BoltReader(file, { bytes: readSnapshotFileLayout(file).databaseBytes })));
 
-export async function writeStoreAsSnapshot(content: StoreContent, clock: Clock, write: (bytes: Uint8Array) => void): Promise<void> {
+export async function writeStoreAsSnapshot(
+  content: StoreContent,
+  clock: Clock,
+  write: (bytes: Uint8Array) => void,
+): Promise<void> {
   const view = { rows: () => content.rows(), entries: content.entries.bind(content), release: () => undefined };
   const snapshot = new BoltSnapshot({ view, clock });
   const hash = createHash('sha256');

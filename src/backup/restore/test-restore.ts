@@ -37,7 +37,8 @@ export async function runTestRestore(inv: CommandInvocation, all: BackupContext)
   let restored = { backup: '', revision: 0, dataDir: '', quotaBytes: 0 };
   let stop: AbortSignal | undefined;
   const throwIfStopped = (): void => {
-    if (stop?.aborted === true) throw new CommandError(ExitCode.Interrupted, 'interrupted: the rehearsal was not finished');
+    if (stop?.aborted === true)
+      throw new CommandError(ExitCode.Interrupted, 'interrupted: the rehearsal was not finished');
   };
   try {
     await withVerifiedRestorePoint(inv, all, async ({ entry, file, content, compacted }) => {
@@ -64,11 +65,21 @@ export async function runTestRestore(inv: CommandInvocation, all: BackupContext)
           markCompacted: false,
         },
       );
-      restored = { backup: entry.name, revision, dataDir, quotaBytes: inv.flags.int('quota-backend-bytes') || (entry.quotaBytes ?? 0) };
+      restored = {
+        backup: entry.name,
+        revision,
+        dataDir,
+        quotaBytes: inv.flags.int('quota-backend-bytes') || (entry.quotaBytes ?? 0),
+      };
     });
     throwIfStopped();
     const bytes = await startAndWrite(restored);
-    return { backup: restored.backup, revision: restored.revision, bytes, durationMs: Math.round(performance.now() - beganMs) };
+    return {
+      backup: restored.backup,
+      revision: restored.revision,
+      bytes,
+      durationMs: Math.round(performance.now() - beganMs),
+    };
   } finally {
     all.quiet();
     if (dir !== undefined) rmSync(dir, { recursive: true, force: true });
@@ -96,7 +107,9 @@ async function startAndWrite(restored: {
   const flags = { 'quota-backend-bytes': quotaBytes, 'initial-advertise-peer-urls': peerUrl };
   // A failing disk also fails the write below.
   const member = await startMember({ name, dataDir, flags, onFatal: () => undefined }).catch((error: Error) => {
-    throw new BackupError(`a member restored from ${backup} does not start: ${error.message}`, undefined, { cause: error });
+    throw new BackupError(`a member restored from ${backup} does not start: ${error.message}`, undefined, {
+      cause: error,
+    });
   });
   const keepAlive = setInterval(() => undefined, callMs);
   let bytes = 0;

@@ -21,7 +21,12 @@ const hourMs = 3_600_000;
  * another interval.
  */
 const aheadMsMin = 2 * 24 * hourMs;
-const unitMs: Readonly<Record<RetentionRule['unit'], number>> = { h: hourMs, d: 24 * hourMs, w: 7 * 24 * hourMs, y: 366 * 24 * hourMs };
+const unitMs: Readonly<Record<RetentionRule['unit'], number>> = {
+  h: hourMs,
+  d: 24 * hourMs,
+  w: 7 * 24 * hourMs,
+  y: 366 * 24 * hourMs,
+};
 
 export interface ChainRetentionPlan {
   /** Names of the bases to keep. */
@@ -92,7 +97,8 @@ function findOldestNeededBase(
 /** The newest plausible time: the one before it is not much older. */
 function newestPlausibleTime(times: readonly number[], aheadMs: number): number {
   const days = new Map<number, number>();
-  for (const timeMs of times) days.set(Math.floor(timeMs / unitMs.d), Math.max(timeMs, days.get(Math.floor(timeMs / unitMs.d)) ?? 0));
+  for (const timeMs of times)
+    days.set(Math.floor(timeMs / unitMs.d), Math.max(timeMs, days.get(Math.floor(timeMs / unitMs.d)) ?? 0));
   const newestFirst = [...days.values()].sort((a, b) => b - a);
   return newestFirst.find((timeMs, i) => timeMs - (newestFirst[i + 1] ?? timeMs) <= aheadMs) ?? 0;
 }

@@ -47,7 +47,10 @@ export function parseRetentionRules(parts: readonly string[]): RetentionRule[] {
   return parts.map((part) => {
     const m = /^([1-9]\d{0,5})([hdwy])$/.exec(part.trim());
     if (m === null)
-      throw new BackupError(`--keep does not know "${part}"`, 'it takes a list such as 24h,7d,4w, of hours, days, weeks and years (y)');
+      throw new BackupError(
+        `--keep does not know "${part}"`,
+        'it takes a list such as 24h,7d,4w, of hours, days, weeks and years (y)',
+      );
     return { count: Number(m[1]), unit: m[2] as RetentionRule['unit'] };
   });
 }
@@ -59,14 +62,19 @@ export function sortNewestFirst<T extends DatedBackup>(backups: readonly T[]): T
 
 /** Sorts by content: the backup with most of the history comes first. */
 export function sortMostAdvancedFirst<T extends PositionedBackup>(backups: readonly T[]): T[] {
-  return sortNewestFirst(backups).sort((a, b) => (b.revision ?? 0) - (a.revision ?? 0) || (b.trace?.index ?? 0) - (a.trace?.index ?? 0));
+  return sortNewestFirst(backups).sort(
+    (a, b) => (b.revision ?? 0) - (a.revision ?? 0) || (b.trace?.index ?? 0) - (a.trace?.index ?? 0),
+  );
 }
 
 /**
  * Returns the names of the backups to keep, given those of one history. Always keeps the one with
  * most of the history, and the one with the latest time.
  */
-export function retainedBackupNames(backups: readonly PositionedBackup[], rules: readonly RetentionRule[]): Set<string> {
+export function retainedBackupNames(
+  backups: readonly PositionedBackup[],
+  rules: readonly RetentionRule[],
+): Set<string> {
   const sorted = sortMostAdvancedFirst(backups);
   const names = new Set([...sorted.slice(0, 1), ...sortNewestFirst(backups).slice(0, 1)].map((b) => b.name));
   for (const { unit, count } of rules) {
@@ -82,7 +90,9 @@ export function retainedBackupNames(backups: readonly PositionedBackup[], rules:
   return names;
 }
 
-type BackupWithHistory = PositionedBackup & ContainmentProofFields & Parameters<typeof backupHistoryId>[0] & { readonly corrupt?: boolean };
+type BackupWithHistory = PositionedBackup &
+  ContainmentProofFields &
+  Parameters<typeof backupHistoryId>[0] & { readonly corrupt?: boolean };
 
 interface RetentionDecision<T> {
   /**
@@ -107,7 +117,10 @@ const groupOf = (one: BackupWithHistory): string => `${backupHistoryId(one)} ${o
  * Applies the rules to each history separately. A cluster that was restored or created again has a
  * new history.
  */
-function applyRetention<T extends BackupWithHistory>(backups: readonly T[], rules: readonly RetentionRule[]): RetentionDecision<T> {
+function applyRetention<T extends BackupWithHistory>(
+  backups: readonly T[],
+  rules: readonly RetentionRule[],
+): RetentionDecision<T> {
   const histories = new Map<string, T[]>();
   for (const one of sortNewestFirst(backups)) {
     const id = groupOf(one);
@@ -121,7 +134,8 @@ function applyRetention<T extends BackupWithHistory>(backups: readonly T[], rule
   const unproven: T[] = [];
   for (const one of sortMostAdvancedFirst(backups)) {
     if (names.has(one.name)) continue;
-    if (contained.has(one) || isSupersededLegacyBackup(one, histories.get(groupOf(one)) ?? [], staying)) gone.unshift(one);
+    if (contained.has(one) || isSupersededLegacyBackup(one, histories.get(groupOf(one)) ?? [], staying))
+      gone.unshift(one);
     else {
       contained.addContentOf(one);
       staying.push(one);
@@ -132,31 +146,43 @@ function applyRetention<T extends BackupWithHistory>(backups: readonly T[], rule
 }
 
 /** Backups that can be removed. */
-export const expiredBackups = <T extends BackupWithHistory>(backups: readonly T[], rules: readonly RetentionRule[]): readonly T[] => applyRetention(backups, rules).gone;
+export const expiredBackups = <T extends BackupWithHistory>(
+  backups: readonly T[],
+  rules: readonly RetentionRule[],
+): readonly T[] => applyRetention(backups, rules).gone;
 
 /**
  * Backups that no rule keeps, but that stay because nothing proves that a later one contains all
  * their data.
  */
-export const expiredButUncoveredBackups = <T extends BackupWithHistory>(backups: readonly T[], rules: readonly RetentionRule[]): readonly T[] =>
-  applyRetention(backups, rules).unproven;
+export const expiredButUncoveredBackups = <T extends BackupWithHistory>(
+  backups: readonly T[],
+  rules: readonly RetentionRule[],
+): readonly T[] => applyRetention(backups, rules).unproven;
 
 /**
  * Backups of early versions have no mark that a later snapshot could contain. So compare their
  * order, as far as it is clear. The last of them stays unless a later backup provably contains it.
  * @param history  sorted from newest to oldest
  */
-function isSupersededLegacyBackup<T extends BackupWithHistory>(one: T, history: readonly T[], staying: readonly T[]): boolean {
+function isSupersededLegacyBackup<T extends BackupWithHistory>(
+  one: T,
+  history: readonly T[],
+  staying: readonly T[],
+): boolean {
   if (one.mark !== undefined) return false;
   const later = staying.filter((s) => s.mark === undefined && backupHistoryId(s) === backupHistoryId(one));
   if (hasStorePosition(one)) return later.some((s) => hasStorePosition(s) && canPositionPrecede(one, s));
   const at = history.indexOf(one);
   return (
-    later.some((s) => (s.revision ?? 0) >= (one.revision ?? 0)) && !divergesFrom(one, history[at - 1]) && !divergesFrom(history[at + 1], one)
+    later.some((s) => (s.revision ?? 0) >= (one.revision ?? 0)) &&
+    !divergesFrom(one, history[at - 1]) &&
+    !divergesFrom(history[at + 1], one)
   );
 }
 
-const hasStorePosition = (one: PositionedBackup): one is PositionedBackup & StorePosition => one.trace !== undefined && one.revision !== undefined;
+const hasStorePosition = (one: PositionedBackup): one is PositionedBackup & StorePosition =>
+  one.trace !== undefined && one.revision !== undefined;
 
 /**
  * Early versions wrote no trace and did not distinguish histories. If the next backup has a lower
@@ -165,5 +191,10 @@ const hasStorePosition = (one: PositionedBackup): one is PositionedBackup & Stor
  * detect this.
  */
 function divergesFrom(earlier: PositionedBackup | undefined, next: PositionedBackup | undefined): boolean {
-  return earlier !== undefined && earlier.trace === undefined && next !== undefined && (next.revision ?? 0) < (earlier.revision ?? 0);
+  return (
+    earlier !== undefined &&
+    earlier.trace === undefined &&
+    next !== undefined &&
+    (next.revision ?? 0) < (earlier.revision ?? 0)
+  );
 }

@@ -19,7 +19,13 @@ import { join, resolve } from 'node:path';
 import type { Disk, DiskFile } from '../../base/disk.ts';
 import { BackupError, describeStorageError } from '../backup-error.ts';
 import { backupFilePrefix } from '../catalog.ts';
-import { partialFileSuffix, smallFileBytesMax, type BackupStorage, type StagedFile, type StorageFileInfo } from './storage.ts';
+import {
+  partialFileSuffix,
+  smallFileBytesMax,
+  type BackupStorage,
+  type StagedFile,
+  type StorageFileInfo,
+} from './storage.ts';
 
 /**
  * Some programs accept `s3:BUCKET`. Do not create a local folder with such a name: the user would
@@ -55,7 +61,9 @@ export class DirectoryStorage implements BackupStorage {
   async list(): Promise<StorageFileInfo[]> {
     // Its disk may not be mounted any more.
     this.#check();
-    return readdirSync(this.#dir).flatMap((name) => (name.startsWith(backupFilePrefix) ? (this.#stat(name) ?? []) : []));
+    return readdirSync(this.#dir).flatMap((name) =>
+      name.startsWith(backupFilePrefix) ? (this.#stat(name) ?? []) : [],
+    );
   }
 
   async stat(name: string): Promise<StorageFileInfo | undefined> {
@@ -72,7 +80,9 @@ export class DirectoryStorage implements BackupStorage {
       return { name, bytes: 0, changedMs: Infinity, fault: describeStorageError(error) };
     }
     // A copied file may have the modification time of the original, but its change time is new.
-    return stat?.isFile() === true ? { name, bytes: stat.size, changedMs: Math.max(stat.mtimeMs, stat.ctimeMs) } : undefined;
+    return stat?.isFile() === true
+      ? { name, bytes: stat.size, changedMs: Math.max(stat.mtimeMs, stat.ctimeMs) }
+      : undefined;
   }
 
   async read(name: string): Promise<Uint8Array | undefined> {
@@ -87,7 +97,8 @@ export class DirectoryStorage implements BackupStorage {
       const bytes = Buffer.alloc(smallFileBytesMax + 1);
       let n = 0;
       for (let more = -1; more !== 0 && n < bytes.length; n += more) more = readSync(fd, bytes, n, bytes.length - n, n);
-      if (n > smallFileBytesMax) throw new BackupError(`${join(this.name, name)} is too large for an entry of the catalogue`);
+      if (n > smallFileBytesMax)
+        throw new BackupError(`${join(this.name, name)} is too large for an entry of the catalogue`);
       return bytes.subarray(0, n);
     } finally {
       closeSync(fd);

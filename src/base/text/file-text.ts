@@ -20,7 +20,8 @@ export function decodeTextWithBom(bytes: Uint8Array): string {
  */
 export function decodeTextFile(bytes: Uint8Array): string {
   const encoding = detectUtf16Bom(bytes);
-  if (encoding === undefined && !isUtf8(bytes)) throw new TypeError(`invalid UTF-8 in line ${findInvalidUtf8Line(bytes)}: save the file as UTF-8`);
+  if (encoding === undefined && !isUtf8(bytes))
+    throw new TypeError(`invalid UTF-8 in line ${findInvalidUtf8Line(bytes)}: save the file as UTF-8`);
   return decodeTextWithBom(bytes).replace(/\r\n?/g, '\n');
 }
 

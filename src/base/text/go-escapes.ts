@@ -33,7 +33,8 @@ export function goQuote(bytes: Uint8Array): string {
     const byte = b[i] ?? 0;
     if (byte < 0x80) {
       out +=
-        escapesInStrings[byte] ?? (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, '0')}`);
+        escapesInStrings[byte] ??
+        (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, '0')}`);
       i++;
       continue;
     }

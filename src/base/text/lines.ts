@@ -7,7 +7,9 @@
  * The lines without their newlines, including a last one without a newline. A line may be a view
  * into a chunk.
  */
-export async function* splitByteLines(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+export async function* splitByteLines(
+  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): AsyncGenerator<Uint8Array, void> {
   let parts: Uint8Array[] = [];
   for await (const chunk of chunks) {
     let start = 0;

@@ -81,7 +81,10 @@ const controls =
  */
 export function escapeBytesForTerminal(bytes: Uint8Array): Uint8Array {
   const text = asBuffer(bytes).toString('latin1');
-  const safe = text.replace(controls, (match, character?: string) => character ?? formatHexEscapes(Buffer.from(match, 'latin1')));
+  const safe = text.replace(
+    controls,
+    (match, character?: string) => character ?? formatHexEscapes(Buffer.from(match, 'latin1')),
+  );
   return safe === text ? bytes : Buffer.from(safe, 'latin1');
 }
 

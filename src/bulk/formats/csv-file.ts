@@ -110,7 +110,8 @@ export function detectCsvLayout(name: string, lines: readonly InputLine[]): CsvL
 
 function decodeCell(cell: string, { isOwn }: CsvLayout, where: string): Uint8Array {
   if (!cell.startsWith('base64:')) return Buffer.from(cell.replace(apostropheEscapedPattern, ''), 'utf8');
-  if (!isOwn) throw invalidInputError(`${where}: is ${quoteExcerpt(cell)} text, or bytes? Put an apostrophe before text`);
+  if (!isOwn)
+    throw invalidInputError(`${where}: is ${quoteExcerpt(cell)} text, or bytes? Put an apostrophe before text`);
   const bytes = tryDecodeBase64(cell.slice('base64:'.length));
   if (bytes === undefined) throw invalidInputError(`${where}: ${quoteExcerpt(cell)} is not valid base64`);
   return bytes;
@@ -127,7 +128,8 @@ interface Row extends InputLine {
 function isSkipped(line: InputLine, name: string, shape: CsvLayout): boolean {
   const isMarked = isCommentLine(line.text) || /^\s*\/\*\s/.test(line.text);
   // `-w csv` writes keys that begin with # like any other, and no comments.
-  if (shape.isOwn) return isMarked && !/^(#|\/\/)\S/.test(line.text) && parseHeaderCells(line, shape.separator).length !== shape.cells;
+  if (shape.isOwn)
+    return isMarked && !/^(#|\/\/)\S/.test(line.text) && parseHeaderCells(line, shape.separator).length !== shape.cells;
   if (!isMarked && !/^\p{Lu}/u.test(line.text)) return false;
   const cells = parseHeaderCells(line, shape.separator);
   const [key, value] = [cells[shape.key], cells[shape.value]];
@@ -137,7 +139,9 @@ function isSkipped(line: InputLine, name: string, shape: CsvLayout): boolean {
     if (!isPair && cells.length > 0) return true;
   } else if (key === undefined || key !== cells.join('') || !key.includes(' ') || key.includes('/')) return false;
   const what = isMarked ? 'comment' : 'heading';
-  throw invalidInputError(`${name}:${line.number}: is this a ${what} or a key? Remove the line, or put the key in double quotes`);
+  throw invalidInputError(
+    `${name}:${line.number}: is this a ${what} or a key? Remove the line, or put the key in double quotes`,
+  );
 }
 
 /**
@@ -150,7 +154,11 @@ async function* readRows(lines: AsyncIterable<InputLine>, name: string, shape: C
   for await (const line of lines) {
     // A byte order mark before a row comes from joined files.
     const text = first === undefined && !shape.isOwn ? line.text.replace(/^\ufeff/, '') : line.text;
-    if (first === undefined && (line.number <= shape.headLine || text.trim() === '' || isSkipped({ ...line, text }, name, shape))) continue;
+    if (
+      first === undefined &&
+      (line.number <= shape.headLine || text.trim() === '' || isSkipped({ ...line, text }, name, shape))
+    )
+      continue;
     first ??= line;
     const cells = reader.read(text, `${name}:${first.number}`);
     if (cells === undefined) continue;
@@ -164,7 +172,8 @@ async function* readRows(lines: AsyncIterable<InputLine>, name: string, shape: C
 /** @throws CommandError */
 function parseRow(cells: readonly string[], shape: CsvLayout, where: string): FileKeyValue {
   const [key, value] = [cells[shape.key], cells[shape.value]];
-  if (key === undefined || value === undefined) throw invalidInputError(`${where}: ${cells.length} cells where a key and a value are expected`);
+  if (key === undefined || value === undefined)
+    throw invalidInputError(`${where}: ${cells.length} cells where a key and a value are expected`);
   if (cells.slice(shape.cells).some((cell) => cell !== ''))
     throw invalidInputError(
       `${where}: ${cells.length} cells where ${shape.cells} are expected: put a value with ${JSON.stringify(shape.separator)} in it in quotes`,
@@ -180,12 +189,20 @@ function parseRow(cells: readonly string[], shape: CsvLayout, where: string): Fi
 }
 
 /** The pairs of a table. @throws CommandError */
-export async function* readCsvKeyValues(lines: AsyncIterable<InputLine>, name: string, shape: CsvLayout): AsyncGenerator<PositionedKeyValue, void> {
+export async function* readCsvKeyValues(
+  lines: AsyncIterable<InputLine>,
+  name: string,
+  shape: CsvLayout,
+): AsyncGenerator<PositionedKeyValue, void> {
   // Column titles between rows come from joined files, or from a heading that was taken for a row.
   // As the first or the last row, they can only be data.
   let titles: Row | undefined;
   let isFirst = true;
-  const placed = ({ cells, number: line, at }: Row): PositionedKeyValue => ({ entry: parseRow(cells, shape, `${name}:${line}`), at, line });
+  const placed = ({ cells, number: line, at }: Row): PositionedKeyValue => ({
+    entry: parseRow(cells, shape, `${name}:${line}`),
+    at,
+    line,
+  });
   for await (const row of readRows(lines, name, shape)) {
     if (titles !== undefined)
       throw invalidInputError(

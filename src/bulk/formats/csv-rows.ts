@@ -30,7 +30,9 @@ export class CsvRowReader {
         at = this.#readQuotedCell(line, this.#open === undefined ? at + 1 : at, where);
         if (at < 0) return undefined;
         if (at < length && !line.startsWith(this.#separator, at))
-          throw invalidInputError(`${where}: text follows the closing quote of a cell: write a quote inside a quoted cell as ""`);
+          throw invalidInputError(
+            `${where}: text follows the closing quote of a cell: write a quote inside a quoted cell as ""`,
+          );
       } else {
         const end = line.indexOf(this.#separator, at);
         this.#cells.push(line.slice(at, end < 0 ? length : end));
@@ -48,7 +50,8 @@ export class CsvRowReader {
     const part = line.slice(from, end < 0 ? line.length : end);
     (this.#open ??= []).push(part);
     this.#openChars += part.length + 1;
-    if (this.#openChars > inputTextBytesMax) throw invalidInputError(`${where}: the quote of a cell is not closed within ${inputTextBytesMax} characters`);
+    if (this.#openChars > inputTextBytesMax)
+      throw invalidInputError(`${where}: the quote of a cell is not closed within ${inputTextBytesMax} characters`);
     if (end < 0) return -1;
     this.#cells.push(this.#open.join('\n').replaceAll('""', '"'));
     this.#open = undefined;

@@ -28,7 +28,10 @@ export class DocumentMap {
   /** @throws CommandError for a repeated name, since one of the values would be lost */
   add(field: DocumentField, file: string): void {
     const before = this.#fields.get(field.name);
-    if (before !== undefined) throw invalidInputError(`${file}:${field.line}: key ${quoteExcerpt(field.name)} stands in line ${before.line} already`);
+    if (before !== undefined)
+      throw invalidInputError(
+        `${file}:${field.line}: key ${quoteExcerpt(field.name)} stands in line ${before.line} already`,
+      );
     this.#fields.set(field.name, field);
   }
 

@@ -10,7 +10,8 @@ import { type PositionedKeyValue, keyValueFromStrings } from './records.ts';
  * spaces before the equals sign, those after it are not part of the value either. `+=`, `:=`, `?=`
  * and ` ==` are other operators. With the flag `u`, a long line would exhaust the pattern's stack.
  */
-const assignment = /^\s*(?:export\s+)?(\/?[\w\u00c0-\u1fff\u3040-\ud7ff][^\s="'#,;]*)(?<![+:?])(?:=|[ \t]+=(?!=)[ \t]*)(.*)$/s;
+const assignment =
+  /^\s*(?:export\s+)?(\/?[\w\u00c0-\u1fff\u3040-\ud7ff][^\s="'#,;]*)(?<![+:?])(?:=|[ \t]+=(?!=)[ \t]*)(.*)$/s;
 /** What may follow a quoted value. */
 const rest = /^(?:[ \t\r]*|[ \t]+#.*)$/;
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$' };
@@ -36,7 +37,8 @@ function closingQuote(text: string): number {
  * @throws CommandError
  */
 function quotedValue(text: string, end: number, where: string): string {
-  if (!rest.test(text.slice(end + 1))) throw invalidInputError(`${where}: there is text behind the closing quote of the value`);
+  if (!rest.test(text.slice(end + 1)))
+    throw invalidInputError(`${where}: there is text behind the closing quote of the value`);
   const inner = text.slice(1, end);
   if (text.startsWith("'")) return inner;
   return inner.replace(/\\([^])|\$[\w{($]+/g, (whole, c: string | undefined) => {
@@ -62,8 +64,12 @@ function plainValue(text: string, where: string): string {
 }
 
 /** The pairs of a file. A quoted value may span several lines. @throws CommandError */
-export async function* readDotenvKeyValues(lines: AsyncIterable<InputLine>, name: string): AsyncGenerator<PositionedKeyValue, void> {
-  let open: { readonly variable: string; readonly quote: string; readonly line: number; readonly texts: string[] } | undefined;
+export async function* readDotenvKeyValues(
+  lines: AsyncIterable<InputLine>,
+  name: string,
+): AsyncGenerator<PositionedKeyValue, void> {
+  let open:
+    { readonly variable: string; readonly quote: string; readonly line: number; readonly texts: string[] } | undefined;
   let openedAt = 0;
   for await (const { text, number, at } of lines) {
     if (open !== undefined) {
@@ -72,17 +78,24 @@ export async function* readDotenvKeyValues(lines: AsyncIterable<InputLine>, name
       // Search only the new line: searching the whole text each time would take long.
       if (closingQuote(open.quote + text) < 0) continue;
       const whole = open.texts.join('\n');
-      yield { entry: keyValueFromStrings(open.variable, quotedValue(whole, closingQuote(whole), `${name}:${open.line}`)), at, line: open.line };
+      yield {
+        entry: keyValueFromStrings(open.variable, quotedValue(whole, closingQuote(whole), `${name}:${open.line}`)),
+        at,
+        line: open.line,
+      };
       open = undefined;
       continue;
     }
     if (text.trim() === '' || text.trimStart().startsWith('#')) continue;
     openedAt = at;
     const where = `${name}:${number}`;
-    if (text.trimStart().startsWith('[')) throw invalidInputError(`${where}: INI sections are not supported: write the full name of each key`);
+    if (text.trimStart().startsWith('['))
+      throw invalidInputError(`${where}: INI sections are not supported: write the full name of each key`);
     const [, variable, value] = assignment.exec(text) ?? [];
-    if (variable === undefined || value === undefined) throw invalidInputError(`${where}: neither NAME=value nor a comment`);
-    if (!/^["']/.test(value)) yield { entry: keyValueFromStrings(variable, plainValue(value, where)), at, line: number };
+    if (variable === undefined || value === undefined)
+      throw invalidInputError(`${where}: neither NAME=value nor a comment`);
+    if (!/^["']/.test(value))
+      yield { entry: keyValueFromStrings(variable, plainValue(value, where)), at, line: number };
     else {
       const end = closingQuote(value);
       if (end >= 0) yield { entry: keyValueFromStrings(variable, quotedValue(value, end, where)), at, line: number };

@@ -37,7 +37,8 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
   if (!(fields instanceof DocumentMap) || !isExportHeader(fields)) return undefined;
   const pairs = (text: string, line: number): readonly DocumentTree[] => {
     const [list, ...more] = parseYamlTrees(text, name, line);
-    if (!isDocumentList(list) || more.length > 0) throw invalidInputError(`${name}:${line}: an export has one list of pairs up to its end mark`);
+    if (!isDocumentList(list) || more.length > 0)
+      throw invalidInputError(`${name}:${line}: an export has one list of pairs up to its end mark`);
     return list;
   };
   return {
@@ -57,7 +58,8 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
       };
       for await (const { text, number, at } of readInputLines(fd, name, 'blank too')) {
         if (number <= headLines) continue;
-        if (ended && !/^\s*(#|$)/.test(text)) throw invalidInputError(`${name}:${number}: there is something behind the end mark`);
+        if (ended && !/^\s*(#|$)/.test(text))
+          throw invalidInputError(`${name}:${number}: there is something behind the end mark`);
         if (/^end: true\s*$/.test(text)) {
           yield* take(at);
           ended = true;
@@ -67,7 +69,9 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
           part.push(text);
           chars += text.length + 1;
           if (chars > yamlBytesMax)
-            throw invalidInputError(`${name}:${number}: a pair has more than ${yamlBytesMax} bytes: use JSON lines instead of YAML`);
+            throw invalidInputError(
+              `${name}:${number}: a pair has more than ${yamlBytesMax} bytes: use JSON lines instead of YAML`,
+            );
         }
       }
       if (!ended) throw invalidInputError(`${name}: the end mark is missing: the file was cut off`);

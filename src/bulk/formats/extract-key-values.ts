@@ -6,7 +6,14 @@ import { isUtf8 } from 'node:buffer';
 import { editDistance } from '../../base/text/edit-distance.ts';
 import type { CommandError } from '../../commands/process/exit.ts';
 import { quoteExcerpt, invalidInputError } from './input-text.ts';
-import { tryDecodeBase64, type FileKeyValue, parseKeyValueRecord, hasLoneSurrogate, keyValueFieldNames, keyValueFromStrings } from './records.ts';
+import {
+  tryDecodeBase64,
+  type FileKeyValue,
+  parseKeyValueRecord,
+  hasLoneSurrogate,
+  keyValueFieldNames,
+  keyValueFromStrings,
+} from './records.ts';
 import { type DocumentField, DocumentMap, isDocumentList, type DocumentTree } from './document-tree.ts';
 
 export interface KeyValueWithLine {
@@ -20,13 +27,16 @@ const withLine = (line: number, entry: FileKeyValue): KeyValueWithLine => ({ lin
 function parseMapKeyValue({ name, value, line }: DocumentField, file: string): KeyValueWithLine {
   const where = `${file}:${line}`;
   if (name === '') throw invalidInputError(`${where}: no key`);
-  if (value === null) throw invalidInputError(`${where}: the value of ${quoteExcerpt(name)} is null: write "" for an empty one`);
+  if (value === null)
+    throw invalidInputError(`${where}: the value of ${quoteExcerpt(name)} is null: write "" for an empty one`);
   if (typeof value !== 'string' && !(value instanceof Uint8Array))
     throw invalidInputError(
       `${where}: the value of ${quoteExcerpt(name)} is no text: in a map each key stands with its whole name and has one value`,
     );
   if (hasLoneSurrogate(name) || (typeof value === 'string' && hasLoneSurrogate(value)))
-    throw invalidInputError(`${where}: a \\u escape is half a character: write such bytes as key_base64 or value_base64 of a pair`);
+    throw invalidInputError(
+      `${where}: a \\u escape is half a character: write such bytes as key_base64 or value_base64 of a pair`,
+    );
   return withLine(line, keyValueFromStrings(name, value));
 }
 
@@ -36,7 +46,8 @@ function parseMapKeyValue({ name, value, line }: DocumentField, file: string): K
  */
 const isMisspelt = (name: string): boolean => {
   const small = name.toLowerCase();
-  const isNear = (word: string, edits: number): boolean => small.length <= word.length + edits && editDistance(small, word) <= edits;
+  const isNear = (word: string, edits: number): boolean =>
+    small.length <= word.length + edits && editDistance(small, word) <= edits;
   return keyValueFieldNames.has(small) || isNear('key', 1) || isNear('value', 2) || small.endsWith('base64');
 };
 
@@ -51,7 +62,9 @@ function isKeyValueRecord(o: DocumentMap, file: string, alone: boolean): boolean
   const { names, line } = o;
   const own = names.filter((name) => /^(key|value)(_base64)?$/i.test(name));
   // In an export, `version` always comes with a revision. Alone, it is a key.
-  const others = names.filter((name) => !keyValueFieldNames.has(name) || (name === 'version' && !o.has('mod_revision')));
+  const others = names.filter(
+    (name) => !keyValueFieldNames.has(name) || (name === 'version' && !o.has('mod_revision')),
+  );
   if (own.length === 0) return false;
   if (!alone || others.length === 0 || others.some((name) => name !== 'version' && isMisspelt(name))) return true;
   const [other = ''] = others;
@@ -67,7 +80,10 @@ function isKeyValueRecord(o: DocumentMap, file: string, alone: boolean): boolean
  */
 function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | undefined {
   const kvs = o.get('kvs');
-  if (!o.has('header') || !(isDocumentList(kvs) || (kvs === undefined && o.names.every((name) => /^(header|count|more)$/.test(name)))))
+  if (
+    !o.has('header') ||
+    !(isDocumentList(kvs) || (kvs === undefined && o.names.every((name) => /^(header|count|more)$/.test(name))))
+  )
     return undefined;
   // Refuse incomplete output: `apply --prune` would delete the missing keys.
   if (o.get('more') === 'true')
@@ -75,11 +91,14 @@ function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | 
       `${file}:${o.line}: this dump has only the first keys: print it without --limit, or remove "more":true to take these alone`,
     );
   const found = (kvs ?? []).filter((kv) => kv instanceof DocumentMap);
-  if (found.length < (kvs ?? []).length) throw invalidInputError(`${file}:${o.line}: an item of kvs is not a key-value pair`);
+  if (found.length < (kvs ?? []).length)
+    throw invalidInputError(`${file}:${o.line}: an item of kvs is not a key-value pair`);
   if (found.length > 0 && !found.some((kv) => kv.has('value')))
     throw invalidInputError(`${file}:${o.line}: there are no values: this is what \`get --keys-only\` prints`);
   const refused = (line: number): CommandError =>
-    invalidInputError(`${file}:${line}: keys and values are awaited in base64, as \`get -w json\` prints them without --utf8: use \`export\``);
+    invalidInputError(
+      `${file}:${line}: keys and values are awaited in base64, as \`get -w json\` prints them without --utf8: use \`export\``,
+    );
   const pairs = found.map((kv) => {
     const key = paddedBytes(kv.get('key'));
     // Empty values are omitted in this format.
@@ -105,10 +124,15 @@ const paddedBytes = (text: DocumentTree | undefined): Uint8Array | undefined =>
  * ignored, since etcd has none.
  */
 function parseConsulKeyValue(o: DocumentMap, file: string): KeyValueWithLine | undefined {
-  const [key, value] = o.has('Flags') ? [o.get('Key'), o.get('Value')] : o.has('flags') ? [o.get('key'), o.get('value')] : [];
+  const [key, value] = o.has('Flags')
+    ? [o.get('Key'), o.get('Value')]
+    : o.has('flags')
+      ? [o.get('key'), o.get('value')]
+      : [];
   if (typeof key !== 'string') return undefined;
   const bytes = tryDecodeBase64(value ?? '');
-  if (key === '' || bytes === undefined) throw invalidInputError(`${file}:${o.line}: no key, or a value that is no base64`);
+  if (key === '' || bytes === undefined)
+    throw invalidInputError(`${file}:${o.line}: no key, or a value that is no base64`);
   return withLine(o.line, keyValueFromStrings(key, bytes));
 }
 
@@ -118,12 +142,21 @@ function parseConsulKeyValue(o: DocumentMap, file: string): KeyValueWithLine | u
  */
 function parseKubernetesObjects(o: DocumentMap, file: string): KeyValueWithLine[] | undefined {
   const [kind, items] = [o.get('kind'), o.get('items')];
-  if (typeof kind !== 'string' || !o.has('apiVersion') || !(o.has('metadata') || o.has('data') || isDocumentList(items))) return undefined;
+  if (
+    typeof kind !== 'string' ||
+    !o.has('apiVersion') ||
+    !(o.has('metadata') || o.has('data') || isDocumentList(items))
+  )
+    return undefined;
   if (!isDocumentList(items)) return objectData(o, kind, file);
   return items.flatMap((item) => {
-    if (!(item instanceof DocumentMap)) throw invalidInputError(`${file}:${o.line}: an item of this ${kind} is not an object`);
+    if (!(item instanceof DocumentMap))
+      throw invalidInputError(`${file}:${o.line}: an item of this ${kind} is not an object`);
     // In a list from the API, such as a ConfigMapList, the items do not name their kind.
-    return parseKubernetesObjects(item, file) ?? objectData(item, String(item.get('kind') ?? (kind.replace(/List$/, '') || kind)), file);
+    return (
+      parseKubernetesObjects(item, file) ??
+      objectData(item, String(item.get('kind') ?? (kind.replace(/List$/, '') || kind)), file)
+    );
   });
 }
 
@@ -158,14 +191,26 @@ function parseKeyValue(tree: DocumentTree, file: string, line: number): KeyValue
  * @param alone  the file contains nothing else
  * @throws CommandError
  */
-export function extractKeyValuesFromTree(tree: DocumentTree, file: string, { alone, line = 1 }: { readonly alone: boolean; readonly line?: number }): KeyValueWithLine[] {
+export function extractKeyValuesFromTree(
+  tree: DocumentTree,
+  file: string,
+  { alone, line = 1 }: { readonly alone: boolean; readonly line?: number },
+): KeyValueWithLine[] {
   if (isDocumentList(tree))
-    return tree.flatMap((item) => (item instanceof DocumentMap ? parseKubernetesObjects(item, file) : undefined) ?? parseKeyValue(item, file, line));
+    return tree.flatMap(
+      (item) =>
+        (item instanceof DocumentMap ? parseKubernetesObjects(item, file) : undefined) ??
+        parseKeyValue(item, file, line),
+    );
   if (!(tree instanceof DocumentMap))
-    throw invalidInputError(`${file}:${line}: expected a list of key-value pairs, a map, NAME=value lines or CSV with the titles key,value`);
+    throw invalidInputError(
+      `${file}:${line}: expected a list of key-value pairs, a map, NAME=value lines or CSV with the titles key,value`,
+    );
   const keys = tree.get('keys');
   if (isDocumentList(keys)) return keys.map((item) => parseKeyValue(item, file, line));
   const known = parseEtcdctlOutput(tree, file) ?? parseKubernetesObjects(tree, file);
   if (known !== undefined) return known;
-  return isKeyValueRecord(tree, file, alone) ? [parseKeyValue(tree, file, line)] : tree.all.map((field) => parseMapKeyValue(field, file));
+  return isKeyValueRecord(tree, file, alone)
+    ? [parseKeyValue(tree, file, line)]
+    : tree.all.map((field) => parseMapKeyValue(field, file));
 }

@@ -22,7 +22,8 @@ export const yamlBytesMax = 32 * 1024 * 1024;
 const excerptChars = 100;
 
 /** The beginning of a text, in quotes, for a message. */
-export const quoteExcerpt = (text: string): string => JSON.stringify(text.length > excerptChars ? `${text.slice(0, excerptChars)}…` : text);
+export const quoteExcerpt = (text: string): string =>
+  JSON.stringify(text.length > excerptChars ? `${text.slice(0, excerptChars)}…` : text);
 
 /** Whether a whole line is a comment. */
 export const isCommentLine = (line: string): boolean => /^\s*(#|\/\/)/.test(line);
@@ -141,7 +142,9 @@ export async function* readInputLines(fd: number, name: string, wanted?: 'blank 
     for (const chunk of readFromStart(fd)) {
       // All complete lines were consumed, so the bytes since `at` belong to one line.
       if (read - at > inputTextBytesMax)
-        throw invalidInputError(`${name}:${number + 1}: the line has more than ${inputTextBytesMax} bytes: use JSON lines`);
+        throw invalidInputError(
+          `${name}:${number + 1}: the line has more than ${inputTextBytesMax} bytes: use JSON lines`,
+        );
       read += chunk.length;
       yield chunk;
     }
@@ -151,7 +154,8 @@ export async function* readInputLines(fd: number, name: string, wanted?: 'blank 
     number++;
     if (!isUtf8(bytes)) throw invalidUtf8Error(`${name}:${number}`);
     const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8');
-    if (wanted !== undefined || text.trim() !== '') yield { text: number === 1 ? text.replace(/^\ufeff/, '') : text, number, at };
+    if (wanted !== undefined || text.trim() !== '')
+      yield { text: number === 1 ? text.replace(/^\ufeff/, '') : text, number, at };
   }
 }
 
@@ -159,7 +163,11 @@ const invalidUtf8Error = (where: string): CommandError =>
   invalidInputError(`${where}: invalid UTF-8: save the file as UTF-8, and write binary data as base64 (value_base64)`);
 
 /** @throws CommandError with `advice` when the file is longer than `bytesMax`; for invalid UTF-8 */
-export function readInputText(fd: number, name: string, { bytesMax, advice }: { readonly bytesMax: number; readonly advice: string }): string {
+export function readInputText(
+  fd: number,
+  name: string,
+  { bytesMax, advice }: { readonly bytesMax: number; readonly advice: string },
+): string {
   if (fstatSync(fd).size > bytesMax) throw invalidInputError(`${name}: more than ${bytesMax} bytes: ${advice}`);
   const bytes = Buffer.concat([...readFromStart(fd)]);
   if (!isUtf8(bytes)) throw invalidUtf8Error(`${name}:${findInvalidUtf8Line(bytes)}`);

@@ -74,7 +74,8 @@ class JsonReader {
       }
       const next = this.#text.charAt(this.#at);
       if (next !== '#' && next !== '/') return next;
-      if (next === '#' || this.#text.startsWith('//', this.#at)) this.#at = this.#nextLine < 0 ? this.#text.length : this.#nextLine;
+      if (next === '#' || this.#text.startsWith('//', this.#at))
+        this.#at = this.#nextLine < 0 ? this.#text.length : this.#nextLine;
       else if (this.#text.startsWith('/*', this.#at)) {
         const end = this.#text.indexOf('*/', this.#at + 2);
         if (end < 0) throw this.#invalid('the comment is not closed');
@@ -91,16 +92,21 @@ class JsonReader {
       if (next === '"') return JSON.parse(this.#text.slice(from, ++this.#at)) as string;
       if (next === '' || next === '\n' || next === '\r')
         throw this.#invalid('the string is not closed on its line: write a line break as \\n');
-      if (next !== '\\') throw this.#invalid(`a string contains a control character: write it as ${JSON.stringify(next).slice(1, -1)}`);
+      if (next !== '\\')
+        throw this.#invalid(`a string contains a control character: write it as ${JSON.stringify(next).slice(1, -1)}`);
       const length = this.#lengthOf(escape);
-      if (length === 0) throw this.#invalid(`unknown escape ${this.#text.slice(this.#at, this.#at + 2).trim()}: write a backslash as \\\\`);
+      if (length === 0)
+        throw this.#invalid(
+          `unknown escape ${this.#text.slice(this.#at, this.#at + 2).trim()}: write a backslash as \\\\`,
+        );
       this.#at += length;
     }
   }
 
   #tree(depth: number): DocumentTree {
     if (depth > documentDepthMax) throw invalidInputError(`${this.#file}:${this.#line}: the JSON nests too deep`);
-    if (++this.#values > valuesMax) throw invalidInputError(`${this.#file}:${this.#line}: more than ${valuesMax} values: use JSON lines`);
+    if (++this.#values > valuesMax)
+      throw invalidInputError(`${this.#file}:${this.#line}: more than ${valuesMax} values: use JSON lines`);
     switch (this.#peek()) {
       case '"':
         return this.#string();

@@ -10,7 +10,16 @@ import { readCsvKeyValues, detectCsvLayout } from './csv-file.ts';
 import { readDotenvKeyValues } from './env-file.ts';
 import { readYamlExport } from './exported-yaml.ts';
 import { detectKeyValueFileFormat } from './file-format.ts';
-import { invalidInputError, isCommentLine, type InputLine, readInputLines, openInputAsUtf8, inputTextBytesMax, readInputText, yamlBytesMax } from './input-text.ts';
+import {
+  invalidInputError,
+  isCommentLine,
+  type InputLine,
+  readInputLines,
+  openInputAsUtf8,
+  inputTextBytesMax,
+  readInputText,
+  yamlBytesMax,
+} from './input-text.ts';
 import { JsonSyntaxError, type JsonTreeWithLine, parseJsonTrees } from './json-tree.ts';
 import { isExportHeader, type PositionedKeyValue, parseExportPrefix } from './records.ts';
 import { type KeyValueWithLine, extractKeyValuesFromTree } from './extract-key-values.ts';
@@ -34,17 +43,26 @@ export interface KeyValueFile {
 /** What a reader makes of a file. */
 export type KeyValueFileContent = Pick<KeyValueFile, 'prefix' | 'read'>;
 
-const truncatedFileError = (name: string): CommandError => invalidInputError(`${name}: the end mark is missing: the file was cut off`);
+const truncatedFileError = (name: string): CommandError =>
+  invalidInputError(`${name}: the end mark is missing: the file was cut off`);
 
 type PositionedJsonValue = JsonTreeWithLine & { readonly at: number };
 
 /** The head of an export; later versions may write a shorter one. */
-const isHeader = (o: DocumentMap): boolean => isExportHeader(o) || (o.size === 1 && /^\d+$/.test(String(o.get('export'))));
+const isHeader = (o: DocumentMap): boolean =>
+  isExportHeader(o) || (o.size === 1 && /^\d+$/.test(String(o.get('export'))));
 
 /** Several JSON objects in a row: one per line as `export` writes them, or indented by `jq`. */
-function readJsonSequence(name: string, first: JsonTreeWithLine, values: () => AsyncIterable<PositionedJsonValue> | Iterable<PositionedJsonValue>): KeyValueFileContent {
+function readJsonSequence(
+  name: string,
+  first: JsonTreeWithLine,
+  values: () => AsyncIterable<PositionedJsonValue> | Iterable<PositionedJsonValue>,
+): KeyValueFileContent {
   return {
-    prefix: first.tree instanceof DocumentMap && isHeader(first.tree) ? parseExportPrefix(first.tree, `${name}:${first.line}`) : undefined,
+    prefix:
+      first.tree instanceof DocumentMap && isHeader(first.tree)
+        ? parseExportPrefix(first.tree, `${name}:${first.line}`)
+        : undefined,
     async *read() {
       let ended = true;
       for await (const { tree, line, at } of values()) {
@@ -61,7 +79,11 @@ function readJsonSequence(name: string, first: JsonTreeWithLine, values: () => A
 }
 
 /** Documents that were parsed as a whole: lists of pairs, maps, and formats of other programs. */
-function readDocuments(name: string, trees: readonly DocumentTree[], { bytes, line }: { readonly bytes: number; readonly line: number }): KeyValueFileContent {
+function readDocuments(
+  name: string,
+  trees: readonly DocumentTree[],
+  { bytes, line }: { readonly bytes: number; readonly line: number },
+): KeyValueFileContent {
   const [root] = trees;
   const exported = root instanceof DocumentMap && isExportHeader(root) ? root : undefined;
   if (exported !== undefined && exported.get('end') !== 'true') throw truncatedFileError(name);
@@ -69,7 +91,8 @@ function readDocuments(name: string, trees: readonly DocumentTree[], { bytes, li
   const list: KeyValueWithLine[] = [];
   // Files with several documents often contain an empty one.
   for (const tree of trees)
-    if (tree !== null || trees.length === 1) for (const pair of extractKeyValuesFromTree(tree, name, { alone: true, line })) list.push(pair);
+    if (tree !== null || trees.length === 1)
+      for (const pair of extractKeyValuesFromTree(tree, name, { alone: true, line })) list.push(pair);
   return {
     prefix,
     async *read() {
@@ -89,27 +112,39 @@ function tryParseJson<T>(read: () => T): T | undefined {
 }
 
 /** JSON lines, which may have any size. Undefined unless the first two lines are complete values. */
-function readJsonLines(fd: number, name: string, [first, second]: readonly InputLine[]): KeyValueFileContent | undefined {
+function readJsonLines(
+  fd: number,
+  name: string,
+  [first, second]: readonly InputLine[],
+): KeyValueFileContent | undefined {
   if (first === undefined || second === undefined || !first.text.trimStart().startsWith('{')) return undefined;
   const [head] = tryParseJson(() => parseJsonTrees(first.text, name, first.number)) ?? [];
   if (head === undefined || !second.text.trimStart().startsWith('{') || second.text.trim() === '{') return undefined;
   return readJsonSequence(name, head, async function* () {
-    for await (const { text, number, at } of readInputLines(fd, name)) for (const value of parseJsonTrees(text, name, number)) yield { ...value, at };
+    for await (const { text, number, at } of readInputLines(fd, name))
+      for (const value of parseJsonTrees(text, name, number)) yield { ...value, at };
   });
 }
 
 function readJsonDocument(fd: number, name: string): KeyValueFileContent {
   const bytes = fstatSync(fd).size;
-  const values = parseJsonTrees(readInputText(fd, name, { bytesMax: inputTextBytesMax, advice: 'use JSON lines, as `export` writes them' }), name);
+  const values = parseJsonTrees(
+    readInputText(fd, name, { bytesMax: inputTextBytesMax, advice: 'use JSON lines, as `export` writes them' }),
+    name,
+  );
   const [first] = values;
   if (first === undefined) throw noKeysError(name);
   if (values.length === 1) return readDocuments(name, [first.tree], { bytes, line: first.line });
-  return readJsonSequence(name, first, () => values.map((value, i) => ({ ...value, at: Math.round((bytes * (i + 1)) / values.length) })));
+  return readJsonSequence(name, first, () =>
+    values.map((value, i) => ({ ...value, at: Math.round((bytes * (i + 1)) / values.length) })),
+  );
 }
 
 async function yaml(fd: number, name: string, lines: readonly InputLine[]): Promise<KeyValueFileContent> {
   // JSON is valid YAML with the same meaning, and its parser needs far less time and memory.
-  const json = /^\s*[[{]/.test(lines[0]?.text ?? '') ? (readJsonLines(fd, name, lines) ?? tryParseJson(() => readJsonDocument(fd, name))) : undefined;
+  const json = /^\s*[[{]/.test(lines[0]?.text ?? '')
+    ? (readJsonLines(fd, name, lines) ?? tryParseJson(() => readJsonDocument(fd, name)))
+    : undefined;
   const known = json ?? (await readYamlExport(fd, name));
   if (known !== undefined) return known;
   const text = readInputText(fd, name, { bytesMax: yamlBytesMax, advice: 'use JSON lines instead of YAML' });

@@ -44,7 +44,8 @@ export const hasLoneSurrogate = (text: string): boolean => /[\ud800-\udfff]/u.te
 
 /** Parses a lease ID in hexadecimal. @throws CommandError */
 export function parseHexLeaseId(text: DocumentTree, where: string): bigint {
-  if (typeof text !== 'string' || !/^[0-9a-fA-F]{1,16}$/.test(text)) throw invalidInputError(`${where}: lease is not a hexadecimal ID`);
+  if (typeof text !== 'string' || !/^[0-9a-fA-F]{1,16}$/.test(text))
+    throw invalidInputError(`${where}: lease is not a hexadecimal ID`);
   return BigInt(`0x${text}`);
 }
 
@@ -55,10 +56,12 @@ function parseBytesField(o: DocumentMap, name: string, where: string): Uint8Arra
   if (text !== undefined && coded !== undefined) throw invalidInputError(`${where}: both ${name} and ${name}_base64`);
   if (text instanceof Uint8Array) return text;
   if (typeof text === 'string') {
-    if (hasLoneSurrogate(text)) throw invalidInputError(`${where}: ${name} has half a character: write its bytes as ${name}_base64`);
+    if (hasLoneSurrogate(text))
+      throw invalidInputError(`${where}: ${name} has half a character: write its bytes as ${name}_base64`);
     return Buffer.from(text, 'utf8');
   }
-  if (text === null) throw invalidInputError(`${where}: ${name} is null: write "" for an empty one, "null" for the word`);
+  if (text === null)
+    throw invalidInputError(`${where}: ${name} is null: write "" for an empty one, "null" for the word`);
   if (text !== undefined) throw invalidInputError(`${where}: ${name} is no text`);
   if (coded === undefined) return undefined;
   const decoded = tryDecodeBase64(coded);
@@ -77,10 +80,14 @@ export const keyValueFieldNames: ReadonlySet<string> = new Set([
  */
 function checkFields({ names }: DocumentMap, where: string): void {
   if (names[0] === 'key' && names[1] === 'create_revision')
-    throw invalidInputError(`${where}: this is what \`get -w jsonl\` prints, with keys and values in base64: use \`export\``);
+    throw invalidInputError(
+      `${where}: this is what \`get -w jsonl\` prints, with keys and values in base64: use \`export\``,
+    );
   const other = names.find((name) => !keyValueFieldNames.has(name));
   if (other !== undefined)
-    throw invalidInputError(`${where}: unknown field ${quoteExcerpt(other)}: a pair has key and value, or key_base64 and value_base64`);
+    throw invalidInputError(
+      `${where}: unknown field ${quoteExcerpt(other)}: a pair has key and value, or key_base64 and value_base64`,
+    );
 }
 
 /** @param where  the position for messages. @throws CommandError */
@@ -93,7 +100,9 @@ export function parseKeyValueRecord(o: DocumentMap, where: string): FileKeyValue
   const ttl = Number(o.get('ttl') ?? 0);
   if (!Number.isSafeInteger(ttl) || ttl < 0) throw invalidInputError(`${where}: ttl is no number of seconds`);
   if (ttl > 0 && lease === undefined)
-    throw invalidInputError(`${where}: a ttl belongs to a lease: add a "lease" such as "1"; keys with the same one go together`);
+    throw invalidInputError(
+      `${where}: a ttl belongs to a lease: add a "lease" such as "1"; keys with the same one go together`,
+    );
   const value = parseBytesField(o, 'value', where);
   if (value === undefined) throw invalidInputError(`${where}: no value: write "" for an empty one`);
   return { key, value, lease: lease ?? 0n, ttlSeconds: ttl };

@@ -48,13 +48,16 @@ class YamlReader {
     const { tag } = node as { readonly tag?: string };
     if (tag === undefined || plainTags.test(tag)) return;
     const short = tag.replace('tag:yaml.org,2002:', '!!');
-    throw invalidInputError(`${this.#file}:${this.#lineOf(node)}: the tag ${short} is not understood: write the value that it stands for`);
+    throw invalidInputError(
+      `${this.#file}:${this.#lineOf(node)}: the tag ${short} is not understood: write the value that it stands for`,
+    );
   }
 
   #tree(node: unknown, depth: number, inBrackets: boolean): DocumentTree {
     if (node === null || node === undefined) return null;
     if (isAlias(node)) return this.#resolved(node);
-    if (depth > documentDepthMax) throw invalidInputError(`${this.#file}:${this.#lineOf(node)}: the YAML nests too deep`);
+    if (depth > documentDepthMax)
+      throw invalidInputError(`${this.#file}:${this.#lineOf(node)}: the YAML nests too deep`);
     this.#checkTag(node);
     const before = this.#bytes;
     this.#bytes += valueBytes;
@@ -96,7 +99,9 @@ class YamlReader {
     if (isScalar(key)) {
       this.#checkUnquoted(key, notAName);
       if (key.type === 'PLAIN' && key.source?.startsWith('\ufeff') === true)
-        throw invalidInputError(`${this.#file}:${this.#lineOf(key)}: the name begins with a byte order mark, as in joined files: remove it`);
+        throw invalidInputError(
+          `${this.#file}:${this.#lineOf(key)}: the name begins with a byte order mark, as in joined files: remove it`,
+        );
       return String(key.value);
     }
     if (typeof tree !== 'string') throw invalidInputError(`${this.#file}:${this.#lineOf(key)}: a name must be text`);
@@ -109,7 +114,8 @@ class YamlReader {
     if (anchor === undefined) throw invalidInputError(`${where()}: nothing is called &${alias.source}`);
     this.#bytes += anchor.bytes;
     this.#aliasBytes += anchor.bytes;
-    if (this.#aliasBytes > inputTextBytesMax) throw invalidInputError(`${where()}: too many aliases: they expand to more than ${inputTextBytesMax} bytes`);
+    if (this.#aliasBytes > inputTextBytesMax)
+      throw invalidInputError(`${where()}: too many aliases: they expand to more than ${inputTextBytesMax} bytes`);
     return anchor.tree;
   }
 }
@@ -122,7 +128,12 @@ class YamlReader {
 export function parseYamlTrees(text: string, file: string, line = 1): DocumentTree[] {
   const lines = new LineCounter();
   // `DocumentMap` refuses repeated names; the parser would compare each name with all previous ones.
-  const docs = parseAllDocuments(text, { schema: 'failsafe', lineCounter: lines, uniqueKeys: false, prettyErrors: false });
+  const docs = parseAllDocuments(text, {
+    schema: 'failsafe',
+    lineCounter: lines,
+    uniqueKeys: false,
+    prettyErrors: false,
+  });
   const reader = new YamlReader(lines, file, line);
   return [...docs].map((doc) => {
     const [wrong] = doc.errors;

@@ -17,7 +17,14 @@ import { retryWhileUnreachable, isUnreachableError } from '../outage.ts';
 import { releaseLocalLock, setLocalLockKey, releaseLocalLockAfterDelete, acquireLocalLock } from './local-lock.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { combineAbortSignals } from '../signals.ts';
-import { deleteWaiterKey, joinLockQueue, lockWaiterKey, isRetryableDeleteError, waitForEarlierWaiters, waiterKeyDeleteTimeoutMs } from './wait-queue.ts';
+import {
+  deleteWaiterKey,
+  joinLockQueue,
+  lockWaiterKey,
+  isRetryableDeleteError,
+  waitForEarlierWaiters,
+  waiterKeyDeleteTimeoutMs,
+} from './wait-queue.ts';
 import { responseRevision } from '../revision.ts';
 
 /**
@@ -87,7 +94,10 @@ export class Election {
       key,
       joinLockQueue(this.#session, this.#prefix, key, wanted, { signal }),
     ).catch(async (error: unknown) => {
-      if (this.#key === undefined) await releaseLocalLockAfterDelete(this.#session, key, this, (call) => deleteWaiterKey(client, key, undefined, call));
+      if (this.#key === undefined)
+        await releaseLocalLockAfterDelete(this.#session, key, this, (call) =>
+          deleteWaiterKey(client, key, undefined, call),
+        );
       signal.throwIfAborted();
       throw error;
     });
@@ -181,12 +191,20 @@ export class Election {
 }
 
 /** Reads the leader's pair: the one with the lowest create revision under the prefix. */
-export function getElectionLeader(client: Client, prefix: Uint8Array, options: CallOptions = {}): Promise<ClientGetResponse> {
+export function getElectionLeader(
+  client: Client,
+  prefix: Uint8Array,
+  options: CallOptions = {},
+): Promise<ClientGetResponse> {
   return client.get(prefix, { ...options, prefix: true, sort: { by: 'CREATE', order: 'ASCEND' }, limit: 1 });
 }
 
 /** Observes an election without being a candidate. `prefix` must end in a slash. */
-export function observe(client: Client, prefix: Uint8Array, options: WaitOptions = {}): AsyncGenerator<KeyValue, void, void> {
+export function observe(
+  client: Client,
+  prefix: Uint8Array,
+  options: WaitOptions = {},
+): AsyncGenerator<KeyValue, void, void> {
   checkClient(client, 'observe');
   validateOptions(options, waitOptionSchema, 'observe');
   return interruptibleGenerator(options.signal, async function* (signal) {
@@ -201,22 +219,35 @@ export interface LeaderObservation {
 }
 
 /** Like `observe`, with headers. */
-export function observeLeaderWithHeaders(client: Client, prefix: Uint8Array, options: WaitOptions = {}): AsyncGenerator<LeaderObservation, void, void> {
+export function observeLeaderWithHeaders(
+  client: Client,
+  prefix: Uint8Array,
+  options: WaitOptions = {},
+): AsyncGenerator<LeaderObservation, void, void> {
   return interruptibleGenerator(options.signal, (signal) => responses(client, prefix, { signal }));
 }
 
-async function* responses(client: Client, prefix: Uint8Array, options: WaitOptions): AsyncGenerator<LeaderObservation, void, void> {
+async function* responses(
+  client: Client,
+  prefix: Uint8Array,
+  options: WaitOptions,
+): AsyncGenerator<LeaderObservation, void, void> {
   let told: KeyValue | undefined;
   while (options.signal?.aborted !== true) {
     const read = (): Promise<ClientGetResponse> => getElectionLeader(client, prefix, { signal: options.signal });
-    const response = await (told === undefined ? read() : retryWhileUnreachable(read, options.signal)).catch((error: unknown) => {
-      if (options.signal?.aborted !== true) throw error;
-    });
+    const response = await (told === undefined ? read() : retryWhileUnreachable(read, options.signal)).catch(
+      (error: unknown) => {
+        if (options.signal?.aborted !== true) throw error;
+      },
+    );
     if (response === undefined) return;
     const [leader] = response.kvs;
     const seen = responseRevision(response);
     try {
-      const found = leader === undefined ? await firstPut(client, prefix, seen + 1, options) : { kv: leader, header: response.header };
+      const found =
+        leader === undefined
+          ? await firstPut(client, prefix, seen + 1, options)
+          : { kv: leader, header: response.header };
       if (found === undefined) return;
       const isTold = told?.modRevision === found.kv.modRevision && equalBytes(told.key, found.kv.key);
       told = found.kv;
@@ -243,9 +274,15 @@ async function* responses(client: Client, prefix: Uint8Array, options: WaitOptio
   }
 }
 
-async function firstPut(client: Client, prefix: Uint8Array, from: number, options: WaitOptions): Promise<LeaderObservation | undefined> {
+async function firstPut(
+  client: Client,
+  prefix: Uint8Array,
+  from: number,
+  options: WaitOptions,
+): Promise<LeaderObservation | undefined> {
   const watcher = client.watch(prefix, { prefix: true, startRevision: from, noDelete: true, signal: options.signal });
   // Leaving the loop ends the watch.
-  for await (const batch of watcher) for (const e of batch.events) if (e.kv !== undefined) return { kv: e.kv, header: batch.raw.header };
+  for await (const batch of watcher)
+    for (const e of batch.events) if (e.kv !== undefined) return { kv: e.kv, header: batch.raw.header };
   return undefined;
 }

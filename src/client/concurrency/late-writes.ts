@@ -47,7 +47,11 @@ async function deleteIfWrittenLate(session: Session, key: Uint8Array): Promise<v
     for await (const { events } of client.watch(key, { noDelete: true, signal }))
       for (const { kv } of events) {
         // Most keys that appear are those of later owners, and gone again soon.
-        if (kv === undefined || (await client.getOne(key, { keysOnly: true, signal }))?.createRevision !== kv.createRevision) continue;
+        if (
+          kv === undefined ||
+          (await client.getOne(key, { keysOnly: true, signal }))?.createRevision !== kv.createRevision
+        )
+          continue;
         const me = {};
         if (!(await acquireLocalLockForCleanup(session, key, kv.createRevision, me, signal))) continue;
         const asCreated = compare.createRevision(key, '=', kv.createRevision);

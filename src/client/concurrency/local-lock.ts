@@ -38,7 +38,12 @@ export function isLocalLockTaken(session: Session, key: Uint8Array, owner: objec
  * another Mutex may have deleted it.
  * @throws EtcdError
  */
-export async function verifyLocalLockTaken(session: Session, key: Uint8Array, owner: object, options: WaitOptions): Promise<boolean> {
+export async function verifyLocalLockTaken(
+  session: Session,
+  key: Uint8Array,
+  owner: object,
+  options: WaitOptions,
+): Promise<boolean> {
   if (!isLocalLockTaken(session, key, owner)) return false;
   await sessionLocalLocks(session).get(localLockName(key))?.held?.check(options);
   return isLocalLockTaken(session, key, owner);
@@ -49,7 +54,12 @@ export async function verifyLocalLockTaken(session: Session, key: Uint8Array, ow
  * `owner` already has the turn.
  * @throws the signal's reason
  */
-export async function acquireLocalLock(session: Session, key: Uint8Array, owner: object, signal: AbortSignal): Promise<void> {
+export async function acquireLocalLock(
+  session: Session,
+  key: Uint8Array,
+  owner: object,
+  signal: AbortSignal,
+): Promise<void> {
   const all = sessionLocalLocks(session);
   const name = localLockName(key);
   for (let turn = all.get(name); turn !== undefined && turn.owner !== owner; turn = all.get(name)) {
@@ -118,7 +128,9 @@ export function releaseLocalLockAfterDelete(
   const turn = all.get(localLockName(key));
   const leaving = {};
   if (turn?.owner === owner) all.set(localLockName(key), { owner: leaving, held: undefined, waiting: turn.waiting });
-  return awaitKeyDeletionBriefly(deleteAbandonedKey(session, remove).then(() => releaseLocalLock(session, key, leaving)));
+  return awaitKeyDeletionBriefly(
+    deleteAbandonedKey(session, remove).then(() => releaseLocalLock(session, key, leaving)),
+  );
 }
 
 /** Resolves when the turn changes or a signal fires. */

@@ -121,7 +121,8 @@ export class LockKeyMonitor {
       }
       try {
         const { kvs, header } = await client.get(this.key, { signal: this.#lost.signal });
-        if (kvs[0]?.createRevision !== this.revision) this.#end(new LeaseExpiredError('the key of the lock was deleted'));
+        if (kvs[0]?.createRevision !== this.revision)
+          this.#end(new LeaseExpiredError('the key of the lock was deleted'));
         from = responseRevision({ header }) + 1;
       } catch {
         // No answer. The watch asks again, and the session's own timeout still applies.

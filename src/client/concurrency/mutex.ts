@@ -12,10 +12,24 @@ import { LeaseExpiredError } from '../errors.ts';
 import { LockKeyMonitor } from './lock-key-monitor.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import { withLateWriteCleanup } from './late-writes.ts';
-import { releaseLocalLock, setLocalLockKey, verifyLocalLockTaken, isLocalLockTaken, releaseLocalLockAfterDelete, acquireLocalLock } from './local-lock.ts';
+import {
+  releaseLocalLock,
+  setLocalLockKey,
+  verifyLocalLockTaken,
+  isLocalLockTaken,
+  releaseLocalLockAfterDelete,
+  acquireLocalLock,
+} from './local-lock.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { combineAbortSignals } from '../signals.ts';
-import { deleteWaiterKey, joinLockQueue, lockWaiterKey, findPrecedingWaiter, isRetryableDeleteError, waitForEarlierWaiters } from './wait-queue.ts';
+import {
+  deleteWaiterKey,
+  joinLockQueue,
+  lockWaiterKey,
+  findPrecedingWaiter,
+  isRetryableDeleteError,
+  waitForEarlierWaiters,
+} from './wait-queue.ts';
 
 /**
  * What follows the prefix in this lock's keys. A lock named `jobs/nightly` has its keys below those
@@ -87,11 +101,15 @@ export class Mutex {
       const { revision, owner } = await this.#enqueue({ signal });
       this.#forget(revision);
       if (owner !== undefined && owner.createRevision !== revision) {
-        await waitForEarlierWaiters(this.#session.client, this.#prefix, revision, { signal, places: waiterSuffixPattern });
+        await waitForEarlierWaiters(this.#session.client, this.#prefix, revision, {
+          signal,
+          places: waiterSuffixPattern,
+        });
         // This holder's own key may have expired with its lease just before its turn. Then it does
         // not hold the lock.
         const own = await this.#session.client.getOne(this.key, { signal });
-        if (own === undefined || own.createRevision !== revision) throw new LeaseExpiredError('mutex: session is expired');
+        if (own === undefined || own.createRevision !== revision)
+          throw new LeaseExpiredError('mutex: session is expired');
       }
       this.#own(revision);
     } catch (error) {
@@ -118,7 +136,15 @@ export class Mutex {
       const { revision, owner } = await this.#enqueue(options);
       this.#forget(revision);
       const isFirst = owner === undefined || owner.createRevision === revision;
-      if (isFirst || (await findPrecedingWaiter(this.#session.client, this.#prefix, revision, { ...options, places: waiterSuffixPattern })).place === undefined) {
+      if (
+        isFirst ||
+        (
+          await findPrecedingWaiter(this.#session.client, this.#prefix, revision, {
+            ...options,
+            places: waiterSuffixPattern,
+          })
+        ).place === undefined
+      ) {
         this.#own(revision);
         return true;
       }
@@ -144,7 +170,8 @@ export class Mutex {
   async unlock(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'unlock');
     if (this.#refused && isLocalLockTaken(this.#session, this.key, this)) return;
-    const remove = (): Promise<unknown> => deleteWaiterKey(this.#session.client, this.key, this.#held?.revision, options);
+    const remove = (): Promise<unknown> =>
+      deleteWaiterKey(this.#session.client, this.key, this.#held?.revision, options);
     try {
       await (this.#held?.giveUp(remove) ?? remove());
     } catch (error) {
@@ -159,12 +186,18 @@ export class Mutex {
   }
 
   #enqueue(options: WaitOptions): ReturnType<typeof joinLockQueue> {
-    return withLateWriteCleanup(this.#session, this.key, joinLockQueue(this.#session, this.#prefix, this.key, new Uint8Array(0), options));
+    return withLateWriteCleanup(
+      this.#session,
+      this.key,
+      joinLockQueue(this.#session, this.#prefix, this.key, new Uint8Array(0), options),
+    );
   }
 
   /** Deletes the key, and lets the next owner with this session have its turn. */
   #leave(): Promise<boolean> {
-    return releaseLocalLockAfterDelete(this.#session, this.key, this, (options) => deleteWaiterKey(this.#session.client, this.key, undefined, options));
+    return releaseLocalLockAfterDelete(this.#session, this.key, this, (options) =>
+      deleteWaiterKey(this.#session.client, this.key, undefined, options),
+    );
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -16,7 +16,11 @@ export interface SessionOptions extends CallOptions {
   readonly lease?: bigint | undefined;
 }
 
-const sessionOptions = { ...callOptionSchema, ttlSeconds: true, lease: true } as const satisfies OptionSchema<SessionOptions>;
+const sessionOptions = {
+  ...callOptionSchema,
+  ttlSeconds: true,
+  lease: true,
+} as const satisfies OptionSchema<SessionOptions>;
 
 /**
  * A lease that is renewed for as long as the process lives. The keys written with it are deleted

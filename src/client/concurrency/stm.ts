@@ -99,7 +99,9 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
     const response = await client
       .txn()
       .if(...[...reads.values()].map(({ key, kv }) => compare.modRevision(key, '=', kv?.modRevision ?? 0)))
-      .then(...[...writes.values()].map(({ key, value }) => (value === undefined ? op.delete(key) : op.put(key, value))))
+      .then(
+        ...[...writes.values()].map(({ key, value }) => (value === undefined ? op.delete(key) : op.put(key, value))),
+      )
       .commit(options);
     if (response.succeeded) return result;
   }

@@ -22,11 +22,18 @@ import { retryWhileUnreachable } from '../outage.ts';
 import { rethrowAsLeaseExpired, type Session, type WaitOptions } from './session.ts';
 import { responseRevision } from '../revision.ts';
 
-export const lockWaiterKey = (prefix: Uint8Array, lease: bigint): Uint8Array => Buffer.concat([prefix, utf8Bytes(lease.toString(16))]);
+export const lockWaiterKey = (prefix: Uint8Array, lease: bigint): Uint8Array =>
+  Buffer.concat([prefix, utf8Bytes(lease.toString(16))]);
 
 /** The owner: the pair with the lowest create revision under the prefix. */
 const ownerOp = (prefix: Uint8Array): MessageInit<RequestOp> => ({
-  requestRange: { key: prefix, rangeEnd: prefixEnd(prefix), sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.CREATE, limit: 1 },
+  requestRange: {
+    key: prefix,
+    rangeEnd: prefixEnd(prefix),
+    sortOrder: SortOrder.ASCEND,
+    sortTarget: SortTarget.CREATE,
+    limit: 1,
+  },
 });
 
 /**
@@ -72,7 +79,12 @@ export async function joinLockQueue(
  * may carry out the deletion after the session has taken the lock again.
  * @param created  the key's create revision; read first when unknown
  */
-export async function deleteWaiterKey(client: Client, key: Uint8Array, created: number | undefined, options: CallOptions): Promise<void> {
+export async function deleteWaiterKey(
+  client: Client,
+  key: Uint8Array,
+  created: number | undefined,
+  options: CallOptions,
+): Promise<void> {
   const revision = created ?? (await client.getOne(key, { ...options, keysOnly: true }))?.createRevision;
   if (revision === undefined) return;
   await client
@@ -94,13 +106,17 @@ const retryDelayMs = 500;
  * After these errors, nobody knows whether the key is still there, and another attempt may succeed.
  */
 const transientErrors: ReadonlySet<Code> = new Set([Code.Unavailable, Code.DeadlineExceeded, Code.ResourceExhausted]);
-export const isRetryableDeleteError = (error: unknown): boolean => error instanceof RpcError && transientErrors.has(error.code);
+export const isRetryableDeleteError = (error: unknown): boolean =>
+  error instanceof RpcError && transientErrors.has(error.code);
 
 /**
  * Deletes a key that its owner no longer wants. If it stayed, it would block everybody behind it
  * for as long as the session lives, so this continues until a member answers or the session ends.
  */
-export async function deleteAbandonedKey({ client, lost }: Session, remove: (options: CallOptions) => Promise<unknown>): Promise<void> {
+export async function deleteAbandonedKey(
+  { client, lost }: Session,
+  remove: (options: CallOptions) => Promise<unknown>,
+): Promise<void> {
   while (!client.connection.closed) {
     try {
       await remove({ timeoutMs: waiterKeyDeleteTimeoutMs });
@@ -166,7 +182,8 @@ export async function findPrecedingWaiter(
     );
     const place = older.kvs.find((kv) => places?.test(utf8Text(kv.key.subarray(prefix.length))) !== false);
     const last = older.kvs.at(-1);
-    if (place !== undefined || last === undefined || older.kvs.length < limit) return { place, asOf: responseRevision(older) };
+    if (place !== undefined || last === undefined || older.kvs.length < limit)
+      return { place, asOf: responseRevision(older) };
     // Further keys may share the last create revision, so read it again: with a larger limit if it
     // filled the page.
     limit = Math.max(pageKeys, last.createRevision === newest ? 2 * limit : 0);
@@ -175,9 +192,17 @@ export async function findPrecedingWaiter(
 }
 
 /** Waits until the queue has no key older than `revision`. @throws the signal's reason */
-export async function waitForEarlierWaiters(client: Client, prefix: Uint8Array, revision: number, options: LockQueueOptions): Promise<void> {
+export async function waitForEarlierWaiters(
+  client: Client,
+  prefix: Uint8Array,
+  revision: number,
+  options: LockQueueOptions,
+): Promise<void> {
   for (;;) {
-    const { place, asOf } = await retryWhileUnreachable(() => findPrecedingWaiter(client, prefix, revision, options), options.signal);
+    const { place, asOf } = await retryWhileUnreachable(
+      () => findPrecedingWaiter(client, prefix, revision, options),
+      options.signal,
+    );
     if (place === undefined) return;
     try {
       await retryWhileUnreachable(() => waitForKeyDeletion(client, place.key, asOf, options), options.signal);
@@ -193,7 +218,12 @@ export async function waitForEarlierWaiters(client: Client, prefix: Uint8Array, 
  * @param revision  a revision at which the key existed.
  * @throws the signal's reason; WatchCanceledError after a compaction
  */
-export async function waitForKeyDeletion(client: Client, key: Uint8Array, revision: number, options: WaitOptions): Promise<void> {
+export async function waitForKeyDeletion(
+  client: Client,
+  key: Uint8Array,
+  revision: number,
+  options: WaitOptions,
+): Promise<void> {
   const watcher = client.watch(copyBytes(key), { startRevision: revision, noPut: true, signal: options.signal });
   // Leaving the loop ends the watch.
   for await (const batch of watcher) if (batch.events.length > 0) return;

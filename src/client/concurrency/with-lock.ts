@@ -37,10 +37,12 @@ export async function withLock<T>(
 ): Promise<T> {
   checkClient(client, 'withLock');
   validateOptions(options, lockOptions, 'withLock');
-  if (typeof work !== 'function') throw new TypeError('withLock needs a function: withLock(client, name, async (lock) => { … })');
+  if (typeof work !== 'function')
+    throw new TypeError('withLock needs a function: withLock(client, name, async (lock) => { … })');
   const { signal, ttlSeconds = defaultTtlSeconds } = options;
   // Ending the lease deletes the lock's key. When no member answers, both expire by themselves.
-  const close = (session: Session): Promise<void> => session.close({ timeoutMs: ttlSeconds * 1000 }).catch(() => undefined);
+  const close = (session: Session): Promise<void> =>
+    session.close({ timeoutMs: ttlSeconds * 1000 }).catch(() => undefined);
   // Only the first call fails for an unreachable cluster, so that a wrong endpoint is reported.
   let session: Session | undefined = await Session.create(client, { ttlSeconds, signal });
   for (;;) {

@@ -6,7 +6,12 @@ import { lookup as lookupName } from 'node:dns/promises';
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import { type PeerPortProbe, probePeerPort } from './peer-port-probe.ts';
-import { isGrpcProxyMemberList, refetchMembersIfPartitioned, fetchMemberList, attachLeaderMemberLists } from './member-list.ts';
+import {
+  isGrpcProxyMemberList,
+  refetchMembersIfPartitioned,
+  fetchMemberList,
+  attachLeaderMemberLists,
+} from './member-list.ts';
 import { type ClientOptions, parseEndpoint } from '../options.ts';
 import { faultTolerance } from './fault-tolerance.ts';
 import { type MemberPresence, classifyMembers } from './presence.ts';
@@ -76,7 +81,10 @@ export async function checkCluster(options: ClientOptions, more: HealthOptions =
   const lookMs = more.timeoutMs ?? probeTimeoutMsDefault;
   const { client } = await loginToAnyMember(options, lookMs);
   const looking: ProbeOptions = { client, lookMs, lookup: more.lookup ?? lookupName };
-  const known = more.members === undefined ? await fetchMemberList(client, lookMs) : { members: more.members, clusterId: more.clusterId };
+  const known =
+    more.members === undefined
+      ? await fetchMemberList(client, lookMs)
+      : { members: more.members, clusterId: more.clusterId };
   if (more.members === undefined && isGrpcProxyMemberList(known.members)) throw new RpcError(proxyStatus);
   const early: EndpointProbe[] = [];
   const beganMs = performance.now();
@@ -86,10 +94,13 @@ export async function checkCluster(options: ClientOptions, more: HealthOptions =
   clearTimeout(timer);
   const ofCluster = (v: EndpointProbe): boolean => belongsToCluster(known.clusterId, v);
   const knocking = probeSilentMembersPeerPorts(known.members, early.filter(ofCluster), looking);
-  const aged = (v: EndpointProbe): EndpointProbe => (more.withYoung === true && v.upMs !== undefined ? { ...v, upMs: Infinity } : v);
+  const aged = (v: EndpointProbe): EndpointProbe =>
+    more.withYoung === true && v.upMs !== undefined ? { ...v, upMs: Infinity } : v;
   const visits = (await attachLeaderMemberLists((await visiting).filter(ofCluster), client, lookMs)).map(aged);
-  const now = more.members === undefined ? await refetchMembersIfPartitioned(client, known.clusterId, visits, lookMs) : undefined;
-  if (now !== undefined && memberIdsKey(now.members) !== memberIdsKey(known.members)) return checkCluster(options, { ...more, ...now });
+  const now =
+    more.members === undefined ? await refetchMembersIfPartitioned(client, known.clusterId, visits, lookMs) : undefined;
+  if (now !== undefined && memberIdsKey(now.members) !== memberIdsKey(known.members))
+    return checkCluster(options, { ...more, ...now });
   const others = (await visiting).filter((v) => !ofCluster(v));
   const knocks = await knocking;
   const lookAgain = async (afterMs: number): Promise<EndpointProbe[]> => {
@@ -108,11 +119,19 @@ export async function checkCluster(options: ClientOptions, more: HealthOptions =
 }
 
 /** Says of a member that does not answer whether another cluster does so in its place. */
-function annotateForeignClusters(health: ClusterHealth, members: readonly Member[], others: readonly EndpointProbe[]): ClusterHealth {
+function annotateForeignClusters(
+  health: ClusterHealth,
+  members: readonly Member[],
+  others: readonly EndpointProbe[],
+): ClusterHealth {
   const explained = health.members.map((m): MemberPresence => {
-    const addresses = members.find(({ ID }) => ID === m.id)?.clientURLs.map((url) => canonicalEndpointAddress(parseEndpoint(url, false)));
+    const addresses = members
+      .find(({ ID }) => ID === m.id)
+      ?.clientURLs.map((url) => canonicalEndpointAddress(parseEndpoint(url, false)));
     const other = m.status === undefined ? others.find(({ address }) => addresses?.includes(address)) : undefined;
-    return other === undefined ? m : { ...m, why: `another cluster answers at ${other.endpoint}${m.why === '' ? '' : `; ${m.why}`}` };
+    return other === undefined
+      ? m
+      : { ...m, why: `another cluster answers at ${other.endpoint}${m.why === '' ? '' : `; ${m.why}`}` };
   });
   return { ...health, members: explained };
 }
@@ -137,7 +156,9 @@ export function computeClusterHealth(
   // When two members claim to be leader, the one with the newer term is right: the other has not
   // yet learned of its replacement.
   const newest = found
-    .flatMap(({ status, presence }) => (status === undefined || status.leader === 0n || presence === 'cut-off' ? [] : [status]))
+    .flatMap(({ status, presence }) =>
+      status === undefined || status.leader === 0n || presence === 'cut-off' ? [] : [status],
+    )
     .sort((a, b) => b.raftTerm - a.raftTerm);
   const isKnown = (id: bigint | undefined): boolean => members.some((m) => m.ID === id);
   const strangers = visits.filter((v) => v.given && didEndpointRespond(v) && !isKnown(observedMemberId(v)));
@@ -159,7 +180,11 @@ function belongsToCluster(clusterId: bigint | undefined, { status }: EndpointPro
 }
 
 /** @param each  receives each visit at once */
-function probeAllMembers(members: readonly Member[], looking: ProbeOptions, each: (visit: EndpointProbe) => void): Promise<EndpointProbe[]> {
+function probeAllMembers(
+  members: readonly Member[],
+  looking: ProbeOptions,
+  each: (visit: EndpointProbe) => void,
+): Promise<EndpointProbe[]> {
   const { endpoints, tls } = looking.client;
   const asked = new Set<string>();
   const isNew = (endpoint: string, secure: boolean): boolean => {
@@ -177,7 +202,11 @@ function probeAllMembers(members: readonly Member[], looking: ProbeOptions, each
 }
 
 /** Tries the peer URLs of members whose client URLs did not answer. */
-export function probeSilentMembersPeerPorts(members: readonly Member[], visits: readonly Observation[], looking: ProbeOptions): Promise<PeerPortProbe[]> {
+export function probeSilentMembersPeerPorts(
+  members: readonly Member[],
+  visits: readonly Observation[],
+  looking: ProbeOptions,
+): Promise<PeerPortProbe[]> {
   const met = new Set(visits.map(observedMemberId));
   const urls = members.filter((m) => !met.has(m.ID)).flatMap((m) => m.peerURLs);
   return Promise.all([...new Set(urls)].slice(0, addressesMax).map((url) => probePeerPort(url, looking)));

@@ -94,7 +94,12 @@ export function diagnoseClusterHealth(members: readonly MemberOverview[], leader
   const away = members.filter((m) => m.status === undefined && m.clientUrls.length > 0);
   // A member whose state is unknown raises no alarm here; it is reported as unreachable.
   const counted = voters.map(({ id, learner, apartFrom, ...m }) => {
-    return { id, learner, apartFrom, takesPart: m.presence === undefined ? m.status !== undefined : m.takesPart !== false };
+    return {
+      id,
+      learner,
+      apartFrom,
+      takesPart: m.presence === undefined ? m.status !== undefined : m.takesPart !== false,
+    };
   });
   const missing = counted.filter((m) => !m.takesPart).length;
   const spare = faultTolerance(counted);
@@ -110,11 +115,14 @@ export function diagnoseClusterHealth(members: readonly MemberOverview[], leader
       if (m.presence === 'cut-off')
         findings.push({ kind: leadsOwnCluster(m) ? 'two-clusters' : 'cut-off', severe: !m.learner, member: m.id });
   for (const { id, apartFrom = [] } of members)
-    for (const other of apartFrom) if (id < other) findings.push({ kind: 'apart', severe: false, member: id, detail: other });
+    for (const other of apartFrom)
+      if (id < other) findings.push({ kind: 'apart', severe: false, member: id, detail: other });
   // A member that runs tells its client URLs only when it has caught up.
   for (const m of members)
-    if (m.clientUrls.length === 0 && m.takesPart !== true) findings.push({ kind: 'unstarted', severe: false, member: m.id });
-  for (const m of members) if (m.learner && m.status !== undefined) findings.push({ kind: 'learner', severe: false, member: m.id });
+    if (m.clientUrls.length === 0 && m.takesPart !== true)
+      findings.push({ kind: 'unstarted', severe: false, member: m.id });
+  for (const m of members)
+    if (m.learner && m.status !== undefined) findings.push({ kind: 'learner', severe: false, member: m.id });
   const there = members.flatMap(({ id, status }) => (status === undefined ? [] : [{ id, status }]));
   const versions = new Set(there.map(({ status }) => status.version));
   if (versions.size > 1) findings.push({ kind: 'versions', severe: false, detail: [...versions].sort().join(', ') });
@@ -122,11 +130,22 @@ export function diagnoseClusterHealth(members: readonly MemberOverview[], leader
   for (const { id, status } of there) {
     const { dbSize, dbSizeInUse, quota } = status;
     if (quota > 0 && dbSize > quota * quotaWarningRatio)
-      findings.push({ kind: 'quota-near', severe: dbSize >= quota, member: id, detail: `${Math.round((100 * dbSize) / quota)} %` });
+      findings.push({
+        kind: 'quota-near',
+        severe: dbSize >= quota,
+        member: id,
+        detail: `${Math.round((100 * dbSize) / quota)} %`,
+      });
     if (dbSize > fragmentedBytes && dbSizeInUse < dbSize * fragmentedRatio)
-      findings.push({ kind: 'fragmented', severe: false, member: id, detail: `${Math.round(100 - (100 * dbSizeInUse) / dbSize)} %` });
+      findings.push({
+        kind: 'fragmented',
+        severe: false,
+        member: id,
+        detail: `${Math.round(100 - (100 * dbSizeInUse) / dbSize)} %`,
+      });
     const behind = ahead - status.appliedIndex;
-    if (behind > raftLagWarningEntries) findings.push({ kind: 'lagging', severe: false, member: id, detail: String(behind) });
+    if (behind > raftLagWarningEntries)
+      findings.push({ kind: 'lagging', severe: false, member: id, detail: String(behind) });
   }
   return findings;
 }

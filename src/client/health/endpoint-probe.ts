@@ -39,7 +39,8 @@ export interface ProbeFailure {
   readonly isCallUnanswered?: boolean | undefined;
 }
 
-export const isProbeUnanswered = (trouble: ProbeFailure | undefined): boolean => trouble?.hangs === true || trouble?.isCallUnanswered === true;
+export const isProbeUnanswered = (trouble: ProbeFailure | undefined): boolean =>
+  trouble?.hangs === true || trouble?.isCallUnanswered === true;
 
 export interface CertValidityPeriod {
   readonly fromMs: number;
@@ -140,7 +141,11 @@ export async function isHostResolvable(host: string, { lookup, lookMs }: ProbeOp
   return has;
 }
 
-async function fetchStatus(endpoint: string, { client: options, lookMs }: ProbeOptions, signal: AbortSignal): Promise<StatusResponse | RpcError> {
+async function fetchStatus(
+  endpoint: string,
+  { client: options, lookMs }: ProbeOptions,
+  signal: AbortSignal,
+): Promise<StatusResponse | RpcError> {
   const client = new Client({ ...options, endpoints: [endpoint], connectTimeoutMs: lookMs, failFast: true });
   try {
     return await client.call(Maintenance.status, {}, { timeoutMs: lookMs, signal });
@@ -152,14 +157,21 @@ async function fetchStatus(endpoint: string, { client: options, lookMs }: ProbeO
   }
 }
 
-async function diagnoseProbeFailure(target: ChannelTarget, http: HttpProbe, error: RpcError, looking: ProbeOptions): Promise<ProbeFailure> {
+async function diagnoseProbeFailure(
+  target: ChannelTarget,
+  http: HttpProbe,
+  error: RpcError,
+  looking: ProbeOptions,
+): Promise<ProbeFailure> {
   const reason = etcdErrorName(error.status);
   if (reason === 'userEmpty' || reason === 'permissionDenied' || reason === 'invalidAuthToken')
     return { kind: 'login', text: error.message };
   if (http.trouble?.kind === 'failing' || (!target.secure && http.trouble === undefined)) {
     const other = await probeHttp({ ...target, secure: !target.secure }, '/version', looking);
-    if (!target.secure && other.certificate !== undefined) return { kind: 'needs-tls', text: 'it speaks TLS, and was called without' };
-    if (target.secure && other.code !== undefined) return { kind: 'speaks-plain', text: 'it speaks no TLS, and was called with' };
+    if (!target.secure && other.certificate !== undefined)
+      return { kind: 'needs-tls', text: 'it speaks TLS, and was called without' };
+    if (target.secure && other.code !== undefined)
+      return { kind: 'speaks-plain', text: 'it speaks no TLS, and was called with' };
   }
   if (http.trouble !== undefined) return http.trouble;
   const { body = '' } = await probeHttp(target, '/members', looking);
@@ -176,8 +188,10 @@ async function diagnoseProbeFailure(target: ChannelTarget, http: HttpProbe, erro
  */
 function findClientUrl(target: ChannelTarget, list: string): string | undefined {
   const members = [...list.matchAll(/"peerURLs":\[([^\]]*)\][^\]]*"clientURLs":\["([^"\\]+)"/g)];
-  const urlsOf = (text = ''): string[] => text.split(',').map((url) => canonicalEndpointAddress(parseEndpoint(url.replaceAll('"', ''), false)));
-  return (members.find(([, peerUrls]) => urlsOf(peerUrls).includes(canonicalEndpointAddress(target))) ?? members[0])?.[2];
+  const urlsOf = (text = ''): string[] =>
+    text.split(',').map((url) => canonicalEndpointAddress(parseEndpoint(url.replaceAll('"', ''), false)));
+  return (members.find(([, peerUrls]) => urlsOf(peerUrls).includes(canonicalEndpointAddress(target))) ??
+    members[0])?.[2];
 }
 
 function describeProbeError(error: RpcError): string {
@@ -185,7 +199,11 @@ function describeProbeError(error: RpcError): string {
   return error.code === Code.DeadlineExceeded ? 'context deadline exceeded' : formatGrpcStatus(error);
 }
 
-export function probeHttp(target: ChannelTarget, path: string, { client, lookMs }: Pick<ProbeOptions, 'client' | 'lookMs'>): Promise<HttpProbe> {
+export function probeHttp(
+  target: ChannelTarget,
+  path: string,
+  { client, lookMs }: Pick<ProbeOptions, 'client' | 'lookMs'>,
+): Promise<HttpProbe> {
   let tls: ClientTlsContext | undefined;
   try {
     tls = target.secure ? new ClientTlsContext(client.tls) : undefined;
@@ -202,7 +220,10 @@ export function probeHttp(target: ChannelTarget, path: string, { client, lookMs 
   return new Promise((resolve) => {
     const failed = (error: Error): void => {
       const trouble = classifyConnectionError(error, target.secure, lookMs);
-      resolve({ certificate, trouble: trouble.kind === 'silent' && isConnected ? { ...trouble, hangs: true } : trouble });
+      resolve({
+        certificate,
+        trouble: trouble.kind === 'silent' && isConnected ? { ...trouble, hangs: true } : trouble,
+      });
     };
     // The certificate is verified below, by the same rules as for calls.
     const secure = { ...options, secureContext: tls?.context, rejectUnauthorized: false };
@@ -214,15 +235,24 @@ export function probeHttp(target: ChannelTarget, path: string, { client, lookMs 
         // The legacy form of the certificate: Node returns the X509Certificate only once.
         const shown = (socket as TLSSocket).getPeerCertificate();
         certificate = { fromMs: Date.parse(shown.valid_from), untilMs: Date.parse(shown.valid_to) };
-        const fault = client.tls?.insecureSkipVerify === true ? undefined : tls?.fault(socket as TLSSocket, expectedServerName(target));
+        const fault =
+          client.tls?.insecureSkipVerify === true
+            ? undefined
+            : tls?.fault(socket as TLSSocket, expectedServerName(target));
         if (fault === undefined) return;
-        resolve({ certificate, trouble: { kind: 'certificate', text: fault.replace(/^tls: failed to verify certificate: /, '') } });
+        resolve({
+          certificate,
+          trouble: { kind: 'certificate', text: fault.replace(/^tls: failed to verify certificate: /, '') },
+        });
         request.destroy();
       });
     });
     request.on('response', (response) => {
       const clockAheadMs = estimateClockSkewMs(response, beganMs, Date.now());
-      readText(response).then((body) => resolve({ certificate, clockAheadMs, code: response.statusCode, body }), failed);
+      readText(response).then(
+        (body) => resolve({ certificate, clockAheadMs, code: response.statusCode, body }),
+        failed,
+      );
     });
     request.end();
   });
@@ -256,8 +286,10 @@ function classifyConnectionError(error: NodeJS.ErrnoException, secure: boolean, 
   const [first] = error instanceof AggregateError ? (error.errors as NodeJS.ErrnoException[]) : [];
   if (code === 'ECONNREFUSED' || code === 'ENOENT' || first?.code === 'ECONNREFUSED')
     return { kind: 'refused', text: 'nothing listens there (connection refused)' };
-  if (error.name === 'AbortError' || error.name === 'TimeoutError') return { kind: 'silent', text: `no answer within ${lookMs / 1000} s` };
-  if (code === 'ETIMEDOUT' || code === 'EHOSTUNREACH' || code === 'ENETUNREACH') return { kind: 'silent', text: `no way there (${code})` };
+  if (error.name === 'AbortError' || error.name === 'TimeoutError')
+    return { kind: 'silent', text: `no answer within ${lookMs / 1000} s` };
+  if (code === 'ETIMEDOUT' || code === 'EHOSTUNREACH' || code === 'ENETUNREACH')
+    return { kind: 'silent', text: `no way there (${code})` };
   if (secure && /alert/i.test(`${code} ${error.message}`))
     return { kind: 'client-certificate', text: 'it refuses the certificate that it was shown, or wants one' };
   return { kind: 'failing', text: error.message };

@@ -65,4 +65,5 @@ function canLoseQuorum(voters: readonly VoterConnectivity[], majority: number, f
 }
 
 const isDisconnected = (a: VoterConnectivity, b: VoterConnectivity): boolean =>
-  (b.id !== undefined && a.apartFrom?.includes(b.id) === true) || (a.id !== undefined && b.apartFrom?.includes(a.id) === true);
+  (b.id !== undefined && a.apartFrom?.includes(b.id) === true) ||
+  (a.id !== undefined && b.apartFrom?.includes(a.id) === true);

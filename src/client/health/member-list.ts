@@ -19,7 +19,8 @@ export interface ClusterMemberList {
 }
 
 /** Whether a gRPC proxy answered, which lists itself, without an id, in place of the members. */
-export const isGrpcProxyMemberList = (members: readonly Pick<Member, 'ID'>[]): boolean => members.length > 0 && members.every((m) => m.ID === 0n);
+export const isGrpcProxyMemberList = (members: readonly Pick<Member, 'ID'>[]): boolean =>
+  members.length > 0 && members.every((m) => m.ID === 0n);
 
 /**
  * The list of a proxy is returned only if no member answers.
@@ -29,22 +30,35 @@ export async function fetchMemberList(options: ClientOptions, timeoutMs: number)
   const { endpoints } = options;
   let failure: RpcError | undefined;
   let ofProxy: ClusterMemberList | undefined;
-  const found = await hedgeAttempts(endpoints.length, hedgeDelayMs, async (i, signal): Promise<ClusterMemberList | undefined> => {
-    const client = new Client({ ...options, endpoints: endpoints.slice(i, i + 1), connectTimeoutMs: timeoutMs, failFast: true });
-    try {
-      const { members, header } = await client.call(Cluster.memberList, { linearizable: false }, { timeoutMs, signal });
-      const known = { members, clusterId: header?.clusterId };
-      if (!isGrpcProxyMemberList(members)) return known;
-      ofProxy ??= known;
-      return undefined;
-    } catch (error) {
-      if (!(error instanceof RpcError)) throw error;
-      failure ??= error;
-      return undefined;
-    } finally {
-      client.close();
-    }
-  });
+  const found = await hedgeAttempts(
+    endpoints.length,
+    hedgeDelayMs,
+    async (i, signal): Promise<ClusterMemberList | undefined> => {
+      const client = new Client({
+        ...options,
+        endpoints: endpoints.slice(i, i + 1),
+        connectTimeoutMs: timeoutMs,
+        failFast: true,
+      });
+      try {
+        const { members, header } = await client.call(
+          Cluster.memberList,
+          { linearizable: false },
+          { timeoutMs, signal },
+        );
+        const known = { members, clusterId: header?.clusterId };
+        if (!isGrpcProxyMemberList(members)) return known;
+        ofProxy ??= known;
+        return undefined;
+      } catch (error) {
+        if (!(error instanceof RpcError)) throw error;
+        failure ??= error;
+        return undefined;
+      } finally {
+        client.close();
+      }
+    },
+  );
   const known = found ?? ofProxy;
   if (known !== undefined) return known;
   throw failure ?? new Error('no endpoint is given');

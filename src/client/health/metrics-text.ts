@@ -59,7 +59,8 @@ export class ScrapedMetrics {
     let [low, below] = [0, 0];
     for (const [bound, upTo] of buckets) {
       // A value above the last finite bound is reported as that bound.
-      if (upTo >= q * total) return bound === Infinity ? low : low + ((bound - low) * (q * total - below)) / Math.max(1, upTo - below);
+      if (upTo >= q * total)
+        return bound === Infinity ? low : low + ((bound - low) * (q * total - below)) / Math.max(1, upTo - below);
       [low, below] = [bound, upTo];
     }
     return low;
@@ -81,7 +82,11 @@ export class ScrapedMetrics {
   }
 
   /** The upper bounds of a histogram's buckets, and the number of observations up to each. */
-  #buckets(name: string, labels: RegExp | undefined, before: ScrapedMetrics | undefined): (readonly [bound: number, upTo: number])[] {
+  #buckets(
+    name: string,
+    labels: RegExp | undefined,
+    before: ScrapedMetrics | undefined,
+  ): (readonly [bound: number, upTo: number])[] {
     const counts = new Map<number, number>();
     const add = (from: ScrapedMetrics, sign: 1 | -1): void => {
       for (const sample of from.all(`${name}_bucket`)) {

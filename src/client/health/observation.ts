@@ -2,7 +2,10 @@
 import type { ScrapedMetrics } from './metrics-text.ts';
 import type { EndpointProbe } from './endpoint-probe.ts';
 
-export type Observation = Pick<EndpointProbe, 'endpoint' | 'address' | 'status' | 'metrics' | 'trouble' | 'upMs' | 'knownMembers'>;
+export type Observation = Pick<
+  EndpointProbe,
+  'endpoint' | 'address' | 'status' | 'metrics' | 'trouble' | 'upMs' | 'knownMembers'
+>;
 
 /** Failures in which nothing answered. All other failures were reported by a running member. */
 const noResponseKinds: ReadonlySet<string> = new Set(['refused', 'silent', 'unknown-name']);
@@ -32,12 +35,18 @@ export function reportsHavingLeader({ status, metrics }: Pick<Observation, 'stat
 }
 
 /** The metrics, if they come from the member that sent the status. */
-export function metricsIfSameMember({ status, metrics }: Pick<EndpointProbe, 'status' | 'metrics'>): ScrapedMetrics | undefined {
-  return (memberIdFromMetrics(metrics) ?? observedMemberId({ status })) === observedMemberId({ status }) ? metrics : undefined;
+export function metricsIfSameMember({
+  status,
+  metrics,
+}: Pick<EndpointProbe, 'status' | 'metrics'>): ScrapedMetrics | undefined {
+  return (memberIdFromMetrics(metrics) ?? observedMemberId({ status })) === observedMemberId({ status })
+    ? metrics
+    : undefined;
 }
 
 /** How long two members need to connect with each other after a start, ms; a busy machine included. */
 const connectMs = 10_000;
 
 /** Whether the member had the time to connect with all others. */
-export const hadTimeToConnectPeers = ({ upMs }: Pick<Observation, 'upMs'>): boolean => upMs !== undefined && upMs > connectMs;
+export const hadTimeToConnectPeers = ({ upMs }: Pick<Observation, 'upMs'>): boolean =>
+  upMs !== undefined && upMs > connectMs;

@@ -27,7 +27,13 @@ function reportsConnection(from: bigint, to: bigint, sightings: readonly Observa
  */
 function areDisconnected(a: bigint, b: bigint, sightings: readonly Observation[]): boolean {
   // A member that knows its leader hears it.
-  if (sightings.some((s) => (observedMemberId(s) === a && s.status?.leader === b) || (observedMemberId(s) === b && s.status?.leader === a))) return false;
+  if (
+    sightings.some(
+      (s) =>
+        (observedMemberId(s) === a && s.status?.leader === b) || (observedMemberId(s) === b && s.status?.leader === a),
+    )
+  )
+    return false;
   const told = [reportsConnection(a, b, sightings), reportsConnection(b, a, sightings)];
   return !told.includes(true) && (told.includes(false) || told.every((t) => t === 'never'));
 }
@@ -41,11 +47,16 @@ export function clearStaleLearnerLeaders(sightings: readonly Observation[]): rea
     if (sightings.some((s) => observedMemberId(s) === leader && s.status?.leader === 0n)) return true;
     // The leader may have opened the only connection, which only its own metrics show.
     const connections = peerConnectionSamples(observationsWithMetrics(learner, sightings));
-    return connections.length > 0 && connections.every((m) => m.value === 0) && reportsConnection(leader, learner, sightings) !== true;
+    return (
+      connections.length > 0 &&
+      connections.every((m) => m.value === 0) &&
+      reportsConnection(leader, learner, sightings) !== true
+    );
   };
   return sightings.map((s) => {
     const id = observedMemberId(s);
-    if (id === undefined || s.status?.isLearner !== true || s.status.leader === 0n || !hasLost(id, s.status.leader)) return s;
+    if (id === undefined || s.status?.isLearner !== true || s.status.leader === 0n || !hasLost(id, s.status.leader))
+      return s;
     return { ...s, status: { ...s.status, leader: 0n } };
   });
 }
@@ -54,8 +65,14 @@ export function clearStaleLearnerLeaders(sightings: readonly Observation[]): rea
  * The members with which each one has no connection, while both have one with others. Members that
  * have lost everybody are left out: they are down or cut off.
  */
-export function findBrokenPeerLinks(ids: readonly bigint[], sightings: readonly Observation[]): ReadonlyMap<bigint, readonly bigint[]> {
-  const isLinked = (a: bigint): boolean => ids.some((b) => a !== b && (reportsConnection(a, b, sightings) === true || reportsConnection(b, a, sightings) === true));
+export function findBrokenPeerLinks(
+  ids: readonly bigint[],
+  sightings: readonly Observation[],
+): ReadonlyMap<bigint, readonly bigint[]> {
+  const isLinked = (a: bigint): boolean =>
+    ids.some(
+      (b) => a !== b && (reportsConnection(a, b, sightings) === true || reportsConnection(b, a, sightings) === true),
+    );
   const linked = ids.filter(isLinked);
   return new Map(linked.map((a) => [a, linked.filter((b) => a !== b && areDisconnected(a, b, sightings))]));
 }

@@ -49,7 +49,10 @@ export function portStateFromError(error: NodeJS.ErrnoException): Pick<PeerPortP
     if (why !== undefined) return { door, why };
   }
   const [first = error] = errors;
-  return { door: 'unclear', why: first.code === 'ENETUNREACH' ? 'this machine has no network that leads there' : first.message };
+  return {
+    door: 'unclear',
+    why: first.code === 'ENETUNREACH' ? 'this machine has no network that leads there' : first.message,
+  };
 }
 
 export async function probePeerPort(url: string, looking: ProbeOptions): Promise<PeerPortProbe> {
@@ -90,7 +93,10 @@ export async function probePeerPort(url: string, looking: ProbeOptions): Promise
 /** Presents the client's certificate if it has one, since members log every handshake without. */
 function probeTlsContext({ client }: ProbeOptions): { secureContext?: ClientTlsContext['context'] } {
   try {
-    return { secureContext: new ClientTlsContext({ cert: client.tls?.cert, key: client.tls?.key, insecureSkipVerify: true }).context };
+    return {
+      secureContext: new ClientTlsContext({ cert: client.tls?.cert, key: client.tls?.key, insecureSkipVerify: true })
+        .context,
+    };
   } catch {
     return {};
   }

@@ -13,7 +13,15 @@ import { urlHostname, isLoopback } from './hosts.ts';
 import type { PeerPortProbe } from './peer-port-probe.ts';
 import { findBrokenPeerLinks, clearStaleLearnerLeaders } from './peer-links.ts';
 import { parseEndpoint } from '../options.ts';
-import { observedMemberId, didEndpointRespond, claimsLeadership, reportsHavingLeader, metricsIfSameMember, type Observation, memberIdFromMetrics } from './observation.ts';
+import {
+  observedMemberId,
+  didEndpointRespond,
+  claimsLeadership,
+  reportsHavingLeader,
+  metricsIfSameMember,
+  type Observation,
+  memberIdFromMetrics,
+} from './observation.ts';
 import { findSilentMembers } from './silent-members.ts';
 import { canonicalEndpointAddress } from './endpoint-probe.ts';
 
@@ -59,7 +67,8 @@ function isConnectedToPeers(id: bigint, sightings: readonly Observation[]): bool
     // Status and metrics may come from two members, of which only one is cut off.
     const leads = reportsHavingLeader(metricsIfSameMember(s) === undefined ? { metrics: s.metrics } : s) === true;
     if (source === id) return observedMemberId(s) === id ? [] : [{ active: leads, leads }];
-    const series = s.metrics?.all('etcd_network_active_peers').filter((m) => m.labels.includes(`Remote="${id.toString(16)}"`)) ?? [];
+    const series =
+      s.metrics?.all('etcd_network_active_peers').filter((m) => m.labels.includes(`Remote="${id.toString(16)}"`)) ?? [];
     return series.length === 0 ? [] : [{ active: series.some((m) => m.value > 0), leads }];
   });
   // A member that is cut off has lost the others, whether they run or not: only those that know a
@@ -77,7 +86,12 @@ function hasDiverged(leader: Observation, members: readonly Member[], sightings:
   const { knownMembers } = leader;
   if (!claimsLeadership(leader) || knownMembers === undefined) return false;
   const lost = members.filter(({ ID }) => !knownMembers.includes(ID));
-  return lost.some(({ ID }) => sightings.some((s) => observedMemberId(s) === ID && reportsHavingLeader(s) === true && s.status?.leader !== observedMemberId(leader)));
+  return lost.some(({ ID }) =>
+    sightings.some(
+      (s) =>
+        observedMemberId(s) === ID && reportsHavingLeader(s) === true && s.status?.leader !== observedMemberId(leader),
+    ),
+  );
 }
 
 /**
@@ -93,7 +107,10 @@ export function classifyMembers(
   const unheard = findSilentMembers(members, seenFirst, later);
   const ids = members.map((m) => m.ID).filter((id) => !unheard.includes(id));
   const sightings = clearStaleLearnerLeaders(seenFirst);
-  const [links, linksLater] = [findBrokenPeerLinks(ids, sightings), findBrokenPeerLinks(ids, clearStaleLearnerLeaders(later))];
+  const [links, linksLater] = [
+    findBrokenPeerLinks(ids, sightings),
+    findBrokenPeerLinks(ids, clearStaleLearnerLeaders(later)),
+  ];
   const isSpread = members.some((m) => m.peerURLs.some((url) => !isLoopback(urlHostname(url))));
   return members.map((m) => {
     const addresses = new Set(m.clientURLs.map((url) => canonicalEndpointAddress(parseEndpoint(url, false))));
@@ -122,9 +139,14 @@ export function classifyMembers(
     const isUnheard = unheard.includes(m.ID);
     // etcd's peers report a hung process as connected, since its system still accepts connections.
     if (seen !== false && perhaps.some((s) => s.trouble?.hangs === true))
-      return { ...as('unknown', isUnheard ? false : undefined, 'it accepts connections, but does not answer'), hangs: true };
-    if (seen === true && isUnheard) return as('unknown', false, 'it does not answer, and the leader hears nothing from it');
-    if (seen === true) return as('unreachable', true, 'it cannot be reached from here, but its peers are connected with it');
+      return {
+        ...as('unknown', isUnheard ? false : undefined, 'it accepts connections, but does not answer'),
+        hangs: true,
+      };
+    if (seen === true && isUnheard)
+      return as('unknown', false, 'it does not answer, and the leader hears nothing from it');
+    if (seen === true)
+      return as('unreachable', true, 'it cannot be reached from here, but its peers are connected with it');
     const doors = knocks.filter((k) => m.peerURLs.includes(k.url));
     // When the members run on several machines, a loopback address leads to this machine, and says
     // nothing about the member.
@@ -132,7 +154,11 @@ export function classifyMembers(
     const open = tried.find((k) => k.door === 'open');
     if (open !== undefined) {
       const why = `it does not answer clients, but ${open.url} accepts connections`;
-      return as(seen === false ? 'unknown' : 'unreachable', seen, seen === false ? `${why}; no peer is connected with it` : why);
+      return as(
+        seen === false ? 'unknown' : 'unreachable',
+        seen,
+        seen === false ? `${why}; no peer is connected with it` : why,
+      );
     }
     if (m.name === '' && m.clientURLs.length === 0) return as('unstarted', false, 'it has never started');
     const why = perhaps[0]?.trouble?.text ?? tried[0]?.why ?? 'no answer';
@@ -141,7 +167,11 @@ export function classifyMembers(
     if (silent === undefined && tried.some((k) => k.door === 'closed')) return as('gone', false, why);
     // The member may serve on the other side of a broken network.
     if (silent !== undefined)
-      return as('unknown', undefined, `${silent.url}: ${silent.why}; its machine is off, or cannot be reached from here`);
+      return as(
+        'unknown',
+        undefined,
+        `${silent.url}: ${silent.why}; its machine is off, or cannot be reached from here`,
+      );
     return as('unknown', undefined, `it cannot be asked from here: ${doors.find((k) => k.why !== '')?.why ?? why}`);
   });
 }
@@ -150,4 +180,5 @@ export function classifyMembers(
  * Whether a learner may get its vote, or a member be removed in favour of this one: not when it is
  * down, cut off or hangs, since the cluster would wait for it from then on.
  */
-export const canCountOnForQuorum = (m: MemberPresence | undefined): boolean => m?.takesPart !== false && m?.hangs !== true;
+export const canCountOnForQuorum = (m: MemberPresence | undefined): boolean =>
+  m?.takesPart !== false && m?.hangs !== true;

@@ -19,10 +19,19 @@ function findLeaderMetrics(sightings: readonly Observation[]): ScrapedMetrics | 
 }
 
 /** Tells whether the leader has received something from a member; undefined if the readings cannot tell. */
-function leaderReceivedFrom(first: readonly Observation[], later: readonly Observation[]): ((id: bigint) => boolean) | undefined {
+function leaderReceivedFrom(
+  first: readonly Observation[],
+  later: readonly Observation[],
+): ((id: bigint) => boolean) | undefined {
   const [before, after] = [findLeaderMetrics(first), findLeaderMetrics(later)];
-  if (before?.sum(peerReceivedBytesMetric) === undefined || after === undefined || memberIdFromMetrics(before) !== memberIdFromMetrics(after)) return undefined;
-  const bytes = (metrics: ScrapedMetrics, id: bigint): number | undefined => metrics.sum(peerReceivedBytesMetric, `From="${id.toString(16)}"`);
+  if (
+    before?.sum(peerReceivedBytesMetric) === undefined ||
+    after === undefined ||
+    memberIdFromMetrics(before) !== memberIdFromMetrics(after)
+  )
+    return undefined;
+  const bytes = (metrics: ScrapedMetrics, id: bigint): number | undefined =>
+    metrics.sum(peerReceivedBytesMetric, `From="${id.toString(16)}"`);
   return (id) => bytes(after, id) !== bytes(before, id);
 }
 
@@ -31,18 +40,27 @@ function leaderReceivedFrom(first: readonly Observation[], later: readonly Obser
  * received nothing from them between the two readings. While there are any, read the metrics again, for
  * up to `memberSilenceMsMax`.
  */
-export function findSuspectedSilentMembers(members: readonly Member[], first: readonly Observation[], later: readonly Observation[]): bigint[] {
+export function findSuspectedSilentMembers(
+  members: readonly Member[],
+  first: readonly Observation[],
+  later: readonly Observation[],
+): bigint[] {
   const hears = leaderReceivedFrom(first, later);
   const isConnected = (id: bigint): boolean =>
     first.some((s) => (s.metrics?.sum('etcd_network_active_peers', `Remote="${id.toString(16)}"`) ?? 0) > 0);
-  const isMet = (id: bigint): boolean => first.some((s) => observedMemberId(s) === id || memberIdFromMetrics(s.metrics) === id);
+  const isMet = (id: bigint): boolean =>
+    first.some((s) => observedMemberId(s) === id || memberIdFromMetrics(s.metrics) === id);
   // A member without client URLs is still joining, and may be busy with the data of the others.
   const started = members.filter((m) => m.clientURLs.length > 0).map((m) => m.ID);
   return started.filter((id) => hears?.(id) === false && isConnected(id) && !isMet(id));
 }
 
 /** The doubted members, if the leader has heard others meanwhile: otherwise no heartbeat may have been due. */
-export function findSilentMembers(members: readonly Member[], first: readonly Observation[], later: readonly Observation[]): bigint[] {
+export function findSilentMembers(
+  members: readonly Member[],
+  first: readonly Observation[],
+  later: readonly Observation[],
+): bigint[] {
   const hears = leaderReceivedFrom(first, later);
   return members.some((m) => hears?.(m.ID) === true) ? findSuspectedSilentMembers(members, first, later) : [];
 }

@@ -16,7 +16,10 @@ export interface CallLayer {
   /** A unary call with failover. @throws EtcdError */
   call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res>;
   /** Opens a stream on some endpoint. The caller must reopen it after a failure. @internal */
-  stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }>;
+  stream<Req, Res>(
+    method: MethodDef<Req, Res>,
+    options?: CallOptions,
+  ): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }>;
   /**
    * Reports that a stream failed, so that the next one uses another endpoint.
    * @param hangs  the member gives no sign of life, although its connection is still open
@@ -75,7 +78,10 @@ export abstract class PassThroughLayer implements CallLayer {
     return this.below.call(method, request, options);
   }
 
-  stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
+  stream<Req, Res>(
+    method: MethodDef<Req, Res>,
+    options?: CallOptions,
+  ): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
     return this.below.stream(method, options);
   }
 

@@ -99,7 +99,11 @@ export class LeasingLayer extends PassThroughLayer {
     return this.#owned.size;
   }
 
-  override async call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
+  override async call<Req, Res>(
+    method: MethodDef<Req, Res>,
+    request: MessageInit<Req>,
+    options?: CallOptions,
+  ): Promise<Res> {
     const answer = await this.#dispatch(method.path, request, options);
     if (answer === undefined) return this.below.call(method, request, options);
     return answer as Res;
@@ -133,7 +137,9 @@ export class LeasingLayer extends PassThroughLayer {
         return { ...txn.responses[0]?.responseDeleteRange, header: txn.header };
       }
       case KV.txn.path:
-        return txnWriteSpans(request as MessageInit<TxnRequest>).length === 0 ? undefined : this.#write(request as MessageInit<TxnRequest>, options);
+        return txnWriteSpans(request as MessageInit<TxnRequest>).length === 0
+          ? undefined
+          : this.#write(request as MessageInit<TxnRequest>, options);
       default:
         return undefined;
     }
@@ -169,7 +175,12 @@ export class LeasingLayer extends PassThroughLayer {
     return false;
   }
 
-  async #acquire(id: string, key: Uint8Array, r: MessageInit<RangeRequest>, options: CallOptions | undefined): Promise<RangeResponse | undefined> {
+  async #acquire(
+    id: string,
+    key: Uint8Array,
+    r: MessageInit<RangeRequest>,
+    options: CallOptions | undefined,
+  ): Promise<RangeResponse | undefined> {
     const taking = { id, spoiled: false };
     this.#acquiring.add(taking);
     try {
@@ -180,7 +191,12 @@ export class LeasingLayer extends PassThroughLayer {
   }
 
   /** Reads the key in one transaction that also takes ownership, or finds the present owner. */
-  async #take(taking: PendingAcquisition, key: Uint8Array, r: MessageInit<RangeRequest>, left: () => CallOptions): Promise<RangeResponse | undefined> {
+  async #take(
+    taking: PendingAcquisition,
+    key: Uint8Array,
+    r: MessageInit<RangeRequest>,
+    left: () => CallOptions,
+  ): Promise<RangeResponse | undefined> {
     const session = await awaitWithTimeout(this.#currentSession(), left());
     const leasingKey = this.#leasingKey(key);
     const txn = await this.below
@@ -208,7 +224,9 @@ export class LeasingLayer extends PassThroughLayer {
     if (found === undefined) return undefined;
     const revision = responseRevision(txn);
     const holder = txn.responses[1]?.responseRange?.kvs[0];
-    const mine = txn.succeeded || (holder !== undefined && holder.lease === session.lease && utf8Text(holder.value) !== revokeMarker);
+    const mine =
+      txn.succeeded ||
+      (holder !== undefined && holder.lease === session.lease && utf8Text(holder.value) !== revokeMarker);
     const created = txn.succeeded ? revision : (holder?.createRevision ?? 0);
     const current = this.#owned.get(taking.id);
     if (taking.spoiled) {
@@ -247,7 +265,9 @@ export class LeasingLayer extends PassThroughLayer {
     const leasingKey = this.#leasingKey(key);
     void this.below
       .call(KV.txn, {
-        compare: [{ key: leasingKey, target: CompareTarget.CREATE, result: CompareResult.LESS, createRevision: revision }],
+        compare: [
+          { key: leasingKey, target: CompareTarget.CREATE, result: CompareResult.LESS, createRevision: revision },
+        ],
         success: [{ requestDeleteRange: { key: leasingKey } }],
       })
       .catch(() => {
@@ -338,7 +358,10 @@ export class LeasingLayer extends PassThroughLayer {
   #ownedIn(spans: readonly KeySpan[]): [string, OwnedKey][] {
     const out: [string, OwnedKey][] = [];
     for (const span of spans) {
-      const ids = span.end.length === 0 ? [bytesToLatin1(span.key)] : [...this.#owned.keys()].filter((id) => isKeyInSpan(id, span));
+      const ids =
+        span.end.length === 0
+          ? [bytesToLatin1(span.key)]
+          : [...this.#owned.keys()].filter((id) => isKeyInSpan(id, span));
       for (const id of ids) {
         const owned = this.#owned.get(id);
         if (owned !== undefined) out.push([id, owned]);
@@ -369,7 +392,12 @@ export class LeasingLayer extends PassThroughLayer {
           KV.txn,
           {
             compare: [
-              { key: leasingKey, target: CompareTarget.CREATE, result: CompareResult.EQUAL, createRevision: holder.createRevision },
+              {
+                key: leasingKey,
+                target: CompareTarget.CREATE,
+                result: CompareResult.EQUAL,
+                createRevision: holder.createRevision,
+              },
             ],
             success: own
               ? [{ requestDeleteRange: { key: leasingKey } }]
@@ -407,7 +435,14 @@ export class LeasingLayer extends PassThroughLayer {
       // Only a complete pair can be cached. If the write kept the old value or lease, read the key
       // again.
       const { createRevision = revision, version = 0 } = owned.kv ?? {};
-      owned.kv = { key: copyBytes(key), value: copyBytes(value), createRevision, modRevision: revision, version: version + 1, lease };
+      owned.kv = {
+        key: copyBytes(key),
+        value: copyBytes(value),
+        createRevision,
+        modRevision: revision,
+        version: version + 1,
+        lease,
+      };
       owned.stale = false;
     }
   }
@@ -415,7 +450,8 @@ export class LeasingLayer extends PassThroughLayer {
   // ---- other methods
 
   #recordHeader(header: ResponseHeader | undefined): void {
-    if (header !== undefined && header.revision >= responseRevision({ header: this.#header })) this.#header = { ...header };
+    if (header !== undefined && header.revision >= responseRevision({ header: this.#header }))
+      this.#header = { ...header };
   }
 
   #leasingKey(key: Uint8Array): Uint8Array {
@@ -492,7 +528,9 @@ function isKeyInSpan(id: string, { key, end }: KeySpan): boolean {
 /** Whether the request is a plain read of one key's current value. */
 function isPlainGet(r: MessageInit<RangeRequest>): boolean {
   const { rangeEnd, revision, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = r;
-  return ![rangeEnd?.length, revision, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision].some(Boolean);
+  return ![rangeEnd?.length, revision, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision].some(
+    Boolean,
+  );
 }
 
 /** The spans that a transaction may write, in either branch. */

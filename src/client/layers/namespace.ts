@@ -63,21 +63,37 @@ export class NamespaceTranslator {
     const name = (r: MessageInit<{ name: Uint8Array }>): unknown => ({ ...r, name: this.key(r.name) });
     const leader = (r: MessageInit<{ leader: { name: Uint8Array; key: Uint8Array } }>): unknown => ({
       ...r,
-      leader: r.leader === undefined ? undefined : { ...r.leader, name: this.key(r.leader.name), key: this.key(r.leader.key) },
+      leader:
+        r.leader === undefined
+          ? undefined
+          : { ...r.leader, name: this.key(r.leader.name), key: this.key(r.leader.key) },
     });
-    const on = (method: { readonly path: string }, translation: Translation): void => void this.#byPath.set(method.path, translation);
-    on(rpc.KV.range, { request: (r: MessageInit<RangeRequest>) => this.#range(requireKey(r)), response: (r: RangeResponse) => this.#stripKvs(r.kvs) });
+    const on = (method: { readonly path: string }, translation: Translation): void =>
+      void this.#byPath.set(method.path, translation);
+    on(rpc.KV.range, {
+      request: (r: MessageInit<RangeRequest>) => this.#range(requireKey(r)),
+      response: (r: RangeResponse) => this.#stripKvs(r.kvs),
+    });
     on(rpc.KV.rangeStream, {
       request: (r: MessageInit<RangeRequest>) => this.#range(requireKey(r)),
       response: (r: RangeStreamResponse) => this.#stripKvs(r.rangeResponse?.kvs ?? []),
     });
-    on(rpc.KV.put, { request: (r: MessageInit<PutRequest>) => this.#put(requireKey(r)), response: (r: PutResponse) => this.#stripKv(r.prevKv) });
+    on(rpc.KV.put, {
+      request: (r: MessageInit<PutRequest>) => this.#put(requireKey(r)),
+      response: (r: PutResponse) => this.#stripKv(r.prevKv),
+    });
     on(rpc.KV.deleteRange, {
       request: (r: MessageInit<DeleteRangeRequest>) => this.#range(requireKey(r)),
       response: (r: DeleteRangeResponse) => this.#stripKvs(r.prevKvs),
     });
-    on(rpc.KV.txn, { request: (r: MessageInit<TxnRequest>) => this.#txn(r), response: (r: TxnResponse) => this.#txnResponse(r) });
-    on(rpc.Watch.watch, { request: (r: MessageInit<WatchRequest>) => this.#watch(r), response: (r: WatchResponse) => this.#events(r) });
+    on(rpc.KV.txn, {
+      request: (r: MessageInit<TxnRequest>) => this.#txn(r),
+      response: (r: TxnResponse) => this.#txnResponse(r),
+    });
+    on(rpc.Watch.watch, {
+      request: (r: MessageInit<WatchRequest>) => this.#watch(r),
+      response: (r: WatchResponse) => this.#events(r),
+    });
     on(rpc.Lease.leaseTimeToLive, { response: (r: LeaseTimeToLiveResponse) => this.#keys(r) });
     on(History.written, { request: (r: MessageInit<{ key: Uint8Array }>) => ({ ...r, key: this.key(r.key) }) });
     on(rpc.Lock.lock, { request: name, response: (r: LockResponse) => void (r.key = this.strip(r.key)) });
@@ -141,7 +157,8 @@ export class NamespaceTranslator {
   #op(o: MessageInit<RequestOp>): MessageInit<RequestOp> {
     if (o.requestRange !== undefined) return { requestRange: this.#range(requireKey(o.requestRange)) };
     if (o.requestPut !== undefined) return { requestPut: this.#put(requireKey(o.requestPut)) };
-    if (o.requestDeleteRange !== undefined) return { requestDeleteRange: this.#range(requireKey(o.requestDeleteRange)) };
+    if (o.requestDeleteRange !== undefined)
+      return { requestDeleteRange: this.#range(requireKey(o.requestDeleteRange)) };
     return o.requestTxn === undefined ? o : { requestTxn: this.#txn(o.requestTxn) };
   }
 
@@ -199,7 +216,11 @@ export class NamespaceLayer extends PassThroughLayer {
     this.#namespace = namespace;
   }
 
-  override async call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
+  override async call<Req, Res>(
+    method: MethodDef<Req, Res>,
+    request: MessageInit<Req>,
+    options?: CallOptions,
+  ): Promise<Res> {
     const answer = await this.below.call(method, this.#namespace.request(method, request), options);
     return this.#namespace.response(method, answer);
   }
@@ -268,5 +289,7 @@ class NamespaceStream<Req, Res> implements ClientStream<Req, Res> {
 export function withNamespace(client: Client, prefix: Bytes): Client {
   checkClient(client, 'withNamespace');
   const before = argumentToBytes(prefix, 'prefix');
-  return before.length === 0 ? client : new Client(new NamespaceLayer(client.connection, new NamespaceTranslator(before)));
+  return before.length === 0
+    ? client
+    : new Client(new NamespaceLayer(client.connection, new NamespaceTranslator(before)));
 }

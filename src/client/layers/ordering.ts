@@ -37,13 +37,21 @@ export class OrderingLayer extends PassThroughLayer {
     return this.#seen;
   }
 
-  override async call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
+  override async call<Req, Res>(
+    method: MethodDef<Req, Res>,
+    request: MessageInit<Req>,
+    options?: CallOptions,
+  ): Promise<Res> {
     if (!revisionTrackedPaths.has(method.path)) return this.below.call(method, request, options);
     const mustReach = this.#seen;
     const giveUp = options?.timeoutMs === undefined ? Infinity : performance.now() + options.timeoutMs;
     for (let tries = 1; ; tries++) {
       const left = giveUp - performance.now();
-      const answer = await this.below.call(method, request, left === Infinity ? options : { ...options, timeoutMs: Math.max(1, left) });
+      const answer = await this.below.call(
+        method,
+        request,
+        left === Infinity ? options : { ...options, timeoutMs: Math.max(1, left) },
+      );
       const revision = responseRevision(answer as { readonly header?: ResponseHeader });
       // Only reads can be behind; a transaction that wrote something cannot, so do not repeat it.
       if (revision >= mustReach || !orderCheckedPaths.has(method.path)) {

@@ -30,7 +30,10 @@ export class Barrier {
    */
   async hold(options: CallOptions & { readonly session?: Session | undefined } = {}): Promise<void> {
     validateOptions(options, { ...callOptionSchema, session: true }, 'hold');
-    const revision = await createKeyIfAbsent(this.#client, this.#key, '', { ...options, lease: options.session?.lease });
+    const revision = await createKeyIfAbsent(this.#client, this.#key, '', {
+      ...options,
+      lease: options.session?.lease,
+    });
     if (revision === undefined) throw new Error('barrier: held already');
   }
 
@@ -47,7 +50,12 @@ export class Barrier {
       for (;;) {
         const { kvs, header } = await this.#client.get(this.#key, { signal: options.signal, keysOnly: true });
         if (kvs.length === 0) return;
-        await waitForKeyEvent(this.#client, [{ key: this.#key, type: 'delete' }], responseRevision({ header }), options);
+        await waitForKeyEvent(
+          this.#client,
+          [{ key: this.#key, type: 'delete' }],
+          responseRevision({ header }),
+          options,
+        );
       }
     });
   }

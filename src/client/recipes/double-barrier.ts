@@ -41,7 +41,8 @@ export class DoubleBarrier {
   /** @param count  the number of processes that must enter before any continues */
   constructor(session: Session, name: Bytes, count: number) {
     checkSession(session, 'a DoubleBarrier');
-    if (!Number.isInteger(count) || count < 1) throw new TypeError(`a barrier is for a whole number of processes, not ${String(count)}`);
+    if (!Number.isInteger(count) || count < 1)
+      throw new TypeError(`a barrier is for a whole number of processes, not ${String(count)}`);
     this.#session = session;
     this.#waiters = keyWithPrefix(name, '/waiters/');
     this.#ready = keyWithPrefix(name, '/ready');
@@ -59,10 +60,17 @@ export class DoubleBarrier {
     const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
     let key = keyWithPrefix(this.#waiters, uniqueTimestampName());
     try {
-      if ((await this.#readWaiters(signal)).waiters.length >= this.#count) throw new BarrierFullError('barrier: enough have entered');
+      if ((await this.#readWaiters(signal)).waiters.length >= this.#count)
+        throw new BarrierFullError('barrier: enough have entered');
       const { client, lease } = this.#session;
       let revision: number | undefined;
-      while ((revision = await withLateWriteCleanup(this.#session, key, createKeyIfAbsent(client, key, '', { lease, signal }))) === undefined)
+      while (
+        (revision = await withLateWriteCleanup(
+          this.#session,
+          key,
+          createKeyIfAbsent(client, key, '', { lease, signal }),
+        )) === undefined
+      )
         key = keyWithPrefix(this.#waiters, uniqueTimestampName());
       await this.#untilReady(key, revision, signal);
       this.#key = key;
@@ -128,7 +136,9 @@ export class DoubleBarrier {
   }
 
   /** The processes, in order of arrival. */
-  async #readWaiters(signal: AbortSignal): Promise<{ waiters: readonly KeyValue[]; ready: KeyValue | undefined; revision: number }> {
+  async #readWaiters(
+    signal: AbortSignal,
+  ): Promise<{ waiters: readonly KeyValue[]; ready: KeyValue | undefined; revision: number }> {
     const { responses, header } = await this.#session.client
       .txn()
       .then(op.get(this.#waiters, { prefix: true, sort: { by: 'CREATE', order: 'ASCEND' } }), op.get(this.#ready))

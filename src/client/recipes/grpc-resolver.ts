@@ -88,7 +88,12 @@ export function registerGrpcResolver(grpc: GrpcModule, client: Client, scheme = 
         } catch (error) {
           if (signal.aborted) return;
           const details = `the endpoints of "${this.#service}" cannot be looked up: ${String(error)}`;
-          this.#listener({ ok: false, error: { code: Code.Unavailable, details, metadata: new grpc.Metadata() } }, {}, null, '');
+          this.#listener(
+            { ok: false, error: { code: Code.Unavailable, details, metadata: new grpc.Metadata() } },
+            {},
+            null,
+            '',
+          );
         }
         await sleep(retryDelayMs, signal).catch(() => undefined);
       }
@@ -99,8 +104,15 @@ export function registerGrpcResolver(grpc: GrpcModule, client: Client, scheme = 
 
 /** Parses `host:port`, `[::1]:port` or `unix:PATH`; returns an empty list for anything else. */
 function parseGrpcEndpoint({ address }: ServiceEndpoint): Endpoint[] {
-  if (address.startsWith('unix:')) return [{ addresses: [{ path: address.slice('unix:'.length).replace(/^\/\/(?=\/)/, '') }] }];
+  if (address.startsWith('unix:'))
+    return [{ addresses: [{ path: address.slice('unix:'.length).replace(/^\/\/(?=\/)/, '') }] }];
   const [, bracketed, plain, port] = /^(?:\[([^\]]+)\]|([^:]*)):(\d+)$/.exec(address) ?? [];
   if (port === undefined) return [];
-  return [{ addresses: [{ host: bracketed ?? (plain === undefined || plain === '' ? 'localhost' : plain), port: Number(port) }] }];
+  return [
+    {
+      addresses: [
+        { host: bracketed ?? (plain === undefined || plain === '' ? 'localhost' : plain), port: Number(port) },
+      ],
+    },
+  ];
 }

@@ -24,7 +24,11 @@ export interface RegisteredKey {
  * has overwritten is left alone, so that two processes with the same key do not compete for it.
  * Resolves when the session is lost, the client is closed, or the signal fires; never rejects.
  */
-export async function recreateKeyWhenDeleted(session: Session, written: RegisteredKey, stop?: AbortSignal): Promise<void> {
+export async function recreateKeyWhenDeleted(
+  session: Session,
+  written: RegisteredKey,
+  stop?: AbortSignal,
+): Promise<void> {
   const { client, lease } = session;
   const { key, value } = written;
   const { signal, release } = combineAbortSignals(session.lost, stop);

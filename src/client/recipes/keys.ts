@@ -15,7 +15,8 @@ import { responseRevision } from '../revision.ts';
 /** Longest pause before a retry after another process was faster, ms. */
 const pauseMsMax = 50;
 
-export const keyWithPrefix = (prefix: Bytes, text: string): Uint8Array => Buffer.concat([argumentToBytes(prefix, 'name'), utf8Bytes(text)]);
+export const keyWithPrefix = (prefix: Bytes, text: string): Uint8Array =>
+  Buffer.concat([argumentToBytes(prefix, 'name'), utf8Bytes(text)]);
 
 /** The time of day in nanoseconds. The names only have to differ. */
 export function uniqueTimestampName(): string {
@@ -103,14 +104,30 @@ export interface KeyEventFilter extends Span {
  * missed. Keeps waiting during an outage.
  * @throws the signal's reason
  */
-export function waitForKeyEvent(client: Client, changes: readonly KeyEventFilter[], revision: number, options: WaitOptions = {}): Promise<void> {
+export function waitForKeyEvent(
+  client: Client,
+  changes: readonly KeyEventFilter[],
+  revision: number,
+  options: WaitOptions = {},
+): Promise<void> {
   return retryWhileUnreachable(() => firstChange(client, changes, revision, options), options.signal);
 }
 
-async function firstChange(client: Client, changes: readonly KeyEventFilter[], revision: number, options: WaitOptions): Promise<void> {
+async function firstChange(
+  client: Client,
+  changes: readonly KeyEventFilter[],
+  revision: number,
+  options: WaitOptions,
+): Promise<void> {
   options.signal?.throwIfAborted();
   const watchers = changes.map(({ key, type, ...span }) =>
-    client.watch(key, { ...span, startRevision: revision + 1, noPut: type === 'delete', noDelete: type === 'put', signal: options.signal }),
+    client.watch(key, {
+      ...span,
+      startRevision: revision + 1,
+      noPut: type === 'delete',
+      noDelete: type === 'put',
+      signal: options.signal,
+    }),
   );
   try {
     await Promise.race(

@@ -13,7 +13,11 @@ export interface LeaderOptions extends SessionLoopOptions {
   readonly value?: Bytes | undefined;
 }
 
-const knownOptions = { ...waitOptionSchema, ttlSeconds: true, value: true } as const satisfies OptionSchema<LeaderOptions>;
+const knownOptions = {
+  ...waitOptionSchema,
+  ttlSeconds: true,
+  value: true,
+} as const satisfies OptionSchema<LeaderOptions>;
 
 /**
  * Campaigns in the election `name`, and runs `job` while this process is the leader. When the leadership is lost, the job's signal fires;
@@ -37,7 +41,8 @@ export async function runAsLeader(
 ): Promise<void> {
   checkClient(client, 'runAsLeader');
   validateOptions(options, knownOptions, 'runAsLeader');
-  if (typeof job !== 'function') throw new TypeError('runAsLeader needs a job: runAsLeader(client, name, async (signal) => { … })');
+  if (typeof job !== 'function')
+    throw new TypeError('runAsLeader needs a job: runAsLeader(client, name, async (signal) => { … })');
   const prefix = argumentToBytes(name, 'name');
   const value = argumentToBytes(options.value ?? `${hostname()}:${process.pid}`, 'value');
   await runSessionLoop(client, options, async (session) => {

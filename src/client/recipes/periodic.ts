@@ -32,7 +32,12 @@ export interface PeriodicOptions extends WaitOptions {
   readonly onError?: ((error: unknown) => void) | undefined;
 }
 
-const knownOptions = { ...waitOptionSchema, everyMs: true, ttlSeconds: true, onError: 'function' } as const satisfies OptionSchema<PeriodicOptions>;
+const knownOptions = {
+  ...waitOptionSchema,
+  everyMs: true,
+  ttlSeconds: true,
+  onError: 'function',
+} as const satisfies OptionSchema<PeriodicOptions>;
 
 /** What the task receives at each run. */
 export interface PeriodicRun {

@@ -15,7 +15,15 @@ import { validateOptions, waitOptionSchema } from '../known-options.ts';
 import { checkSession, rethrowAsLeaseExpired, type Session, type WaitOptions } from '../concurrency/session.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { combineAbortSignals } from '../signals.ts';
-import { type KeyEventFilter, waitForKeyEvent, deleteIfUnchanged, keyWithPrefix, uniqueTimestampName, retryWriteUntilAcked, withAbortReason } from './keys.ts';
+import {
+  type KeyEventFilter,
+  waitForKeyEvent,
+  deleteIfUnchanged,
+  keyWithPrefix,
+  uniqueTimestampName,
+  retryWriteUntilAcked,
+  withAbortReason,
+} from './keys.ts';
 import { Message } from './message.ts';
 import { responseRevision } from '../revision.ts';
 
@@ -112,7 +120,8 @@ export abstract class QueueConsumer {
           // this call.
           return outcome.succeeded || (again && !session.lost.aborted);
         };
-        if (!(await retryWriteUntilAcked(end, session.lost))) throw new LeaseExpiredError('the item went back to the queue: its session was lost');
+        if (!(await retryWriteUntilAcked(end, session.lost)))
+          throw new LeaseExpiredError('the item went back to the queue: its session was lost');
       });
     }
   }
@@ -123,7 +132,9 @@ export abstract class QueueConsumer {
    * permission for those keys
    */
   async #first(options: WaitOptions, withTaken: boolean): Promise<KeyValue> {
-    const aside = withTaken ? [this.#taken, this.#taker].map((key) => op.get(key, { prefix: true, keysOnly: true })) : [];
+    const aside = withTaken
+      ? [this.#taken, this.#taker].map((key) => op.get(key, { prefix: true, keysOnly: true }))
+      : [];
     for (;;) {
       const { responses, header } = await this.client
         .txn()

@@ -24,6 +24,9 @@ export class Queue extends QueueConsumer {
   /** Adds an item at the end. */
   async enqueue(value: Bytes, options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'enqueue');
-    while ((await createKeyIfAbsent(this.client, keyWithPrefix(this.prefix, uniqueTimestampName()), value, options)) === undefined);
+    while (
+      (await createKeyIfAbsent(this.client, keyWithPrefix(this.prefix, uniqueTimestampName()), value, options)) ===
+      undefined
+    );
   }
 }

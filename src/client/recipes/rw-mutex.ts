@@ -85,12 +85,19 @@ export class RWMutex {
     let key = keyWithPrefix(this.#prefix, kind + uniqueTimestampName());
     try {
       let revision: number | undefined;
-      while ((revision = await withLateWriteCleanup(this.#session, key, createKeyIfAbsent(client, key, '', { lease, signal }))) === undefined)
+      while (
+        (revision = await withLateWriteCleanup(
+          this.#session,
+          key,
+          createKeyIfAbsent(client, key, '', { lease, signal }),
+        )) === undefined
+      )
         key = keyWithPrefix(this.#prefix, kind + uniqueTimestampName());
       await waitForEarlierWaiters(client, keyWithPrefix(this.#prefix, before), revision, { signal });
       // This holder's own key may have expired with its lease just before its turn. Then it does
       // not hold the lock.
-      if ((await client.getOne(key, { signal }))?.createRevision !== revision) throw new LeaseExpiredError('session is expired');
+      if ((await client.getOne(key, { signal }))?.createRevision !== revision)
+        throw new LeaseExpiredError('session is expired');
       this.#held = new LockKeyMonitor(this.#session, key, revision);
     } catch (error) {
       await leaveLockQueue(this.#session, key);

@@ -37,7 +37,11 @@ export interface RegistrationOptions extends WaitOptions {
   readonly ttlSeconds?: number | undefined;
 }
 
-const knownOptions = { ...waitOptionSchema, metadata: true, ttlSeconds: true } as const satisfies OptionSchema<RegistrationOptions>;
+const knownOptions = {
+  ...waitOptionSchema,
+  metadata: true,
+  ttlSeconds: true,
+} as const satisfies OptionSchema<RegistrationOptions>;
 
 /** A registered endpoint. */
 export interface Registration {
@@ -97,7 +101,11 @@ export async function registerService(
 }
 
 /** The endpoints of a service, sorted by address. Keys with other content are ignored, as in Go. */
-export async function listService(client: Client, service: string, options: CallOptions = {}): Promise<ServiceEndpoint[]> {
+export async function listService(
+  client: Client,
+  service: string,
+  options: CallOptions = {},
+): Promise<ServiceEndpoint[]> {
   checkClient(client, 'listService');
   validateOptions(options, callOptionSchema, 'listService');
   const { kvs } = await client.get(keyWithPrefix(service, '/'), { ...options, prefix: true });
@@ -108,13 +116,21 @@ export async function listService(client: Client, service: string, options: Call
  * Yields all endpoints of a service: first the present ones, then the new list after each change,
  * until the signal fires.
  */
-export function watchService(client: Client, service: string, options: WaitOptions = {}): AsyncGenerator<ServiceEndpoint[], void, void> {
+export function watchService(
+  client: Client,
+  service: string,
+  options: WaitOptions = {},
+): AsyncGenerator<ServiceEndpoint[], void, void> {
   checkClient(client, 'watchService');
   validateOptions(options, waitOptionSchema, 'watchService');
   return interruptibleGenerator(options.signal, (signal) => follow(client, service, signal));
 }
 
-async function* follow(client: Client, service: string, signal: AbortSignal): AsyncGenerator<ServiceEndpoint[], void, void> {
+async function* follow(
+  client: Client,
+  service: string,
+  signal: AbortSignal,
+): AsyncGenerator<ServiceEndpoint[], void, void> {
   let refusal: Error | undefined;
   const onStale = (_: boolean, cause?: Error): void => {
     if (!(cause instanceof EtcdError) || isClusterOutageError(cause)) return;
@@ -169,11 +185,19 @@ export async function discoverService(client: Client, service: string, options: 
 }
 
 /** A key with other content has no endpoint, rather than its last valid one. */
-function viewService(client: Client, service: string, options: ViewOptions<ServiceEndpoint[]>): Promise<View<ServiceEndpoint[]>> {
-  return client.view(keyWithPrefix(service, '/'), { ...options, parse: (text, key) => parseEndpoint(service, key, text) });
+function viewService(
+  client: Client,
+  service: string,
+  options: ViewOptions<ServiceEndpoint[]>,
+): Promise<View<ServiceEndpoint[]>> {
+  return client.view(keyWithPrefix(service, '/'), {
+    ...options,
+    parse: (text, key) => parseEndpoint(service, key, text),
+  });
 }
 
-const listEndpoints = (view: View<ServiceEndpoint[]>): ServiceEndpoint[] => [...view].flatMap(([, endpoints]) => endpoints);
+const listEndpoints = (view: View<ServiceEndpoint[]>): ServiceEndpoint[] =>
+  [...view].flatMap(([, endpoints]) => endpoints);
 
 function parseEndpoint(service: string, key: string, text: string): ServiceEndpoint[] {
   try {

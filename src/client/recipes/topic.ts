@@ -72,7 +72,12 @@ export class Topic {
     const { ttl, ...call } = options;
     if (ttl !== undefined) checkTtl(ttl);
     const lease = ttl === undefined ? undefined : (await this.#client.grantLease(ttl, undefined, call)).ID;
-    while ((await createKeyIfAbsent(this.#client, keyWithPrefix(this.#messages, uniqueTimestampName()), value, { ...call, lease })) === undefined);
+    while (
+      (await createKeyIfAbsent(this.#client, keyWithPrefix(this.#messages, uniqueTimestampName()), value, {
+        ...call,
+        lease,
+      })) === undefined
+    );
   }
 
   /**
@@ -92,7 +97,12 @@ export class Topic {
     while (!stopped()) {
       try {
         position ??= await this.#position(subscriber, from, signal);
-        const watcher = this.#client.watch(this.#messages, { prefix: true, startRevision: position.revision + 1, noDelete: true, signal });
+        const watcher = this.#client.watch(this.#messages, {
+          prefix: true,
+          startRevision: position.revision + 1,
+          noDelete: true,
+          signal,
+        });
         for await (const { events } of watcher)
           yield* deliver(
             events.map(({ kv }) => kv),
@@ -172,7 +182,11 @@ export class Topic {
  * Yields messages, and moves the position past each one that was processed. Restored or copied
  * messages can share a revision: the position passes it only after the last of them.
  */
-async function* deliver(kvs: readonly KeyValue[], position: SubscriberPosition, signal: AbortSignal): AsyncGenerator<Message, void, void> {
+async function* deliver(
+  kvs: readonly KeyValue[],
+  position: SubscriberPosition,
+  signal: AbortSignal,
+): AsyncGenerator<Message, void, void> {
   for (const [i, kv] of kvs.entries()) {
     if (signal.aborted) return;
     yield new Message(kv.value, kv.modRevision);

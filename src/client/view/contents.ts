@@ -50,7 +50,12 @@ export class ViewContents<T> {
     const stored = bytes.toString('latin1');
     if (this.stored.get(key) === stored) return undefined;
     const valid = (value: T): ViewKeyUpdate<T> => ({ kind: 'put', key, stored, value });
-    const invalid = (cause: unknown): ViewKeyUpdate<T> => ({ kind: 'invalid', key, stored, error: new InvalidValueError(key, cause) });
+    const invalid = (cause: unknown): ViewKeyUpdate<T> => ({
+      kind: 'invalid',
+      key,
+      stored,
+      error: new InvalidValueError(key, cause),
+    });
     try {
       const value = this.#parse(bytes.toString(), key, bytes);
       return isPromise(value) ? value.then(valid, invalid) : valid(value);
@@ -60,7 +65,10 @@ export class ViewContents<T> {
   }
 
   /** Returns the changes that readers can see, and the values that were rejected. */
-  apply(updates: readonly ViewKeyUpdate<T>[]): { readonly changes: KeyChange<T>[]; readonly rejected: InvalidValueError[] } {
+  apply(updates: readonly ViewKeyUpdate<T>[]): {
+    readonly changes: KeyChange<T>[];
+    readonly rejected: InvalidValueError[];
+  } {
     const changes: KeyChange<T>[] = [];
     const rejected: InvalidValueError[] = [];
     for (const update of updates) {

@@ -10,7 +10,11 @@ export interface StandardSchema<T> {
 
 /** The type of the values that a schema accepts. */
 export type SchemaOutput<S extends StandardSchema<unknown>> =
-  Extract<Awaited<ReturnType<S['~standard']['validate']>>, { readonly issues?: undefined }> extends { readonly value: infer T } ? T : never;
+  Extract<Awaited<ReturnType<S['~standard']['validate']>>, { readonly issues?: undefined }> extends {
+    readonly value: infer T;
+  }
+    ? T
+    : never;
 
 /** A valid value, or what is wrong with it. */
 type SchemaResult<T> = { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
@@ -43,7 +47,9 @@ export class InvalidValueError extends Error {
 export function createSchemaParser<T>(schema: StandardSchema<T>): ParseValue<T> {
   const standard = (schema as Partial<StandardSchema<T>> | null)?.['~standard'];
   if (typeof standard?.validate !== 'function')
-    throw new TypeError('the schema must implement Standard Schema, as those of zod, valibot and arktype do; pass a function as parse');
+    throw new TypeError(
+      'the schema must implement Standard Schema, as those of zod, valibot and arktype do; pass a function as parse',
+    );
   const unwrap = (result: SchemaResult<T>): T => {
     if (result.issues !== undefined) throw result.issues;
     return result.value;

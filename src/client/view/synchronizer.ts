@@ -66,7 +66,13 @@ export class ViewSynchronizer<T> {
   #currentAt = 0;
   #isChecking = false;
 
-  constructor(source: ViewSource, range: KeyRange, contents: ViewContents<T>, events: ViewSyncCallbacks<T>, signal: AbortSignal) {
+  constructor(
+    source: ViewSource,
+    range: KeyRange,
+    contents: ViewContents<T>,
+    events: ViewSyncCallbacks<T>,
+    signal: AbortSignal,
+  ) {
     this.#source = source;
     this.#range = range;
     this.#contents = contents;
@@ -149,7 +155,8 @@ export class ViewSynchronizer<T> {
     const { kvs, count, header } = answer;
     const { stored } = this.#contents;
     const isKnown = ({ key, value, modRevision }: ClientGetResponse['kvs'][number]): boolean =>
-      this.#modRevisions.get(decodeKeyLossless(key)) === modRevision && stored.get(decodeKeyLossless(key)) === value.toString('latin1');
+      this.#modRevisions.get(decodeKeyLossless(key)) === modRevision &&
+      stored.get(decodeKeyLossless(key)) === value.toString('latin1');
     if (count !== stored.size || (count > 0 && kvs.length === 0) || !kvs.every(isKnown)) return false;
     this.#currentAt = header.revision;
     this.#advance([], this.revision);
@@ -167,7 +174,11 @@ export class ViewSynchronizer<T> {
     return isEqual ? 'equal' : 'behind';
   }
 
-  async #readAll(): Promise<{ readonly updates: ViewKeyUpdate<T>[]; readonly modRevisions: Map<string, number>; readonly revision: number }> {
+  async #readAll(): Promise<{
+    readonly updates: ViewKeyUpdate<T>[];
+    readonly modRevisions: Map<string, number>;
+    readonly revision: number;
+  }> {
     const updates: ViewKeyUpdate<T>[] = [];
     const modRevisions = new Map<string, number>();
     let revision = 0;
@@ -189,7 +200,11 @@ export class ViewSynchronizer<T> {
 
   #read(request: object): Promise<ClientGetResponse> {
     const options = { signal: this.#signal, metadata: requireLeader };
-    return this.#source.connection.call(KV.range, { ...this.#range, ...request }, options) as Promise<ClientGetResponse>;
+    return this.#source.connection.call(
+      KV.range,
+      { ...this.#range, ...request },
+      options,
+    ) as Promise<ClientGetResponse>;
   }
 
   /** Resolves when the watch is cancelled, or has lost its stream. @throws why it failed */
@@ -218,7 +233,8 @@ export class ViewSynchronizer<T> {
       const key = decodeKeyLossless(kv.key);
       if (type === EventType.DELETE) this.#modRevisions.delete(key);
       else this.#modRevisions.set(key, kv.modRevision);
-      const update = type === EventType.DELETE ? ({ kind: 'delete', key } as const) : this.#contents.parse(key, kv.value);
+      const update =
+        type === EventType.DELETE ? ({ kind: 'delete', key } as const) : this.#contents.parse(key, kv.value);
       if (update !== undefined) updates.push(isPromise(update) ? await update : update);
       if (events[i + 1]?.kv.modRevision === kv.modRevision) continue;
       // A comparison may have passed this revision: the key that it created was gone again by then.

@@ -79,7 +79,8 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
   /** Called by `Client.view`. @internal */
   static async open<T>(source: ViewSource, range: KeyRange, options: ViewOptions<T>): Promise<View<T>> {
     validateOptions(options, knownOptions, 'view');
-    if (options.schema !== undefined && options.parse !== undefined) throw new TypeError('a view has either a schema or a parse function');
+    if (options.schema !== undefined && options.parse !== undefined)
+      throw new TypeError('a view has either a schema or a parse function');
     const view = new View(source, range, options);
     try {
       await view.#synchronizer.load();
@@ -134,7 +135,8 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
    * @throws the signal's reason; RpcError with the code Canceled when the view is closed
    */
   async waitFor(revision: number, options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
-    if (!Number.isSafeInteger(revision)) throw new TypeError(`the revision must be a whole number, not ${String(revision)}`);
+    if (!Number.isSafeInteger(revision))
+      throw new TypeError(`the revision must be a whole number, not ${String(revision)}`);
     validateOptions(options, waitOptionSchema, 'waitFor');
     if (this.revision >= revision) return;
     this.#waiters++;

@@ -22,12 +22,16 @@ export const authCommand: CommandSpec = {
       about: ['Lets everyone do everything again. Users and roles are kept.'],
       examples: [
         { command: 'auth disable --user=root:secret', about: 'as root' },
-        { command: 'auth disable --cert=root.pem --key=root-key.pem --cacert=ca.pem', about: "as root by a certificate's name" },
+        {
+          command: 'auth disable --cert=root.pem --key=root-key.pem --cacert=ca.pem',
+          about: "as root by a certificate's name",
+        },
       ],
       flags: [...confirmationFlags],
       async run(inv) {
         requireNoArguments('disable', inv.args);
-        if (!(await confirmWithPreview(inv, () => Promise.resolve({ deed: 'let everyone read and write every key' })))) return;
+        if (!(await confirmWithPreview(inv, () => Promise.resolve({ deed: 'let everyone read and write every key' }))))
+          return;
         await inv.call(Auth.authDisable, {});
         writeStdout('Authentication Disabled\n');
       },
@@ -44,7 +48,8 @@ export const authCommand: CommandSpec = {
       flags: [...confirmationFlags],
       async run(inv) {
         requireNoArguments('enable', inv.args);
-        if (!(await confirmWithPreview(inv, () => Promise.resolve({ deed: 'refuse every call without a user' })))) return;
+        if (!(await confirmWithPreview(inv, () => Promise.resolve({ deed: 'refuse every call without a user' }))))
+          return;
         try {
           await inv.call(Auth.authEnable, {});
         } catch (error) {

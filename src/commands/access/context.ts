@@ -1,5 +1,11 @@
 import { resolve } from 'node:path';
-import { type CliContext, contextFlags, type CliContextsConfig, updateContextsFile, readContexts } from '../cli/contexts.ts';
+import {
+  type CliContext,
+  contextFlags,
+  type CliContextsConfig,
+  updateContextsFile,
+  readContexts,
+} from '../cli/contexts.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -16,7 +22,8 @@ function parseContextName(inv: CommandInvocation): string {
 
 function requireContext(contexts: CliContextsConfig, name: string): CliContext {
   const context = contexts.all.get(name);
-  if (context === undefined) throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``);
+  if (context === undefined)
+    throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``);
   return context;
 }
 
@@ -32,7 +39,9 @@ async function forget(inv: CommandInvocation, name: string): Promise<void> {
 function givenFlags(inv: CommandInvocation): Map<string, string> {
   const { flags } = inv;
   if (flags.given('password') || flags.string('user').includes(':'))
-    throw badArgsError('a context keeps no password: --password-file or --password-command say where it is, and without them it is asked for');
+    throw badArgsError(
+      'a context keeps no password: --password-file or --password-command say where it is, and without them it is asked for',
+    );
   const kept = new Map<string, string>();
   for (const name of contextFlags)
     if (flags.given(name)) {
@@ -61,12 +70,17 @@ const add: CommandSpec = {
   flags: [{ name: 'protected', type: 'bool', usage: 'ask before large changes' }],
   async run(inv) {
     const name = parseContextName(inv);
-    if (!contextNamePattern.test(name)) throw badArgsError('the name of a context is up to 64 letters, digits, and signs of _ . @ -');
+    if (!contextNamePattern.test(name))
+      throw badArgsError('the name of a context is up to 64 letters, digits, and signs of _ . @ -');
     const kept = givenFlags(inv);
-    if (!kept.has('endpoints') && !kept.has('discovery-srv')) throw badArgsError('say where the cluster is: --endpoints or --discovery-srv');
+    if (!kept.has('endpoints') && !kept.has('discovery-srv'))
+      throw badArgsError('say where the cluster is: --endpoints or --discovery-srv');
     const { env } = inv.program;
     const added = { name, protected: inv.flags.bool('protected'), flags: kept };
-    const before = await updateContextsFile(env, ({ current, all }) => ({ current: current ?? name, all: new Map(all).set(name, added) }));
+    const before = await updateContextsFile(env, ({ current, all }) => ({
+      current: current ?? name,
+      all: new Map(all).set(name, added),
+    }));
     await forget(inv, name);
     if (before.current === undefined) writeStderr(`context ${name} is in use\n`);
   },
@@ -76,7 +90,9 @@ const use: CommandSpec = {
   name: 'use',
   args: '[name]',
   summary: 'Choose the context of commands that name none',
-  about: ['Commands without --context, TSETCD_CONTEXT and endpoints of their own use it from now on. Without a name, none is in use.'],
+  about: [
+    'Commands without --context, TSETCD_CONTEXT and endpoints of their own use it from now on. Without a name, none is in use.',
+  ],
   examples: [
     { command: 'context use prod', about: 'from now on' },
     { command: 'get greeting --context=test', about: 'for one command' },

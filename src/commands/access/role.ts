@@ -20,7 +20,11 @@ const spanFlags: readonly FlagSpec[] = [
 ];
 
 /** The key range of a permission. @throws CommandError */
-function permissionRange(flags: ParsedFlags, keyText: string, endText: string | undefined): { key: Uint8Array; rangeEnd: Uint8Array } {
+function permissionRange(
+  flags: ParsedFlags,
+  keyText: string,
+  endText: string | undefined,
+): { key: Uint8Array; rangeEnd: Uint8Array } {
   const prefix = flags.bool('prefix');
   const fromKey = flags.bool('from-key');
   if (endText !== undefined) {
@@ -55,7 +59,10 @@ const add: CommandSpec = {
   async run(inv) {
     const role = inv.onlyArg('role add command requires role name as its argument');
     if (!(await confirmAction(inv, `make a role ${role}`))) return;
-    inv.print('authChange', responseWithMessage(`Role ${role} created`, await inv.call(Auth.roleAdd, { name: role }), 'AuthRoleAddResponse'));
+    inv.print(
+      'authChange',
+      responseWithMessage(`Role ${role} created`, await inv.call(Auth.roleAdd, { name: role }), 'AuthRoleAddResponse'),
+    );
   },
 };
 
@@ -77,7 +84,10 @@ const remove: CommandSpec = {
       return { deed: `delete role ${role} with its ${perm.length} permissions` };
     };
     if (!(await confirmWithPreview(inv, look))) return;
-    inv.print('authChange', responseWithMessage(`Role ${role} deleted`, await inv.call(Auth.roleDelete, { role }), 'AuthRoleDeleteResponse'));
+    inv.print(
+      'authChange',
+      responseWithMessage(`Role ${role} deleted`, await inv.call(Auth.roleDelete, { role }), 'AuthRoleDeleteResponse'),
+    );
   },
 };
 
@@ -130,7 +140,8 @@ const grant: CommandSpec = {
     const permType = types[type.toUpperCase()];
     if (permType === undefined) throw badArgsError(`invalid permission type: ${type}`);
     const range = permissionRange(inv.flags, key, end);
-    if (!(await confirmAction(inv, `let role ${role} ${type.toLowerCase()} ${formatPermissionRange(key, range)}`))) return;
+    if (!(await confirmAction(inv, `let role ${role} ${type.toLowerCase()} ${formatPermissionRange(key, range)}`)))
+      return;
     const response = await inv.call(Auth.roleGrantPermission, { name: role, perm: { permType, ...range } });
     inv.print('authChange', responseWithMessage(`Role ${role} updated`, response, 'AuthRoleGrantPermissionResponse'));
   },
@@ -155,7 +166,14 @@ const revoke: CommandSpec = {
     const what = formatPermissionRange(key, range);
     if (!(await confirmAction(inv, `take from role ${role} its permission of ${what}`))) return;
     const response = await inv.call(Auth.roleRevokePermission, { role, ...range });
-    inv.print('authChange', responseWithMessage(`Permission of ${what} is revoked from role ${role}`, response, 'AuthRoleRevokePermissionResponse'));
+    inv.print(
+      'authChange',
+      responseWithMessage(
+        `Permission of ${what} is revoked from role ${role}`,
+        response,
+        'AuthRoleRevokePermissionResponse',
+      ),
+    );
   },
 };
 

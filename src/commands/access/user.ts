@@ -41,7 +41,12 @@ const add: CommandSpec = {
   ],
   flags: [
     interactive,
-    { name: 'new-user-password', type: 'string', value: 'PASSWORD', usage: 'the password (visible to others on this machine)' },
+    {
+      name: 'new-user-password',
+      type: 'string',
+      value: 'PASSWORD',
+      usage: 'the password (visible to others on this machine)',
+    },
     { name: 'no-password', type: 'bool', usage: 'a user without password, for client certificates' },
     ...confirmationFlags,
   ],
@@ -87,7 +92,14 @@ const remove: CommandSpec = {
       return { deed: `delete user ${user}${roles.length === 0 ? '' : `, who has the roles ${roles.join(', ')}`}` };
     };
     if (!(await confirmWithPreview(inv, look))) return;
-    inv.print('authChange', responseWithMessage(`User ${user} deleted`, await inv.call(Auth.userDelete, { name: user }), 'AuthUserDeleteResponse'));
+    inv.print(
+      'authChange',
+      responseWithMessage(
+        `User ${user} deleted`,
+        await inv.call(Auth.userDelete, { name: user }),
+        'AuthUserDeleteResponse',
+      ),
+    );
   },
 };
 
@@ -169,7 +181,10 @@ const grantRole: CommandSpec = {
       throw badArgsError('user grant command requires user name and role name as its argument');
     if (!(await confirmAction(inv, `give user ${user} the role ${role}`))) return;
     const response = await inv.call(Auth.userGrantRole, { user, role });
-    inv.print('authChange', responseWithMessage(`Role ${role} is granted to user ${user}`, response, 'AuthUserGrantRoleResponse'));
+    inv.print(
+      'authChange',
+      responseWithMessage(`Role ${role} is granted to user ${user}`, response, 'AuthUserGrantRoleResponse'),
+    );
   },
 };
 
@@ -190,7 +205,10 @@ const revokeRole: CommandSpec = {
       throw badArgsError('user revoke-role requires user name and role name as its argument');
     if (!(await confirmAction(inv, `take the role ${role} from user ${user}`))) return;
     const response = await inv.call(Auth.userRevokeRole, { name: user, role });
-    inv.print('authChange', responseWithMessage(`Role ${role} is revoked from user ${user}`, response, 'AuthUserRevokeRoleResponse'));
+    inv.print(
+      'authChange',
+      responseWithMessage(`Role ${role} is revoked from user ${user}`, response, 'AuthUserRevokeRoleResponse'),
+    );
   },
 };
 

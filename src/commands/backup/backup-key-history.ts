@@ -89,7 +89,8 @@ export function readKeyHistoryFromBackups(inv: CommandInvocation, key: Uint8Arra
       const { name: last, time } = before.entry;
       writeStderr(`${before.text} ${last} of ${time}; --backup=${last} shows what the key was there\n`);
     }
-    if (hasGap(reader.changes)) writeStderr('some changes between these are missing: no backup of this history has them\n');
+    if (hasGap(reader.changes))
+      writeStderr('some changes between these are missing: no backup of this history has them\n');
     const last = reader.changes.at(-1);
     if (last?.deleted === false && last.kv.modRevision <= reader.absentAt)
       writeStderr(`the key was deleted by revision ${reader.absentAt}: no backup of this history has that change\n`);
@@ -193,7 +194,8 @@ class KeyHistoryReader implements BackupKeyHistory {
       // The rows of the whole backup were read already, unless that was removed or is damaged.
       // But only all rows show that the key is gone, so read them if no later backup may be read.
       const isLast = backup.line !== undefined || all.every((e) => e.revision <= backup.revision);
-      const hasOlder = difference !== undefined && difference.since.revision <= this.#reached && this.#gaps.length === 0 && !isLast;
+      const hasOlder =
+        difference !== undefined && difference.since.revision <= this.#reached && this.#gaps.length === 0 && !isLast;
       const rows = openSnapshotAsStore(hasOlder ? difference.snapshot : file).rows();
       let hasKey = false;
       for (let row = rows.next(); row !== undefined; row = rows.next()) {

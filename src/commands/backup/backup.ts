@@ -15,5 +15,14 @@ export const backupCommand: CommandSpec = {
   about: [
     'Keeps backups in a folder or a bucket (S3), with a catalogue: what it lists was read back whole when it was made. Each is the file of a `snapshot save`, unless it is encrypted.',
   ],
-  commands: [backupFetchCommand, backupListCommand, pruneCommand, backupRelistCommand, backupRestoreCommand, backupRunCommand, backupShowCommand, backupVerifyCommand],
+  commands: [
+    backupFetchCommand,
+    backupListCommand,
+    pruneCommand,
+    backupRelistCommand,
+    backupRestoreCommand,
+    backupRunCommand,
+    backupShowCommand,
+    backupVerifyCommand,
+  ],
 };

@@ -25,7 +25,10 @@ const batchIntervalMs = 250;
 const hedgeDelayMs = 1000;
 
 /** Runs until the signal. @returns whether the storage has all changes that were acknowledged by then */
-export async function runContinuousBackup(inv: CommandInvocation, options: Omit<RecorderOptions, 'log'>): Promise<boolean> {
+export async function runContinuousBackup(
+  inv: CommandInvocation,
+  options: Omit<RecorderOptions, 'log'>,
+): Promise<boolean> {
   collectGarbageOnGrowthOnly();
   // The timers of a `Clock` do not keep the process alive.
   const keepAlive = setInterval(() => undefined, 2 ** 30);
@@ -61,14 +64,22 @@ export async function runContinuousBackup(inv: CommandInvocation, options: Omit<
  * member that is cut off from the others would let them time out, and no run could begin.
  */
 class RequireLeaderLayer extends PassThroughLayer {
-  override call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions = {}): Promise<Res> {
+  override call<Req, Res>(
+    method: MethodDef<Req, Res>,
+    request: MessageInit<Req>,
+    options: CallOptions = {},
+  ): Promise<Res> {
     return this.below.call(method, request, { ...options, metadata: { ...options.metadata, hasleader: 'true' } });
   }
 }
 
 /** Sends reads to several members if the first one does not answer soon. The first answer counts. */
 class HedgedReadLayer extends PassThroughLayer {
-  override async call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions = {}): Promise<Res> {
+  override async call<Req, Res>(
+    method: MethodDef<Req, Res>,
+    request: MessageInit<Req>,
+    options: CallOptions = {},
+  ): Promise<Res> {
     const given = options.signal === undefined ? [] : [options.signal];
     const ask = (_: number, signal: AbortSignal): Promise<Res> =>
       this.below.call(method, request, { ...options, signal: AbortSignal.any([signal, ...given]) });

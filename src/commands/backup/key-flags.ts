@@ -9,7 +9,12 @@ import type { BackupSecretKey } from '../../backup/crypto/encrypted-file.ts';
 import type { BackupEncryption } from '../../backup/crypto/encryption.ts';
 import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
 import type { BackupToolsModule } from './open-storage.ts';
-import { encryptionKeyCandidates, parseEncryptionKeyFile, parsePassphrase, passphraseCandidates } from '../../backup/crypto/secret-file.ts';
+import {
+  encryptionKeyCandidates,
+  parseEncryptionKeyFile,
+  parsePassphrase,
+  passphraseCandidates,
+} from '../../backup/crypto/secret-file.ts';
 
 const secretFlags: readonly FlagSpec[] = [
   {
@@ -18,7 +23,13 @@ const secretFlags: readonly FlagSpec[] = [
     value: 'CMD',
     usage: 'a shell command that prints the secret key of encrypted backups',
   },
-  { name: 'encryption-key-file', type: 'string', value: 'FILE', usage: 'file with the secret key of encrypted backups', complete: 'files' },
+  {
+    name: 'encryption-key-file',
+    type: 'string',
+    value: 'FILE',
+    usage: 'file with the secret key of encrypted backups',
+    complete: 'files',
+  },
   {
     name: 'passphrase-file',
     type: 'string',
@@ -31,8 +42,19 @@ const secretFlags: readonly FlagSpec[] = [
 /** For the command that makes backups. */
 export const encryptFlags: readonly FlagSpec[] = [
   ...secretFlags,
-  { name: 'recipient', type: 'strings', value: 'KEY', usage: 'encrypt for this public key of age (age1…); may be given more than once' },
-  { name: 'recipients-file', type: 'string', value: 'FILE', usage: 'file with public keys of age, one a line', complete: 'files' },
+  {
+    name: 'recipient',
+    type: 'strings',
+    value: 'KEY',
+    usage: 'encrypt for this public key of age (age1…); may be given more than once',
+  },
+  {
+    name: 'recipients-file',
+    type: 'string',
+    value: 'FILE',
+    usage: 'file with public keys of age, one a line',
+    complete: 'files',
+  },
 ];
 
 /** For commands that read backups. */
@@ -80,7 +102,10 @@ function keyLines(inv: CommandInvocation, flag: string, { isAgeText }: BackupToo
   if (file === '') return [];
   const text = decodeTextWithBom(readKeyFile(file));
   if (isAgeText(text))
-    throw new CommandError(ExitCode.InvalidInput, `${file} is encrypted itself: \`age --decrypt ${file}\` prints what belongs there`);
+    throw new CommandError(
+      ExitCode.InvalidInput,
+      `${file} is encrypted itself: \`age --decrypt ${file}\` prints what belongs there`,
+    );
   const lines = text
     .split('\n')
     .map((line) => line.trim())
@@ -91,19 +116,24 @@ function keyLines(inv: CommandInvocation, flag: string, { isAgeText }: BackupToo
 
 function refuseEmpty(inv: CommandInvocation, flags: readonly FlagSpec[]): void {
   for (const { name, type } of flags)
-    if (type === 'string' && inv.flags.given(name) && inv.flags.string(name) === '') throw badArgsError(`--${name} is empty`);
+    if (type === 'string' && inv.flags.given(name) && inv.flags.string(name) === '')
+      throw badArgsError(`--${name} is empty`);
 }
 
 function readKeyBytes(inv: CommandInvocation): Buffer | undefined {
   const file = inv.flags.string('encryption-key-file');
   const command = inv.flags.string('encryption-key-command');
-  if (file !== '' && command !== '') throw badArgsError('--encryption-key-file and --encryption-key-command cannot be given together');
+  if (file !== '' && command !== '')
+    throw badArgsError('--encryption-key-file and --encryption-key-command cannot be given together');
   if (file === '' && command === '') return undefined;
   return file === '' ? runKeyCommand(command) : readKeyFile(file);
 }
 
 /** @returns the key, followed by its legacy forms. @throws BackupError if no form is a valid key */
-function keysForReading(inv: CommandInvocation, { BackupSecretKey, BackupError }: BackupToolsModule): BackupSecretKey[] {
+function keysForReading(
+  inv: CommandInvocation,
+  { BackupSecretKey, BackupError }: BackupToolsModule,
+): BackupSecretKey[] {
   const bytes = readKeyBytes(inv);
   if (bytes === undefined) return [];
   return encryptionKeyCandidates(bytes).flatMap((candidate) => {
@@ -121,7 +151,10 @@ function passphraseForWriting(inv: CommandInvocation): string | undefined {
   if (file === '') return undefined;
   const text = parsePassphrase(readKeyFile(file));
   if (text === undefined)
-    throw new CommandError(ExitCode.InvalidInput, `${file} is not valid UTF-8: save it as UTF-8, and keep this file for older backups`);
+    throw new CommandError(
+      ExitCode.InvalidInput,
+      `${file} is not valid UTF-8: save it as UTF-8, and keep this file for older backups`,
+    );
   if (text === '') throw new CommandError(ExitCode.InvalidInput, `${file} is empty`);
   return text;
 }
@@ -146,15 +179,23 @@ async function withKeyErrorAdvice<T>({ BackupError }: BackupToolsModule, read: (
   try {
     return await read();
   } catch (error) {
-    throw error instanceof BackupError ? new CommandError(ExitCode.InvalidInput, error.message, { cause: error }) : error;
+    throw error instanceof BackupError
+      ? new CommandError(ExitCode.InvalidInput, error.message, { cause: error })
+      : error;
   }
 }
 
 /** Returns the encryption for new backups; undefined if no key is given. @throws CommandError */
-export function loadBackupEncryption(inv: CommandInvocation, backups: BackupToolsModule): Promise<BackupEncryption | undefined> {
+export function loadBackupEncryption(
+  inv: CommandInvocation,
+  backups: BackupToolsModule,
+): Promise<BackupEncryption | undefined> {
   return withKeyErrorAdvice(backups, async () => {
     refuseEmpty(inv, encryptFlags);
-    const recipients = [...inv.flags.strings('recipient').map((one) => one.trim()), ...keyLines(inv, 'recipients-file', backups)];
+    const recipients = [
+      ...inv.flags.strings('recipient').map((one) => one.trim()),
+      ...keyLines(inv, 'recipients-file', backups),
+    ];
     const keyBytes = readKeyBytes(inv);
     const key = keyBytes === undefined ? undefined : new backups.BackupSecretKey(parseEncryptionKeyFile(keyBytes));
     const phrase = passphraseForWriting(inv);
@@ -162,7 +203,9 @@ export function loadBackupEncryption(inv: CommandInvocation, backups: BackupTool
     if (inv.flags.given('recipient') && (inv.flags.strings('recipient').length === 0 || recipients.includes('')))
       throw badArgsError('--recipient is empty');
     if ([key !== undefined, phrase !== undefined, recipients.length > 0].filter(Boolean).length > 1)
-      throw badArgsError('backups are encrypted with a secret key, with a passphrase, or for recipients: give flags of one kind');
+      throw badArgsError(
+        'backups are encrypted with a secret key, with a passphrase, or for recipients: give flags of one kind',
+      );
     if (recipients.length === 0) return phrase === undefined ? key : new backups.AgeEncryption({ passphrase: phrase });
     const encryption = new backups.AgeEncryption({ recipients });
     // `age --decrypt` gives a usable file only for a full backup.
@@ -174,7 +217,9 @@ export function loadBackupEncryption(inv: CommandInvocation, backups: BackupTool
       );
     // Some invalid keys, and too many of them, fail only here.
     await encryption.begin().catch((error: Error) => {
-      throw new backups.BackupError(`cannot encrypt for these recipients: ${error.message}`, undefined, { cause: error });
+      throw new backups.BackupError(`cannot encrypt for these recipients: ${error.message}`, undefined, {
+        cause: error,
+      });
     });
     return encryption;
   });

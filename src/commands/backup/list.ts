@@ -26,7 +26,8 @@ export const backupListCommand: CommandSpec = {
       for (const problem of problems) writeStderr(`left out: ${problem}\n`);
       if (format !== 'json') for (const span of spans) writeStderr(`${backups.formatRecoveryWindow(span)}\n`);
       if (format !== 'json')
-        for (const { name, since } of entries) if (since !== undefined) writeStderr(`${name} is a differential backup: it needs ${since}\n`);
+        for (const { name, since } of entries)
+          if (since !== undefined) writeStderr(`${name} is a differential backup: it needs ${since}\n`);
       if (entries.length === 0) writeStderr(`no backup in ${place.name}\n`);
       inv.page(
         format === 'json'

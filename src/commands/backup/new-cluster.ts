@@ -22,7 +22,9 @@ const advisedBump = 1_000_000_000;
 const quotaShareMax = 0.9;
 
 export const restoredMemberFlags = restoreMemberFlags.map((flag) =>
-  flag.name === tokenFlag ? { ...flag, usage: `${flag.usage}; with --initial-cluster, the backup's name by default` } : flag,
+  flag.name === tokenFlag
+    ? { ...flag, usage: `${flag.usage}; with --initial-cluster, the backup's name by default` }
+    : flag,
 );
 
 /**
@@ -31,7 +33,10 @@ export const restoredMemberFlags = restoreMemberFlags.map((flag) =>
  * running, it would bring back old data. The cluster token prevents both. By default, it is derived
  * from the backup's name, unless the new member cannot be reached from other machines.
  */
-export function parseRestoredMember(flags: ParsedFlags, { name, revision }: RestoredClusterOrigin): RestoredMemberOptions {
+export function parseRestoredMember(
+  flags: ParsedFlags,
+  { name, revision }: RestoredClusterOrigin,
+): RestoredMemberOptions {
   const member = parseRestoreMemberFlags(flags);
   if (!flags.given('initial-cluster') || flags.given(tokenFlag)) return member;
   const token = revision === undefined ? name : `${name}@${revision}`;
@@ -51,19 +56,28 @@ export function peerUrlsOfOtherMembers({ name: own, initialCluster }: RestoredMe
  * @param selection  flags that select this state, whatever is added to the backups meanwhile
  * @param repeated  names of the flags that are repeated if they were given
  */
-export function adviseOnRestoringPeers(flags: ParsedFlags, member: RestoredMemberOptions, selection: readonly string[], repeated: readonly string[]): string[] {
+export function adviseOnRestoringPeers(
+  flags: ParsedFlags,
+  member: RestoredMemberOptions,
+  selection: readonly string[],
+  repeated: readonly string[],
+): string[] {
   const flag = (name: string, value: string): string => `--${name}=${quoteShellWord(value)}`;
   const given = (names: readonly string[]): string[] => names.filter((name) => flags.given(name));
   const common = given([...repeated, 'bump-revision', 'mark-compacted', 'initial-cluster', tokenFlag]).map((name) =>
     flags.bool(name) ? `--${name}` : flag(name, flags.typed(name)),
   );
   const commands = [...peerUrlsOfOtherMembers(member)].map(([name, urls]) => {
-    const dirs = given(['data-dir', 'wal-dir']).map((dir) => flag(dir, replaceMemberNameInPath(flags.string(dir), member.name, name)));
+    const dirs = given(['data-dir', 'wal-dir']).map((dir) =>
+      flag(dir, replaceMemberNameInPath(flags.string(dir), member.name, name)),
+    );
     const own = [flag('name', name), flag('initial-advertise-peer-urls', urls.join(',')), ...dirs];
     return `  ${['tsetcd backup restore', ...selection, ...common, ...own].join(' ')}`;
   });
   if (commands.length === 0) return [];
-  const token = flags.given(tokenFlag) ? [] : [`with \`snapshot restore\`, also --${tokenFlag}=${member.initialClusterToken}`];
+  const token = flags.given(tokenFlag)
+    ? []
+    : [`with \`snapshot restore\`, also --${tokenFlag}=${member.initialClusterToken}`];
   return ['restore the other members to the same state, each on its own machine:', ...commands, ...token];
 }
 
@@ -71,7 +85,9 @@ export function adviseOnRestoringPeers(flags: ParsedFlags, member: RestoredMembe
 function replaceMemberNameInPath(path: string, from: string, to: string): string {
   const escaped = from.replace(/[^\w]/g, '\\$&');
   // In /var/lib/etcd, the last word does not mean a member that happens to be called so.
-  return from === 'etcd' ? path : path.replace(new RegExp(`(?<=^|[/_-])${escaped}(?=(?:[.-]\\w+)?(?:/(?:data|wal))?/?$)`), () => to);
+  return from === 'etcd'
+    ? path
+    : path.replace(new RegExp(`(?<=^|[/_-])${escaped}(?=(?:[.-]\\w+)?(?:/(?:data|wal))?/?$)`), () => to);
 }
 
 /** @param quotaBytes  that of the cluster that was backed up, if known */
@@ -82,7 +98,9 @@ export function adviseOnQuota(sizeBytes: number, revision: number, quotaBytes = 
       `warning: ${size}, and a member takes no writes above its quota, ${humanBytes(quotaBytes)}: start every member with a larger --quota-backend-bytes, or restore again with --compact-revision=${revision} to leave out the history`,
     ];
   if (sizeBytes <= defaultQuotaBytes * quotaShareMax) return [size];
-  return [`warning: ${size}, too much for the default quota: start every member with --quota-backend-bytes=${quotaBytes}, as before`];
+  return [
+    `warning: ${size}, too much for the default quota: start every member with --quota-backend-bytes=${quotaBytes}, as before`,
+  ];
 }
 
 /**
@@ -100,7 +118,12 @@ export function adviseOnRevisionBump(revision: number, seen: number | undefined,
 }
 
 export function adviseOnAlarms(alarms: readonly AlarmType[]): string[] {
-  const names = [...(alarms.includes(AlarmType.NOSPACE) ? ['NOSPACE'] : []), ...(alarms.includes(AlarmType.CORRUPT) ? ['CORRUPT'] : [])];
+  const names = [
+    ...(alarms.includes(AlarmType.NOSPACE) ? ['NOSPACE'] : []),
+    ...(alarms.includes(AlarmType.CORRUPT) ? ['CORRUPT'] : []),
+  ];
   if (names.length === 0) return [];
-  return [`the backup has the alarm ${names.join(' and ')}: the new cluster takes no writes until \`tsetcd alarm disarm\``];
+  return [
+    `the backup has the alarm ${names.join(' and ')}: the new cluster takes no writes until \`tsetcd alarm disarm\``,
+  ];
 }

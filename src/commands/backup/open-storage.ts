@@ -23,11 +23,23 @@ const s3Endpoint: FlagSpec = {
 
 /** For commands that read backups, and for the one that makes them. */
 export const backupSourceFlags: readonly FlagSpec[] = [
-  { name: 'from', type: 'string', value: 'PLACE', usage: 'folder with the backups, or s3://BUCKET/PREFIX', complete: 'files' },
+  {
+    name: 'from',
+    type: 'string',
+    value: 'PLACE',
+    usage: 'folder with the backups, or s3://BUCKET/PREFIX',
+    complete: 'files',
+  },
   s3Endpoint,
 ];
 export const backupDestinationFlags: readonly FlagSpec[] = [
-  { name: 'to', type: 'string', value: 'PLACE', usage: 'folder for the backups, or s3://BUCKET/PREFIX', complete: 'files' },
+  {
+    name: 'to',
+    type: 'string',
+    value: 'PLACE',
+    usage: 'folder for the backups, or s3://BUCKET/PREFIX',
+    complete: 'files',
+  },
   s3Endpoint,
 ];
 
@@ -40,7 +52,12 @@ export const clusterIdFlag: FlagSpec = {
 
 /** For commands that read a single backup. */
 export const backupSelectionFlags: readonly FlagSpec[] = [
-  { name: 'at', type: 'string', value: 'TIME', usage: 'as it was then, such as 2026-01-31T08:00Z, or 36h for so long ago' },
+  {
+    name: 'at',
+    type: 'string',
+    value: 'TIME',
+    usage: 'as it was then, such as 2026-01-31T08:00Z, or 36h for so long ago',
+  },
   { name: 'backup', type: 'string', value: 'NAME', usage: 'this one' },
   clusterIdFlag,
   { name: 'revision', type: 'int', usage: 'as it was at this revision' },
@@ -87,13 +104,25 @@ class ProgressMeter {
 }
 
 /** Converts an error to one with a message for the user. Returns programming errors unchanged. */
-export function toBackupCommandError(error: unknown, { BackupError }: BackupToolsModule, { OfflineToolError }: OfflineToolsModule): unknown {
+export function toBackupCommandError(
+  error: unknown,
+  { BackupError }: BackupToolsModule,
+  { OfflineToolError }: OfflineToolsModule,
+): unknown {
   if (error instanceof BackupError || error instanceof OfflineToolError)
     return new CommandError(ExitCode.Error, error.message, { cause: error });
   const { code, path, op, syscall } = Object(error) as NodeJS.ErrnoException & { op?: string };
   // An error of the file system.
-  if (error instanceof Error && !(error instanceof CommandError) && typeof code === 'string' && (op ?? syscall) !== undefined)
-    return new CommandError(ExitCode.IO, formatIoError(Object.assign(new Error(error.message), { code, path, syscall: op ?? syscall })));
+  if (
+    error instanceof Error &&
+    !(error instanceof CommandError) &&
+    typeof code === 'string' &&
+    (op ?? syscall) !== undefined
+  )
+    return new CommandError(
+      ExitCode.IO,
+      formatIoError(Object.assign(new Error(error.message), { code, path, syscall: op ?? syscall })),
+    );
   return rpcErrorToCommandError(error);
 }
 
@@ -109,7 +138,11 @@ export async function withStorage<T>(
   if (name === '') throw badArgsError(`--${flag} is empty: it takes a folder, or s3://BUCKET/PREFIX`);
   const meter = new ProgressMeter(inv);
   try {
-    const tool = offline.createOfflineToolContext(0, (p) => meter.update(p.what, p.bytes, p.totalBytes), dataDirFromFlags(inv));
+    const tool = offline.createOfflineToolContext(
+      0,
+      (p) => meter.update(p.what, p.bytes, p.totalBytes),
+      dataDirFromFlags(inv),
+    );
     const place = await backups.openBackupStorage(name, {
       disk: tool.disk,
       make,

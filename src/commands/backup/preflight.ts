@@ -24,7 +24,8 @@ export async function checkBackupServiceSettings(inv: CommandInvocation): Promis
     if (typeof options.password === 'function' && inv.flags.string('password-file') !== '') await options.password();
   } catch (error) {
     const [backups, offline] = await Promise.all([import('../../backup/backups.ts'), import('../util/offline.ts')]);
-    const isLookup = inv.flags.string('discovery-srv') !== '' && !(error instanceof CommandError && error.exit === ExitCode.BadArgs);
+    const isLookup =
+      inv.flags.string('discovery-srv') !== '' && !(error instanceof CommandError && error.exit === ExitCode.BadArgs);
     if (!isLookup) throw toBackupCommandError(error, backups, offline);
   }
 }

@@ -29,20 +29,37 @@ interface ExpiredFiles {
   readonly pieces: readonly string[];
 }
 
-async function findExpiredFiles(backups: BackupToolsModule, place: BackupStorage, rules: readonly RetentionRule[], { clusterId, made, tell }: PruneOptions): Promise<ExpiredFiles> {
+async function findExpiredFiles(
+  backups: BackupToolsModule,
+  place: BackupStorage,
+  rules: readonly RetentionRule[],
+  { clusterId, made, tell }: PruneOptions,
+): Promise<ExpiredFiles> {
   const files = await place.list();
   const { entries, problems, incomplete = [] } = await backups.readBackupCatalog(place, files);
   for (const problem of problems) tell(`left alone: ${problem}\n`);
   const asked = clusterId === '' ? entries : entries.filter((e) => e.clusterId === clusterId);
-  const { bases, gone: pieces } = backups.planChainRetention(asked, files, rules, await backups.findChainsMissingManifest(place, files, entries));
+  const { bases, gone: pieces } = backups.planChainRetention(
+    asked,
+    files,
+    rules,
+    await backups.findChainsMissingManifest(place, files, entries),
+  );
   const mayGo = (e: Manifest): boolean => e.name !== made?.name && !bases.has(e.name);
   const doubtful = backups.expiredButUncoveredBackups(asked, rules).filter(mayGo);
   const [first] = doubtful;
   if (first !== undefined) {
     const which = doubtful.length === 1 ? first.name : `${doubtful.length} old backups, the newest ${first.name}`;
-    tell(`kept ${which}: nothing proves that a later backup has all that is in ${doubtful.length === 1 ? 'it' : 'them'}\n`);
+    tell(
+      `kept ${which}: nothing proves that a later backup has all that is in ${doubtful.length === 1 ? 'it' : 'them'}\n`,
+    );
   }
-  const gone = backups.filterRemovableBackups(backups.expiredBackups(asked, rules).filter(mayGo), [...entries, ...incomplete], files, tell);
+  const gone = backups.filterRemovableBackups(
+    backups.expiredBackups(asked, rules).filter(mayGo),
+    [...entries, ...incomplete],
+    files,
+    tell,
+  );
   return { known: entries, entries: gone, pieces: pieces.map((piece) => piece.name) };
 }
 
@@ -52,7 +69,12 @@ interface RemovalResult {
   readonly failed: number;
 }
 
-async function remove(backups: BackupToolsModule, place: BackupStorage, gone: ExpiredFiles, { tell, stop }: Pick<PruneOptions, 'tell' | 'stop'>): Promise<RemovalResult> {
+async function remove(
+  backups: BackupToolsModule,
+  place: BackupStorage,
+  gone: ExpiredFiles,
+  { tell, stop }: Pick<PruneOptions, 'tell' | 'stop'>,
+): Promise<RemovalResult> {
   let removed = 0;
   /** Backups that could not be removed still need their whole ones. */
   const left = new Set<Manifest>();
@@ -82,7 +104,12 @@ async function remove(backups: BackupToolsModule, place: BackupStorage, gone: Ex
 }
 
 /** Removes what the rules do not keep. @returns the number of backups and files of changes */
-export async function pruneBackups(backups: BackupToolsModule, place: BackupStorage, rules: readonly RetentionRule[], options: PruneOptions): Promise<number> {
+export async function pruneBackups(
+  backups: BackupToolsModule,
+  place: BackupStorage,
+  rules: readonly RetentionRule[],
+  options: PruneOptions,
+): Promise<number> {
   const gone = await findExpiredFiles(backups, place, rules, options);
   const { removed } = await remove(backups, place, gone, options);
   if (removed > 0) options.tell(`removed ${pluralizeCount(removed, 'old backup')}\n`);
@@ -90,14 +117,21 @@ export async function pruneBackups(backups: BackupToolsModule, place: BackupStor
 }
 
 /** Whether an operation failed because the disk or quota is full. */
-export const isOutOfSpaceError = (error: unknown): boolean => ['ENOSPC', 'EDQUOT'].includes(String((Object(error) as NodeJS.ErrnoException).code));
+export const isOutOfSpaceError = (error: unknown): boolean =>
+  ['ENOSPC', 'EDQUOT'].includes(String((Object(error) as NodeJS.ErrnoException).code));
 
 /** Whether the backup that was just made still exists, or one with at least the same revision. */
-export async function backupStillExists(backups: BackupToolsModule, place: BackupStorage, made: Manifest): Promise<boolean> {
+export async function backupStillExists(
+  backups: BackupToolsModule,
+  place: BackupStorage,
+  made: Manifest,
+): Promise<boolean> {
   const { entries } = await backups.readBackupCatalog(place);
   // Another machine may have removed it after making a later one.
   return entries.some(
-    (e) => e.name === made.name || (e.clusterId === made.clusterId && e.history === made.history && e.revision >= made.revision),
+    (e) =>
+      e.name === made.name ||
+      (e.clusterId === made.clusterId && e.history === made.history && e.revision >= made.revision),
   );
 }
 
@@ -136,10 +170,17 @@ export const pruneCommand: CommandSpec = {
       if (!(await confirmWithPreview(inv, look, { offline: true }))) return 0;
       // Check again: while the user decided, somebody may have removed a backup that was to replace
       // these.
-      const now = isNothing ? gone : await findExpiredFiles(backups, place, rules, { clusterId, tell: () => undefined });
+      const now = isNothing
+        ? gone
+        : await findExpiredFiles(backups, place, rules, { clusterId, tell: () => undefined });
       const agreed = gone.entries.filter(({ name }) => now.entries.some((e) => e.name === name));
       const pieces = gone.pieces.filter((name) => now.pieces.includes(name));
-      const { removed, failed } = await remove(backups, place, { ...now, entries: agreed, pieces }, { tell: writeStderr });
+      const { removed, failed } = await remove(
+        backups,
+        place,
+        { ...now, entries: agreed, pieces },
+        { tell: writeStderr },
+      );
       writeStdout(`removed ${pluralizeCount(removed, 'backup')}\n`);
       return failed === 0 ? 0 : ExitCode.Error;
     }),

@@ -20,7 +20,12 @@ export const backupRelistCommand: CommandSpec = {
   flags: sortFlagsByName([
     ...decryptFlags,
     ...backupSourceFlags,
-    { name: 'cluster-id', type: 'string', value: 'ID', usage: 'of this cluster, when no listed backup goes on from them' },
+    {
+      name: 'cluster-id',
+      type: 'string',
+      value: 'ID',
+      usage: 'of this cluster, when no listed backup goes on from them',
+    },
   ]),
   required: ['from'],
   run: (inv) =>
@@ -30,7 +35,10 @@ export const backupRelistCommand: CommandSpec = {
       const named = inv.args.map(backups.normalizeBackupName);
       for (const name of named)
         if (!lone.includes(name))
-          throw new backups.BackupError(`${name} is not in ${place.name}, or has its entry`, '`backup list` shows what is there');
+          throw new backups.BackupError(
+            `${name} is not in ${place.name}, or has its entry`,
+            '`backup list` shows what is there',
+          );
       let failed = 0;
       // Begin with the oldest, so that later ones find the backups that they continue.
       for (const name of (named.length > 0 ? named : lone).sort())
@@ -48,7 +56,8 @@ export const backupRelistCommand: CommandSpec = {
           failed++;
         }
       const files = await place.list();
-      for (const text of backups.describeOrphanedChains(files, (await backups.readBackupCatalog(place, files)).entries)) writeStderr(`${text}\n`);
+      for (const text of backups.describeOrphanedChains(files, (await backups.readBackupCatalog(place, files)).entries))
+        writeStderr(`${text}\n`);
       if (lone.length === 0) writeStderr('every backup has its entry\n');
       return failed === 0 ? 0 : ExitCode.Error;
     }),

@@ -10,7 +10,15 @@ import { sortFlagsByName } from '../util/snapshot.ts';
 import type { Manifest } from '../../backup/catalog.ts';
 import type { FullBackupCache, OpenedBackup } from '../../backup/differential/backup-file.ts';
 import { decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
-import { adviseOnAlarms, adviseOnRevisionBump, adviseOnRestoringPeers, adviseOnQuota, restoredMemberFlags, parseRestoredMember, peerUrlsOfOtherMembers } from './new-cluster.ts';
+import {
+  adviseOnAlarms,
+  adviseOnRevisionBump,
+  adviseOnRestoringPeers,
+  adviseOnQuota,
+  restoredMemberFlags,
+  parseRestoredMember,
+  peerUrlsOfOtherMembers,
+} from './new-cluster.ts';
 import { backupSourceFlags, type BackupContext, backupSelectionFlags, withStorage } from './open-storage.ts';
 import type { RestorePlan } from '../../backup/restore/restore-planner.ts';
 import type { RestorePoint } from '../../backup/restore/restore-point.ts';
@@ -20,7 +28,8 @@ const copyBytes = 1024 * 1024;
 const compactFlag: FlagSpec = {
   name: 'compact-revision',
   type: 'uint',
-  usage: 'leave out the history before this revision; by default what was compacted at that moment; 0 keeps all that the backup has',
+  usage:
+    'leave out the history before this revision; by default what was compacted at that moment; 0 keeps all that the backup has',
 };
 
 /** The selected moment, with its backup decrypted and checked. */
@@ -58,7 +67,9 @@ export async function withVerifiedRestorePoint(
     const guessed = past?.countGuessedKeys() ?? 0;
     all.quiet();
     if (guessed > 0)
-      writeStderr(`warning: the lease TTL of ${pluralizeCount(guessed, 'key')} is not in the backup; ${unknownLeaseTtlSeconds} s is assumed\n`);
+      writeStderr(
+        `warning: the lease TTL of ${pluralizeCount(guessed, 'key')} is not in the backup; ${unknownLeaseTtlSeconds} s is assumed\n`,
+      );
     await work({ ...point, file, revision: changes.revision, isBackup, content });
   } finally {
     file?.close();
@@ -67,15 +78,23 @@ export async function withVerifiedRestorePoint(
 }
 
 /** Leaves out history as the flags say. `compacted` is 0 if none is left out. */
-async function compact({ flags }: CommandInvocation, selected: VerifiedRestorePoint): Promise<Pick<VerifiedRestorePoint, 'content' | 'compacted'>> {
+async function compact(
+  { flags }: CommandInvocation,
+  selected: VerifiedRestorePoint,
+): Promise<Pick<VerifiedRestorePoint, 'content' | 'compacted'>> {
   const { revision } = selected;
   const given = flags.given(compactFlag.name) ? flags.int(compactFlag.name) : selected.compacted;
   if (given > revision) throw badArgsError(`--compact-revision is at most ${revision}, the revision to restore`);
   const compacted = flags.bool('mark-compacted') ? revision : given;
-  const content = (await import('../../backup/restore/compacted-store.ts')).compactStoreContent(selected.content, compacted);
+  const content = (await import('../../backup/restore/compacted-store.ts')).compactStoreContent(
+    selected.content,
+    compacted,
+  );
   if (content === selected.content) return { content, compacted: 0 };
   if (!flags.given(compactFlag.name) && !flags.bool('mark-compacted'))
-    writeStderr(`the history before revision ${compacted} is left out, since the cluster had compacted it; --compact-revision=0 keeps it\n`);
+    writeStderr(
+      `the history before revision ${compacted} is left out, since the cluster had compacted it; --compact-revision=0 keeps it\n`,
+    );
   return { content, compacted };
 }
 
@@ -93,15 +112,21 @@ export async function verifyBeforeRestore(
   last?: FullBackupCache,
 ): Promise<void> {
   try {
-    await (last === undefined ? backups.verifyBackupContent({ offline, tool }, file) : last.check({ offline, tool }, file));
+    await (last === undefined
+      ? backups.verifyBackupContent({ offline, tool }, file)
+      : last.check({ offline, tool }, file));
     await backups.verifyAgainstManifest(file, entry);
   } catch (error) {
     const isWhole = error instanceof backups.FullBackupCorruptError;
     const isOther = error instanceof backups.ManifestMismatchError;
     if (!(error instanceof offline.OfflineToolError || isWhole || isOther)) throw error;
-    const [{ findFallbackBase }, { RestoreGraph }] = await Promise.all([import('../../backup/restore/restore-advice.ts'), import('../../backup/restore/restore-planner.ts')]);
+    const [{ findFallbackBase }, { RestoreGraph }] = await Promise.all([
+      import('../../backup/restore/restore-advice.ts'),
+      import('../../backup/restore/restore-planner.ts'),
+    ]);
     const damaged = isWhole ? (entry.since ?? entry.name) : entry.name;
-    const isUsable = (e: Manifest): boolean => e.clusterId === entry.clusterId && e.name !== damaged && e.since !== damaged;
+    const isUsable = (e: Manifest): boolean =>
+      e.clusterId === entry.clusterId && e.name !== damaged && e.since !== damaged;
     const files = await place.list();
     const { entries } = await backups.readBackupCatalog(place, files);
     const other = findFallbackBase(new RestoreGraph(entries, files), entry, revision, isUsable);
@@ -127,21 +152,42 @@ export const backupRestoreCommand: CommandSpec = {
     'When clients have seen revisions newer than the backup, --bump-revision and --mark-compacted keep these from meaning something else later.',
   ],
   examples: [
-    { command: 'backup restore --from=/mnt/backups --data-dir=/var/lib/tsetcd', about: 'the newest, as a cluster of one member' },
-    { command: 'backup restore --from=/mnt/backups --at=2026-01-31T08:00Z --data-dir=new.etcd', about: 'as it was before the accident' },
-    { command: 'backup restore --from=/mnt/backups --revision=123456 --data-dir=new.etcd', about: 'as it was at a revision' },
+    {
+      command: 'backup restore --from=/mnt/backups --data-dir=/var/lib/tsetcd',
+      about: 'the newest, as a cluster of one member',
+    },
+    {
+      command: 'backup restore --from=/mnt/backups --at=2026-01-31T08:00Z --data-dir=new.etcd',
+      about: 'as it was before the accident',
+    },
+    {
+      command: 'backup restore --from=/mnt/backups --revision=123456 --data-dir=new.etcd',
+      about: 'as it was at a revision',
+    },
   ],
-  flags: sortFlagsByName([...backupSelectionFlags, ...decryptFlags, ...backupSourceFlags, ...restoredMemberFlags, compactFlag]),
+  flags: sortFlagsByName([
+    ...backupSelectionFlags,
+    ...decryptFlags,
+    ...backupSourceFlags,
+    ...restoredMemberFlags,
+    compactFlag,
+  ]),
   required: ['from'],
   run: (inv) =>
     withStorage(inv, 'from', async (all) => {
-      if (inv.args.length > 0) throw badArgsError('backup restore takes no arguments: a certain backup is named by --backup');
+      if (inv.args.length > 0)
+        throw badArgsError('backup restore takes no arguments: a certain backup is named by --backup');
       const { offline, tool, backups } = all;
       const { flags } = inv;
       const prepare = async ({ base, revision }: RestorePlan): Promise<void> => {
         const member = parseRestoredMember(flags, base);
         await offline.checkRestorePreconditions(tool, member);
-        if (peerUrlsOfOtherMembers(member).size > 0 && flags.given('backup') && !flags.given('revision') && revision > Math.max(1, base.revision))
+        if (
+          peerUrlsOfOtherMembers(member).size > 0 &&
+          flags.given('backup') &&
+          !flags.given('revision') &&
+          revision > Math.max(1, base.revision)
+        )
           throw badArgsError(
             `changes follow ${base.name}, and all members must get the same ones: add the revision that the first member got, --revision=${revision} for all changes, or ${Math.max(1, base.revision)} for none`,
           );
@@ -194,7 +240,8 @@ export const backupFetchCommand: CommandSpec = {
   run: (inv) =>
     withStorage(inv, 'from', async (all) => {
       const [target] = inv.args;
-      if (inv.args.length !== 1 || target === undefined) throw badArgsError('backup fetch expects one argument <filename>');
+      if (inv.args.length !== 1 || target === undefined)
+        throw badArgsError('backup fetch expects one argument <filename>');
       // Fails now if the target folder does not exist, not after downloading gigabytes.
       const part = new AtomicFileWriter(target);
       try {
@@ -209,17 +256,25 @@ export const backupFetchCommand: CommandSpec = {
             part.write(bytes);
             sizeBytes += bytes.length;
           };
-          if (!isBackup || compacted > 0 || file.difference !== undefined) await writeStoreAsSnapshot(content, all.tool.clock, write);
-          else for (let bytes = Buffer.allocUnsafe(copyBytes), n = 0; (n = file.read(bytes, sizeBytes)) > 0;) write(bytes.subarray(0, n));
+          if (!isBackup || compacted > 0 || file.difference !== undefined)
+            await writeStoreAsSnapshot(content, all.tool.clock, write);
+          else
+            for (let bytes = Buffer.allocUnsafe(copyBytes), n = 0; (n = file.read(bytes, sizeBytes)) > 0;)
+              write(bytes.subarray(0, n));
           part.finish();
-          const advice = [...adviseOnQuota(sizeBytes, revision, entry.quotaBytes), ...adviseOnRevisionBump(revision, seenRevision ?? revision, 0)];
+          const advice = [
+            ...adviseOnQuota(sizeBytes, revision, entry.quotaBytes),
+            ...adviseOnRevisionBump(revision, seenRevision ?? revision, 0),
+          ];
           for (const line of advice) writeStderr(`${line}\n`);
         });
       } catch (error) {
         part.abandon();
         if (error instanceof ConcurrentFileWriteError)
           throw new CommandError(ExitCode.IO, `another process writes ${part.path}, too`, { cause: error });
-        throw (error as NodeJS.ErrnoException).syscall === undefined ? error : new CommandError(ExitCode.IO, formatIoError(error));
+        throw (error as NodeJS.ErrnoException).syscall === undefined
+          ? error
+          : new CommandError(ExitCode.IO, formatIoError(error));
       }
       return 0;
     }),

@@ -52,7 +52,10 @@ interface RunOptions {
  * Makes a backup, lists and prints it, then removes old ones. @throws PruneFailedError if only the
  * removal failed
  */
-async function backUpOnce(inv: CommandInvocation, { key, rules, stop, wholeEveryMs, make, line, made }: RunOptions): Promise<void> {
+async function backUpOnce(
+  inv: CommandInvocation,
+  { key, rules, stop, wholeEveryMs, make, line, made }: RunOptions,
+): Promise<void> {
   const format = await parseBackupOutputFormat(inv);
   await withStorage(
     inv,
@@ -97,13 +100,22 @@ async function backUpOnce(inv: CommandInvocation, { key, rules, stop, wholeEvery
         quiet();
         // Old backups are normally removed after a new one was made. If there is no space for a new
         // one, remove them first.
-        if ((await pruneBackups(backups, place, rules, { clusterId: await fetchClusterIdHex(inv), tell: writeStderr, stop })) === 0) throw error;
+        if (
+          (await pruneBackups(backups, place, rules, {
+            clusterId: await fetchClusterIdHex(inv),
+            tell: writeStderr,
+            stop,
+          })) === 0
+        )
+          throw error;
         return attempt();
       });
       quiet();
       if (cleared > 0) writeStderr(`cleared what ${pluralizeCount(cleared, 'unfinished backup')} had left\n`);
       for (const note of notes) writeStderr(`${note}\n`);
-      writeStdout(format === 'json' ? `${JSON.stringify(manifestToJsonObject(entry))}\n` : await formatManifests([entry], format));
+      writeStdout(
+        format === 'json' ? `${JSON.stringify(manifestToJsonObject(entry))}\n` : await formatManifests([entry], format),
+      );
       made?.(entry);
       await revokeMarkerLeases(inv, marksServed);
       if (rules.length === 0) return;
@@ -113,19 +125,35 @@ async function backUpOnce(inv: CommandInvocation, { key, rules, stop, wholeEvery
         there = await backupStillExists(backups, place, entry);
       } catch (error) {
         const told = toBackupCommandError(error, backups, offline);
-        if (stop.aborted) throw new PruneFailedError(ExitCode.Interrupted, `interrupted: ${entry.name} was made, and old backups may be left`);
+        if (stop.aborted)
+          throw new PruneFailedError(
+            ExitCode.Interrupted,
+            `interrupted: ${entry.name} was made, and old backups may be left`,
+          );
         if (!(told instanceof CommandError)) throw told;
-        throw new PruneFailedError(told.exit, `${entry.name} was made, but old backups could not be removed: ${told.message}`, { cause: told });
+        throw new PruneFailedError(
+          told.exit,
+          `${entry.name} was made, but old backups could not be removed: ${told.message}`,
+          { cause: told },
+        );
       }
       if (!there)
-        throw new backups.BackupError(`${entry.name} was made, and is not in ${place.name} any more`, 'look who else removes files there');
+        throw new backups.BackupError(
+          `${entry.name} was made, and is not in ${place.name} any more`,
+          'look who else removes files there',
+        );
     },
     { make, stop },
   );
 }
 
 /** Makes backups until the signal. Failures are printed, and the next attempt follows. */
-async function backUpPeriodically(inv: CommandInvocation, everyMs: number, options: RunOptions, status: BackupJobStatus): Promise<void> {
+async function backUpPeriodically(
+  inv: CommandInvocation,
+  everyMs: number,
+  options: RunOptions,
+  status: BackupJobStatus,
+): Promise<void> {
   const { stop } = options;
   // If the folder existed earlier and is gone, its disk is no longer mounted. Creating the folder
   // again would fill the disk below the mount point.
@@ -147,7 +175,8 @@ async function backUpPeriodically(inv: CommandInvocation, everyMs: number, optio
       failures = isMade ? 0 : failures + 1;
       make &&= !isMade;
     }
-    const pauseMs = failures === 0 ? everyMs - (performance.now() - began) : Math.min(everyMs, retryMs * 2 ** (failures - 1));
+    const pauseMs =
+      failures === 0 ? everyMs - (performance.now() - began) : Math.min(everyMs, retryMs * 2 ** (failures - 1));
     await pause(Math.max(0, pauseMs), stop);
   }
 }
@@ -156,7 +185,12 @@ async function backUpPeriodically(inv: CommandInvocation, everyMs: number, optio
  * Backs up every change, with a base from time to time. @returns whether nothing is missing at the
  * end
  */
-async function backUpContinuously(inv: CommandInvocation, everyMs: number, options: RunOptions, status: BackupJobStatus): Promise<boolean> {
+async function backUpContinuously(
+  inv: CommandInvocation,
+  everyMs: number,
+  options: RunOptions,
+  status: BackupJobStatus,
+): Promise<boolean> {
   const [{ runContinuousBackup }, { reportCommandError }, { RealClock }] = await Promise.all([
     import('./continuous.ts'),
     import('../cli/report-error.ts'),
@@ -177,10 +211,12 @@ async function backUpContinuously(inv: CommandInvocation, everyMs: number, optio
     makeBase: async (line) => {
       let base: Manifest | undefined;
       // The folder exists already, unless its disk is no longer mounted.
-      await backUpOnce(inv, { ...options, make: false, line, made: (entry) => (base = entry) }).catch((error: unknown) => {
-        if (base === undefined) throw error;
-        tell(error);
-      });
+      await backUpOnce(inv, { ...options, make: false, line, made: (entry) => (base = entry) }).catch(
+        (error: unknown) => {
+          if (base === undefined) throw error;
+          tell(error);
+        },
+      );
       if (base === undefined) throw new TypeError('no base');
       status.backupMade(base);
       return base;
@@ -190,12 +226,13 @@ async function backUpContinuously(inv: CommandInvocation, everyMs: number, optio
 
 /** Runs until the signal. @returns the exit code */
 async function runAsService(inv: CommandInvocation, options: RunOptions): Promise<number> {
-  const [{ checkBackupServiceSettings }, { BackupJobStatus }, { serveBackupMetrics }, { RealClock }] = await Promise.all([
-    import('./preflight.ts'),
-    import('../../backup/job-status.ts'),
-    import('../../backup/metrics-server.ts'),
-    import('../../host/real-clock.ts'),
-  ]);
+  const [{ checkBackupServiceSettings }, { BackupJobStatus }, { serveBackupMetrics }, { RealClock }] =
+    await Promise.all([
+      import('./preflight.ts'),
+      import('../../backup/job-status.ts'),
+      import('../../backup/metrics-server.ts'),
+      import('../../host/real-clock.ts'),
+    ]);
   await checkBackupServiceSettings(inv);
   const everyMs = inv.flags.duration('every') || baseEveryMs;
   const isContinuous = inv.flags.bool('continuous');
@@ -237,15 +274,31 @@ export const backupRunCommand: CommandSpec = {
     { command: 'backup run --to=/mnt/backups', about: 'one backup, from any of the endpoints' },
     { command: 'backup run --to=s3://backups/etcd --s3-endpoint=https://s3.example.com', about: 'to a bucket' },
     { command: 'backup run --to=/mnt/backups --every=1h --keep=24h,7d,4w', about: 'as a service' },
-    { command: 'backup run --to=/mnt/backups --continuous --keep=7d,4w', about: 'any moment of seven days, and four weeks' },
-    { command: 'backup run --to=/mnt/backups --recipient=age1…', about: 'encrypted for a key that age-keygen made elsewhere' },
+    {
+      command: 'backup run --to=/mnt/backups --continuous --keep=7d,4w',
+      about: 'any moment of seven days, and four weeks',
+    },
+    {
+      command: 'backup run --to=/mnt/backups --recipient=age1…',
+      about: 'encrypted for a key that age-keygen made elsewhere',
+    },
   ],
   flags: sortFlagsByName([
     ...encryptFlags,
     ...backupDestinationFlags,
     { name: 'continuous', type: 'bool', usage: 'go on, and keep every change, so that any moment can be restored' },
-    { name: 'every', type: 'duration', value: 'TIME', usage: 'go on, with a backup every so often, such as 1h; 24h with --continuous' },
-    { name: 'keep', type: 'strings', value: 'LIST', usage: 'which backups stay, such as 24h,7d,4w; all when not given' },
+    {
+      name: 'every',
+      type: 'duration',
+      value: 'TIME',
+      usage: 'go on, with a backup every so often, such as 1h; 24h with --continuous',
+    },
+    {
+      name: 'keep',
+      type: 'strings',
+      value: 'LIST',
+      usage: 'which backups stay, such as 24h,7d,4w; all when not given',
+    },
     {
       name: 'listen-metrics-urls',
       type: 'strings',
@@ -270,11 +323,13 @@ export const backupRunCommand: CommandSpec = {
     const { flags } = inv;
     if (inv.args.length > 0) throw badArgsError('backup run takes no arguments: the place is given by --to');
     const everyMs = flags.duration('every');
-    if (flags.given('every') && !(everyMs >= everyMinMs && everyMs <= everyMaxMs)) throw badArgsError('--every is at least 1s and at most 596h');
+    if (flags.given('every') && !(everyMs >= everyMinMs && everyMs <= everyMaxMs))
+      throw badArgsError('--every is at least 1s and at most 596h');
     if (flags.duration('silence') < heartbeatTimeoutMsMin) throw badArgsError('--silence is at least 5s');
     if (flags.duration('whole-every') < 0) throw badArgsError('--whole-every cannot be negative');
     const isService = flags.bool('continuous') || everyMs > 0;
-    if (flags.given('listen-metrics-urls') && !isService) throw badArgsError('--listen-metrics-urls requires --every or --continuous');
+    if (flags.given('listen-metrics-urls') && !isService)
+      throw badArgsError('--listen-metrics-urls requires --every or --continuous');
     const [backups, offline] = await Promise.all([import('../../backup/backups.ts'), import('../util/offline.ts')]);
     let rules: RetentionRules;
     try {

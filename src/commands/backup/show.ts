@@ -40,7 +40,10 @@ export const backupShowCommand: CommandSpec = {
   ],
   examples: [
     { command: 'backup show config/ --from=/mnt/backups --at=10m', about: 'what lay below config/ ten minutes ago' },
-    { command: 'backup show config/ --from=/mnt/backups --at=10m -w json | tsetcd apply -f -', about: 'and bring it back' },
+    {
+      command: 'backup show config/ --from=/mnt/backups --at=10m -w json | tsetcd apply -f -',
+      about: 'and bring it back',
+    },
   ],
   flags: sortFlagsByName([...backupSelectionFlags, ...decryptFlags, ...backupSourceFlags, ...outputFlags]),
   required: ['from'],
@@ -61,7 +64,8 @@ export const backupShowCommand: CommandSpec = {
           inv.print('get', { header: { ...noHeader, revision }, kvs: pairs, more: false, count: pairs.length });
         else {
           writeStdout(`${JSON.stringify(exportHeaderRecord(prefix, revision))}\n`);
-          for (const kv of pairs) writeStdout(`${JSON.stringify(exportKeyValueRecord(kv, times.get(kv.lease) ?? 0))}\n`);
+          for (const kv of pairs)
+            writeStdout(`${JSON.stringify(exportKeyValueRecord(kv, times.get(kv.lease) ?? 0))}\n`);
           writeStdout(`${JSON.stringify(exportEndRecord)}\n`);
         }
       });

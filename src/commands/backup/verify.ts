@@ -12,14 +12,22 @@ import { backupSourceFlags, type BackupContext, backupSelectionFlags, withStorag
 import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
 
 /** Returns the result for a sound backup. @throws if it is damaged */
-async function check({ backups, offline, tool, place, quiet }: BackupContext, keys: DecryptionKeyRing, last: FullBackupCache, entry: Manifest): Promise<string> {
+async function check(
+  { backups, offline, tool, place, quiet }: BackupContext,
+  keys: DecryptionKeyRing,
+  last: FullBackupCache,
+  entry: Manifest,
+): Promise<string> {
   const hidden = keys.lacksKeyFor(entry);
   if (!hidden) keys.check(entry);
   const file = backups.withDisplayPath(await place.open(entry.name), entry.name);
   let backup = file;
   try {
-    const { sha256 } = await backups.hashBackupFile(file, (bytes) => tool.progress?.({ what: 'verify', bytes, totalBytes: entry.bytes }));
-    if (sha256 !== entry.sha256) throw new backups.BackupError('its checksum is another one: it was altered or damaged');
+    const { sha256 } = await backups.hashBackupFile(file, (bytes) =>
+      tool.progress?.({ what: 'verify', bytes, totalBytes: entry.bytes }),
+    );
+    if (sha256 !== entry.sha256)
+      throw new backups.BackupError('its checksum is another one: it was altered or damaged');
     if (hidden) return 'its checksum is right; what is in it needs the key';
     const tracer = new backups.Fingerprinter();
     backup = await backups.attachFullBackup(place, await keys.open(file, entry), keys, last);
@@ -41,7 +49,8 @@ async function checkAge(inv: CommandInvocation, { backups, place }: BackupContex
   const catalogue = await backups.readBackupCatalog(place, files);
   for (const problem of catalogue.problems) writeStderr(`left out: ${problem}\n`);
   const entries = catalogue.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
-  if (entries.length === 0) throw new backups.BackupError(`no backup${clusterId && ` of the cluster ${clusterId}`} in ${place.name}`);
+  if (entries.length === 0)
+    throw new backups.BackupError(`no backup${clusterId && ` of the cluster ${clusterId}`} in ${place.name}`);
   const spans = await backups.findRecoveryWindows(place, files, entries);
   const nowMs = Date.now();
   const state = assessBackupFreshness(entries, spans, nowMs + backups.clockSkewWarningMs);
@@ -70,7 +79,8 @@ function checkUsage({ flags, args }: CommandInvocation): void {
   if (args.length > 0 && (hasAge || isRehearsal))
     throw badArgsError('--max-age and --restore take no names; select the backup to restore with --backup');
   for (const { name } of [...backupSelectionFlags, quotaFlag])
-    if (flags.given(name) && !isRehearsal && !(hasAge && name === 'cluster-id')) throw badArgsError(`--${name} requires --restore`);
+    if (flags.given(name) && !isRehearsal && !(hasAge && name === 'cluster-id'))
+      throw badArgsError(`--${name} requires --restore`);
 }
 
 export const backupVerifyCommand: CommandSpec = {
@@ -99,7 +109,11 @@ export const backupVerifyCommand: CommandSpec = {
       value: 'TIME',
       usage: 'check only that the newest restorable state is at most this old, such as 10m',
     },
-    { name: 'restore', type: 'bool', usage: 'rehearse: restore to a temporary directory, start a member and write to it' },
+    {
+      name: 'restore',
+      type: 'bool',
+      usage: 'rehearse: restore to a temporary directory, start a member and write to it',
+    },
   ]),
   required: ['from'],
   run: (inv) =>
@@ -116,7 +130,8 @@ export const backupVerifyCommand: CommandSpec = {
       let bad = 0;
       let removed = 0;
       let entries: readonly Manifest[];
-      if (inv.args.length > 0) entries = await Promise.all(inv.args.map((name) => backups.readManifestByName(place, name)));
+      if (inv.args.length > 0)
+        entries = await Promise.all(inv.args.map((name) => backups.readManifestByName(place, name)));
       else {
         const files = await place.list();
         const catalogue = await backups.readBackupCatalog(place, files);

@@ -29,14 +29,16 @@ const hostFlag = (usage: string): FlagSpec => ({ name: 'host', type: 'strings', 
 function parsePurpose(inv: CommandInvocation): (typeof purposes)[number] {
   const text = inv.flags.string('for');
   const found = purposes.find((p) => p === text);
-  if (found === undefined) throw badArgsError(`--for must be one of ${purposes.join(', ')}, not ${JSON.stringify(text)}`);
+  if (found === undefined)
+    throw badArgsError(`--for must be one of ${purposes.join(', ')}, not ${JSON.stringify(text)}`);
   return found;
 }
 
 function parseOutputFormat(inv: CommandInvocation): 'simple' | 'json' {
   inv.readEnvironment();
   const format = inv.flags.string('write-out');
-  if (format !== 'simple' && format !== 'json') throw new CommandError(ExitCode.BadFeature, 'cert prints as simple or json');
+  if (format !== 'simple' && format !== 'json')
+    throw new CommandError(ExitCode.BadFeature, 'cert prints as simple or json');
   return format;
 }
 
@@ -102,7 +104,13 @@ const issue: CommandSpec = {
     forFlag,
     hostFlag('names and addresses that it stands for, separated by commas'),
     { name: 'cn', type: 'string', value: 'NAME', usage: 'common name, when it is not the name' },
-    { name: 'days', type: 'int', default: '365', value: 'N', usage: 'days that it lasts, no longer than the authority' },
+    {
+      name: 'days',
+      type: 'int',
+      default: '365',
+      value: 'N',
+      usage: 'days that it lasts, no longer than the authority',
+    },
     forceFlag,
   ],
   async run(inv) {
@@ -126,7 +134,10 @@ const issue: CommandSpec = {
 };
 
 function reportIssued(format: 'simple' | 'json', made: { certFile: string; keyFile: string; notAfter: Date }): void {
-  if (format === 'json') writeStdout(`${JSON.stringify({ cert: made.certFile, key: made.keyFile, not_after: made.notAfter.toISOString() })}\n`);
+  if (format === 'json')
+    writeStdout(
+      `${JSON.stringify({ cert: made.certFile, key: made.keyFile, not_after: made.notAfter.toISOString() })}\n`,
+    );
   else writeStdout(`${made.certFile}\n${made.keyFile}\nvalid until ${made.notAfter.toISOString().slice(0, 10)}\n`);
 }
 
@@ -143,7 +154,13 @@ const check: CommandSpec = {
     { command: 'cert check /etc/etcd/server.pem -w json', about: 'for scripts' },
   ],
   flags: [
-    { name: 'ca', type: 'string', value: 'FILE', usage: 'authorities (PEM) that must have signed it', complete: 'files' },
+    {
+      name: 'ca',
+      type: 'string',
+      value: 'FILE',
+      usage: 'authorities (PEM) that must have signed it',
+      complete: 'files',
+    },
     forFlag,
     hostFlag('names and addresses that it must stand for, separated by commas'),
     { name: 'cn', type: 'string', value: 'NAME', usage: 'common name that it must have' },
@@ -169,10 +186,17 @@ const check: CommandSpec = {
     );
     const works = findings.every((f) => f.level !== 'error');
     if (format === 'json') {
-      const shown = findings.map(({ level, about, text, advice }) => ({ level, about, text, ...(advice === '' ? {} : { advice }) }));
+      const shown = findings.map(({ level, about, text, advice }) => ({
+        level,
+        about,
+        text,
+        ...(advice === '' ? {} : { advice }),
+      }));
       writeStdout(`${JSON.stringify({ ok: works, certificate: certificate ?? null, findings: shown })}\n`);
     } else {
-      const lines = findings.map((f) => `${f.level.padEnd(8)}${f.about}: ${f.text}${f.advice === '' ? '' : `\n        → ${f.advice}`}\n`);
+      const lines = findings.map(
+        (f) => `${f.level.padEnd(8)}${f.about}: ${f.text}${f.advice === '' ? '' : `\n        → ${f.advice}`}\n`,
+      );
       writeStdout(`${lines.join('')}${works ? 'it will work' : 'it will not work'}\n`);
     }
     return works ? 0 : 1;
@@ -184,6 +208,8 @@ export const certCommand: CommandSpec = {
   group: 'Authentication commands',
   tsetcdOnly: true,
   summary: 'Make and check certificates',
-  about: ['Makes a small certificate authority and certificates for members and users, and says what is wrong with given ones.'],
+  about: [
+    'Makes a small certificate authority and certificates for members and users, and says what is wrong with given ones.',
+  ],
   commands: [init, issue, check],
 };

@@ -36,7 +36,8 @@ export async function clientOptionsFromFlags(flags: ParsedFlags, gatherMs?: numb
     endpoints: endpoints.map((e) => (e === '' ? unresolvableEndpoint : e)),
     ...login,
     tls,
-    connect: gatherMs === undefined ? connectHttp2 : (target, options) => connectHttp2(target, { ...options, gatherMs }),
+    connect:
+      gatherMs === undefined ? connectHttp2 : (target, options) => connectHttp2(target, { ...options, gatherMs }),
     connectTimeoutMs: flags.duration('dial-timeout') > 0 ? flags.duration('dial-timeout') : unlimitedDialMs,
     keepaliveMs: flags.duration('keepalive-time'),
     keepaliveTimeoutMs: flags.duration('keepalive-timeout'),
@@ -86,8 +87,10 @@ export interface ClientTlsFiles {
 /** @throws CommandError */
 export function loadClientTls(files: ClientTlsFiles): ChannelTls | undefined {
   const { cert, key, ca, insecureSkipVerify } = files;
-  if (cert === '' && key === '' && ca === '') return insecureSkipVerify || !files.insecureTransport ? { insecureSkipVerify } : undefined;
-  if ((cert === '') !== (key === '')) throw badArgsError(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
+  if (cert === '' && key === '' && ca === '')
+    return insecureSkipVerify || !files.insecureTransport ? { insecureSkipVerify } : undefined;
+  if ((cert === '') !== (key === ''))
+    throw badArgsError(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
   try {
     return { ...loadTlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }, checkTlsMaterial), insecureSkipVerify };
   } catch (error) {
@@ -99,7 +102,8 @@ export function loadClientTls(files: ClientTlsFiles): ChannelTls | undefined {
 function checkTlsMaterial({ ca, cert, key }: TlsMaterial): void {
   if (cert !== undefined && key !== undefined) checkKeyPair(cert, key);
   // Every block has to be a certificate.
-  if (ca !== undefined && blockTypes(ca).some((type) => type !== 'CERTIFICATE')) throw badArgsError('x509: malformed tbs certificate');
+  if (ca !== undefined && blockTypes(ca).some((type) => type !== 'CERTIFICATE'))
+    throw badArgsError('x509: malformed tbs certificate');
 }
 
 /** The types of a file's PEM blocks, in order. */
@@ -162,7 +166,8 @@ async function lazyLogin(flags: ParsedFlags, username: string): Promise<Login | 
   const command = flags.has('password-command') ? flags.string('password-command') : '';
   if (username.includes(':') || flags.string('password') !== '') return undefined;
   if (file === '' && command === '' && flags.context?.keepsLogin !== true) return undefined;
-  if (file !== '' && command !== '') throw badArgsError('--password-file and --password-command cannot be given together');
+  if (file !== '' && command !== '')
+    throw badArgsError('--password-file and --password-command cannot be given together');
   const { openContextTokenStore, runPasswordCommand, readPasswordFile } = await import('./login.ts');
   const find = async (): Promise<string> => {
     if (file !== '') return readPasswordFile(file);
@@ -191,7 +196,10 @@ async function resolveLogin(flags: ParsedFlags): Promise<Login> {
 }
 
 /** Splits `name:password`. For a name alone, the password comes from its own flag or the user. */
-export async function resolveUserAndPassword(user: string, password: string): Promise<{ username: string; password: string }> {
+export async function resolveUserAndPassword(
+  user: string,
+  password: string,
+): Promise<{ username: string; password: string }> {
   if (password !== '') return { username: user, password };
   const cut = user.indexOf(':');
   if (cut >= 0) return { username: user.slice(0, cut), password: user.slice(cut + 1) };

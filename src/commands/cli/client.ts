@@ -15,6 +15,12 @@ export function runClientCommandLine(
   runUtil?: CliProgram['runUtil'],
 ): Promise<number> {
   const own = name !== 'etcdctl';
-  const program: CliProgram = { name, root: own ? root : withoutTsetcdOnly(root), globals: own ? allGlobalFlags : globalFlags, env, runUtil };
+  const program: CliProgram = {
+    name,
+    root: own ? root : withoutTsetcdOnly(root),
+    globals: own ? allGlobalFlags : globalFlags,
+    env,
+    runUtil,
+  };
   return runCommandTree(program, argv);
 }

@@ -18,7 +18,12 @@ import type { FlagSpec } from './spec.ts';
  */
 export const confirmationFlags: readonly FlagSpec[] = [
   { name: 'dry-run', type: 'bool', usage: 'only say what would happen', tsetcdOnly: true },
-  { name: 'confirm', type: 'bool', usage: 'on a terminal, say what would happen and ask (also TSETCD_CONFIRM=1)', tsetcdOnly: true },
+  {
+    name: 'confirm',
+    type: 'bool',
+    usage: 'on a terminal, say what would happen and ask (also TSETCD_CONFIRM=1)',
+    tsetcdOnly: true,
+  },
   { name: 'yes', type: 'bool', usage: 'do not ask, on a protected cluster either', tsetcdOnly: true },
 ];
 
@@ -76,7 +81,10 @@ async function findProtectedByMemberUrls(inv: CommandInvocation): Promise<string
  * The question to ask before the command continues; undefined when none is needed.
  * @throws CommandError when the cluster is protected and no user is present
  */
-export async function requiredConfirmationPrompt(inv: CommandInvocation, { weight = 'usual', at, offline = false }: ConfirmationOptions = {}): Promise<string | undefined> {
+export async function requiredConfirmationPrompt(
+  inv: CommandInvocation,
+  { weight = 'usual', at, offline = false }: ConfirmationOptions = {},
+): Promise<string | undefined> {
   inv.readEnvironment();
   const { flags, program } = inv;
   if (!flags.has('confirm') || flags.bool('yes')) return undefined;
@@ -92,11 +100,17 @@ export async function requiredConfirmationPrompt(inv: CommandInvocation, { weigh
       `nothing was done: cluster ${cluster} is protected, and nobody is there to ask; --yes says that it is meant`,
     );
   if (cluster !== undefined) return `Go on with ${cluster}?`;
-  return somebody && (weight === 'large' || flags.bool('confirm') || program.env['TSETCD_CONFIRM'] === '1') ? 'Go on?' : undefined;
+  return somebody && (weight === 'large' || flags.bool('confirm') || program.env['TSETCD_CONFIRM'] === '1')
+    ? 'Go on?'
+    : undefined;
 }
 
 /** Whether the command may continue. `look` is called only if its result will be shown. */
-export async function confirmWithPreview(inv: CommandInvocation, look: () => Promise<ActionPreview>, about: ConfirmationOptions = {}): Promise<boolean> {
+export async function confirmWithPreview(
+  inv: CommandInvocation,
+  look: () => Promise<ActionPreview>,
+  about: ConfirmationOptions = {},
+): Promise<boolean> {
   const dryRun = inv.flags.bool('dry-run');
   const question = dryRun ? undefined : await requiredConfirmationPrompt(inv, about);
   if (!dryRun && question === undefined) return true;
@@ -111,7 +125,8 @@ export async function confirmWithPreview(inv: CommandInvocation, look: () => Pro
 }
 
 /** `confirmWithPreview` for a command whose arguments already describe the change. */
-export const confirmAction = (inv: CommandInvocation, deed: string): Promise<boolean> => confirmWithPreview(inv, () => Promise.resolve({ deed }));
+export const confirmAction = (inv: CommandInvocation, deed: string): Promise<boolean> =>
+  confirmWithPreview(inv, () => Promise.resolve({ deed }));
 
 /**
  * Asks a question on the terminal; resolves with true only for a clear yes. Connections stay alive

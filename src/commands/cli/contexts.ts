@@ -174,7 +174,10 @@ async function lockContexts(file: string): Promise<() => void> {
  * contexts.
  * @throws CommandError
  */
-export async function updateContextsFile(env: NodeJS.ProcessEnv, change: (before: CliContextsConfig) => CliContextsConfig): Promise<CliContextsConfig> {
+export async function updateContextsFile(
+  env: NodeJS.ProcessEnv,
+  change: (before: CliContextsConfig) => CliContextsConfig,
+): Promise<CliContextsConfig> {
   const file = contextsFilePath(env);
   // Try the change first, so that a refused one creates no folder.
   change(readContexts(env));
@@ -194,14 +197,21 @@ export async function updateContextsFile(env: NodeJS.ProcessEnv, change: (before
 /** Writes the file atomically, readable only by its owner. @throws CommandError */
 function writeContexts(env: NodeJS.ProcessEnv, { current, all }: CliContextsConfig): void {
   const file = contextsFilePath(env);
-  if (file === undefined) throw new CommandError(ExitCode.IO, 'contexts: neither HOME nor XDG_CONFIG_HOME says where to keep them');
+  if (file === undefined)
+    throw new CommandError(ExitCode.IO, 'contexts: neither HOME nor XDG_CONFIG_HOME says where to keep them');
   const contexts = Object.fromEntries(
-    [...all.values()].map((c) => [c.name, { ...(c.protected ? { protected: true } : {}), ...Object.fromEntries(c.flags) }]),
+    [...all.values()].map((c) => [
+      c.name,
+      { ...(c.protected ? { protected: true } : {}), ...Object.fromEntries(c.flags) },
+    ]),
   );
   try {
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
     // Follow links: settings are often in a folder under version control.
-    writeFileAtomically(resolveAtomicWriteTarget(file) ?? file, `${JSON.stringify({ current, contexts }, undefined, 2)}\n`);
+    writeFileAtomically(
+      resolveAtomicWriteTarget(file) ?? file,
+      `${JSON.stringify({ current, contexts }, undefined, 2)}\n`,
+    );
   } catch (error) {
     throw new CommandError(ExitCode.IO, `contexts: ${formatIoError(error)}`);
   }
@@ -236,7 +246,12 @@ function parseContextFlags(context: CliContext, globals: readonly FlagSpec[]): P
  * is not sent there.
  * @throws CommandError
  */
-export function applyContextToFlags(flags: ParsedFlags, globals: readonly FlagSpec[], env: NodeJS.ProcessEnv, say: (line: string) => void): void {
+export function applyContextToFlags(
+  flags: ParsedFlags,
+  globals: readonly FlagSpec[],
+  env: NodeJS.ProcessEnv,
+  say: (line: string) => void,
+): void {
   const wanted = flags.given('context') ? flags.string('context') : (env['TSETCD_CONTEXT'] ?? '');
   const ownPlace = clusterSelectionFlags.some((name) => flags.given(name));
   if (wanted === '' && ownPlace) return;
@@ -244,13 +259,18 @@ export function applyContextToFlags(flags: ParsedFlags, globals: readonly FlagSp
   const name = wanted === '' ? current : wanted;
   if (name === undefined) return;
   const context = all.get(name);
-  if (context === undefined) throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``);
+  if (context === undefined)
+    throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``);
   const settings = parseContextFlags(context, globals);
-  const replaced = [...context.flags.keys()].filter((flag) => flags.given(flag) && flags.typed(flag) !== settings.typed(flag));
-  if (replaced.length > 0) say(`context ${name}: what was given replaces its ${replaced.map((flag) => `--${flag}`).join(', ')}\n`);
+  const replaced = [...context.flags.keys()].filter(
+    (flag) => flags.given(flag) && flags.typed(flag) !== settings.typed(flag),
+  );
+  if (replaced.length > 0)
+    say(`context ${name}: what was given replaces its ${replaced.map((flag) => `--${flag}`).join(', ')}\n`);
   const ownLogin = loginFlags.some((flag) => flags.given(flag));
   for (const flag of context.flags.keys()) {
-    const beside = (ownPlace && clusterSelectionFlags.some((f) => f === flag)) || (ownLogin && loginFlags.some((f) => f === flag));
+    const beside =
+      (ownPlace && clusterSelectionFlags.some((f) => f === flag)) || (ownLogin && loginFlags.some((f) => f === flag));
     if (!beside && !flags.given(flag)) flags.take(flag, settings);
   }
   flags.context = { name, protected: context.protected, keepsLogin: !ownPlace && !ownLogin, env };
@@ -279,7 +299,10 @@ export function protectedContextForFlags(flags: ParsedFlags, env: NodeJS.Process
 export function protectedContextForEndpoints(endpoints: readonly string[], env: NodeJS.ProcessEnv): string | undefined {
   const asked = new Set(endpoints.map(normalizeEndpoint));
   for (const context of readContexts(env).all.values())
-    if (context.protected && (context.flags.get('endpoints') ?? '').split(',').some((endpoint) => asked.has(normalizeEndpoint(endpoint))))
+    if (
+      context.protected &&
+      (context.flags.get('endpoints') ?? '').split(',').some((endpoint) => asked.has(normalizeEndpoint(endpoint)))
+    )
       return context.name;
   return undefined;
 }

@@ -45,7 +45,8 @@ export async function valueDecoderFromFlags(flags: ParsedFlags): Promise<ValueDe
   // Import everything from one module: in the build, another module could have its own copy of the
   // error class.
   const { createValueDecoder, valueFormats, isValueFormat, ProtoSchemaError } = await import('../../decode/values.ts');
-  if (!isValueFormat(form)) throw new CommandError(ExitCode.BadFeature, `--decode knows no ${form}: give ${valueFormats.join(', ')}`);
+  if (!isValueFormat(form))
+    throw new CommandError(ExitCode.BadFeature, `--decode knows no ${form}: give ${valueFormats.join(', ')}`);
   try {
     const bytes = file === '' ? new Uint8Array(0) : readFileSync(file);
     const schema = new TextDecoder(detectUtf16Bom(bytes) ?? 'utf-8').decode(bytes);
@@ -60,7 +61,9 @@ export async function valueDecoderFromFlags(flags: ParsedFlags): Promise<ValueDe
  * Like `valueDecoderFromFlags`, for output. The function returns undefined for a value that cannot be decoded,
  * which is then shown as it is, and prints a hint the first time.
  */
-export async function displayDecoderFromFlags(flags: ParsedFlags): Promise<((value: Uint8Array) => DecodedValue | undefined) | undefined> {
+export async function displayDecoderFromFlags(
+  flags: ParsedFlags,
+): Promise<((value: Uint8Array) => DecodedValue | undefined) | undefined> {
   const decode = await valueDecoderFromFlags(flags);
   if (decode === undefined) return undefined;
   let told = false;
@@ -70,7 +73,10 @@ export async function displayDecoderFromFlags(flags: ParsedFlags): Promise<((val
     try {
       return decode(value);
     } catch (error) {
-      if (!told) writeStderr(escapeTextForTerminal(`hint: what cannot be decoded is shown as it is: ${(error as Error).message}\n`));
+      if (!told)
+        writeStderr(
+          escapeTextForTerminal(`hint: what cannot be decoded is shown as it is: ${(error as Error).message}\n`),
+        );
       told = true;
       return undefined;
     }

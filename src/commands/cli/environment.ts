@@ -15,7 +15,12 @@ const nonFlagVariables = new Set(['ETCDCTL_WATCH_KEY', 'ETCDCTL_WATCH_RANGE_END'
  * Sets flags from the environment, and warns of unknown variables.
  * @throws CommandError when a flag and its variable are both given, even with the same value
  */
-export function applyEnvironmentToFlags(flags: ParsedFlags, inherited: readonly FlagSpec[], env: NodeJS.ProcessEnv, warn: (line: string) => void): void {
+export function applyEnvironmentToFlags(
+  flags: ParsedFlags,
+  inherited: readonly FlagSpec[],
+  env: NodeJS.ProcessEnv,
+  warn: (line: string) => void,
+): void {
   const known = new Set<string>();
   for (const spec of inherited) {
     const name = envVariableForFlag(spec.name);
@@ -45,5 +50,7 @@ export function applyEnvironmentToFlags(flags: ParsedFlags, inherited: readonly 
   }
   for (const [name, value] of Object.entries(env))
     if (name.startsWith('ETCDCTL_') && !known.has(name) && !nonFlagVariables.has(name))
-      warn(formatToolLogLine('warn', 'unrecognized environment variable', { 'environment-variable': `${name}=${value}` }));
+      warn(
+        formatToolLogLine('warn', 'unrecognized environment variable', { 'environment-variable': `${name}=${value}` }),
+      );
 }

@@ -15,7 +15,8 @@ const hintsByReason: Readonly<Record<string, string>> = {
   permissionDenied: 'this user has no permission for the key: see `user get NAME --detail`',
   authFailed: 'unknown user or wrong password',
   invalidAuthToken: 'the token has expired or is of another cluster: log in again',
-  compacted: 'history before the compacted revision is gone: read at a later --rev or without one, or in a backup with `backup show`',
+  compacted:
+    'history before the compacted revision is gone: read at a later --rev or without one, or in a backup with `backup show`',
   futureRev: 'no such revision yet: see the current one with `endpoint status -w fields`',
   notSupportedForLearner: 'this member is a learner, which has no vote yet: give the endpoint of another one',
   leaseNotFound: 'the lease has expired or was revoked: `lease list` shows what is alive',
@@ -51,9 +52,11 @@ export function diagnoseEndpointTypo(endpoint: string): string | undefined {
   const text = endpoint.trim();
   if (text === '' || text.startsWith('unix')) return undefined;
   if (/[\s;]/.test(text)) return 'separate endpoints with commas: --endpoints=A,B';
-  if (/^[\w.-]+=/.test(text)) return 'an endpoint is a client URL without a member name, unlike the entries of --initial-cluster';
+  if (/^[\w.-]+=/.test(text))
+    return 'an endpoint is a client URL without a member name, unlike the entries of --initial-cluster';
   if (/^\d+$/.test(text)) return `an endpoint needs a host: 127.0.0.1:${text}`;
-  if (/^(?!https?:)\w+:\/\/|^https?(:\/?[^/\d]|\/)/.test(text)) return 'an endpoint is HOST:PORT, http://HOST:PORT or https://HOST:PORT';
+  if (/^(?!https?:)\w+:\/\/|^https?(:\/?[^/\d]|\/)/.test(text))
+    return 'an endpoint is HOST:PORT, http://HOST:PORT or https://HOST:PORT';
   const port = /:(\d+)(\/.*)?$/.exec(text)?.[1];
   if (port === undefined) return `${text} has no port: the usual client port is 2379`;
   return port === '2380' ? '2380 is the usual peer port; clients use 2379' : undefined;
@@ -65,7 +68,8 @@ export function diagnoseEndpointTypo(endpoint: string): string | undefined {
  */
 function describeUnreachable(cause: RpcError, endpoints: string, timeoutMs: number): string | undefined {
   const seen = formatCauseChain(cause);
-  if (seen.includes(unresolvableEndpoint.replace(/:.*/, ''))) return 'an endpoint is empty: see --endpoints or ETCDCTL_ENDPOINTS';
+  if (seen.includes(unresolvableEndpoint.replace(/:.*/, '')))
+    return 'an endpoint is empty: see --endpoints or ETCDCTL_ENDPOINTS';
   if (/ECONNREFUSED/.test(seen))
     return `nobody listens at ${describeRefusedEndpoints(seen, endpoints)}: is the member running, and is this its client port?`;
   if (/ENOTFOUND|EAI_AGAIN/.test(seen)) return `the name in ${endpoints} is not known to DNS`;
@@ -82,7 +86,8 @@ function describeUnreachable(cause: RpcError, endpoints: string, timeoutMs: numb
     return `${endpoints} wants a client certificate: give --cert and --key`;
   if (/connection closed|ECONNRESET|socket hang up/i.test(seen))
     return `${endpoints} closed the connection before speaking HTTP/2: does it want TLS (https:// and --cacert), or is it another port?`;
-  if (/Protocol error|HTTP\/1/i.test(seen)) return `${endpoints} does not speak HTTP/2: is it the client port of a member?`;
+  if (/Protocol error|HTTP\/1/i.test(seen))
+    return `${endpoints} does not speak HTTP/2: is it the client port of a member?`;
   if (cause.code === Code.DeadlineExceeded || /connection timed out/.test(seen))
     return `no answer from ${endpoints} within ${timeoutMs / 1000} s: overloaded, without leader, or behind a firewall; \`doctor\` tells them apart`;
   if (cause.code === Code.Unimplemented) return 'the server does not know this call: an older version, or not an etcd';
@@ -109,5 +114,11 @@ export function reportUnreachableEndpoint(cause: unknown, inv: CommandInvocation
   const why = describeUnreachable(cause, endpoints, inv.commandTimeoutMs);
   if (why === undefined) return;
   if (inv.isTsetcd) writeStderr(`hint: ${why}\n`);
-  else writeStderr(formatToolLogLine('warn', 'retrying of unary invoker failed', { target: endpoints, error: formatCauseChain(cause) }));
+  else
+    writeStderr(
+      formatToolLogLine('warn', 'retrying of unary invoker failed', {
+        target: endpoints,
+        error: formatCauseChain(cause),
+      }),
+    );
 }

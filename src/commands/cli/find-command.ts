@@ -58,9 +58,13 @@ function walk(argv: readonly string[], flags: readonly FlagSpec[], found: (word:
   for (let i = 0; i < argv.length; i++) {
     const s = argv[i] ?? '';
     if (s === '--') return -1;
-    const long = s.startsWith('--') && !s.includes('=') && !ParsedFlags.takesNoValue(flags.find((f) => f.name === s.slice(2)));
+    const long =
+      s.startsWith('--') && !s.includes('=') && !ParsedFlags.takesNoValue(flags.find((f) => f.name === s.slice(2)));
     const short =
-      s.startsWith('-') && !s.includes('=') && s.length === 2 && !ParsedFlags.takesNoValue(flags.find((f) => f.short === s.charAt(1)));
+      s.startsWith('-') &&
+      !s.includes('=') &&
+      s.length === 2 &&
+      !ParsedFlags.takesNoValue(flags.find((f) => f.short === s.charAt(1)));
     if (long || short) i++;
     else if (s !== '' && !s.startsWith('-') && found(s)) return i;
   }
@@ -68,7 +72,11 @@ function walk(argv: readonly string[], flags: readonly FlagSpec[], found: (word:
 }
 
 /** @throws UnknownCommand */
-export function findCommand(root: CommandSpec, argv: readonly string[], lookup: Lookup): { path: CommandPath; argv: readonly string[] } {
+export function findCommand(
+  root: CommandSpec,
+  argv: readonly string[],
+  lookup: Lookup,
+): { path: CommandPath; argv: readonly string[] } {
   let path: CommandPath = { spec: root, parents: [] };
   let rest = argv;
   for (;;) {
@@ -84,7 +92,11 @@ export function findCommand(root: CommandSpec, argv: readonly string[], lookup: 
   if (path.parents.length === 0) {
     const [word] = positionalWords(rest, flagsForCommand(path, lookup.globals, lookup.program));
     if (word !== undefined)
-      throw new UnknownCommand(`unknown command "${word}" for "${lookup.program.replace(/ util$/, '')}"`, word, suggestCommandNames(root, word));
+      throw new UnknownCommand(
+        `unknown command "${word}" for "${lookup.program.replace(/ util$/, '')}"`,
+        word,
+        suggestCommandNames(root, word),
+      );
   }
   return { path, argv: rest };
 }
@@ -106,6 +118,10 @@ export function findSubcommand(spec: CommandSpec, word: string): CommandSpec | u
 export function suggestCommandNames(spec: CommandSpec, typed: string): string[] {
   const wanted = typed.toLowerCase();
   return (spec.commands ?? [])
-    .filter((c) => c.hidden !== true && (editDistance(wanted, c.name.toLowerCase()) <= 2 || c.name.toLowerCase().startsWith(wanted)))
+    .filter(
+      (c) =>
+        c.hidden !== true &&
+        (editDistance(wanted, c.name.toLowerCase()) <= 2 || c.name.toLowerCase().startsWith(wanted)),
+    )
     .map((c) => c.name);
 }

@@ -1,7 +1,15 @@
 /**
  * Parses flags like etcd's tools: their position, the notation of values, and the error messages.
  */
-import { counter, NumberParseError, parseBool, parseDuration, parseInt64, parseSeconds, parseUint64 } from '../text/go-numbers.ts';
+import {
+  counter,
+  NumberParseError,
+  parseBool,
+  parseDuration,
+  parseInt64,
+  parseSeconds,
+  parseUint64,
+} from '../text/go-numbers.ts';
 import { quote } from '../../base/text/quote.ts';
 import type { FlagSpec, FlagType } from './spec.ts';
 
@@ -50,7 +58,8 @@ function parseList(text: string): string[] {
   for (;;) {
     const quoted = /^"((?:[^"]|"")*)"(?=,|$)/.exec(rest);
     const item = quoted === null ? (/^[^,]*/.exec(rest)?.[0] ?? '') : quoted[0];
-    if (quoted === null && item.includes('"')) throw new NumberParseError('parse error on line 1, column 1: bare " in non-quoted-field');
+    if (quoted === null && item.includes('"'))
+      throw new NumberParseError('parse error on line 1, column 1: bare " in non-quoted-field');
     out.push(quoted === null ? item : (quoted[1] ?? '').replaceAll('""', '"'));
     if (item.length === rest.length) return out;
     rest = rest.slice(item.length + 1);
@@ -132,7 +141,8 @@ export class ParsedFlags {
     for (let left = letters; left !== '';) {
       const letter = left.charAt(0);
       const spec = this.#short.get(letter);
-      if (spec === undefined) throw letter === 'h' ? new HelpRequested() : new FlagError(`unknown shorthand flag: '${letter}' in -${left}`);
+      if (spec === undefined)
+        throw letter === 'h' ? new HelpRequested() : new FlagError(`unknown shorthand flag: '${letter}' in -${left}`);
       if (left.length > 2 && left.charAt(1) === '=') return this.set(spec, left.slice(2));
       if (ParsedFlags.takesNoValue(spec)) {
         this.set(spec, 'true');
@@ -157,7 +167,8 @@ export class ParsedFlags {
       throw new FlagError(`invalid argument ${quote(text)} for ${quote(name)} flag: ${error.message}`);
     }
     // A list that is given twice is extended.
-    if (spec.type === 'strings' && this.#changed.has(spec.name)) value = [...this.strings(spec.name), ...(value as string[])];
+    if (spec.type === 'strings' && this.#changed.has(spec.name))
+      value = [...this.strings(spec.name), ...(value as string[])];
     this.#values.set(spec.name, value);
     this.#changed.add(spec.name);
     this.#typed.set(spec.name, spec.type === 'strings' ? (value as string[]).join(',') : text);

@@ -44,7 +44,9 @@ class TreeHelp extends Help {
  * not parse the command line.
  */
 export function toCommanderCommand(program: Pick<CliProgram, 'name'>, spec: CommandSpec, name: string): Command {
-  const command = new Command(name).summary(spec.summary).description([spec.summary, ...(spec.about ?? [])].join('\n\n'));
+  const command = new Command(name)
+    .summary(spec.summary)
+    .description([spec.summary, ...(spec.about ?? [])].join('\n\n'));
   command.helpOption(false).helpCommand(false);
   command.createHelp = () => new TreeHelp();
   command.usage(formatUsage(spec)).optionsGroup('Flags:').commandsGroup('Available Commands:');
@@ -72,7 +74,8 @@ export function formatCommandHelp(program: CliProgram, path: CommandPath, what: 
   const command = toCommanderCommand(program, path.spec, formatCommandPath(program.name, path));
   const inherited = path.parents.flatMap((p) => p.persistentFlags ?? []);
   for (const flag of inherited) command.addOption(toCommanderOption(flag, true).helpGroup('Flags of the group:'));
-  if (isUtil(program)) for (const flag of program.globals) command.addOption(toCommanderOption(flag, false).helpGroup('Global flags:'));
+  if (isUtil(program))
+    for (const flag of program.globals) command.addOption(toCommanderOption(flag, false).helpGroup('Global flags:'));
   if (what === 'usage') command.description('');
   const body = command.helpInformation().trimEnd();
   const examples = what === 'help' ? examplesText(program, path.spec) : '';
@@ -103,7 +106,9 @@ export function formatFlagsHelp(flags: readonly FlagSpec[]): string {
   for (const flag of flags) command.addOption(toCommanderOption(flag, flag.tsetcdOnly !== true));
   const help = new TreeHelp();
   const termWidth = help.padWidth(command, help);
-  return command.options.map((o) => `${help.formatItem(help.optionTerm(o), termWidth, help.optionDescription(o), help)}\n`).join('');
+  return command.options
+    .map((o) => `${help.formatItem(help.optionTerm(o), termWidth, help.optionDescription(o), help)}\n`)
+    .join('');
 }
 
 export function formatExitCodesHelp(): string {

@@ -113,7 +113,12 @@ export class CommandInvocation {
     } else {
       // The shell has already read the variables and reported problems.
       const variables = group.map((spec) => envVariableForFlag(spec.name));
-      applyEnvironmentToFlags(this.flags, group, Object.fromEntries(variables.map((name) => [name, env[name]])), writeStderr);
+      applyEnvironmentToFlags(
+        this.flags,
+        group,
+        Object.fromEntries(variables.map((name) => [name, env[name]])),
+        writeStderr,
+      );
       this.#inherit(shell.flags);
     }
     if (this.flags.bool('debug'))
@@ -223,7 +228,14 @@ export class CommandInvocation {
   /** Prints a possibly long text; on a terminal, through the pager. */
   page(text: string): void {
     const { env } = this.program;
-    printWithPager(text, resolvePagerCommand({ env, wanted: this.isTsetcd && !this.flags.bool('no-pager') && this.program.shell === undefined }), env);
+    printWithPager(
+      text,
+      resolvePagerCommand({
+        env,
+        wanted: this.isTsetcd && !this.flags.bool('no-pager') && this.program.shell === undefined,
+      }),
+      env,
+    );
   }
 
   /**

@@ -13,7 +13,11 @@ export async function fetchKeyCompletions(inv: CommandInvocation, prefix: string
   const key = prefix === '' ? new Uint8Array(1) : argumentToBytes(prefix);
   const rangeEnd = prefix === '' ? key : prefixEnd(key);
   try {
-    const { kvs } = await inv.call(KV.range, { key, rangeEnd, keysOnly: true, limit: keysMax, serializable: true }, { timeoutMs });
+    const { kvs } = await inv.call(
+      KV.range,
+      { key, rangeEnd, keysOnly: true, limit: keysMax, serializable: true },
+      { timeoutMs },
+    );
     // A shell would print control characters, or insert them into the command line.
     return kvs.map((kv) => utf8Text(kv.key)).filter((name) => !/\p{Cc}/u.test(name));
   } catch (error) {

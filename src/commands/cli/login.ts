@@ -83,7 +83,8 @@ export function openContextTokenStore(flags: ParsedFlags): TokenStore | undefine
   };
 }
 
-const tokenFile = (folder: string, context: string): string => join(folder, 'tokens', `${encodeURIComponent(context)}.json`);
+const tokenFile = (folder: string, context: string): string =>
+  join(folder, 'tokens', `${encodeURIComponent(context)}.json`);
 
 /** Deletes the token of a context that was changed or removed. */
 export function deleteContextToken(context: string, env: NodeJS.ProcessEnv): void {

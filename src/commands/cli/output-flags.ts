@@ -34,7 +34,8 @@ export const outputFlags: readonly FlagSpec[] = [
 ];
 
 /** Whether the command has the output flags, and one was given. */
-export const hasOutputFlag = (flags: ParsedFlags): boolean => flags.has('columns') && outputFlags.some(({ name }) => flags.given(name));
+export const hasOutputFlag = (flags: ParsedFlags): boolean =>
+  flags.has('columns') && outputFlags.some(({ name }) => flags.given(name));
 
 /** The printer for `--write-out` and the output flags. @throws CommandError */
 export async function choosePrinter(flags: ParsedFlags, options: PrintOptions): Promise<Printer> {
@@ -43,7 +44,8 @@ export async function choosePrinter(flags: ParsedFlags, options: PrintOptions): 
   if (another !== undefined) throw badArgsError('--jsonpath and --template cannot be given together');
   const format = rendering === undefined ? flags.string('write-out') : `${rendering}=${flags.string(rendering)}`;
   const columns = flags.strings('columns');
-  const pairColumns = columns.length === 0 ? undefined : (await import('../printers/columns.ts')).resolveColumns(columns);
+  const pairColumns =
+    columns.length === 0 ? undefined : (await import('../printers/columns.ts')).resolveColumns(columns);
   const decode = await displayDecoderFromFlags(flags);
   return makePrinter(format, { ...options, decode, pairColumns, utf8: options.utf8 || decode !== undefined }, true);
 }

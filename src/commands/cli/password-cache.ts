@@ -7,7 +7,10 @@ export type PasswordSource = (refused?: string) => Promise<string>;
  * A password that is refused at its first use is wrong, not outdated, so it is not reloaded: the
  * command may ask the user to unlock a store. A failure is never cached.
  */
-export function cachePassword(load: () => Promise<string>, { canReload }: { readonly canReload: boolean }): PasswordSource {
+export function cachePassword(
+  load: () => Promise<string>,
+  { canReload }: { readonly canReload: boolean },
+): PasswordSource {
   let cached: Promise<string> | undefined;
   let useCount = 0;
   return async (refused) => {

@@ -27,14 +27,24 @@ const showAfterMs = 300;
 const silent: ProgressIndicator = { shown: false, update: () => undefined, say: () => undefined, end: () => undefined };
 
 /** @param unit  formats amounts */
-export async function startProgressIndicator(inv: CommandInvocation, label: string, unit: (n: number) => string = humanBytes): Promise<ProgressIndicator> {
+export async function startProgressIndicator(
+  inv: CommandInvocation,
+  label: string,
+  unit: (n: number) => string = humanBytes,
+): Promise<ProgressIndicator> {
   const { env } = inv.program;
   // Some programs create a terminal without a size. The progress line cannot be redrawn there, and
   // would be printed again and again.
-  if (!inv.isTsetcd || !isatty(2) || env['TERM'] === 'dumb' || env['CI'] !== undefined || !(process.stderr.columns > 0)) return silent;
+  if (!inv.isTsetcd || !isatty(2) || env['TERM'] === 'dumb' || env['CI'] !== undefined || !(process.stderr.columns > 0))
+    return silent;
   const { default: ora } = await import('ora');
   // Do not read the terminal's input: it may be meant for the next command.
-  const spinner = ora({ text: escapeTextForTerminal(label), stream: process.stderr, discardStdin: false, color: shouldUseColor(inv) ? 'cyan' : false });
+  const spinner = ora({
+    text: escapeTextForTerminal(label),
+    stream: process.stderr,
+    discardStdin: false,
+    color: shouldUseColor(inv) ? 'cyan' : false,
+  });
   const began = performance.now();
   let drawn = -Infinity;
   let saying = '';
@@ -63,7 +73,9 @@ export async function startProgressIndicator(inv: CommandInvocation, label: stri
     update(done, total) {
       if (!due()) return;
       const rate = done / Math.max(0.001, (performance.now() - began) / 1000);
-      draw(`${label}: ${unit(done)}${total > 0 ? ` of ${unit(total)} (${Math.floor((done / total) * 100)} %)` : ''}, ${unit(rate)}/s`);
+      draw(
+        `${label}: ${unit(done)}${total > 0 ? ` of ${unit(total)} (${Math.floor((done / total) * 100)} %)` : ''}, ${unit(rate)}/s`,
+      );
     },
     say(text) {
       saying = text;

@@ -24,14 +24,17 @@ export function reportCommandError(error: CommandError, inv: CommandInvocation):
       `${JSON.stringify({
         error: error.message,
         exit: error.exit,
-        ...(cause === undefined ? {} : { code: grpcCodeName(cause.code), reason: etcdErrorName(cause.status), detail: cause.message }),
+        ...(cause === undefined
+          ? {}
+          : { code: grpcCodeName(cause.code), reason: etcdErrorName(cause.status), detail: cause.message }),
         ...(hint === undefined ? {} : { hint }),
       })}\n`,
     );
     return;
   }
   const paint = new Chalk({ level: shouldUseColor(inv) ? 1 : 0 });
-  const labeled = (label: string, text: string): void => writeControlSequences(2, `${label} ${escapesControlChars(2) ? escapeTextForTerminal(text) : text}\n`);
+  const labeled = (label: string, text: string): void =>
+    writeControlSequences(2, `${label} ${escapesControlChars(2) ? escapeTextForTerminal(text) : text}\n`);
   if (error.message !== '') labeled(paint.red('Error:'), error.message);
   if (hint !== undefined) labeled(paint.cyan('hint:'), hint);
   else if (!own || !isatty(2)) reportUnreachableEndpoint(error.cause, inv);

@@ -37,7 +37,8 @@ export function formatRawRpcError(error: RpcError): string {
  * watch.
  */
 export function waitErrorToCommandError(error: unknown, stop: AbortSignal | undefined): Error {
-  if (stop?.aborted === true && !(error instanceof CommandError)) return new CommandError(ExitCode.Error, 'context canceled');
+  if (stop?.aborted === true && !(error instanceof CommandError))
+    return new CommandError(ExitCode.Error, 'context canceled');
   if (error instanceof LeaseExpiredError || error instanceof WatchCanceledError)
     return new CommandError(ExitCode.Error, error.message, { cause: error });
   return rpcErrorToCommandError(error);

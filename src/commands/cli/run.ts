@@ -51,7 +51,8 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
   }
   const { path } = found;
   const flags = new ParsedFlags(flagsForCommand(path, program.globals, name));
-  const help = async (to: 'help' | 'usage'): Promise<string> => (await import('./help.ts')).formatCommandHelp(program, path, to);
+  const help = async (to: 'help' | 'usage'): Promise<string> =>
+    (await import('./help.ts')).formatCommandHelp(program, path, to);
   const misuse = async (text: string): Promise<number> => {
     writeStderr(`Error: ${text}\n`);
     writeStderr(`${await help('usage')}\n`);
@@ -110,7 +111,9 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
 }
 
 function similarNames(specs: readonly FlagSpec[], typed: string): string[] {
-  return specs.filter((f) => f.hidden !== true && (editDistance(typed, f.name) <= 2 || f.name.startsWith(typed))).map((f) => f.name);
+  return specs
+    .filter((f) => f.hidden !== true && (editDistance(typed, f.name) <= 2 || f.name.startsWith(typed)))
+    .map((f) => f.name);
 }
 
 /** Prints a hint for a person. Scripts get only etcdctl's message. */
@@ -131,5 +134,7 @@ function describeArgumentError(path: CommandPath, flags: ParsedFlags, program: s
       if (!spec.validArgs.includes(a))
         return `invalid argument ${JSON.stringify(a)} for ${JSON.stringify(formatCommandPath(program.replace(/ util$/, ''), path))}`;
   const missing = (spec.required ?? []).filter((name) => !flags.given(name));
-  return missing.length === 0 ? undefined : `required flag(s) ${missing.map((m) => JSON.stringify(m)).join(', ')} not set`;
+  return missing.length === 0
+    ? undefined
+    : `required flag(s) ${missing.map((m) => JSON.stringify(m)).join(', ')} not set`;
 }

@@ -93,7 +93,13 @@ export function withoutTsetcdOnly(spec: CommandSpec): CommandSpec {
     ...spec,
     ...(spec.flags === undefined
       ? {}
-      : { flags: spec.flags.filter((f) => f.tsetcdOnly !== true).map((f) => (f.type === 'seconds' ? { ...f, type: 'int' } : f)) }),
-    ...(spec.commands === undefined ? {} : { commands: spec.commands.filter((c) => c.tsetcdOnly !== true).map(withoutTsetcdOnly) }),
+      : {
+          flags: spec.flags
+            .filter((f) => f.tsetcdOnly !== true)
+            .map((f) => (f.type === 'seconds' ? { ...f, type: 'int' } : f)),
+        }),
+    ...(spec.commands === undefined
+      ? {}
+      : { commands: spec.commands.filter((c) => c.tsetcdOnly !== true).map(withoutTsetcdOnly) }),
   };
 }

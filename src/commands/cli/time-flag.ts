@@ -15,6 +15,8 @@ export function parsePastTime(text: string): PointInTime {
     throw error instanceof TimeParseError ? badArgsError(error.message) : error;
   }
   if (time.epochMs > nowMs + clockSkewToleranceMs)
-    throw badArgsError(`${JSON.stringify(text)} is still to come: the clock here shows ${new Date(nowMs).toISOString()}`);
+    throw badArgsError(
+      `${JSON.stringify(text)} is still to come: the clock here shows ${new Date(nowMs).toISOString()}`,
+    );
   return time;
 }

@@ -6,7 +6,8 @@ export function usageHint(
   { command, args }: { readonly command: string; readonly args: readonly string[] },
 ): string | undefined {
   const address = args.find((arg) => /^(https?:\/\/\S+|[\w.-]+:\d{4,5}),?$/.test(arg));
-  if (/^invalid argument ".*" for "--prefix" flag/.test(message)) return `--prefix takes no value: write \`${command} PREFIX --prefix\``;
+  if (/^invalid argument ".*" for "--prefix" flag/.test(message))
+    return `--prefix takes no value: write \`${command} PREFIX --prefix\``;
   if (
     /^unknown flag: --(recursive|recurse|all)$|^unknown shorthand flag: '[rRp]' in -([rR]f?|p|prefix)$/.test(message) &&
     /^(get|del|watch)$/.test(command)
@@ -21,6 +22,7 @@ export function usageHint(
     return 'put a prefix with spaces in quotes, and leave out any *, which the shell replaces with file names';
   if (/^(del|get) command needs one argument/.test(message) && args.length === 0)
     return `name a key, or a prefix with \`${command} PREFIX --prefix\`; the prefix '' means all keys`;
-  if (message.startsWith('del command needs one argument')) return 'del takes one key or one prefix; put a key with spaces or * in quotes';
+  if (message.startsWith('del command needs one argument'))
+    return 'del takes one key or one prefix; put a key with spaces or * in quotes';
   return undefined;
 }

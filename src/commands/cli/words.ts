@@ -19,7 +19,10 @@ function matchWords(line: string): RegExpExecArray[] {
     return [...line.matchAll(words)];
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
-    throw new CommandError(ExitCode.InvalidInput, 'the line is too long: write large values with `put --file` or `import`');
+    throw new CommandError(
+      ExitCode.InvalidInput,
+      'the line is too long: write large values with `put --file` or `import`',
+    );
   }
 }
 

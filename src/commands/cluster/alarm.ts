@@ -19,7 +19,11 @@ const disarm: CommandSpec = {
     // Each request clears one alarm of one member.
     for (const a of all.alarms) {
       if (a.alarm === AlarmType.NONE) continue;
-      const done = await inv.call(Maintenance.alarm, { action: AlarmAction.DEACTIVATE, memberID: a.memberID, alarm: a.alarm });
+      const done = await inv.call(Maintenance.alarm, {
+        action: AlarmAction.DEACTIVATE,
+        memberID: a.memberID,
+        alarm: a.alarm,
+      });
       alarms.push(...done.alarms);
     }
     inv.print('alarm', { header: undefined, alarms });
@@ -47,6 +51,8 @@ export const alarmCommand: CommandSpec = {
   name: 'alarm',
   group: 'Cluster maintenance commands',
   summary: 'Show and clear alarms',
-  about: ['A member raises an alarm when its database is full or its data is in doubt; while one is active the cluster refuses writes.'],
+  about: [
+    'A member raises an alarm when its database is full or its data is in doubt; while one is active the cluster refuses writes.',
+  ],
   commands: [disarm, list],
 };

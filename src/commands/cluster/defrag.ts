@@ -39,7 +39,8 @@ export const defragCommand: CommandSpec = {
     for (const [i, endpoint] of endpoints.entries()) {
       const client = await createEndpointClient(inv, endpoint);
       const meter = await startProgressIndicator(inv, `defrag ${endpoint}`);
-      const size = async (): Promise<number> => (await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs })).dbSize;
+      const size = async (): Promise<number> =>
+        (await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs })).dbSize;
       const began = performance.now();
       let [hasBegun, isUnfinished] = [false, false];
       try {
@@ -52,25 +53,33 @@ export const defragCommand: CommandSpec = {
         const after = meter.shown ? await size() : 0;
         meter.end();
         if (meter.shown) writeStderr(`${endpoint}: ${humanBytes(before)} before, ${humanBytes(after)} now\n`);
-        writeStdout(`Finished defragmenting etcd member[${endpoint}]. took ${formatDuration(performance.now() - began)}\n`);
+        writeStdout(
+          `Finished defragmenting etcd member[${endpoint}]. took ${formatDuration(performance.now() - began)}\n`,
+        );
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
         failures++;
         meter.end();
-        writeStderr(`Failed to defragment etcd member[${endpoint}]. took ${formatDuration(performance.now() - began)}. (${formatRpcError(error)})\n`);
+        writeStderr(
+          `Failed to defragment etcd member[${endpoint}]. took ${formatDuration(performance.now() - began)}. (${formatRpcError(error)})\n`,
+        );
         if (waits && hasBegun && error.code === Code.Unavailable)
           // The connection broke, perhaps at a proxy that allows no long silence.
           isUnfinished = await size().then(
             () => false,
             () => true,
           );
-        else isUnfinished = waits && error.code === Code.DeadlineExceeded && (hasBegun || (await isMemberRunning(inv, endpoint)));
+        else
+          isUnfinished =
+            waits && error.code === Code.DeadlineExceeded && (hasBegun || (await isMemberRunning(inv, endpoint)));
         if (!isUnfinished) reportUnreachableEndpoint(error, inv, endpoint);
       }
       client.close();
       if (isUnfinished) {
         const left = endpoints.slice(i + 1).map((e) => `; nothing was done at ${e}`);
-        const why = hasBegun ? 'the member may continue with it' : 'the member runs, and may still be at an earlier defrag';
+        const why = hasBegun
+          ? 'the member may continue with it'
+          : 'the member runs, and may still be at an earlier defrag';
         writeStderr(`hint: ${why}, and an etcd does not answer until then${left.join('')}\n`);
         break;
       }

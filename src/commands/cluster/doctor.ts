@@ -10,7 +10,12 @@ import type { DoctorReport } from '../../ops/doctor/diagnose.ts';
 import { captureConnectionArgs } from './remedy-command.ts';
 
 /** Exit codes as in Nagios plugins. */
-const exitCodes: Readonly<Record<DoctorReport['verdict'], number>> = { healthy: 0, warning: 1, critical: 2, unknown: 3 };
+const exitCodes: Readonly<Record<DoctorReport['verdict'], number>> = {
+  healthy: 0,
+  warning: 1,
+  critical: 2,
+  unknown: 3,
+};
 
 /** How long to wait for one answer, ms, unless --command-timeout is shorter. */
 const probeTimeoutMsMax = 3_000;
@@ -45,10 +50,12 @@ export const doctorCommand: CommandSpec = {
   async run(inv) {
     if (inv.args.length > 0) throw badArgsError('doctor command accepts no arguments');
     const failOn = inv.flags.string('fail-on');
-    if (failOn !== 'warning' && failOn !== 'critical') throw badArgsError(`--fail-on is warning or critical, not ${JSON.stringify(failOn)}`);
+    if (failOn !== 'warning' && failOn !== 'critical')
+      throw badArgsError(`--fail-on is warning or critical, not ${JSON.stringify(failOn)}`);
     const typed = captureConnectionArgs(inv.program.shell?.flags ?? inv.flags);
     const { format } = await inv.printer();
-    if (format !== 'simple' && format !== 'json') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+    if (format !== 'simple' && format !== 'json')
+      throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const report = await examine(inv, typed);
     writeStdout(format === 'json' ? `${JSON.stringify(report)}\n` : formatReport(report));
     return report.verdict === 'warning' && failOn === 'critical' ? exitCodes.healthy : exitCodes[report.verdict];
@@ -92,7 +99,10 @@ async function examine(inv: CommandInvocation, typed: ReturnType<typeof captureC
 function formatReport({ verdict, members, spare, findings, unseen }: DoctorReport): string {
   const count = (severity: FindingSeverity): number => findings.filter((f) => f.severity === severity).length;
   const [critical, warnings] = [count('critical'), count('warning')];
-  const found = [...(critical > 0 ? [pluralizeCount(critical, 'problem')] : []), ...(warnings > 0 ? [pluralizeCount(warnings, 'warning')] : [])];
+  const found = [
+    ...(critical > 0 ? [pluralizeCount(critical, 'problem')] : []),
+    ...(warnings > 0 ? [pluralizeCount(warnings, 'warning')] : []),
+  ];
   const state = members === 0 ? [] : [`${pluralizeCount(members, 'member')}, ${spare} may fail`];
   const lines = [
     `${verdict}: ${[...found, ...state, ...(members === 0 && found.length === 0 ? ['who the members are is not known'] : [])].join('; ')}`,

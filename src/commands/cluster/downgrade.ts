@@ -8,7 +8,14 @@ import type { CommandSpec } from '../cli/spec.ts';
 
 async function requestDowngrade(inv: CommandInvocation, name: string, action: Action, version: string): Promise<void> {
   const response = await inv.call(Maintenance.downgrade, { action, version });
-  inv.print('downgrade', responseWithMessage(`Downgrade ${name} success, cluster version ${response.version}`, response, 'DowngradeResponse'));
+  inv.print(
+    'downgrade',
+    responseWithMessage(
+      `Downgrade ${name} success, cluster version ${response.version}`,
+      response,
+      'DowngradeResponse',
+    ),
+  );
 }
 
 /** @throws CommandError */
@@ -39,7 +46,8 @@ export const downgradeCommand: CommandSpec = {
       ],
       flags: [...confirmationFlags],
       async run(inv) {
-        if (await confirmAction(inv, 'end the downgrade that is under way')) await requestDowngrade(inv, 'cancel', Action.CANCEL, '');
+        if (await confirmAction(inv, 'end the downgrade that is under way'))
+          await requestDowngrade(inv, 'cancel', Action.CANCEL, '');
       },
     },
     {
@@ -54,7 +62,8 @@ export const downgradeCommand: CommandSpec = {
       flags: [...confirmationFlags],
       async run(inv) {
         const version = parseTargetVersion(inv.args);
-        if (await confirmAction(inv, `prepare the cluster for members of version ${version}`)) await requestDowngrade(inv, 'enable', Action.ENABLE, version);
+        if (await confirmAction(inv, `prepare the cluster for members of version ${version}`))
+          await requestDowngrade(inv, 'enable', Action.ENABLE, version);
       },
     },
     {

@@ -28,13 +28,19 @@ export async function resolveTargetEndpoints(inv: CommandInvocation): Promise<re
   try {
     const { members } = await inv.call(Cluster.memberList, { linearizable: true });
     if (inv.isTsetcd && isGrpcProxyMemberList(members))
-      writeStderr('hint: a gRPC proxy answers, which lists itself in place of the members: give their endpoints to reach all of them\n');
+      writeStderr(
+        'hint: a gRPC proxy answers, which lists itself in place of the members: give their endpoints to reach all of them\n',
+      );
     return members.flatMap((m) => m.clientURLs);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    throw new CommandError(ExitCode.Error, `failed to fetch endpoints from etcd cluster member list: ${error.message}`, {
-      cause: error.cause,
-    });
+    throw new CommandError(
+      ExitCode.Error,
+      `failed to fetch endpoints from etcd cluster member list: ${error.message}`,
+      {
+        cause: error.cause,
+      },
+    );
   }
 }
 
@@ -70,7 +76,8 @@ export async function queryEachEndpoint(
 
 /** Refuses an empty endpoint at once; etcdctl waits until its timeout. @throws RpcError */
 export function rejectEmptyEndpoint(inv: CommandInvocation, endpoint: string): void {
-  if (endpoint === '' && inv.isTsetcd) throw new RpcError({ code: Code.Unavailable, message: `no member can be at ${unresolvableEndpoint}` });
+  if (endpoint === '' && inv.isTsetcd)
+    throw new RpcError({ code: Code.Unavailable, message: `no member can be at ${unresolvableEndpoint}` });
 }
 
 /** A client for one endpoint, with the command's other settings. */

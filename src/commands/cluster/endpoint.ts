@@ -11,7 +11,12 @@ import { writeStderr } from '../process/output.ts';
 import { formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import type { EndpointHealth, ResponsesByKind } from '../printers/response-kinds.ts';
-import { queryEachEndpoint, rejectEmptyEndpoint, createEndpointClient, resolveTargetEndpoints } from './each-endpoint.ts';
+import {
+  queryEachEndpoint,
+  rejectEmptyEndpoint,
+  createEndpointClient,
+  resolveTargetEndpoints,
+} from './each-endpoint.ts';
 
 /** The key that the health check reads; it need not exist. */
 const probeKey = Buffer.from('health');
@@ -40,7 +45,10 @@ async function probe(inv: CommandInvocation, endpoint: string): Promise<Endpoint
   return { endpoint, health: error === '', tookMs, error };
 }
 
-async function describeActiveAlarms(client: Awaited<ReturnType<typeof createEndpointClient>>, options: { timeoutMs: number }): Promise<string> {
+async function describeActiveAlarms(
+  client: Awaited<ReturnType<typeof createEndpointClient>>,
+  options: { timeoutMs: number },
+): Promise<string> {
   try {
     const { alarms } = await client.call(Maintenance.alarm, { action: AlarmAction.GET }, options);
     if (alarms.length === 0) return '';
@@ -59,7 +67,9 @@ const health: CommandSpec = {
   name: 'health',
   args: '',
   summary: 'Check that endpoints can commit',
-  about: ['Asks each endpoint for a linearizable read and for alarms, all at once. Fails when one of them is not healthy.'],
+  about: [
+    'Asks each endpoint for a linearizable read and for alarms, all at once. Fails when one of them is not healthy.',
+  ],
   examples: [
     { command: 'endpoint health', about: 'the given endpoints' },
     { command: 'endpoint health --cluster -w table', about: 'all members, as a table' },
@@ -71,7 +81,8 @@ const health: CommandSpec = {
     inv.print('endpointHealth', list);
     const { format } = await inv.printer();
     if (format === 'simple')
-      for (const h of list) if (h.error !== '') writeStderr(`${h.endpoint} is unhealthy: failed to commit proposal: ${h.error}\n`);
+      for (const h of list)
+        if (h.error !== '') writeStderr(`${h.endpoint} is unhealthy: failed to commit proposal: ${h.error}\n`);
     if (list.some((h) => !h.health)) throw new CommandError(ExitCode.Error, 'unhealthy cluster');
   },
 };
@@ -119,7 +130,9 @@ const hashkv: CommandSpec = {
   name: 'hashkv',
   args: '',
   summary: 'Show a hash of the data of endpoints',
-  about: ['Shows for each endpoint a hash over its keys up to a revision. Members with the same history have the same hash.'],
+  about: [
+    'Shows for each endpoint a hash over its keys up to a revision. Members with the same history have the same hash.',
+  ],
   examples: [
     { command: 'endpoint hashkv --cluster', about: 'all members: the hashes must agree' },
     { command: 'endpoint hashkv --rev=1000', about: 'up to revision 1000' },
@@ -128,7 +141,11 @@ const hashkv: CommandSpec = {
   async run(inv) {
     const list: ResponsesByKind['endpointHashKv'][number][] = [];
     const failure = await queryEachEndpoint(inv, 'hash', async (client, endpoint) => {
-      const hash = await client.call(Maintenance.hashKV, { revision: inv.flags.int('rev') }, { timeoutMs: inv.commandTimeoutMs });
+      const hash = await client.call(
+        Maintenance.hashKV,
+        { revision: inv.flags.int('rev') },
+        { timeoutMs: inv.commandTimeoutMs },
+      );
       list.push({ endpoint, hash });
     });
     inv.print('endpointHashKv', list);

@@ -22,7 +22,9 @@ export async function listMembers(inv: CommandInvocation): Promise<MemberListRes
     const client = await inv.client();
     const { endpoints } = client;
     if (!inv.isTsetcd || endpoints.length < 2 || findRpcErrorCause(error)?.code !== Code.DeadlineExceeded) throw error;
-    const answers = await Promise.all(endpoints.map(async (endpoint) => ({ endpoint, list: await listMembersAt(inv, endpoint) })));
+    const answers = await Promise.all(
+      endpoints.map(async (endpoint) => ({ endpoint, list: await listMembersAt(inv, endpoint) })),
+    );
     const first = answers.find((a) => a.list !== undefined)?.list;
     if (first === undefined) throw error;
     client.endpoints = answers.filter((a) => a.list !== undefined).map((a) => a.endpoint);

@@ -21,14 +21,27 @@ import { quote } from '../../base/text/quote.ts';
 import { createEndpointClient } from './each-endpoint.ts';
 import { isMemberUnreachableError, listMembers, listMembersRejectingProxy } from './list-members.ts';
 import { promoteLearner } from '../../ops/promote.ts';
-import { electionGraceMs, probeMemberPresence, type FaultToleranceChange, computeFaultToleranceChange } from '../../ops/fault-tolerance-change.ts';
+import {
+  electionGraceMs,
+  probeMemberPresence,
+  type FaultToleranceChange,
+  computeFaultToleranceChange,
+} from '../../ops/fault-tolerance-change.ts';
 import { checkPeerUrls } from './peer-urls.ts';
 
 const pad16 = (id: bigint): string => formatUnpaddedHexId(id).padStart(16, ' ');
 
 /** @param change  such as `ID removed from` */
-const reportMemberChange = (inv: CommandInvocation, change: string, response: ResponseWithMessage['message'], type: string): void =>
-  inv.print('member', responseWithMessage(`Member ${change} cluster ${pad16(response.header?.clusterId ?? 0n)}`, response, type));
+const reportMemberChange = (
+  inv: CommandInvocation,
+  change: string,
+  response: ResponseWithMessage['message'],
+  type: string,
+): void =>
+  inv.print(
+    'member',
+    responseWithMessage(`Member ${change} cluster ${pad16(response.header?.clusterId ?? 0n)}`, response, type),
+  );
 
 /** @throws CommandError */
 function memberId(inv: CommandInvocation): bigint {
@@ -41,7 +54,11 @@ function memberId(inv: CommandInvocation): bigint {
 
 function memberLabel(members: readonly Member[], id: bigint): string {
   const found = members.find((m) => m.ID === id);
-  return found === undefined ? ', which does not exist' : found.name === '' ? ', which has not started' : `, called ${found.name}`;
+  return found === undefined
+    ? ', which does not exist'
+    : found.name === ''
+      ? ', which has not started'
+      : `, called ${found.name}`;
 }
 
 /** A planned change of the membership. */
@@ -68,9 +85,14 @@ interface ClaimedMemberIdentity {
  * Lets a dry run refuse what the cluster would: an unknown id, and the peer URL of another member.
  * @throws CommandError
  */
-function checkDryRun(inv: CommandInvocation, members: readonly Member[], { id, peerURLs = [] }: ClaimedMemberIdentity = {}): void {
+function checkDryRun(
+  inv: CommandInvocation,
+  members: readonly Member[],
+  { id, peerURLs = [] }: ClaimedMemberIdentity = {},
+): void {
   if (!inv.flags.bool('dry-run')) return;
-  if (id !== undefined && !members.some((m) => m.ID === id)) throw rpcErrorToCommandError(new RpcError(errors.memberNotFound));
+  if (id !== undefined && !members.some((m) => m.ID === id))
+    throw rpcErrorToCommandError(new RpcError(errors.memberNotFound));
   if (members.some((m) => m.ID !== id && m.peerURLs.some((url) => peerURLs.includes(url))))
     throw rpcErrorToCommandError(new RpcError(errors.peerURLExist));
 }
@@ -78,21 +100,34 @@ function checkDryRun(inv: CommandInvocation, members: readonly Member[], { id, p
 /** Leaves out the endpoints of members that are cut off: a change that is sent there only times out. */
 async function excludePartitionedEndpoints(inv: CommandInvocation, present: readonly MemberPresence[]): Promise<void> {
   const client = await inv.client();
-  const others = client.endpoints.filter((endpoint) => !present.some((m) => m.presence === 'cut-off' && m.endpoint === endpoint));
+  const others = client.endpoints.filter(
+    (endpoint) => !present.some((m) => m.presence === 'cut-off' && m.endpoint === endpoint),
+  );
   if (others.length > 0 && others.length < client.endpoints.length) client.endpoints = others;
 }
 
 function notListed(error: unknown): CommandError {
   const cause = findRpcErrorCause(error);
-  return new CommandError(ExitCode.Error, `nothing was done: the members could not be listed: ${formatRpcError(cause)}`, { cause });
+  return new CommandError(
+    ExitCode.Error,
+    `nothing was done: the members could not be listed: ${formatRpcError(cause)}`,
+    { cause },
+  );
 }
 
 /**
  * Says how many members may fail before and after the change. Always shown with a confirmation;
  * otherwise on a terminal, if the number decreases.
  */
-async function confirmMembershipChange(inv: CommandInvocation, { deed, items, spare, advice = () => '', claims, asksIfStops, check }: MembershipChange): Promise<boolean> {
-  const survey = async (): Promise<{ members: readonly Member[]; present: readonly MemberPresence[]; change: FaultToleranceChange }> => {
+async function confirmMembershipChange(
+  inv: CommandInvocation,
+  { deed, items, spare, advice = () => '', claims, asksIfStops, check }: MembershipChange,
+): Promise<boolean> {
+  const survey = async (): Promise<{
+    members: readonly Member[];
+    present: readonly MemberPresence[];
+    change: FaultToleranceChange;
+  }> => {
     const { members, header } = await listMembersRejectingProxy(inv);
     checkDryRun(inv, members, claims);
     const present = await probeMemberPresence(inv, members, header?.clusterId ?? 0n);
@@ -119,7 +154,12 @@ async function confirmMembershipChange(inv: CommandInvocation, { deed, items, sp
     const { members, change } = await (surveyed ?? survey());
     return { deed: deed(members), items: [...(items?.(members) ?? []), change.text] };
   };
-  if (!(await confirmWithPreview(inv, look, { weight: asksIfStops === true && found?.change.stops === true ? 'large' : 'usual' }))) return false;
+  if (
+    !(await confirmWithPreview(inv, look, {
+      weight: asksIfStops === true && found?.change.stops === true ? 'large' : 'usual',
+    }))
+  )
+    return false;
   if (!told && isWatched && found?.change.isWorse === true) writeStderr(`Warning: ${found.change.text}\n`);
   return true;
 }
@@ -128,7 +168,12 @@ async function confirmMembershipChange(inv: CommandInvocation, { deed, items, sp
 const withNewVoter = (present: readonly QuorumParticipant[]): FaultToleranceChange =>
   computeFaultToleranceChange(present, [...present, { learner: false, takesPart: false }], 'until the new member runs');
 
-const peerUrls: FlagSpec = { name: 'peer-urls', type: 'string', value: 'URLS', usage: 'peer URLs of the member, separated by commas' };
+const peerUrls: FlagSpec = {
+  name: 'peer-urls',
+  type: 'string',
+  value: 'URLS',
+  usage: 'peer URLs of the member, separated by commas',
+};
 
 const add: CommandSpec = {
   name: 'add',
@@ -140,15 +185,24 @@ const add: CommandSpec = {
   ],
   examples: [
     { command: 'member add m4 --peer-urls=http://10.0.0.4:2380', about: 'a voter' },
-    { command: 'member add m4 --learner --peer-urls=http://10.0.0.4:2380', about: 'a learner, to be promoted when it has caught up' },
+    {
+      command: 'member add m4 --learner --peer-urls=http://10.0.0.4:2380',
+      about: 'a learner, to be promoted when it has caught up',
+    },
   ],
-  flags: [{ name: 'learner', type: 'bool', usage: 'add it as a learner, which has no vote' }, peerUrls, ...confirmationFlags],
+  flags: [
+    { name: 'learner', type: 'bool', usage: 'add it as a learner, which has no vote' },
+    peerUrls,
+    ...confirmationFlags,
+  ],
   async run(inv) {
     const [name] = inv.args;
     if (name === undefined) throw badArgsError('member name not provided');
     if (inv.args.length > 1)
       throw badArgsError(
-        /^https?:/.test(inv.args[1] ?? '') ? `too many arguments, did you mean --peer-urls=${inv.args[1]}` : 'too many arguments',
+        /^https?:/.test(inv.args[1] ?? '')
+          ? `too many arguments, did you mean --peer-urls=${inv.args[1]}`
+          : 'too many arguments',
       );
     const urls = inv.flags.string('peer-urls');
     if (urls === '') throw badArgsError('member peer urls not provided');
@@ -159,7 +213,8 @@ const add: CommandSpec = {
     const change: MembershipChange = {
       deed: () => `add ${name} at ${urls} as a ${learner ? 'learner' : 'voter'}`,
       spare: (present) => (learner ? computeFaultToleranceChange(present, present) : withNewVoter(present)),
-      advice: ({ stops }) => `.${stops ? ' If it cannot start, it cannot be removed either.' : ''} --learner adds it without a vote`,
+      advice: ({ stops }) =>
+        `.${stops ? ' If it cannot start, it cannot be removed either.' : ''} --learner adds it without a vote`,
       claims: { peerURLs },
       asksIfStops: true,
     };
@@ -181,7 +236,9 @@ const list: CommandSpec = {
   name: 'list',
   args: '',
   summary: 'List the members',
-  about: ['Lists the members of the cluster: id, whether it has started, name, peer URLs, client URLs, whether it is a learner.'],
+  about: [
+    'Lists the members of the cluster: id, whether it has started, name, peer URLs, client URLs, whether it is a learner.',
+  ],
   examples: [
     { command: 'member list -w table', about: 'as a table' },
     { command: 'member list --consistency=s', about: 'as the asked member knows it, even without a majority' },
@@ -212,7 +269,8 @@ async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<s
   try {
     const { members } = await listMembers(inv);
     const learner = await indexOf(members.find((m) => m.ID === id));
-    if (learner.leader === 0n) return 'it has lost the leader: see whether the members reach each other at their peer URLs';
+    if (learner.leader === 0n)
+      return 'it has lost the leader: see whether the members reach each other at their peer URLs';
     const leader = await indexOf(members.find((m) => m.ID === learner.leader));
     return `it has ${learner.index} of the leader's ${leader.index} log entries: try again when it has nearly all`;
   } catch {
@@ -324,14 +382,20 @@ const remove: CommandSpec = {
     { command: 'member remove 8e9e05c52164694d --dry-run', about: 'only says which member that is' },
   ],
   flags: [
-    { name: 'writes-may-stop', type: 'bool', usage: 'go on although the remaining members cannot write', tsetcdOnly: true },
+    {
+      name: 'writes-may-stop',
+      type: 'bool',
+      usage: 'go on although the remaining members cannot write',
+      tsetcdOnly: true,
+    },
     ...confirmationFlags,
   ],
   complete: ['members'],
   async run(inv) {
     const id = memberId(inv);
     const change: MembershipChange = {
-      deed: (members) => `remove member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, from a cluster of ${members.length}`,
+      deed: (members) =>
+        `remove member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, from a cluster of ${members.length}`,
       items: (members) => members.find((m) => m.ID === id)?.peerURLs ?? [],
       spare: (present) =>
         computeFaultToleranceChange(
@@ -374,7 +438,9 @@ const update: CommandSpec = {
       const { members } = await listMembersRejectingProxy(inv);
       checkDryRun(inv, members, { id, peerURLs });
       const before = members.find((m) => m.ID === id)?.peerURLs.join(',') ?? 'none';
-      return { deed: `have the others reach member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, at ${urls} instead of ${before}` };
+      return {
+        deed: `have the others reach member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, at ${urls} instead of ${before}`,
+      };
     };
     if (!(await confirmWithPreview(inv, look))) return;
     const response = await inv.call(Cluster.memberUpdate, { ID: id, peerURLs });

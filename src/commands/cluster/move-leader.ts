@@ -18,7 +18,10 @@ export const moveLeaderCommand: CommandSpec = {
   about: ['Has the leader, which must be among the given endpoints, hand its place to another voter.'],
   examples: [
     { command: 'move-leader 91bc3c398fb3c146', about: 'to the member of this id' },
-    { command: 'move-leader 91bc3c398fb3c146 --endpoints=a:2379,b:2379,c:2379', about: 'finding the leader among three' },
+    {
+      command: 'move-leader 91bc3c398fb3c146 --endpoints=a:2379,b:2379,c:2379',
+      about: 'finding the leader among three',
+    },
   ],
   complete: ['members'],
   async run(inv) {

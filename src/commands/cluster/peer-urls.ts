@@ -7,7 +7,8 @@ function goUrlParseError(text: string): string | undefined {
   if (/[\x00-\x1f\x7f]/.test(text)) return 'net/url: invalid control character in URL';
   const scheme = /^([^/?#]*?):/.exec(text)?.[1];
   if (scheme === '') return 'missing protocol scheme';
-  if (scheme !== undefined && !/^[a-zA-Z][a-zA-Z0-9+.-]*$/.test(scheme)) return 'first path segment in URL cannot contain colon';
+  if (scheme !== undefined && !/^[a-zA-Z][a-zA-Z0-9+.-]*$/.test(scheme))
+    return 'first path segment in URL cannot contain colon';
   const authority = /^[^:]*:\/\/([^/?#]*)/.exec(text)?.[1] ?? '';
   const host = authority.slice(authority.lastIndexOf('@') + 1);
   const escape = /%(?![0-9a-fA-F]{2})..?|%$/.exec(text.replace(/\?.*$/, ''))?.[0];
@@ -34,7 +35,8 @@ export function checkPeerUrls(list: readonly string[]): string[] {
     if (fault !== undefined) throw bad(`parse ${quote(text)}: ${fault}`);
     const match = /^([a-zA-Z][a-zA-Z0-9+.-]*):\/\/([^/?#]*)([^?#]*)/.exec(text);
     const scheme = match?.[1]?.toLowerCase() ?? '';
-    if (!['http', 'https', 'unix', 'unixs'].includes(scheme)) throw bad(`URL scheme must be http, https, unix, or unixs: ${text}`);
+    if (!['http', 'https', 'unix', 'unixs'].includes(scheme))
+      throw bad(`URL scheme must be http, https, unix, or unixs: ${text}`);
     const host = match?.[2] ?? '';
     const path = match?.[3] ?? '';
     if (scheme.startsWith('http')) {

@@ -33,17 +33,25 @@ export function captureConnectionArgs(flags: ParsedFlags): Pick<DoctorConnection
   return {
     flags: own.map((name) => {
       const value = flags.typed(name);
-      return value === 'true' ? `--${name}` : `--${name}=${quoteShellWord(name === 'user' ? value.replace(/:.*/s, '') : value)}`;
+      return value === 'true'
+        ? `--${name}`
+        : `--${name}=${quoteShellWord(name === 'user' ? value.replace(/:.*/s, '') : value)}`;
     }),
     typed: flags.given('endpoints') ? flags.typed('endpoints') : undefined,
   };
 }
 
 /** @param endpoints  where the command must connect; undefined: as `doctor` did */
-export function formatRemedyCommand(program: string, words: string, called: DoctorConnectionArgs, endpoints: readonly string[] | undefined): string {
+export function formatRemedyCommand(
+  program: string,
+  words: string,
+  called: DoctorConnectionArgs,
+  endpoints: readonly string[] | undefined,
+): string {
   const { typed, byVariable, context } = called;
   // The domain would override the endpoints.
-  const flags = endpoints === undefined ? called.flags : called.flags.filter((flag) => !flag.startsWith('--discovery-srv'));
+  const flags =
+    endpoints === undefined ? called.flags : called.flags.filter((flag) => !flag.startsWith('--discovery-srv'));
   const line = [program, words];
   const place = endpoints?.join(',') ?? typed;
   if (endpoints !== undefined && called.byDomain === true) line.unshift('ETCDCTL_DISCOVERY_SRV=');
@@ -54,5 +62,7 @@ export function formatRemedyCommand(program: string, words: string, called: Doct
 }
 
 export function quoteShellWord(text: string): string {
-  return /^[\w.:/,@%+=-]+$/.test(text) ? text : `'${quoteIfUnprintable(argumentToBytes(text)).replaceAll("'", `'\\''`)}'`;
+  return /^[\w.:/,@%+=-]+$/.test(text)
+    ? text
+    : `'${quoteIfUnprintable(argumentToBytes(text)).replaceAll("'", `'\\''`)}'`;
 }

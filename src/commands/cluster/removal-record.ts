@@ -38,7 +38,11 @@ const recordDirectory = (env: NodeJS.ProcessEnv): string | undefined => {
 /** The beginning of a file's name once the replacement is complete. */
 const completedPrefix = 'done-';
 
-function recordPath({ cluster, old }: Omit<MemberRemovalKey, 'urls'>, env: NodeJS.ProcessEnv, mark = ''): string | undefined {
+function recordPath(
+  { cluster, old }: Omit<MemberRemovalKey, 'urls'>,
+  env: NodeJS.ProcessEnv,
+  mark = '',
+): string | undefined {
   const folder = recordDirectory(env);
   return folder === undefined ? undefined : join(folder, `${mark}${cluster}-${encodeURIComponent(old)}`);
 }
@@ -59,24 +63,38 @@ function read(file: string): MemberRemovalRecord | undefined {
   return { urls: head.split('\n'), id, endpoints, given: splitLines(given), clientUrls: splitLines(clientUrls) };
 }
 
-const splitLines = (part: string | undefined): string[] | undefined => (part === undefined || part === '' ? undefined : part.split('\n'));
+const splitLines = (part: string | undefined): string[] | undefined =>
+  part === undefined || part === '' ? undefined : part.split('\n');
 
-function write(file: string | undefined, { urls }: MemberRemovalKey, { id, endpoints, given = [], clientUrls = [] }: Omit<MemberRemovalRecord, 'urls'>): void {
+function write(
+  file: string | undefined,
+  { urls }: MemberRemovalKey,
+  { id, endpoints, given = [], clientUrls = [] }: Omit<MemberRemovalRecord, 'urls'>,
+): void {
   if (file === undefined) return;
   try {
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
-    writeFileSync(file, [urls, [id, ...endpoints], given, clientUrls].map((lines) => lines.join('\n')).join('\n\n'), { mode: 0o600 });
+    writeFileSync(file, [urls, [id, ...endpoints], given, clientUrls].map((lines) => lines.join('\n')).join('\n\n'), {
+      mode: 0o600,
+    });
   } catch {
     // Without the note, an interrupted replacement prints instructions instead of continuing.
   }
 }
 
-export function saveMemberRemovalRecord(removal: MemberRemovalKey, noted: Omit<MemberRemovalRecord, 'urls'>, env: NodeJS.ProcessEnv): void {
+export function saveMemberRemovalRecord(
+  removal: MemberRemovalKey,
+  noted: Omit<MemberRemovalRecord, 'urls'>,
+  env: NodeJS.ProcessEnv,
+): void {
   write(recordPath(removal, env), removal, noted);
 }
 
 /** The note about this old member, even if the new one had other URLs at that time. */
-export function readMemberRemovalRecord(removal: Omit<MemberRemovalKey, 'urls'>, env: NodeJS.ProcessEnv): MemberRemovalRecord | undefined {
+export function readMemberRemovalRecord(
+  removal: Omit<MemberRemovalKey, 'urls'>,
+  env: NodeJS.ProcessEnv,
+): MemberRemovalRecord | undefined {
   const file = recordPath(removal, env);
   return file === undefined ? undefined : read(file);
 }
@@ -96,7 +114,9 @@ export function readRemovalRecordEndpoints(
   const isSame = (noted: MemberRemovalRecord): boolean =>
     noted.urls.join() === urls.join() && (noted.given === undefined || given.every((e) => noted.given?.includes(e)));
   try {
-    const files = readdirSync(folder).filter((name) => name.replace(completedPrefix, '').replace(/^[0-9a-f]+-/, '') === encodeURIComponent(old));
+    const files = readdirSync(folder).filter(
+      (name) => name.replace(completedPrefix, '').replace(/^[0-9a-f]+-/, '') === encodeURIComponent(old),
+    );
     const found = files.flatMap((name) => read(join(folder, name)) ?? []).filter(isSame);
     // With notes of several clusters, it is unclear which one is meant.
     return found.length === 1 ? (found[0]?.endpoints ?? []) : [];
@@ -109,7 +129,11 @@ export function readRemovalRecordEndpoints(
  * Ends the note of a complete replacement.
  * @param now  where the cluster is now, when the given endpoints do not lead there any more
  */
-export function completeMemberRemovalRecord(removal: MemberRemovalKey, env: NodeJS.ProcessEnv, now?: Omit<MemberRemovalRecord, 'urls'>): void {
+export function completeMemberRemovalRecord(
+  removal: MemberRemovalKey,
+  env: NodeJS.ProcessEnv,
+  now?: Omit<MemberRemovalRecord, 'urls'>,
+): void {
   const file = recordPath(removal, env);
   if (file !== undefined) rmSync(file, { force: true });
   if (now !== undefined) write(recordPath(removal, env, completedPrefix), removal, now);

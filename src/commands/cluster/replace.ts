@@ -13,7 +13,14 @@ import { writeStderr, writeStdout } from '../process/output.ts';
 import { createEndpointClient } from './each-endpoint.ts';
 import { isMemberUnreachableError } from './list-members.ts';
 import { completeMemberRemovalRecord, saveMemberRemovalRecord } from './removal-record.ts';
-import { mustRemoveOldMemberFirst, isTransientMembershipError, isUnhealthyClusterError, ReplacementPlanner, toPrintableText, describeStrayMember } from '../../ops/replace-plan.ts';
+import {
+  mustRemoveOldMemberFirst,
+  isTransientMembershipError,
+  isUnhealthyClusterError,
+  ReplacementPlanner,
+  toPrintableText,
+  describeStrayMember,
+} from '../../ops/replace-plan.ts';
 import { promoteLearner } from '../../ops/promote.ts';
 import { peersMissingFromSuccessor, probeMemberPresence } from '../../ops/fault-tolerance-change.ts';
 import { formatMemberStartCommands } from '../text/start-commands.ts';
@@ -39,13 +46,25 @@ export const clusterReplaceCommand: CommandSpec = {
     'Each step looks first at what there is: after an interruption give the same command again.',
   ],
   examples: [
-    { command: 'cluster replace m2 --name=m4 --peer-urls=http://10.0.0.4:2380', about: 'm4 on another machine instead of m2' },
-    { command: 'cluster replace m2 --name=m4 --peer-urls=http://10.0.0.4:2380 --dry-run', about: 'only says in which order' },
+    {
+      command: 'cluster replace m2 --name=m4 --peer-urls=http://10.0.0.4:2380',
+      about: 'm4 on another machine instead of m2',
+    },
+    {
+      command: 'cluster replace m2 --name=m4 --peer-urls=http://10.0.0.4:2380 --dry-run',
+      about: 'only says in which order',
+    },
   ],
   flags: [
     { name: 'name', type: 'string', value: 'NAME', usage: 'name of the new member' },
     { name: 'peer-urls', type: 'string', value: 'URLS', usage: 'peer URLs of the new member, separated by commas' },
-    { name: 'for', type: 'duration', default: '15m', value: 'TIME', usage: 'wait so long for the new member; 0s: not at all' },
+    {
+      name: 'for',
+      type: 'duration',
+      default: '15m',
+      value: 'TIME',
+      usage: 'wait so long for the new member; 0s: not at all',
+    },
     { name: 'fewer-may-fail', type: 'bool', usage: 'go on although fewer members than now may fail afterwards' },
     ...confirmationFlags,
   ],
@@ -112,19 +131,25 @@ class Replacement {
     this.#knowsNobodyElse = others.length === 0;
     const note = this.#planner.removalKey(plan);
     const { given } = this.#planner;
-    const takeNote = (): void => saveMemberRemovalRecord(note, { id: plan.oldId, endpoints: others, given, clientUrls: plan.oldClientUrls }, env);
+    const takeNote = (): void =>
+      saveMemberRemovalRecord(note, { id: plan.oldId, endpoints: others, given, clientUrls: plan.oldClientUrls }, env);
     // The earlier note leads to the stray member, so keep it until that is removed.
     if (old !== undefined && stray === undefined) takeNote();
     if (old !== undefined && mustRemoveOldMemberFirst(was)) {
-      await this.#remove(old, old.name === '' ? formatUnpaddedHexId(old.ID) : `${toPrintableText(old.name)} (${formatUnpaddedHexId(old.ID)})`);
-      if (was?.presence === 'cut-off') writeStderr(`${this.#old} still runs, and may not hear of it: stop it, or clients read old data there\n`);
+      await this.#remove(
+        old,
+        old.name === '' ? formatUnpaddedHexId(old.ID) : `${toPrintableText(old.name)} (${formatUnpaddedHexId(old.ID)})`,
+      );
+      if (was?.presence === 'cut-off')
+        writeStderr(`${this.#old} still runs, and may not hear of it: stop it, or clients read old data there\n`);
     }
     if (stray !== undefined) {
       await this.#remove(stray, describeStrayMember(stray));
       takeNote();
     }
     if (next === undefined && !(await this.#add())) return this.run();
-    if (!(await this.#waitUntilStarted(plan.oldClientUrls, health))) return this.#printNextSteps(old !== undefined && !mustRemoveOldMemberFirst(was));
+    if (!(await this.#waitUntilStarted(plan.oldClientUrls, health)))
+      return this.#printNextSteps(old !== undefined && !mustRemoveOldMemberFirst(was));
     const stays = old === undefined || mustRemoveOldMemberFirst(was) ? undefined : old;
     await this.#promote(stays);
     if (stays !== undefined) {
@@ -229,14 +254,18 @@ class Replacement {
    * would then count against the cluster, and the old member would be missed.
    */
   async #waitForSuccessor(): Promise<void> {
-    await this.#retryUntil(`${this.#name} to run`, Math.max(retryTimeoutMs, this.#inv.flags.duration('for')), async () => {
-      const { members, clusterId } = await this.#planner.look();
-      const next = this.#planner.findSuccessor(members);
-      const present = await probeMemberPresence(this.#inv, members, clusterId);
-      const found = present.find((m) => m.id === next?.ID);
-      this.#nextEndpoint = found?.status === undefined ? undefined : found.endpoint;
-      return canCountOnForQuorum(found);
-    });
+    await this.#retryUntil(
+      `${this.#name} to run`,
+      Math.max(retryTimeoutMs, this.#inv.flags.duration('for')),
+      async () => {
+        const { members, clusterId } = await this.#planner.look();
+        const next = this.#planner.findSuccessor(members);
+        const present = await probeMemberPresence(this.#inv, members, clusterId);
+        const found = present.find((m) => m.id === next?.ID);
+        this.#nextEndpoint = found?.status === undefined ? undefined : found.endpoint;
+        return canCountOnForQuorum(found);
+      },
+    );
   }
 
   /**
@@ -268,11 +297,15 @@ class Replacement {
   async #promote(old: Member | undefined): Promise<void> {
     await this.#waitForSuccessor();
     if (old !== undefined) await this.#waitForSuccessorPeers(old);
-    await this.#retryUntil(`${this.#name} to catch up`, Math.max(retryTimeoutMs, this.#inv.flags.duration('for')), async () => {
-      const next = this.#planner.findSuccessor((await this.#planner.look()).members);
-      if (next?.isLearner === true) await promoteLearner(this.#inv, next.ID);
-      return next !== undefined;
-    });
+    await this.#retryUntil(
+      `${this.#name} to catch up`,
+      Math.max(retryTimeoutMs, this.#inv.flags.duration('for')),
+      async () => {
+        const next = this.#planner.findSuccessor((await this.#planner.look()).members);
+        if (next?.isLearner === true) await promoteLearner(this.#inv, next.ID);
+        return next !== undefined;
+      },
+    );
   }
 
   /**
@@ -293,7 +326,11 @@ class Replacement {
     try {
       const { leader } = await client.call(Maintenance.status, {}, { timeoutMs: probeMs });
       if (leader === old.ID)
-        await client.call(Maintenance.moveLeader, { targetID: to?.ID ?? 0n }, { timeoutMs: this.#inv.commandTimeoutMs });
+        await client.call(
+          Maintenance.moveLeader,
+          { targetID: to?.ID ?? 0n },
+          { timeoutMs: this.#inv.commandTimeoutMs },
+        );
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
       // The others elect a new leader.

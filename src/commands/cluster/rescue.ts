@@ -48,7 +48,8 @@ export const rescueCommand: CommandSpec = {
     {
       name: 'end-other-members',
       type: 'bool',
-      usage: 'go on although other members may run: those that do end for good, and writes that they alone have are lost',
+      usage:
+        'go on although other members may run: those that do end for good, and writes that they alone have are lost',
     },
     { name: 'timeout', type: 'duration', default: '5s', usage: 'wait so long for a data directory that is in use' },
     {
@@ -63,7 +64,8 @@ export const rescueCommand: CommandSpec = {
   async run(inv) {
     const { flags, args } = inv;
     if (args.length === 0) throw badArgsError('cluster rescue needs the data directories of the members that are left');
-    if (args.includes('')) throw badArgsError('cluster rescue: the path of a data directory is empty text; is a variable not set?');
+    if (args.includes(''))
+      throw badArgsError('cluster rescue: the path of a data directory is empty text; is a variable not set?');
     const walDir = flags.string('wal-dir');
     if (walDir !== '' && args.length > 1) throw badArgsError('--wal-dir is for one data directory');
     const { format } = await inv.printer();
@@ -82,7 +84,10 @@ export const rescueCommand: CommandSpec = {
     if (flags.bool('dry-run')) return 0;
     if (!flags.bool('yes')) {
       if (process.stdin.isTTY !== true || process.stderr.isTTY !== true)
-        throw new CommandError(ExitCode.Error, 'nothing was done, and nobody is there to ask: --yes says that it is meant');
+        throw new CommandError(
+          ExitCode.Error,
+          'nothing was done, and nobody is there to ask: --yes says that it is meant',
+        );
       if (!(await promptYesNo(`Go on with ${nameOf(newest, newest.memberId)} alone?`))) return 0;
       await checkAgain(inv, walDir, left.found, doubts);
     }
@@ -130,7 +135,10 @@ function readSurvivors(inv: CommandInvocation, walDir: string): Promise<Survivin
     found.sort(offline.compareByNewestLog);
     for (const s of found) beyond.set(s, offline.countDivergentEntries(found[0] ?? s, s));
     const [newest] = found;
-    const room = newest === undefined || isRescued(newest) ? undefined : await offline.measureRescueCopySpace(tool, { dataDir: newest.dataDir, walDir });
+    const room =
+      newest === undefined || isRescued(newest)
+        ? undefined
+        : await offline.measureRescueCopySpace(tool, { dataDir: newest.dataDir, walDir });
     return { found, beyond, room };
   };
   // A lock file may have to be created in any of them.
@@ -142,7 +150,12 @@ function readSurvivors(inv: CommandInvocation, walDir: string): Promise<Survivin
  * service manager may have started this one.
  * @throws CommandError if the question no longer fits the situation
  */
-async function checkAgain(inv: CommandInvocation, walDir: string, before: readonly SurvivingMember[], known: readonly PossiblyLiveMember[]): Promise<void> {
+async function checkAgain(
+  inv: CommandInvocation,
+  walDir: string,
+  before: readonly SurvivingMember[],
+  known: readonly PossiblyLiveMember[],
+): Promise<void> {
   const { found } = await readSurvivors(inv, walDir);
   const changed = found.find((s) => {
     const then = before.find((b) => b.dataDir === s.dataDir);
@@ -180,9 +193,12 @@ function checkSameCluster(found: readonly SurvivingMember[]): void {
   const [first] = found;
   for (const [i, s] of found.entries()) {
     if (s.clusterId !== first?.clusterId)
-      throw badArgsError(`${s.dataDir} is of cluster ${formatUnpaddedHexId(s.clusterId)}, and ${first?.dataDir} of ${formatUnpaddedHexId(first?.clusterId ?? 0n)}`);
+      throw badArgsError(
+        `${s.dataDir} is of cluster ${formatUnpaddedHexId(s.clusterId)}, and ${first?.dataDir} of ${formatUnpaddedHexId(first?.clusterId ?? 0n)}`,
+      );
     const twin = found.slice(0, i).find((o) => o.memberId === s.memberId);
-    if (twin !== undefined) throw badArgsError(`${s.dataDir} and ${twin.dataDir} are of the same member: give the newer copy alone`);
+    if (twin !== undefined)
+      throw badArgsError(`${s.dataDir} and ${twin.dataDir} are of the same member: give the newer copy alone`);
   }
   const removed = found.find((s) => s.removed.has(s.memberId));
   if (removed !== undefined)
@@ -218,7 +234,11 @@ interface PossiblyLiveMember {
  * @returns members whose state is unknown
  * @throws CommandError for members that run
  */
-async function refuseLiveCluster(inv: CommandInvocation, newest: SurvivingMember, found: readonly SurvivingMember[]): Promise<readonly PossiblyLiveMember[]> {
+async function refuseLiveCluster(
+  inv: CommandInvocation,
+  newest: SurvivingMember,
+  found: readonly SurvivingMember[],
+): Promise<readonly PossiblyLiveMember[]> {
   const options = await clientOptionsFromFlags(inv.flags);
   // The default endpoint is this machine's own member, which is stopped.
   const isNamed = inv.flags.given('endpoints') || inv.flags.given('discovery-srv');
@@ -250,7 +270,10 @@ async function refuseLiveCluster(inv: CommandInvocation, newest: SurvivingMember
       serving.endpoint === undefined
         ? `${serving.who} takes part in the cluster, say its peers`
         : `the cluster has a leader, says ${serving.who} at ${serving.endpoint}`;
-    const servingIds = [...(now ?? []).map((m) => m.ID), ...answers.filter(isServing).flatMap((m) => m.status?.header?.memberId ?? [])];
+    const servingIds = [
+      ...(now ?? []).map((m) => m.ID),
+      ...answers.filter(isServing).flatMap((m) => m.status?.header?.memberId ?? []),
+    ];
     const hasLeft = (s: SurvivingMember): boolean => isRescued(s) || servingIds.some((id) => s.removed.has(id));
     // A member that went on alone has committed entries of its own, so its index proves nothing.
     const isComparable = isRescued(newest) || !hasLeft(newest);
@@ -264,7 +287,11 @@ async function refuseLiveCluster(inv: CommandInvocation, newest: SurvivingMember
       );
     const isOut = now !== undefined && !now.some((m) => isHere(m.ID));
     const alone = found.find(hasLeft);
-    if (alone !== undefined) throw new CommandError(ExitCode.Error, `${at}: nothing is to be rescued. ${rejoinInstructions(inv, alone, isOut)}`);
+    if (alone !== undefined)
+      throw new CommandError(
+        ExitCode.Error,
+        `${at}: nothing is to be rescued. ${rejoinInstructions(inv, alone, isOut)}`,
+      );
     throw new CommandError(
       ExitCode.Error,
       `${at}: nothing is to be rescued. ${
@@ -286,7 +313,8 @@ async function refuseLiveCluster(inv: CommandInvocation, newest: SurvivingMember
   // The other members may have new addresses since this one stopped.
   if (newest.members.some((m) => !isHere(m.id))) {
     const url = await listenForPeerConnection(newest.members.filter((m) => isHere(m.id)).flatMap((m) => m.peerUrls));
-    if (url !== undefined) doubts.push({ who: 'another member', why: `somebody connects to ${url}, where only members look for this one` });
+    if (url !== undefined)
+      doubts.push({ who: 'another member', why: `somebody connects to ${url}, where only members look for this one` });
   }
   return doubts.map(({ who, why }) => ({
     who,
@@ -302,7 +330,9 @@ function rejoinInstructions({ flags }: CommandInvocation, alone: SurvivingMember
   const { dataDir, rescuedFrom: copy } = alone;
   const name = nameOf(alone, alone.memberId);
   const danger = `Do not start ${name} with ${dataDir}: it was forced to go on alone, and could end the members that serve.`;
-  const back = isOut ? `let ${name} join with an empty data directory: tsetcd server --join` : `replace ${name}: tsetcd cluster replace`;
+  const back = isOut
+    ? `let ${name} join with an empty data directory: tsetcd server --join`
+    : `replace ${name}: tsetcd cluster replace`;
   if (copy === undefined || isOut)
     return (
       `${danger} Each side may have writes that the other lacks. ` +
@@ -312,7 +342,10 @@ function rejoinInstructions({ flags }: CommandInvocation, alone: SurvivingMember
 }
 
 /** The members of the cluster now; undefined when none tells, as through a gRPC proxy, which lists itself. */
-async function fetchCurrentMembers(inv: CommandInvocation, serving: readonly Pick<MemberPresence, 'endpoint'>[]): Promise<readonly Member[] | undefined> {
+async function fetchCurrentMembers(
+  inv: CommandInvocation,
+  serving: readonly Pick<MemberPresence, 'endpoint'>[],
+): Promise<readonly Member[] | undefined> {
   const endpoints = [...new Set(serving.flatMap(({ endpoint }) => endpoint ?? []))];
   if (endpoints.length === 0) return undefined;
   try {
@@ -347,12 +380,18 @@ async function isLeaderBehind(
   const leader = answers.find(({ status }) => status !== undefined && status.leader === status.header?.memberId);
   if (leader?.endpoint === undefined || (leader.status?.raftIndex ?? 0) >= newest.commit) return false;
   await new Promise((resolve) => setTimeout(resolve, newLeaderMs));
-  const again = await queryEndpoint(inv, leader.endpoint, (client) => client.call(Maintenance.status, {}, { timeoutMs: probeMs }));
+  const again = await queryEndpoint(inv, leader.endpoint, (client) =>
+    client.call(Maintenance.status, {}, { timeoutMs: probeMs }),
+  );
   return again !== undefined && again.leader === again.header?.memberId && again.raftIndex < newest.commit;
 }
 
 /** Asks one member; undefined when it does not answer. */
-async function queryEndpoint<T>(inv: CommandInvocation, endpoint: string, ask: (client: Client) => Promise<T>): Promise<T | undefined> {
+async function queryEndpoint<T>(
+  inv: CommandInvocation,
+  endpoint: string,
+  ask: (client: Client) => Promise<T>,
+): Promise<T | undefined> {
   const client = new Client({ ...(await clientOptionsFromFlags(inv.flags)), endpoints: [endpoint] });
   try {
     return await ask(client);
@@ -377,7 +416,11 @@ function confirmAbandonedMembers(inv: CommandInvocation, doubts: readonly Possib
 
 const entriesText = (n: number): string => (n === 1 ? '1 entry' : `${n} entries`);
 
-function formatRescueReport({ found, beyond, room }: SurvivingData, newest: SurvivingMember, doubts: readonly PossiblyLiveMember[]): string {
+function formatRescueReport(
+  { found, beyond, room }: SurvivingData,
+  newest: SurvivingMember,
+  doubts: readonly PossiblyLiveMember[],
+): string {
   const name = (id: bigint): string => nameOf(newest, id);
   const isHere = (m: { readonly id: bigint }): boolean => found.some((s) => s.memberId === m.id);
   const namesOf = (members: SurvivingMember['members']): string =>
@@ -402,7 +445,10 @@ function formatRescueReport({ found, beyond, room }: SurvivingData, newest: Surv
   if (silent !== '') lines.push(`  ${silent}: no data directory given, and no answer`);
   for (const { who, why } of doubts) lines.push(`  ${who}: may run; ${why}`);
   if (here.length > voters.length / 2 && voters.length > 1)
-    lines.push('', `${namesOf(here)} are a majority: started with their data at their old addresses they serve, and nothing is lost.`);
+    lines.push(
+      '',
+      `${namesOf(here)} are a majority: started with their data at their old addresses they serve, and nothing is lost.`,
+    );
   lines.push('', `Going on with ${name(newest.memberId)} alone:`);
   const open = newest.lastIndex - newest.commit;
   lines.push(

@@ -9,7 +9,8 @@ import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { downloadVerifiedSnapshot } from '../../ops/snapshot-stream.ts';
 
-const interruptedError = (text: string, cause?: unknown): CommandError => new CommandError(ExitCode.Interrupted, text, { cause });
+const interruptedError = (text: string, cause?: unknown): CommandError =>
+  new CommandError(ExitCode.Interrupted, text, { cause });
 
 /**
  * Downloads to `FILE.part`, verifies and syncs it, then renames it, so that a file with the final
@@ -18,10 +19,13 @@ const interruptedError = (text: string, cause?: unknown): CommandError => new Co
 async function saveSnapshot(inv: CommandInvocation, file: string): Promise<string> {
   inv.readEnvironment();
   const endpoints = inv.flags.strings('endpoints');
-  if (endpoints.length !== 1) throw interruptedError(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
+  if (endpoints.length !== 1)
+    throw interruptedError(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
   const client = await inv.client().catch((error: unknown) => {
     // In etcdctl, the login is part of the download, so a refused login has the same exit code.
-    throw error instanceof CommandError && error.cause instanceof RpcError ? interruptedError(error.message, error.cause) : error;
+    throw error instanceof CommandError && error.cause instanceof RpcError
+      ? interruptedError(error.message, error.cause)
+      : error;
   });
   let part: AtomicFileWriter;
   try {
@@ -44,7 +48,10 @@ async function saveSnapshot(inv: CommandInvocation, file: string): Promise<strin
     // A complete file that only cannot get this name is kept, as etcdctl does.
     if ((error as NodeJS.ErrnoException).syscall !== 'rename') part.abandon();
     // Go refuses to rename a file to an existing directory, with this message.
-    let reason = (error as NodeJS.ErrnoException).code === 'EISDIR' ? `rename ${part.path} ${file}: file exists` : formatIoError(error);
+    let reason =
+      (error as NodeJS.ErrnoException).code === 'EISDIR'
+        ? `rename ${part.path} ${file}: file exists`
+        : formatIoError(error);
     if (error instanceof ConcurrentFileWriteError) reason = 'another process is writing it too';
     throw interruptedError(`could not rename ${part.path} to ${file} (${reason})`);
   }
@@ -92,5 +99,9 @@ export const snapshotCommand: CommandSpec = {
   group: 'Cluster maintenance commands',
   summary: 'Save the database of a member',
   about: ['A snapshot is the database of one member as a file: a backup, and the start of a new cluster.'],
-  commands: [movedToUtilCommand('restore', 'Make a data directory from a snapshot file'), save, movedToUtilCommand('status', 'Show what is in a snapshot file')],
+  commands: [
+    movedToUtilCommand('restore', 'Make a data directory from a snapshot file'),
+    save,
+    movedToUtilCommand('status', 'Show what is in a snapshot file'),
+  ],
 };

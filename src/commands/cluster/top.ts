@@ -26,14 +26,21 @@ export const topCommand: CommandSpec = {
   flags: [
     { name: 'interval', type: 'duration', default: '2s', usage: 'pause between two readings, no less than 500ms' },
     { name: 'once', type: 'bool', usage: 'print one interval and end, on a terminal too' },
-    { name: 'prefix', type: 'string', value: 'PREFIX', usage: 'changes of keys below this prefix only', complete: 'keys' },
+    {
+      name: 'prefix',
+      type: 'string',
+      value: 'PREFIX',
+      usage: 'changes of keys below this prefix only',
+      complete: 'keys',
+    },
   ],
   async run(inv: CommandInvocation) {
     if (inv.args.length > 0) throw badArgsError('top command accepts no arguments');
     const intervalMs = inv.flags.duration('interval');
     if (intervalMs < intervalMsMin) throw badArgsError(`--interval is at least ${intervalMsMin}ms`);
     const { format } = await inv.printer();
-    if (format !== 'simple' && format !== 'json') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+    if (format !== 'simple' && format !== 'json')
+      throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const { runTop } = await import('./top/run.ts');
     return runTop(inv, { intervalMs, json: format === 'json' });
   },

@@ -12,10 +12,19 @@ const lossReasonTimeoutMs = 1000;
  * @param what  precedes the error's text
  * @throws CommandError when it is lost before
  */
-export async function holdLockUntilStopped(stop: AbortSignal, session: Session, lost: AbortSignal, what = ''): Promise<void> {
+export async function holdLockUntilStopped(
+  stop: AbortSignal,
+  session: Session,
+  lost: AbortSignal,
+  what = '',
+): Promise<void> {
   await Promise.race([waitForAbort(stop), waitForAbort(lost)]);
   if (stop.aborted) return;
-  const isOver = async (): Promise<boolean> => (await session.client.leaseTimeToLive(session.lease, { timeoutMs: lossReasonTimeoutMs })).TTL <= 0;
+  const isOver = async (): Promise<boolean> =>
+    (await session.client.leaseTimeToLive(session.lease, { timeoutMs: lossReasonTimeoutMs })).TTL <= 0;
   const expired = session.lost.aborted || (await isOver().catch(() => true));
-  throw new CommandError(ExitCode.Error, `${what}${expired ? 'session expired' : 'somebody deleted the key, and another may hold it now'}`);
+  throw new CommandError(
+    ExitCode.Error,
+    `${what}${expired ? 'session expired' : 'somebody deleted the key, and another may hold it now'}`,
+  );
 }

@@ -34,7 +34,8 @@ async function acquireLock({ flags }: CommandInvocation, mutex: Mutex, stop: Abo
 /** Prints a message if the lock is lost. Call the returned function to stop that. */
 function reportWhenLost(mutex: Mutex, name: string): () => void {
   const { lost } = mutex;
-  const tell = (): void => writeStderr(`the lock ${quote(name)} was lost while the command runs: another may have it now\n`);
+  const tell = (): void =>
+    writeStderr(`the lock ${quote(name)} was lost while the command runs: another may have it now\n`);
   lost.addEventListener('abort', tell, { once: true });
   if (lost.aborted) tell();
   return () => lost.removeEventListener('abort', tell);
@@ -56,7 +57,13 @@ export const lockCommand: CommandSpec = {
     { command: 'lock backup', about: 'until interrupted' },
   ],
   flags: [
-    { name: 'timeout', type: 'duration', value: 'TIME', usage: 'wait for the lock at most this long, such as 30s', tsetcdOnly: true },
+    {
+      name: 'timeout',
+      type: 'duration',
+      value: 'TIME',
+      usage: 'wait for the lock at most this long, such as 30s',
+      tsetcdOnly: true,
+    },
     { name: 'try', type: 'bool', usage: 'do not wait: give up when somebody has the lock', tsetcdOnly: true },
     {
       name: 'ttl',
@@ -83,7 +90,11 @@ export const lockCommand: CommandSpec = {
         throw error;
       }
       if (words.length > 0) {
-        const env = { ...inv.program.env, ETCD_LOCK_KEY: bytesToArgument(mutex.key), ETCD_LOCK_REV: String(mutex.revision) };
+        const env = {
+          ...inv.program.env,
+          ETCD_LOCK_KEY: bytesToArgument(mutex.key),
+          ETCD_LOCK_REV: String(mutex.revision),
+        };
         running = true;
         const end = inv.isTsetcd ? reportWhenLost(mutex, name) : undefined;
         const failure = await runChildCommand(words, env);

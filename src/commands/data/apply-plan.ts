@@ -15,10 +15,17 @@ import { KeyChangePlan } from './key-change-plan.ts';
 /** Maximum number of keys that `--dry-run` names, since there the names are the purpose. */
 const dryRunKeysMax = 10_000;
 
-const actionVerbs: Readonly<Record<PlannedChange['sign'], string>> = { '+': 'create', '-': 'delete', '~': 'change', '>': 'move' };
+const actionVerbs: Readonly<Record<PlannedChange['sign'], string>> = {
+  '+': 'create',
+  '-': 'delete',
+  '~': 'change',
+  '>': 'move',
+};
 
 function countsText(changes: Readonly<Partial<Record<string, number>>>): string {
-  const parts = Object.entries(actionVerbs).flatMap(([sign, deed]) => (changes[sign] === undefined ? [] : [`${deed} ${changes[sign]}`]));
+  const parts = Object.entries(actionVerbs).flatMap(([sign, deed]) =>
+    changes[sign] === undefined ? [] : [`${deed} ${changes[sign]}`],
+  );
   return parts.length === 0 ? 'change nothing' : parts.join(', ');
 }
 
@@ -64,7 +71,11 @@ export class ConflictingKeys {
  * @throws CommandError when keys prevent the plan, and nothing was written; or when somebody else
  * changed some of its keys meanwhile, which were skipped
  */
-export async function confirmAndApplyPlan(inv: CommandInvocation, changes: AsyncIterable<PlannedChange | KeyConflict>, weight: ConfirmationLevel = 'usual'): Promise<void> {
+export async function confirmAndApplyPlan(
+  inv: CommandInvocation,
+  changes: AsyncIterable<PlannedChange | KeyConflict>,
+  weight: ConfirmationLevel = 'usual',
+): Promise<void> {
   const plan = new KeyChangePlan();
   const items: string[] = [];
   const itemsMax = inv.flags.bool('dry-run') ? dryRunKeysMax : listedKeysMax;
@@ -94,7 +105,8 @@ export async function confirmAndApplyPlan(inv: CommandInvocation, changes: Async
     try {
       for (const batch of plan.batches()) await writes.write(batch);
     } catch (error) {
-      if (Object.keys(writes.done).length > 0) writeStdout(`${doneText(writes.done)}, of ${pluralizeCount(total, 'key')}\n`);
+      if (Object.keys(writes.done).length > 0)
+        writeStdout(`${doneText(writes.done)}, of ${pluralizeCount(total, 'key')}\n`);
       throw error;
     }
     writeStdout(`${doneText(writes.done)}\n`);

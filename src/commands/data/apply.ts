@@ -48,7 +48,11 @@ function listInputFiles(name: string, wanted = fileExtensions, depth = 0): strin
       // Other hidden files belong to editors and version control.
       if (entry.name.startsWith('.') && !/^\.env(\.|$)/.test(entry.name)) return [];
       const path = join(name, entry.name);
-      return statSync(path).isDirectory() ? listInputFiles(path, wanted, depth + 1) : wanted.test(entry.name) ? [path] : [];
+      return statSync(path).isDirectory()
+        ? listInputFiles(path, wanted, depth + 1)
+        : wanted.test(entry.name)
+          ? [path]
+          : [];
     });
   } catch (error) {
     if (error instanceof CommandError) throw error;
@@ -74,7 +78,8 @@ async function readDesiredKeyValues(names: readonly string[]): Promise<DesiredKe
             `${place}: ${quoteIfUnprintable(entry.key)} has a lease, and goes with it: \`import\` takes such keys`,
           );
         bytes += entry.key.length + entry.value.length;
-        if (bytes > bytesMax) throw new CommandError(ExitCode.InvalidInput, `${place}: more than ${bytesMax} bytes in all: use \`import\``);
+        if (bytes > bytesMax)
+          throw new CommandError(ExitCode.InvalidInput, `${place}: more than ${bytesMax} bytes in all: use \`import\``);
         all.push({ key: entry.key, value: entry.value, place });
       }
     } finally {
@@ -85,7 +90,10 @@ async function readDesiredKeyValues(names: readonly string[]): Promise<DesiredKe
   for (const [i, { key, place }] of all.entries()) {
     const before = all[i - 1];
     if (before !== undefined && equalBytes(before.key, key))
-      throw new CommandError(ExitCode.InvalidInput, `${place}: ${quoteIfUnprintable(key)} stands in ${before.place} already`);
+      throw new CommandError(
+        ExitCode.InvalidInput,
+        `${place}: ${quoteIfUnprintable(key)} stands in ${before.place} already`,
+      );
   }
   return all;
 }
@@ -113,10 +121,14 @@ async function refusePruningSkippedFiles(
 }
 
 /** The first key of a file that passes a test. Only what comes before an error in the file counts. */
-async function findKey(name: string, test: (key: Uint8Array) => boolean): Promise<Omit<DesiredKeyValue, 'value'> | undefined> {
+async function findKey(
+  name: string,
+  test: (key: Uint8Array) => boolean,
+): Promise<Omit<DesiredKeyValue, 'value'> | undefined> {
   const file = await openKeyValueFile(name).catch(() => undefined);
   try {
-    for await (const { entry, line } of file?.read() ?? []) if (test(entry.key)) return { key: entry.key, place: `${name}:${line}` };
+    for await (const { entry, line } of file?.read() ?? [])
+      if (test(entry.key)) return { key: entry.key, place: `${name}:${line}` };
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
   } finally {
@@ -125,7 +137,10 @@ async function findKey(name: string, test: (key: Uint8Array) => boolean): Promis
   return undefined;
 }
 
-async function* planWrites(inv: CommandInvocation, wanted: readonly DesiredKeyValue[]): AsyncGenerator<PlannedChange, void> {
+async function* planWrites(
+  inv: CommandInvocation,
+  wanted: readonly DesiredKeyValue[],
+): AsyncGenerator<PlannedChange, void> {
   const lookUps = new BatchedKeyReader(inv);
   for (let at = 0; at < wanted.length; at += lookupBatchKeys) {
     const some = wanted.slice(at, at + lookupBatchKeys);
@@ -146,7 +161,11 @@ async function* planWrites(inv: CommandInvocation, wanted: readonly DesiredKeyVa
 }
 
 /** Plans to delete the keys below a prefix that are in no file. */
-async function* planDeletes(inv: CommandInvocation, wanted: readonly DesiredKeyValue[], prefix: Uint8Array): AsyncGenerator<PlannedChange, void> {
+async function* planDeletes(
+  inv: CommandInvocation,
+  wanted: readonly DesiredKeyValue[],
+  prefix: Uint8Array,
+): AsyncGenerator<PlannedChange, void> {
   const kept = new Set(wanted.map(({ key }) => asBuffer(key).toString('latin1')));
   const client = await inv.client();
   const request = { ...prefixRange(prefix), keysOnly: true };
@@ -162,7 +181,11 @@ async function* planDeletes(inv: CommandInvocation, wanted: readonly DesiredKeyV
         };
 }
 
-async function* planChanges(inv: CommandInvocation, wanted: readonly DesiredKeyValue[], pruned: Uint8Array | undefined): AsyncGenerator<PlannedChange, void> {
+async function* planChanges(
+  inv: CommandInvocation,
+  wanted: readonly DesiredKeyValue[],
+  pruned: Uint8Array | undefined,
+): AsyncGenerator<PlannedChange, void> {
   yield* planWrites(inv, wanted);
   if (pruned !== undefined) yield* planDeletes(inv, wanted, pruned);
 }
@@ -191,7 +214,13 @@ export const applyCommand: CommandSpec = {
       usage: 'files or folders to read; - for standard input',
       complete: 'files',
     },
-    { name: 'prune', type: 'string', value: 'PREFIX', usage: 'delete the keys with this prefix that stand in no file', complete: 'keys' },
+    {
+      name: 'prune',
+      type: 'string',
+      value: 'PREFIX',
+      usage: 'delete the keys with this prefix that stand in no file',
+      complete: 'keys',
+    },
   ],
   required: ['filename'],
   async run(inv) {
@@ -199,12 +228,15 @@ export const applyCommand: CommandSpec = {
     if (inv.args.length > 0) throw badArgsError('apply command accepts no arguments: name files with -f');
     const given = flags.strings('filename');
     const names = given.flatMap((name) => listInputFiles(name));
-    if (names.length === 0) throw new CommandError(ExitCode.InvalidInput, 'there are no .yaml, .json, .jsonl or .env files');
+    if (names.length === 0)
+      throw new CommandError(ExitCode.InvalidInput, 'there are no .yaml, .json, .jsonl or .env files');
     const wanted = await readDesiredKeyValues(names);
     const prefix = flags.given('prune') ? argumentToBytes(flags.string('prune')) : undefined;
     // With a wrong folder, --prune would delete everything below the prefix.
     if (prefix !== undefined && !wanted.some(({ key }) => hasPrefix(key, prefix)))
-      throw badArgsError(`no key of the files begins with ${quoteIfUnprintable(prefix)}: --prune would delete all that do; \`del --prefix\` does that`);
+      throw badArgsError(
+        `no key of the files begins with ${quoteIfUnprintable(prefix)}: --prune would delete all that do; \`del --prefix\` does that`,
+      );
     if (prefix !== undefined) await refusePruningSkippedFiles(given, names, wanted, prefix);
     await confirmAndApplyPlan(inv, planChanges(inv, wanted, prefix), prefix === undefined ? 'usual' : 'large');
   },

@@ -9,14 +9,19 @@ import { confirmAndApplyPlan } from './apply-plan.ts';
 
 async function run(inv: CommandInvocation, name: string, move: boolean): Promise<void> {
   const [from = '', to = ''] = inv.args;
-  if (inv.args.length !== 2 || from === '' || to === '') throw badArgsError(`${name} command needs two prefixes or, with --one, two keys`);
+  if (inv.args.length !== 2 || from === '' || to === '')
+    throw badArgsError(`${name} command needs two prefixes or, with --one, two keys`);
   const one = inv.flags.bool('one');
   if (one && from === to) throw badArgsError('both keys are the same');
-  if (!one && (to.startsWith(from) || from.startsWith(to))) throw badArgsError('neither prefix may begin with the other');
+  if (!one && (to.startsWith(from) || from.startsWith(to)))
+    throw badArgsError('neither prefix may begin with the other');
   const client = await inv.client();
   const side = (text: string): DiffSide => ({ client, prefix: argumentToBytes(text), revision: 0, one });
   const options = { move, overwrite: inv.flags.bool('overwrite') };
-  await confirmAndApplyPlan(inv, planCopyOrMove(readDiffSideKeyValues(inv, side(from)), readDiffSideKeyValues(inv, side(to)), options));
+  await confirmAndApplyPlan(
+    inv,
+    planCopyOrMove(readDiffSideKeyValues(inv, side(from)), readDiffSideKeyValues(inv, side(to)), options),
+  );
 }
 
 const flags = [

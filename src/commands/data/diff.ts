@@ -27,12 +27,16 @@ export interface DiffSide {
   readonly one?: boolean;
 }
 
-export const readDiffSideKeyValues = (inv: CommandInvocation, side: DiffSide): SortedKeyValues => ({ prefix: side.prefix, pairs: scanKeyValues(inv, side) });
+export const readDiffSideKeyValues = (inv: CommandInvocation, side: DiffSide): SortedKeyValues => ({
+  prefix: side.prefix,
+  pairs: scanKeyValues(inv, side),
+});
 
 async function* scanKeyValues(inv: CommandInvocation, side: DiffSide): AsyncGenerator<KeyValue, undefined> {
   const range = side.one === true ? { key: side.prefix } : prefixRange(side.prefix);
   const request = { ...range, revision: side.revision };
-  for await (const { kvs } of readRangeInParts({ client: side.client, timeoutMs: inv.commandTimeoutMs }, request)) yield* kvs;
+  for await (const { kvs } of readRangeInParts({ client: side.client, timeoutMs: inv.commandTimeoutMs }, request))
+    yield* kvs;
   return undefined;
 }
 
@@ -58,7 +62,8 @@ function formatDifference(d: KeyValueDiff, keysOnly: boolean, byLine: LineDiffer
   if (keysOnly) return head;
   const lines = byLine?.(d);
   if (lines !== undefined) return head + lines.map((line) => `    ${line}\n`).join('');
-  const value = (sign: string, kv: KeyValue | undefined): string => (kv === undefined ? '' : `    ${sign} ${quoteIfUnprintable(kv.value)}\n`);
+  const value = (sign: string, kv: KeyValue | undefined): string =>
+    kv === undefined ? '' : `    ${sign} ${quoteIfUnprintable(kv.value)}\n`;
   return head + value('-', d.old) + value('+', d.new);
 }
 
@@ -83,7 +88,11 @@ function sameContent({ old, new: other }: KeyValueDiff, show: Show): boolean {
   if (old === undefined || other === undefined) return false;
   const [a, b] = [show(old.value), show(other.value)];
   return (
-    a !== undefined && b !== undefined && a.form === b.form && ['json', 'yaml', 'msgpack', 'text'].includes(a.form) && a.json() === b.json()
+    a !== undefined &&
+    b !== undefined &&
+    a.form === b.form &&
+    ['json', 'yaml', 'msgpack', 'text'].includes(a.form) &&
+    a.json() === b.json()
   );
 }
 
@@ -102,7 +111,9 @@ async function parseDiffSides(inv: CommandInvocation): Promise<readonly [DiffSid
   const [prefix = '', otherPrefix = prefix] = args;
   const endpoints = flags.strings('other-endpoints');
   if (args.length < 2 && !flags.given('rev') && !flags.given('other-rev') && endpoints.length === 0)
-    throw badArgsError('nothing to compare with: give another prefix, a revision (--rev, --other-rev), or --other-endpoints');
+    throw badArgsError(
+      'nothing to compare with: give another prefix, a revision (--rev, --other-rev), or --other-endpoints',
+    );
   const client = await inv.client();
   const other = endpoints.length === 0 ? client : new Client({ ...(await clientOptionsFromFlags(flags)), endpoints });
   const revision = (name: string): number => {
@@ -131,7 +142,10 @@ export const diffCommand: CommandSpec = {
   examples: [
     { command: 'diff config/ staging/', about: 'two prefixes' },
     { command: 'diff config/ --rev=1000', about: 'what changed below config/ since revision 1000' },
-    { command: 'diff --other-endpoints=10.0.0.9:2379 --keys-only', about: 'names of the keys that differ from those of another cluster' },
+    {
+      command: 'diff --other-endpoints=10.0.0.9:2379 --keys-only',
+      about: 'names of the keys that differ from those of another cluster',
+    },
   ],
   flags: [
     { name: 'keys-only', type: 'bool', usage: 'keys without their values' },
@@ -176,7 +190,8 @@ export const diffCommand: CommandSpec = {
     }
     const differ = counts.added + counts.removed + counts.changed;
     if (differ === 0) return 0;
-    if (process.stderr.isTTY === true) writeStderr(`${counts.added} added, ${counts.removed} removed, ${counts.changed} changed\n`);
+    if (process.stderr.isTTY === true)
+      writeStderr(`${counts.added} added, ${counts.removed} removed, ${counts.changed} changed\n`);
     return ExitCode.Error;
   },
 };

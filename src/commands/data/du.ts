@@ -58,11 +58,14 @@ async function countVersions(
   for (let compacted = 0; ;) {
     // If everything is compacted, there are no changes to read, and none would ever be reported.
     const since =
-      compacted >= to ? undefined : await forEachHistoryEvent(client, range, { from: compacted + 1, to, timeoutMs }, ({ kv }) => count(kv));
+      compacted >= to
+        ? undefined
+        : await forEachHistoryEvent(client, range, { from: compacted + 1, to, timeoutMs }, ({ kv }) => count(kv));
     if (since === undefined) {
       if (compacted === 0) return;
       try {
-        for await (const { kvs } of readRangeInParts({ client, timeoutMs }, { ...range, revision: compacted })) kvs.forEach(count);
+        for await (const { kvs } of readRangeInParts({ client, timeoutMs }, { ...range, revision: compacted }))
+          kvs.forEach(count);
         return;
       } catch (error) {
         if (!(error instanceof EtcdError) || error.reason !== 'compacted' || compacted >= to) throw error;
@@ -108,9 +111,11 @@ export const duCommand: CommandSpec = {
     if (inv.args.length > 1) throw badArgsError('du command accepts at most one prefix');
     const depth = inv.flags.int('depth');
     if (depth < 1) throw badArgsError('--depth is at least 1');
-    if (inv.flags.bool('now') && inv.flags.bool('history')) throw badArgsError('--now and --history cannot be used together');
+    if (inv.flags.bool('now') && inv.flags.bool('history'))
+      throw badArgsError('--now and --history cannot be used together');
     const { format } = await inv.printer();
-    if (format !== 'simple' && format !== 'json') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+    if (format !== 'simple' && format !== 'json')
+      throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const prefix = argumentToBytes(inv.args[0] ?? '');
     const from = bytesToArgument(prefix).length;
     const folders = new Map<string, PrefixUsage>();
@@ -119,7 +124,10 @@ export const duCommand: CommandSpec = {
       const name = prefixAtDepth(bytesToArgument(key), from, depth);
       let folder = folders.get(name);
       if (folder === undefined && folders.size < prefixesMax)
-        folders.set(name, (folder = { name: quoteIfUnprintable(argumentToBytes(name)), keys: 0, bytes: 0, historyBytes: 0 }));
+        folders.set(
+          name,
+          (folder = { name: quoteIfUnprintable(argumentToBytes(name)), keys: 0, bytes: 0, historyBytes: 0 }),
+        );
       return folder === undefined ? [total] : [folder, total];
     };
     const range = prefixRange(prefix);
@@ -146,7 +154,11 @@ export const duCommand: CommandSpec = {
       String(f.keys),
       f.name,
     ];
-    const rows = [['now', ...(history ? ['with history'] : []), 'keys', ''], ...sorted.map(cells), cells({ ...total, name: 'total' })];
+    const rows = [
+      ['now', ...(history ? ['with history'] : []), 'keys', ''],
+      ...sorted.map(cells),
+      cells({ ...total, name: 'total' }),
+    ];
     const widths = rows[0]?.map((_, i) => Math.max(...rows.map((r) => r[i]?.length ?? 0))) ?? [];
     const line = (row: readonly string[]): string =>
       row.map((cell, i) => (i === row.length - 1 ? cell : cell.padStart(widths[i] ?? 0))).join('  ');

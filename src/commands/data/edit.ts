@@ -45,7 +45,8 @@ async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Arr
       child.on('error', (error) => resolve(error.message));
       child.on('close', (code, signal) => resolve(signal === null ? `exit code ${code}` : signal));
     });
-    if (ended !== 'exit code 0') throw new CommandError(ExitCode.Error, `nothing was written: the editor ended with ${ended}`);
+    if (ended !== 'exit code 0')
+      throw new CommandError(ExitCode.Error, `nothing was written: the editor ended with ${ended}`);
   } finally {
     process.off('SIGINT', ignored);
   }
@@ -84,7 +85,10 @@ export const editCommand: CommandSpec = {
   ],
   examples: [
     { command: 'edit config/app.yaml', about: 'the file has the same ending, for colours' },
-    { command: 'EDITOR="code --wait" tsetcd edit config/app.yaml', about: 'an editor with a window has to be waited for' },
+    {
+      command: 'EDITOR="code --wait" tsetcd edit config/app.yaml',
+      about: 'an editor with a window has to be waited for',
+    },
     { command: 'edit config/app --decode=json', about: 'JSON of one line, with a line for each item' },
   ],
   flags: decodeFlags,

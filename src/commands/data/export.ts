@@ -47,7 +47,10 @@ const jsonLines: ExportFormat = {
 };
 
 async function loadYamlFormat(): Promise<ExportFormat> {
-  const [{ Document }, { stringifyYamlDocument }] = await Promise.all([import('yaml'), import('../../decode/yaml-text.ts')]);
+  const [{ Document }, { stringifyYamlDocument }] = await Promise.all([
+    import('yaml'),
+    import('../../decode/yaml-text.ts'),
+  ]);
   const text = (o: unknown): string => stringifyYamlDocument(new Document(o));
   const indented = (o: unknown): string =>
     text([o])
@@ -102,7 +105,12 @@ function fileTarget(given: string): ExportTarget {
 
 const standardOutput: ExportTarget = { write: writeStdout, finish: () => undefined, abandon: () => undefined };
 
-async function write(inv: CommandInvocation, prefix: Uint8Array, shape: ExportFormat, target: ExportTarget): Promise<{ keys: number; revision: number }> {
+async function write(
+  inv: CommandInvocation,
+  prefix: Uint8Array,
+  shape: ExportFormat,
+  target: ExportTarget,
+): Promise<{ keys: number; revision: number }> {
   const client = await inv.client();
   const leases = new LeaseTtlCache(inv);
   const meter = await startProgressIndicator(inv, 'export', (n) => pluralizeCount(Math.round(n), 'key'));
@@ -144,8 +152,22 @@ export const exportCommand: CommandSpec = {
     { command: 'export config/ --format=yaml --rev=1000', about: 'as YAML, as it was at revision 1000' },
   ],
   flags: [
-    { name: 'format', type: 'string', default: 'jsonl', value: 'FORMAT', usage: 'jsonl or yaml', complete: ['jsonl', 'yaml'] },
-    { name: 'output', short: 'o', type: 'string', value: 'FILE', usage: 'write to a file instead of standard output', complete: 'files' },
+    {
+      name: 'format',
+      type: 'string',
+      default: 'jsonl',
+      value: 'FORMAT',
+      usage: 'jsonl or yaml',
+      complete: ['jsonl', 'yaml'],
+    },
+    {
+      name: 'output',
+      short: 'o',
+      type: 'string',
+      value: 'FILE',
+      usage: 'write to a file instead of standard output',
+      complete: 'files',
+    },
     { name: 'rev', type: 'int', usage: 'the keys as they were at this revision' },
   ],
   complete: ['keys'],
@@ -163,7 +185,8 @@ export const exportCommand: CommandSpec = {
     try {
       const { keys, revision } = await write(inv, argumentToBytes(inv.args[0] ?? ''), shape, target);
       target.finish();
-      if (target !== standardOutput) writeStderr(`${pluralizeCount(keys, 'key')} as of revision ${revision} written to ${file}\n`);
+      if (target !== standardOutput)
+        writeStderr(`${pluralizeCount(keys, 'key')} as of revision ${revision} written to ${file}\n`);
     } catch (error) {
       target.abandon();
       throw error;

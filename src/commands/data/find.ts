@@ -13,7 +13,8 @@ const units: Readonly<Record<string, number>> = { '': 1, k: 1e3, m: 1e6, ki: 102
 export function parseByteSizeFlag(name: string, text: string): number {
   const [, number = '', unit = ''] = /^(\d+(?:\.\d+)?)(|k|m|ki|mi)b?$/i.exec(text) ?? [];
   const factor = units[unit.toLowerCase()];
-  if (number === '' || factor === undefined) throw badArgsError(`bad size for --${name}: ${JSON.stringify(text)}; write 100k or 1.5M`);
+  if (number === '' || factor === undefined)
+    throw badArgsError(`bad size for --${name}: ${JSON.stringify(text)}; write 100k or 1.5M`);
   return Number(number) * factor;
 }
 

@@ -21,7 +21,10 @@ export class RevisionGuardedWriter extends Writes {
     try {
       await super.write(batch);
     } catch (error) {
-      if (this.unanswered > 0) writeStderr(`No answer came for the last ${pluralizeCount(this.unanswered, 'key')}: they may be written or not.\n`);
+      if (this.unanswered > 0)
+        writeStderr(
+          `No answer came for the last ${pluralizeCount(this.unanswered, 'key')}: they may be written or not.\n`,
+        );
       throw error;
     }
   }
@@ -35,7 +38,10 @@ export class RevisionGuardedWriter extends Writes {
     if (foreign.length > 0) writeStderr(`${left}\n`);
     if (lost.length === 0) return;
     printSampleKeys(lost);
-    throw new CommandError(ExitCode.Error, `${pluralizeCount(lost.length, 'key')} changed ${since} and left alone: run the ${again} again`);
+    throw new CommandError(
+      ExitCode.Error,
+      `${pluralizeCount(lost.length, 'key')} changed ${since} and left alone: run the ${again} again`,
+    );
   }
 }
 
@@ -47,10 +53,16 @@ function printSampleKeys(changes: readonly PlannedChange[]): void {
  * Writes a key if its last change is still at `revision` (0: it does not exist).
  * @throws CommandError when somebody else has changed it
  */
-export async function putIfUnmodified(inv: CommandInvocation, put: MessageInit<PutRequest> & { readonly key: Uint8Array }, revision: number): Promise<void> {
+export async function putIfUnmodified(
+  inv: CommandInvocation,
+  put: MessageInit<PutRequest> & { readonly key: Uint8Array },
+  revision: number,
+): Promise<void> {
   const { key } = put;
   const writes = new RevisionGuardedWriter(inv);
-  await writes.write([{ sign: '~', key, compare: [modRevisionGuard(key, revision)], operations: [{ requestPut: put }], bytes: 0 }]);
+  await writes.write([
+    { sign: '~', key, compare: [modRevisionGuard(key, revision)], operations: [{ requestPut: put }], bytes: 0 },
+  ]);
   if (writes.refusal !== undefined) throw rpcErrorToCommandError(writes.refusal);
   if (writes.lost.length > 0) throw revisionMismatchError((await new BatchedKeyReader(inv).find([key]))[0], revision);
   inv.print('put', { header: writes.header, prevKv: undefined });

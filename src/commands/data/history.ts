@@ -29,8 +29,11 @@ function simpleText(steps: readonly KeyChange[], known: RevisionInfoMap, options
     ...columns(kv),
     deleted ? '' : `${valueText(kv.value, options)}${kv.lease === 0n ? '' : ` (lease ${formatPaddedHexId(kv.lease)})`}`,
   ]);
-  const widths = (rows[0] ?? []).slice(0, -1).map((_, i) => rows.reduce((most, row) => Math.max(most, row[i]?.length ?? 0), 0));
-  const padded = (cell: string, i: number): string => (i === 0 ? cell.padStart(widths[i] ?? 0) : cell.padEnd(widths[i] ?? 0));
+  const widths = (rows[0] ?? [])
+    .slice(0, -1)
+    .map((_, i) => rows.reduce((most, row) => Math.max(most, row[i]?.length ?? 0), 0));
+  const padded = (cell: string, i: number): string =>
+    i === 0 ? cell.padStart(widths[i] ?? 0) : cell.padEnd(widths[i] ?? 0);
   return rows.map((row) => `${row.map(padded).join('  ').trimEnd()}\n`).join('');
 }
 
@@ -50,11 +53,17 @@ async function gridText(steps: readonly KeyChange[], known: RevisionInfoMap, opt
 }
 
 /** @param hasTimes  whether rows have the columns of time and user */
-function asChange({ kv, deleted }: KeyChange, known: RevisionInfoMap, style: JsonStyle, hasTimes: boolean): PrintableChange {
+function asChange(
+  { kv, deleted }: KeyChange,
+  known: RevisionInfoMap,
+  style: JsonStyle,
+  hasTimes: boolean,
+): PrintableChange {
   const type = deleted ? 'DELETE' : 'PUT';
   const written = known.get(kv.modRevision);
   const time = written?.time === undefined ? '' : formatIsoTime(written.time);
-  const more = written === undefined ? '' : `${time === '' ? '' : `,"time":"${time}"`},"user":${JSON.stringify(written.user)}`;
+  const more =
+    written === undefined ? '' : `${time === '' ? '' : `,"time":"${time}"`},"user":${JSON.stringify(written.user)}`;
   return {
     json: () => `{"type":"${type}","kv":${formatMessageJson('mvccpb.KeyValue', kv, style)}${more}}`,
     rows: [{ cells: hasTimes ? [type, time, written?.user ?? ''] : [type], kv }],
@@ -70,10 +79,16 @@ interface KeyHistoryResult {
 async function defaultLimit(inv: CommandInvocation, key: Uint8Array): Promise<number | undefined> {
   if (inv.flags.given('limit') || inv.flags.given('from-rev')) return undefined;
   const { header } = await inv.call(KV.range, { key, countOnly: true });
-  return (await isHistoryCostly(await inv.client(), key, header?.revision ?? 0, inv.commandTimeoutMs)) ? etcdHistoryRevisionsMax : undefined;
+  return (await isHistoryCostly(await inv.client(), key, header?.revision ?? 0, inv.commandTimeoutMs))
+    ? etcdHistoryRevisionsMax
+    : undefined;
 }
 
-async function readHistoryFromCluster(inv: CommandInvocation, key: Uint8Array, limit: number): Promise<KeyHistoryResult> {
+async function readHistoryFromCluster(
+  inv: CommandInvocation,
+  key: Uint8Array,
+  limit: number,
+): Promise<KeyHistoryResult> {
   const found = await readKeyHistory(await inv.client(), key, {
     fromRevision: inv.flags.int('from-rev'),
     toRevision: inv.flags.int('to-rev'),
@@ -82,15 +97,23 @@ async function readHistoryFromCluster(inv: CommandInvocation, key: Uint8Array, l
   });
   const steps = limit > 0 ? found.changes.slice(-limit) : found.changes;
   if (limit <= 0 && found.more)
-    writeStderr(`only the newest ${steps.length} changes are shown: reading more blocks the writes of an etcd; --limit=0 reads all\n`);
+    writeStderr(
+      `only the newest ${steps.length} changes are shown: reading more blocks the writes of an etcd; --limit=0 reads all\n`,
+    );
   if (found.compacted > 0 && process.stderr.isTTY === true)
-    writeStderr(`(changes up to revision ${found.compacted} are compacted; \`--from\` reads them in a continuous backup)\n`);
+    writeStderr(
+      `(changes up to revision ${found.compacted} are compacted; \`--from\` reads them in a continuous backup)\n`,
+    );
   const revisions = steps.map(({ kv }) => kv.modRevision);
   const asker = new RevisionInfoFetcher(inv);
   return { steps, known: await asker.ask(key, revisions).finally(() => asker.close()) };
 }
 
-async function readHistoryFromBackups(inv: CommandInvocation, key: Uint8Array, limit: number): Promise<KeyHistoryResult> {
+async function readHistoryFromBackups(
+  inv: CommandInvocation,
+  key: Uint8Array,
+  limit: number,
+): Promise<KeyHistoryResult> {
   const { readKeyHistoryFromBackups } = await import('../backup/backup-key-history.ts');
   const { changes, known } = await readKeyHistoryFromBackups(inv, Buffer.concat([inv.namespace, key]));
   const [first, last] = [inv.flags.int('from-rev'), inv.flags.int('to-rev') || Infinity];
@@ -134,20 +157,28 @@ export const historyCommand: CommandSpec = {
   complete: ['keys'],
   async run(inv) {
     const [keyText] = inv.args;
-    if (inv.args.length !== 1 || keyText === undefined || keyText === '') throw badArgsError('history command needs one key');
+    if (inv.args.length !== 1 || keyText === undefined || keyText === '')
+      throw badArgsError('history command needs one key');
     for (const flag of ['backup', 'cluster-id'])
-      if (inv.flags.given(flag) && !inv.flags.given('from')) throw badArgsError(`--${flag} needs --from, the place of the backups`);
+      if (inv.flags.given(flag) && !inv.flags.given('from'))
+        throw badArgsError(`--${flag} needs --from, the place of the backups`);
     const printer = await inv.printer();
     const { format, options } = printer;
     const isGrid = format === 'grid' && options.pairColumns === undefined;
     const hasTimes = inv.flags.bool('times');
-    const sink = usesDefaultFormat(printer) || isGrid ? undefined : createChangeSink(printer, hasTimes ? ['event', 'time', 'user'] : ['event']);
+    const sink =
+      usesDefaultFormat(printer) || isGrid
+        ? undefined
+        : createChangeSink(printer, hasTimes ? ['event', 'time', 'user'] : ['event']);
     const limit = inv.flags.int('limit');
     const key = argumentToBytes(keyText);
-    const found = inv.flags.given('from') ? await readHistoryFromBackups(inv, key, limit) : await readHistoryFromCluster(inv, key, limit);
+    const found = inv.flags.given('from')
+      ? await readHistoryFromBackups(inv, key, limit)
+      : await readHistoryFromCluster(inv, key, limit);
     const { steps } = found;
     // Without these flags, scripts get the same columns as in earlier versions.
-    const showsTimes = printer.supports('document') || inv.flags.given('from') || hasTimes || process.stdout.isTTY === true;
+    const showsTimes =
+      printer.supports('document') || inv.flags.given('from') || hasTimes || process.stdout.isTTY === true;
     const known: RevisionInfoMap = showsTimes ? found.known : new Map();
     if (steps.length > 0 && showsTimes && known.size === 0 && sink === undefined)
       writeStderr(
@@ -155,7 +186,8 @@ export const historyCommand: CommandSpec = {
           ? '(when this was written is not known: no continuous backup ran then, or the cluster was restored since)\n'
           : '(no member knows when this was written: etcd does not store it, and tsetcd cannot tell it for restored data, or after a clock was wrong)\n',
       );
-    if (sink === undefined) return isGrid ? inv.page(await gridText(steps, known, options)) : writeStdout(simpleText(steps, known, options));
+    if (sink === undefined)
+      return isGrid ? inv.page(await gridText(steps, known, options)) : writeStdout(simpleText(steps, known, options));
     const style = changeJsonStyle(printer);
     for (const step of steps) sink.add(asChange(step, known, style, hasTimes));
     sink.end();

@@ -77,7 +77,9 @@ class ImportPlan {
   /** Plans some pairs, and reports the result for each to `see`. */
   async add(batch: readonly FileKeyValue[], see: (fate: ImportAction, key: Uint8Array) => void): Promise<void> {
     const { rename, leases } = this.#settings;
-    const wanted = batch.filter((e) => leases !== 'skip' || e.lease === 0n).map((entry) => ({ entry, key: rename(entry.key) }));
+    const wanted = batch
+      .filter((e) => leases !== 'skip' || e.lease === 0n)
+      .map((entry) => ({ entry, key: rename(entry.key) }));
     this.#skipped += batch.length - wanted.length;
     const found = await this.#lookUps.find(wanted.map(({ key }) => key));
     for (const [i, { key, entry }] of wanted.entries()) {
@@ -98,7 +100,12 @@ class ImportPlan {
     return overwrite ? 'change' : 'in the way';
   }
 
-  #plan(fate: 'create' | 'change', key: Uint8Array, { value, lease: named, ttlSeconds }: FileKeyValue, modRevision: number): void {
+  #plan(
+    fate: 'create' | 'change',
+    key: Uint8Array,
+    { value, lease: named, ttlSeconds }: FileKeyValue,
+    modRevision: number,
+  ): void {
     const lease = this.#settings.leases === 'new' ? named : 0n;
     if (lease !== 0n && ttlSeconds === undefined)
       throw new CommandError(
@@ -152,7 +159,11 @@ class LeaseRemapper {
     for (const change of changes) {
       const put = change.operations[0]?.requestPut;
       const lease = put?.lease ?? 0n;
-      out.push(lease === 0n ? change : { ...change, operations: [{ requestPut: { ...put, lease: await this.#newFor(lease) } }] });
+      out.push(
+        lease === 0n
+          ? change
+          : { ...change, operations: [{ requestPut: { ...put, lease: await this.#newFor(lease) } }] },
+      );
     }
     return out;
   }
@@ -177,9 +188,15 @@ async function refuseDuplicateKeys(file: KeyValueFile): Promise<void> {
     const key = asBuffer(entry.key).toString('latin1');
     const before = seen.get(key);
     if (before !== undefined)
-      throw new CommandError(ExitCode.InvalidInput, `${file.name}:${line}: key ${quoteIfUnprintable(entry.key)} stands in line ${before} already`);
+      throw new CommandError(
+        ExitCode.InvalidInput,
+        `${file.name}:${line}: key ${quoteIfUnprintable(entry.key)} stands in line ${before} already`,
+      );
     if (seen.size === rememberedKeys)
-      throw new CommandError(ExitCode.InvalidInput, `${file.name}: more than ${rememberedKeys} keys that are not in order: sort the file`);
+      throw new CommandError(
+        ExitCode.InvalidInput,
+        `${file.name}: more than ${rememberedKeys} keys that are not in order: sort the file`,
+      );
     seen.set(key, line);
   }
 }
@@ -190,14 +207,18 @@ function parseImportSettings(inv: CommandInvocation, prefix: Uint8Array | undefi
     throw new CommandError(ExitCode.BadFeature, `unknown treatment of leases ${leases}: new, none or skip`);
   const overwrite = inv.flags.bool('overwrite');
   const skipExisting = inv.flags.bool('skip-existing');
-  if (overwrite && skipExisting) throw badArgsError('`--overwrite` and `--skip-existing` cannot be set at the same time, choose one');
+  if (overwrite && skipExisting)
+    throw badArgsError('`--overwrite` and `--skip-existing` cannot be set at the same time, choose one');
   let rename = (key: Uint8Array): Uint8Array => key;
   if (inv.flags.given('to')) {
     if (prefix === undefined) throw badArgsError('--to needs a file that says which prefix was exported');
     const to = argumentToBytes(inv.flags.string('to'));
     rename = (key) => {
       if (!hasPrefix(key, prefix))
-        throw new CommandError(ExitCode.InvalidInput, `key ${quoteIfUnprintable(key)} does not begin with the exported prefix`);
+        throw new CommandError(
+          ExitCode.InvalidInput,
+          `key ${quoteIfUnprintable(key)} does not begin with the exported prefix`,
+        );
       return Buffer.concat([to, key.subarray(prefix.length)]);
     };
   }
@@ -265,7 +286,10 @@ export const importCommand: CommandSpec = {
     'An import that was interrupted is taken up by running it again: what is there already counts as unchanged. Pairs with a lease get a new one of the same number of seconds, one for each lease of the file; nobody renews it unless you do.',
   ],
   examples: [
-    { command: 'import config.jsonl --dry-run', about: 'shows the plan, key by key (+ create, ~ change, ! in the way)' },
+    {
+      command: 'import config.jsonl --dry-run',
+      about: 'shows the plan, key by key (+ create, ~ change, ! in the way)',
+    },
     { command: 'import config.jsonl --to=copy/ --overwrite', about: 'under another prefix than it was exported from' },
   ],
   flags: [
@@ -278,7 +302,11 @@ export const importCommand: CommandSpec = {
       usage: 'pairs with a lease: new (under a new lease), none (without one), skip (leave them out)',
       complete: ['new', 'none', 'skip'],
     },
-    { name: 'overwrite', type: 'bool', usage: 'change keys that exist with another value, or with a lease that the file does not have' },
+    {
+      name: 'overwrite',
+      type: 'bool',
+      usage: 'change keys that exist with another value, or with a lease that the file does not have',
+    },
     { name: 'skip-existing', type: 'bool', usage: 'leave keys alone that exist with another value' },
     { name: 'to', type: 'string', value: 'PREFIX', usage: 'prefix instead of the exported one' },
   ],

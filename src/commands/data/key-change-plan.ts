@@ -73,5 +73,6 @@ function* readBatches(fd: number): Generator<readonly PlannedChange[], void> {
     at += n;
     return bytes.subarray(0, n);
   };
-  for (let head = read(4); head.length === 4; head = read(4)) yield deserialize(read(head.readUInt32LE())) as PlannedChange[];
+  for (let head = read(4); head.length === 4; head = read(4))
+    yield deserialize(read(head.readUInt32LE())) as PlannedChange[];
 }

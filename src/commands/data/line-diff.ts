@@ -15,9 +15,15 @@ export function diffValueLines(before: string | undefined, after: string | undef
   const all = [...prefixLines('-', before), ...prefixLines('+', after)];
   if (before === undefined || after === undefined) return all;
   const whole = (text: string): string => (text.endsWith('\n') ? text : `${text}\n`);
-  const patch = structuredPatch('', '', whole(before), whole(after), undefined, undefined, { context, timeout: searchMs });
+  const patch = structuredPatch('', '', whole(before), whole(after), undefined, undefined, {
+    context,
+    timeout: searchMs,
+  });
   if (patch === undefined) return all;
-  return patch.hunks.flatMap(({ lines }, i) => [...(i === 0 ? [] : ['  …']), ...lines.flatMap((l) => prefixLines(l.charAt(0), l.slice(1)))]);
+  return patch.hunks.flatMap(({ lines }, i) => [
+    ...(i === 0 ? [] : ['  …']),
+    ...lines.flatMap((l) => prefixLines(l.charAt(0), l.slice(1))),
+  ]);
 }
 
 function prefixLines(sign: string, text: string | undefined): string[] {

@@ -76,17 +76,25 @@ function planKeyRollback(now: KeyValue | undefined, then: KeyValue | undefined, 
   if (now === undefined) return { write: 'put' };
   if (now.lease === then.lease) return { write: 'put-value' };
   if (hindrance === undefined) return { write: 'put' };
-  return { write: equalBytes(now.value, then.value) ? undefined : 'put-value', note: now.lease === 0n ? undefined : 'keepsLease' };
+  return {
+    write: equalBytes(now.value, then.value) ? undefined : 'put-value',
+    note: now.lease === 0n ? undefined : 'keepsLease',
+  };
 }
 
-async function* planRollback(inv: CommandInvocation, present: DiffSide, past: DiffSide): AsyncGenerator<PlannedChange, void> {
+async function* planRollback(
+  inv: CommandInvocation,
+  present: DiffSide,
+  past: DiffSide,
+): AsyncGenerator<PlannedChange, void> {
   const leases = new LeaseReuseChecker(inv);
   const counts = new Map<keyof typeof notes, number>();
   for await (const d of diffKeyRanges(inv, present, past, { same: true })) {
     if (d === undefined || (d.change === 'same' && d.old?.lease === d.new?.lease)) continue;
     const { old: now, new: then } = d;
     const key = (now ?? then)?.key ?? d.key;
-    const hindrance = then === undefined || then.lease === now?.lease ? undefined : await leases.findBlocker(then.lease);
+    const hindrance =
+      then === undefined || then.lease === now?.lease ? undefined : await leases.findBlocker(then.lease);
     const { write, note } = planKeyRollback(now, then, hindrance);
     if (note !== undefined) counts.set(note, (counts.get(note) ?? 0) + 1);
     if (write === undefined) continue;
@@ -118,7 +126,12 @@ export const rollbackCommand: CommandSpec = {
   ],
   flags: [
     ...confirmationFlags,
-    { name: 'to', type: 'string', value: 'REV|TIME', usage: 'the revision to go back to, or a time such as 10m or 14:30' },
+    {
+      name: 'to',
+      type: 'string',
+      value: 'REV|TIME',
+      usage: 'the revision to go back to, or a time such as 10m or 14:30',
+    },
   ],
   required: ['to'],
   complete: ['keys'],
@@ -145,7 +158,8 @@ export const undeleteCommand: CommandSpec = {
   complete: ['keys'],
   async run(inv) {
     const [name] = inv.args;
-    if (inv.args.length !== 1 || name === undefined || name === '') throw badArgsError('undelete command needs one key');
+    if (inv.args.length !== 1 || name === undefined || name === '')
+      throw badArgsError('undelete command needs one key');
     const key = argumentToBytes(name);
     const last = await readKeyHistory(await inv.client(), key, { limit: 2, timeoutMs: inv.commandTimeoutMs });
     const newest = last.changes.at(-1);

@@ -23,7 +23,9 @@ export class DevProcessGroup {
   constructor(dir: string, env: NodeJS.ProcessEnv) {
     this.#dir = dir;
     // The user's settings are for other clusters.
-    this.#env = Object.fromEntries(Object.entries(env).filter(([name]) => !/^(ETCD|ETCDCTL|TSETCD)_|^NOTIFY_SOCKET$/.test(name)));
+    this.#env = Object.fromEntries(
+      Object.entries(env).filter(([name]) => !/^(ETCD|ETCDCTL|TSETCD)_|^NOTIFY_SOCKET$/.test(name)),
+    );
   }
 
   logFile(name: string): string {
@@ -35,7 +37,10 @@ export class DevProcessGroup {
     const script = readEmbeddedAsset('cli.cjs') === undefined ? [process.argv[1] ?? ''] : [];
     const log = openSync(this.logFile(name), 'a');
     try {
-      const started = spawn(process.execPath, [...script, ...args], { stdio: stdio?.(log) ?? ['ignore', log, log], env: this.#env });
+      const started = spawn(process.execPath, [...script, ...args], {
+        stdio: stdio?.(log) ?? ['ignore', log, log],
+        env: this.#env,
+      });
       const exited = new Promise<number | string>((resolve) => {
         started.once('error', (error) => resolve(error.message));
         started.once('exit', (code, signal) => resolve(code ?? signal ?? ''));

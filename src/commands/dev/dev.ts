@@ -19,7 +19,13 @@ export const devCommand: CommandSpec = {
     { command: 'dev --members 3 --ui --import seed.yaml', about: 'three members with some keys, and the console' },
   ],
   flags: [
-    { name: 'dir', type: 'string', value: 'DIR', usage: 'keep data and logs in this directory, and reuse them', complete: 'files' },
+    {
+      name: 'dir',
+      type: 'string',
+      value: 'DIR',
+      usage: 'keep data and logs in this directory, and reuse them',
+      complete: 'files',
+    },
     {
       name: 'import',
       type: 'string',
@@ -28,7 +34,13 @@ export const devCommand: CommandSpec = {
       complete: 'files',
     },
     { name: 'members', type: 'int', default: '1', usage: `number of members, at most ${membersMax}` },
-    { name: 'port', type: 'int', default: '2379', value: 'PORT', usage: 'client port of the first member; 0 chooses free ports' },
+    {
+      name: 'port',
+      type: 'int',
+      default: '2379',
+      value: 'PORT',
+      usage: 'client port of the first member; 0 chooses free ports',
+    },
     { name: 'proxy', type: 'bool', usage: 'also run a gRPC proxy' },
     { name: 'ui', type: 'bool', usage: 'also serve the console, and print its address' },
   ],
@@ -36,8 +48,10 @@ export const devCommand: CommandSpec = {
     if (args.length > 0) throw badArgsError('dev command accepts no arguments');
     const [members, port] = [flags.int('members'), flags.int('port')];
     if (members < 1 || members > membersMax) throw badArgsError(`--members must be a number from 1 to ${membersMax}`);
-    if (port < 0 || port + 2 * members > portMax) throw badArgsError(`--port must be a number from 0 to ${portMax - 2 * members}`);
-    if (port === 0 && flags.given('dir')) throw badArgsError('--dir needs a fixed --port, since members store the addresses of their peers');
+    if (port < 0 || port + 2 * members > portMax)
+      throw badArgsError(`--port must be a number from 0 to ${portMax - 2 * members}`);
+    if (port === 0 && flags.given('dir'))
+      throw badArgsError('--dir needs a fixed --port, since members store the addresses of their peers');
     const { runDevCluster } = await import('./run-dev.ts');
     return runDevCluster({
       members,

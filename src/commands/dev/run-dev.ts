@@ -126,7 +126,9 @@ class DevCluster {
 
   async #startConsole(): Promise<void> {
     const child = this.#start('ui', ['ui', `--endpoints=${this.#endpoints}`], (log) => ['ignore', 'pipe', log]);
-    const url = new Promise<string>((resolve) => child.process.stdout?.once('data', (line: Buffer) => resolve(line.toString().trim())));
+    const url = new Promise<string>((resolve) =>
+      child.process.stdout?.once('data', (line: Buffer) => resolve(line.toString().trim())),
+    );
     this.#consoleUrl = await Promise.race([url, this.#failure(child)]);
     void this.#reportExit(child);
   }
@@ -134,7 +136,9 @@ class DevCluster {
   /** Rejects when the process exits, with the last line of its log, which may be deleted soon. */
   async #failure({ name, exited }: DevProcess): Promise<never> {
     const status = await exited;
-    const last = this.#isStopping ? '' : readFileSync(this.#children.logFile(name), 'utf8').trimEnd().split('\n').at(-1);
+    const last = this.#isStopping
+      ? ''
+      : readFileSync(this.#children.logFile(name), 'utf8').trimEnd().split('\n').at(-1);
     throw new CommandError(ExitCode.Error, `${name} did not start (${status}): ${last}`);
   }
 
@@ -173,7 +177,9 @@ class DevCluster {
       `  ${program} get --prefix`,
       `  ${program} endpoint status -w table`,
       '',
-      ...(members < 3 ? [] : [`Kill a member and see the others continue: kill -9 ${this.#members[0]?.child.process.pid}`]),
+      ...(members < 3
+        ? []
+        : [`Kill a member and see the others continue: kill -9 ${this.#members[0]?.child.process.pid}`]),
       `Ctrl-C ends all of them and ${dir === undefined ? 'deletes' : 'keeps'} the data.`,
       '',
     ].join('\n');
@@ -193,7 +199,10 @@ function makeDirectory(dir: string | undefined): string {
 
 /** Resolves with the exit status of a process that the signal ended. @throws CommandError */
 export async function runDevCluster(options: DevClusterOptions): Promise<number> {
-  const ports = await chooseFreePorts(2 * options.members + (options.proxy ? 1 : 0), { first: options.port, isFixed: options.isPortFixed });
+  const ports = await chooseFreePorts(2 * options.members + (options.proxy ? 1 : 0), {
+    first: options.port,
+    isFixed: options.isPortFixed,
+  });
   // Under `nohup`, the program's loader already ignores SIGHUP.
   const stopSignals: readonly NodeJS.Signals[] = [
     'SIGINT',

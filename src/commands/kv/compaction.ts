@@ -18,7 +18,10 @@ export const compactionCommand: CommandSpec = {
     { command: 'compaction 1000', about: 'forget what was before revision 1000' },
     { command: 'compaction --physical 1000', about: 'the same, waiting until it is done' },
   ],
-  flags: [{ name: 'physical', type: 'bool', usage: 'wait until the old revisions are removed from the database' }, ...confirmationFlags],
+  flags: [
+    { name: 'physical', type: 'bool', usage: 'wait until the old revisions are removed from the database' },
+    ...confirmationFlags,
+  ],
   async run(inv) {
     const text = inv.onlyArg('compaction command needs 1 argument');
     const revision = mapNumberParseError(

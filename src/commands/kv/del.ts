@@ -21,7 +21,8 @@ const shownMax = 20;
 
 /** Parses the arguments of `del`. @throws CommandError */
 export function parseDelRequest(flags: ParsedFlags, args: readonly string[]): MessageInit<DeleteRangeRequest> {
-  if (args.length === 0 || args.length > 2) throw badArgsError('del command needs one argument as key and an optional argument as range_end');
+  if (args.length === 0 || args.length > 2)
+    throw badArgsError('del command needs one argument as key and an optional argument as range_end');
   checkRangeFlags(flags, args);
   return { ...parseKeyRange(flags, args), prevKv: flags.bool('prev-kv') };
 }
@@ -32,7 +33,12 @@ interface DeletePreview extends ActionPreview {
 }
 
 async function previewDelete(inv: CommandInvocation, request: MessageInit<DeleteRangeRequest>): Promise<DeletePreview> {
-  const found = await inv.call(KV.range, { key: request.key, rangeEnd: request.rangeEnd, keysOnly: true, limit: shownMax });
+  const found = await inv.call(KV.range, {
+    key: request.key,
+    rangeEnd: request.rangeEnd,
+    keysOnly: true,
+    limit: shownMax,
+  });
   return {
     revision: found.header?.revision ?? 0,
     deed: `delete ${pluralizeCount(found.count, 'key')}`,
@@ -42,12 +48,22 @@ async function previewDelete(inv: CommandInvocation, request: MessageInit<Delete
 }
 
 /** Deletes what was shown, unless somebody has written there since. @throws CommandError */
-async function deleteIfUnmodified(inv: CommandInvocation, request: MessageInit<DeleteRangeRequest>, { revision }: DeletePreview): Promise<DeleteRangeResponse> {
-  const unchanged = { ...compare.modRevision(request.key ?? new Uint8Array(0), '<', revision + 1), rangeEnd: request.rangeEnd };
+async function deleteIfUnmodified(
+  inv: CommandInvocation,
+  request: MessageInit<DeleteRangeRequest>,
+  { revision }: DeletePreview,
+): Promise<DeleteRangeResponse> {
+  const unchanged = {
+    ...compare.modRevision(request.key ?? new Uint8Array(0), '<', revision + 1),
+    rangeEnd: request.rangeEnd,
+  };
   const { responses } = await inv.call(KV.txn, { compare: [unchanged], success: [{ requestDeleteRange: request }] });
   const answer = responses[0]?.responseDeleteRange;
   if (answer !== undefined) return answer;
-  throw new CommandError(ExitCode.Error, 'nothing was deleted: somebody has written there since you were asked. Run the command again');
+  throw new CommandError(
+    ExitCode.Error,
+    'nothing was deleted: somebody has written there since you were asked. Run the command again',
+  );
 }
 
 export const delCommand: CommandSpec = {
@@ -86,14 +102,17 @@ export const delCommand: CommandSpec = {
     let seen: DeletePreview | undefined;
     const look = async (): Promise<DeletePreview> => (seen = await previewDelete(inv, request));
     if (!(await confirmWithPreview(inv, look, { weight: one ? 'small' : 'usual' }))) return;
-    if (seen !== undefined && !inv.flags.given('if-rev')) inv.print('del', await deleteIfUnmodified(inv, request, seen));
+    if (seen !== undefined && !inv.flags.given('if-rev'))
+      inv.print('del', await deleteIfUnmodified(inv, request, seen));
     else if (!inv.flags.has('if-rev') || !inv.flags.given('if-rev')) {
       const answer = await inv.call(KV.deleteRange, request);
       inv.print('del', answer);
       if (answer.deleted === 0) await explainNoMatch(inv);
     } else {
       if (!one) throw badArgsError('--if-rev is about one key');
-      const { responses } = await writeIfUnchanged(inv, request.key ?? new Uint8Array(0), inv.flags.int('if-rev'), { requestDeleteRange: request });
+      const { responses } = await writeIfUnchanged(inv, request.key ?? new Uint8Array(0), inv.flags.int('if-rev'), {
+        requestDeleteRange: request,
+      });
       const [answer] = responses;
       if (answer?.responseDeleteRange !== undefined) inv.print('del', answer.responseDeleteRange);
     }

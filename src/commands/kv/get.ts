@@ -16,7 +16,14 @@ import { quote } from '../../base/text/quote.ts';
 import type { RangeMetadata, RangeSink } from '../printers/response-kinds.ts';
 import { hasOutputFlag, outputFlags } from '../cli/output-flags.ts';
 import { checkRangeFlags, explainNoMatch, parseKeyRange, reportExtraArgs } from './key-range.ts';
-import { totalKeyValueBytes, canPaginateRange, readRangeInParts, readRangeStream, type RangePart, type RangeReadOptions } from './range-parts.ts';
+import {
+  totalKeyValueBytes,
+  canPaginateRange,
+  readRangeInParts,
+  readRangeStream,
+  type RangePart,
+  type RangeReadOptions,
+} from './range-parts.ts';
 
 const sortTargets: Readonly<Record<string, number>> = {
   CREATE: SortTarget.CREATE,
@@ -28,7 +35,8 @@ const sortTargets: Readonly<Record<string, number>> = {
 
 /** Parses the arguments of `get`. @throws CommandError */
 export function parseGetRequest(flags: ParsedFlags, args: readonly string[]): MessageInit<RangeRequest> {
-  if (args.length === 0) throw badArgsError('get command needs one argument as key and an optional argument as range_end');
+  if (args.length === 0)
+    throw badArgsError('get command needs one argument as key and an optional argument as range_end');
   if (flags.bool('keys-only') && flags.bool('count-only'))
     throw badArgsError('`--keys-only` and `--count-only` cannot be set at the same time, choose one');
   const consistency = flags.string('consistency');
@@ -43,7 +51,8 @@ export function parseGetRequest(flags: ParsedFlags, args: readonly string[]): Me
   const maxMod = limit('max-mod-rev');
   if (maxCreate !== 0 && minCreate > maxCreate)
     throw new CommandError(ExitCode.BadFeature, `getMinCreateRev(=${minCreate}) > getMaxCreateRev(=${maxCreate})`);
-  if (maxMod !== 0 && minMod > maxMod) throw new CommandError(ExitCode.BadFeature, `getMinModRev(=${minMod}) > getMaxModRev(=${maxMod})`);
+  if (maxMod !== 0 && minMod > maxMod)
+    throw new CommandError(ExitCode.BadFeature, `getMinModRev(=${minMod}) > getMaxModRev(=${maxMod})`);
   return {
     ...parseKeyRange(flags, args),
     ...parseSortFlags(flags),
@@ -80,7 +89,10 @@ function parseSortFlags(flags: ParsedFlags): { sortOrder: number; sortTarget: nu
 const streamBytesMax = 1024 * 1024;
 
 /** Joins the parts of a stream to one answer; undefined when it is too large. */
-async function joinRangeStream(reader: RangeReadOptions, request: MessageInit<RangeRequest>): Promise<RangeResponse | undefined> {
+async function joinRangeStream(
+  reader: RangeReadOptions,
+  request: MessageInit<RangeRequest>,
+): Promise<RangeResponse | undefined> {
   const whole: RangeResponse = { header: undefined, kvs: [], more: false, count: 0 };
   let bytes = 0;
   for await (const part of readRangeStream(reader, request)) {
@@ -94,7 +106,10 @@ async function joinRangeStream(reader: RangeReadOptions, request: MessageInit<Ra
   return whole;
 }
 
-async function* readGetParts(inv: CommandInvocation, request: MessageInit<RangeRequest>): AsyncGenerator<RangePart, void> {
+async function* readGetParts(
+  inv: CommandInvocation,
+  request: MessageInit<RangeRequest>,
+): AsyncGenerator<RangePart, void> {
   const client = await inv.client();
   // Do not divide the read if another member might answer the next part, since it may not have the
   // revision yet; nor if the user limited the size, and expects an error for a larger answer.
@@ -108,8 +123,10 @@ async function* readGetParts(inv: CommandInvocation, request: MessageInit<RangeR
 async function openRangeSink(inv: CommandInvocation, head: RangeMetadata): Promise<RangeSink> {
   const printer = await inv.printer();
   const { format } = printer;
-  if (inv.flags.bool('count-only') && format !== 'fields') throw badArgsError('--count-only is only for `--write-out=fields`');
-  if (inv.flags.bool('print-value-only') && format !== 'simple') throw badArgsError('print-value-only is only for `--write-out=simple`');
+  if (inv.flags.bool('count-only') && format !== 'fields')
+    throw badArgsError('--count-only is only for `--write-out=fields`');
+  if (inv.flags.bool('print-value-only') && format !== 'simple')
+    throw badArgsError('print-value-only is only for `--write-out=simple`');
   return printer.range(head);
 }
 
@@ -148,7 +165,10 @@ export const getCommand: CommandSpec = {
     { command: 'get greeting --rev=5 -w json', about: 'the key as it was at revision 5' },
     { command: 'get /registry/pods/ --prefix --decode=auto', about: 'objects of Kubernetes as YAML' },
     { command: 'get config/ --prefix -w csv --columns=key,size,modRevision', about: 'a table for a spreadsheet' },
-    { command: `get config/ --prefix --jsonpath='{range .kvs[*]}{.key}{"\\n"}{end}'`, about: 'parts of the answer, as kubectl has it' },
+    {
+      command: `get config/ --prefix --jsonpath='{range .kvs[*]}{.key}{"\\n"}{end}'`,
+      about: 'parts of the answer, as kubectl has it',
+    },
   ],
   flags: [
     {
@@ -170,7 +190,12 @@ export const getCommand: CommandSpec = {
     { name: 'order', type: 'string', value: 'ORDER', usage: 'ASCEND or DESCEND', complete: ['ASCEND', 'DESCEND'] },
     { name: 'prefix', type: 'bool', usage: 'all keys that begin with the given one' },
     { name: 'print-value-only', type: 'bool', usage: 'values without their keys (with --write-out=simple)' },
-    { name: 'raw', type: 'bool', usage: 'the bytes of one value and nothing else; exit code 1 without such a key', tsetcdOnly: true },
+    {
+      name: 'raw',
+      type: 'bool',
+      usage: 'the bytes of one value and nothing else; exit code 1 without such a key',
+      tsetcdOnly: true,
+    },
     { name: 'rev', type: 'int', usage: 'read the store as it was at this revision' },
     {
       name: 'sort-by',
@@ -188,7 +213,8 @@ export const getCommand: CommandSpec = {
     const request = { ...parseGetRequest(inv.flags, isAll ? [''] : inv.args), ...(await resolveAtFlag(inv)) };
     reportExtraArgs(inv, inv.args.slice(2));
     if (inv.flags.has('raw') && inv.flags.bool('raw')) {
-      if (hasOutputFlag(inv.flags)) throw badArgsError('--raw prints the bytes as they are, and nothing can be chosen of them');
+      if (hasOutputFlag(inv.flags))
+        throw badArgsError('--raw prints the bytes as they are, and nothing can be chosen of them');
       return printRawValue(inv, request);
     }
     let sink: RangeSink | undefined;

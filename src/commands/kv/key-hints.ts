@@ -4,7 +4,8 @@ import { fetchKeyCompletions } from '../cli/key-completion.ts';
 import { writeStderr } from '../process/output.ts';
 
 /** A word as it must be typed in a shell. */
-const quoteAsTyped = (word: string): string => (/^[\w./:@=+,-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
+const quoteAsTyped = (word: string): string =>
+  /^[\w./:@=+,-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 
 /** What to type instead of a key that matched nothing; undefined without a good guess. */
 async function guessIntendedKey(inv: CommandInvocation, key: string): Promise<string | undefined> {

@@ -53,8 +53,10 @@ export function reportExtraArgs(inv: CommandInvocation, words: readonly string[]
   if (first === undefined || !inv.isTsetcd) return;
   const what = `${quote(first)}${words.length > 1 ? ` and ${words.length - 1} more` : ''}`;
   const advice = 'put a key or a value that contains spaces in quotes';
-  if (inv.program.shell !== undefined && !first.startsWith('#')) throw badArgsError(`unexpected argument ${what}: ${advice}`);
-  if (inv.program.shell === undefined && isatty(2)) writeStderr(`Warning: ignoring the extra argument ${what}: ${advice}\n`);
+  if (inv.program.shell !== undefined && !first.startsWith('#'))
+    throw badArgsError(`unexpected argument ${what}: ${advice}`);
+  if (inv.program.shell === undefined && isatty(2))
+    writeStderr(`Warning: ignoring the extra argument ${what}: ${advice}\n`);
 }
 
 /** Gives a person a hint if the command matched no key for a likely reason. */

@@ -20,7 +20,8 @@ import { reportExtraArgs } from './key-range.ts';
 /** The content of `--file`; undefined if the flag is not given. @throws CommandError */
 function readFileFlag(flags: ParsedFlags, args: readonly string[]): Uint8Array | undefined {
   if (!flags.has('file') || !flags.given('file')) return undefined;
-  if (args.length > 1 || flags.bool('ignore-value')) throw badArgsError('--file gives the value: leave out the other one');
+  if (args.length > 1 || flags.bool('ignore-value'))
+    throw badArgsError('--file gives the value: leave out the other one');
   try {
     return readFileSync(flags.string('file'));
   } catch (error) {
@@ -31,14 +32,20 @@ function readFileFlag(flags: ParsedFlags, args: readonly string[]): Uint8Array |
 /**
  * Parses the arguments of `put`; a missing value is read from standard input. @throws CommandError
  */
-export function parsePutRequest(flags: ParsedFlags, args: readonly string[], readValue = () => stdin.all()): MessageInit<PutRequest> {
+export function parsePutRequest(
+  flags: ParsedFlags,
+  args: readonly string[],
+  readValue = () => stdin.all(),
+): MessageInit<PutRequest> {
   const [key] = args;
   if (key === undefined) throw badArgsError('put command needs 1 argument and input from stdin or 2 arguments');
-  if (flags.bool('ignore-value') && args.length > 1) throw badArgsError("put command needs only 1 argument when 'ignore-value' is set");
+  if (flags.bool('ignore-value') && args.length > 1)
+    throw badArgsError("put command needs only 1 argument when 'ignore-value' is set");
   let value = readFileFlag(flags, args);
   if (value === undefined && !flags.bool('ignore-value')) {
     value = args[1] === undefined ? readValue() : argumentToBytes(args[1]);
-    if (args[1] === undefined && value.length === 0) throw badArgsError('put command needs 1 argument and input from stdin or 2 arguments');
+    if (args[1] === undefined && value.length === 0)
+      throw badArgsError('put command needs 1 argument and input from stdin or 2 arguments');
   }
   return {
     key: argumentToBytes(key),
@@ -66,7 +73,12 @@ export const ifRevisionFlag: FlagSpec = {
 };
 
 /** Writes a key if it is unchanged. @throws CommandError when it has changed */
-export async function writeIfUnchanged(inv: CommandInvocation, key: Uint8Array, revision: number, operation: MessageInit<RequestOp>): Promise<TxnResponse> {
+export async function writeIfUnchanged(
+  inv: CommandInvocation,
+  key: Uint8Array,
+  revision: number,
+  operation: MessageInit<RequestOp>,
+): Promise<TxnResponse> {
   const response = await inv.call(KV.txn, {
     compare: [compare.modRevision(key, '=', revision)],
     success: [operation],
@@ -79,12 +91,19 @@ export async function writeIfUnchanged(inv: CommandInvocation, key: Uint8Array, 
 /** The error when a key is not as it was at `revision`; 0 means that it did not exist. */
 export function revisionMismatchError(now: KeyValue | undefined, revision: number): CommandError {
   const text =
-    now === undefined ? 'there is no such key' : revision === 0 ? 'the key is there' : `the key was changed at revision ${now.modRevision}`;
+    now === undefined
+      ? 'there is no such key'
+      : revision === 0
+        ? 'the key is there'
+        : `the key was changed at revision ${now.modRevision}`;
   return new CommandError(ExitCode.Error, `nothing was written: ${text}`);
 }
 
 /** Writes with a condition, or with a new lease for this key. */
-async function putWithConditionOrTtl(inv: CommandInvocation, request: MessageInit<PutRequest>): Promise<PutResponse | undefined> {
+async function putWithConditionOrTtl(
+  inv: CommandInvocation,
+  request: MessageInit<PutRequest>,
+): Promise<PutResponse | undefined> {
   const { flags } = inv;
   const absent = flags.bool('if-absent');
   if (absent && flags.given('if-rev')) throw badArgsError('--if-absent and --if-rev cannot be given together');
@@ -95,12 +114,15 @@ async function putWithConditionOrTtl(inv: CommandInvocation, request: MessageIni
   try {
     const write = { ...request, lease };
     if (!absent && !flags.given('if-rev')) return await inv.call(KV.put, write);
-    const response = await writeIfUnchanged(inv, request.key ?? new Uint8Array(0), absent ? 0 : flags.int('if-rev'), { requestPut: write });
+    const response = await writeIfUnchanged(inv, request.key ?? new Uint8Array(0), absent ? 0 : flags.int('if-rev'), {
+      requestPut: write,
+    });
     return response.responses[0]?.responsePut;
   } catch (error) {
     // If nothing was written, the new lease is not needed. Otherwise, ending it would delete the
     // key.
-    if (ttl > 0 && !mayWriteHaveApplied(findRpcErrorCause(error))) await inv.call(Lease.leaseRevoke, { ID: lease }).catch(() => undefined);
+    if (ttl > 0 && !mayWriteHaveApplied(findRpcErrorCause(error)))
+      await inv.call(Lease.leaseRevoke, { ID: lease }).catch(() => undefined);
     throw error;
   }
 }
@@ -121,14 +143,34 @@ export const putCommand: CommandSpec = {
     { command: 'put jobs/nightly running --if-absent --ttl=1h', about: 'only one at a time, and not for ever' },
   ],
   flags: [
-    { name: 'file', type: 'string', value: 'FILE', usage: 'file that the value is read from', tsetcdOnly: true, complete: 'files' },
+    {
+      name: 'file',
+      type: 'string',
+      value: 'FILE',
+      usage: 'file that the value is read from',
+      tsetcdOnly: true,
+      complete: 'files',
+    },
     { name: 'if-absent', type: 'bool', usage: 'only when there is no such key; else exit code 1', tsetcdOnly: true },
     ifRevisionFlag,
     { name: 'ignore-lease', type: 'bool', usage: 'keep the lease that the key has' },
     { name: 'ignore-value', type: 'bool', usage: 'keep the value that the key has' },
-    { name: 'lease', type: 'string', default: '0', value: 'ID', usage: 'lease to attach the key to (hexadecimal)', complete: 'leases' },
+    {
+      name: 'lease',
+      type: 'string',
+      default: '0',
+      value: 'ID',
+      usage: 'lease to attach the key to (hexadecimal)',
+      complete: 'leases',
+    },
     { name: 'prev-kv', type: 'bool', usage: 'print the pair as it was before' },
-    { name: 'ttl', type: 'seconds', value: 'TIME', usage: 'remove the key after this time, such as 30s or 5m', tsetcdOnly: true },
+    {
+      name: 'ttl',
+      type: 'seconds',
+      value: 'TIME',
+      usage: 'remove the key after this time, such as 30s or 5m',
+      tsetcdOnly: true,
+    },
     ...outputFlags,
   ],
   complete: ['keys'],
@@ -136,7 +178,9 @@ export const putCommand: CommandSpec = {
     reportExtraArgs(inv, inv.args.slice(2));
     const request = parsePutRequest(inv.flags, inv.args, () => {
       if (inv.showsHints && process.stdin.isTTY === true)
-        writeStderr('hint: no value was given (`put KEY VALUE`), so it is read from the terminal: Ctrl-D ends it, Ctrl-C cancels\n');
+        writeStderr(
+          'hint: no value was given (`put KEY VALUE`), so it is read from the terminal: Ctrl-D ends it, Ctrl-C cancels\n',
+        );
       return stdin.all();
     });
     const special = inv.flags.has('ttl') && ['if-absent', 'if-rev', 'ttl'].some((name) => inv.flags.given(name));

@@ -67,7 +67,10 @@ export interface RangePart {
  * that cannot be divided gives a single part.
  * @throws EtcdError, for a very long range also in the middle, since its revision may be compacted
  */
-export async function* readRangeInParts(reader: RangeReadOptions, request: MessageInit<RangeRequest>): AsyncGenerator<RangePart, void> {
+export async function* readRangeInParts(
+  reader: RangeReadOptions,
+  request: MessageInit<RangeRequest>,
+): AsyncGenerator<RangePart, void> {
   const { client, timeoutMs } = reader;
   const limit = Math.max(0, request.limit ?? 0);
   if (reader.divide === false || !canPaginateRange(request) || (limit > 0 && limit <= firstPageKeys)) {
@@ -107,7 +110,8 @@ export async function* readRangeInParts(reader: RangeReadOptions, request: Messa
   yield { head, kvs: first.kvs };
   const taken = (kvs: readonly KeyValue[]): void => {
     const end = kvs.at(-1);
-    if (end !== undefined) rest = { ...rest, key: keyAfter(end.key), limit: rest.limit === 0 ? 0 : rest.limit - kvs.length };
+    if (end !== undefined)
+      rest = { ...rest, key: keyAfter(end.key), limit: rest.limit === 0 ? 0 : rest.limit - kvs.length };
   };
   try {
     for await (const { kvs } of readRangeStream(reader, rest)) {
@@ -118,7 +122,8 @@ export async function* readRangeInParts(reader: RangeReadOptions, request: Messa
     return;
   } catch (error) {
     // The server is older and has no RangeStream, or it went away and another one may continue.
-    if (!(error instanceof RpcError) || (error.code !== Code.Unimplemented && error.code !== Code.Unavailable)) throw error;
+    if (!(error instanceof RpcError) || (error.code !== Code.Unimplemented && error.code !== Code.Unavailable))
+      throw error;
     if (limit > 0 && rest.limit === 0) return;
   }
   for await (const kvs of readPages(reader, rest)) {
@@ -151,10 +156,17 @@ export function totalKeyValueBytes(kvs: readonly KeyValue[]): number {
   return bytes;
 }
 
-async function* readPages({ client, timeoutMs }: RangeReadOptions, request: MessageInit<RangeRequest>): AsyncGenerator<readonly KeyValue[], void> {
+async function* readPages(
+  { client, timeoutMs }: RangeReadOptions,
+  request: MessageInit<RangeRequest>,
+): AsyncGenerator<readonly KeyValue[], void> {
   let { key, limit = 0 } = request;
   for (let size = firstPageKeys; ;) {
-    const page = await client.call(KV.range, { ...request, key, limit: limit === 0 ? size : Math.min(size, limit) }, { timeoutMs });
+    const page = await client.call(
+      KV.range,
+      { ...request, key, limit: limit === 0 ? size : Math.min(size, limit) },
+      { timeoutMs },
+    );
     if (page.kvs.length > 0) yield page.kvs;
     const last = page.kvs.at(-1);
     if (limit > 0 && (limit -= page.kvs.length) <= 0) return;
@@ -167,7 +179,10 @@ async function* readPages({ client, timeoutMs }: RangeReadOptions, request: Mess
 }
 
 /** The messages of a RangeStream. The stream is paused while the caller works. */
-export async function* readRangeStream({ client, timeoutMs }: RangeReadOptions, request: MessageInit<RangeRequest>): AsyncGenerator<RangeResponse, void> {
+export async function* readRangeStream(
+  { client, timeoutMs }: RangeReadOptions,
+  request: MessageInit<RangeRequest>,
+): AsyncGenerator<RangeResponse, void> {
   const { stream, slot } = await client.connection.stream(KV.rangeStream);
   const waiting: RangeResponse[] = [];
   let ended: Status | undefined;

@@ -21,7 +21,8 @@ interface TimeQuery {
 /** @throws CommandError */
 function parseTimeQuery(text: string): TimeQuery {
   const { epochMs, agoMs } = parsePastTime(text);
-  if (agoMs !== undefined) return { query: `ago=${Math.round(agoMs) / 1000}`, when: `${text.replace(/^-| ago$/g, '')} ago` };
+  if (agoMs !== undefined)
+    return { query: `ago=${Math.round(agoMs) / 1000}`, when: `${text.replace(/^-| ago$/g, '')} ago` };
   const second = Math.floor(epochMs / 1000);
   return { query: `at=${Math.max(0, second)}`, when: `at ${new Date(second * 1000).toISOString()}` };
 }
@@ -45,7 +46,11 @@ interface RevisionAtResult {
  *
  * @returns the error if the member does not answer
  */
-async function queryMember(endpoint: string, tls: ChannelTls | undefined, question: string): Promise<RevisionAtResult | Error | undefined> {
+async function queryMember(
+  endpoint: string,
+  tls: ChannelTls | undefined,
+  question: string,
+): Promise<RevisionAtResult | Error | undefined> {
   const { address, secure, unix } = parseEndpoint(endpoint, tls !== undefined);
   if (unix) return undefined;
   const { httpGetText } = await import('../../wire/fetch-text.ts');
@@ -58,7 +63,9 @@ async function queryMember(endpoint: string, tls: ChannelTls | undefined, questi
   }
   try {
     const answer: unknown = JSON.parse(text);
-    const { revision, since, inDoubt, isApart, isBehind, now } = answer as Partial<RevisionAtResult> & { readonly now?: string };
+    const { revision, since, inDoubt, isApart, isBehind, now } = answer as Partial<RevisionAtResult> & {
+      readonly now?: string;
+    };
     if (typeof revision !== 'number' || typeof since !== 'string') return undefined;
     // Earlier versions do not tell their time.
     const nowMs = now === undefined ? askedMs : Date.parse(now);
@@ -77,11 +84,16 @@ async function queryMember(endpoint: string, tls: ChannelTls | undefined, questi
 }
 
 /** The answers of all members; undefined also for those that are late when another one has named the revision. */
-function queryAllMembers(endpoints: readonly string[], tls: ChannelTls | undefined, query: string): Promise<(RevisionAtResult | Error | undefined)[]> {
+function queryAllMembers(
+  endpoints: readonly string[],
+  tls: ChannelTls | undefined,
+  query: string,
+): Promise<(RevisionAtResult | Error | undefined)[]> {
   const asked = endpoints.map((endpoint) => queryMember(endpoint, tls, query));
   const named = asked.map(async (one) => {
     const answer = await one;
-    if (answer === undefined || answer instanceof Error || answer.revision === 0 || !isClockReliable(answer, query)) throw new Error('no revision');
+    if (answer === undefined || answer instanceof Error || answer.revision === 0 || !isClockReliable(answer, query))
+      throw new Error('no revision');
   });
   const late = Promise.any(named).then(
     () => pause(otherMembersWaitMs, undefined, { ref: false }),
@@ -91,7 +103,8 @@ function queryAllMembers(endpoints: readonly string[], tls: ChannelTls | undefin
 }
 
 /** A time of day means another moment to a member whose clock shows another time. */
-const isClockReliable = ({ aheadMs }: RevisionAtResult, query: string): boolean => query.startsWith('ago') || aheadMs === 0;
+const isClockReliable = ({ aheadMs }: RevisionAtResult, query: string): boolean =>
+  query.startsWith('ago') || aheadMs === 0;
 
 /**
  * The newest revision at a given time. Says on standard error which one it is, and which moment was

@@ -56,7 +56,12 @@ export class RevisionInfoFetcher {
     /** @returns whether the member answered */
     const ask = async (from: Client, timeoutMs: number): Promise<boolean> => {
       try {
-        for (const [revision, written] of await fetchRevisionTimesAndUsers(from, key, revisionsWithoutTime(known, revisions), { timeoutMs }))
+        for (const [revision, written] of await fetchRevisionTimesAndUsers(
+          from,
+          key,
+          revisionsWithoutTime(known, revisions),
+          { timeoutMs },
+        ))
           if (written.time !== undefined || !known.has(revision)) known.set(revision, written);
         return true;
       } catch (error) {
@@ -72,7 +77,8 @@ export class RevisionInfoFetcher {
       members
         .filter(([endpoint]) => performance.now() - (this.#silent.get(endpoint) ?? -Infinity) > skipUnreachableMs)
         .map(async ([endpoint, one]) => {
-          if (!(await ask(one, Math.min(otherMemberTimeoutMs, commandTimeoutMs)))) this.#silent.set(endpoint, performance.now());
+          if (!(await ask(one, Math.min(otherMemberTimeoutMs, commandTimeoutMs))))
+            this.#silent.set(endpoint, performance.now());
         }),
     );
     return known;
@@ -80,7 +86,9 @@ export class RevisionInfoFetcher {
 
   async #connect(endpoints: readonly string[]): Promise<ReadonlyMap<string, Client>> {
     const options = await clientOptionsFromFlags(this.#inv.flags);
-    return new Map([...new Set(endpoints)].map((endpoint) => [endpoint, new Client({ ...options, endpoints: [endpoint] })]));
+    return new Map(
+      [...new Set(endpoints)].map((endpoint) => [endpoint, new Client({ ...options, endpoints: [endpoint] })]),
+    );
   }
 
   /** Closes the connections that it has opened. */

@@ -51,7 +51,9 @@ class Cursor {
     }
     const quoted = this.take(/"(?:\\.|[^"\\])*"|'[^']*'|`[^`]*`/y);
     if (quoted === undefined) throw new TxnLineError(start, 'this quote is not closed');
-    return quoted.startsWith('"') ? withErrorPosition(start, () => splitLineIntoWords(quoted)[0] ?? '') : quoted.slice(1, -1);
+    return quoted.startsWith('"')
+      ? withErrorPosition(start, () => splitLineIntoWords(quoted)[0] ?? '')
+      : quoted.slice(1, -1);
   }
 }
 
@@ -73,16 +75,21 @@ export function parseInteractiveCompare(line: string): MessageInit<Compare> {
   const cursor = new Cursor(line);
   const start = cursor.at;
   const target = cursor.take(/\w*/y) ?? '';
-  if (/^(put|get|del)$/.test(target)) throw new TxnLineError(start, 'requests come in the next section: end the compares with an empty line');
-  if (!Object.hasOwn(compareTargets, target)) throw new TxnLineError(start, 'expected value, version, create, mod or lease');
-  if (cursor.take(/\(/y) === undefined) throw new TxnLineError(cursor.at, `expected a key in parentheses, as in ${target}(foo)`);
+  if (/^(put|get|del)$/.test(target))
+    throw new TxnLineError(start, 'requests come in the next section: end the compares with an empty line');
+  if (!Object.hasOwn(compareTargets, target))
+    throw new TxnLineError(start, 'expected value, version, create, mod or lease');
+  if (cursor.take(/\(/y) === undefined)
+    throw new TxnLineError(cursor.at, `expected a key in parentheses, as in ${target}(foo)`);
   const keyAt = cursor.at;
   const key = cursor.text(/[^ \t)]+/y, 'expected a key');
   if (key === '') throw new TxnLineError(keyAt, 'expected a key');
-  if (cursor.take(/\)/y) === undefined) throw new TxnLineError(cursor.at, 'expected ); put a key with spaces in quotes');
+  if (cursor.take(/\)/y) === undefined)
+    throw new TxnLineError(cursor.at, 'expected ); put a key with spaces in quotes');
   const operatorAt = cursor.at;
   const operator = cursor.take(/[=!<>]+/y)?.replace(/^==$/, '=') ?? '';
-  if (!['=', '!=', '<', '>'].includes(operator)) throw new TxnLineError(operatorAt, 'expected one of the operators =, !=, < and >');
+  if (!['=', '!=', '<', '>'].includes(operator))
+    throw new TxnLineError(operatorAt, 'expected one of the operators =, !=, < and >');
   const valueAt = cursor.at;
   const value = cursor.text(/[^ \t]+/y, 'expected a value; write "" for an empty one');
   if (cursor.at < line.length)
@@ -100,7 +107,9 @@ export function parseInteractiveRequestOp(line: string): MessageInit<RequestOp> 
   const unclosed = unclosedQuoteAt(line);
   if (unclosed >= 0) throw new TxnLineError(unclosed, 'this quote is not closed');
   const starts = wordStartOffsets(line);
-  const words = starts.map((start, i) => withErrorPosition(start, () => splitLineIntoWords(line.slice(start, starts[i + 1]))[0] ?? ''));
+  const words = starts.map((start, i) =>
+    withErrorPosition(start, () => splitLineIntoWords(line.slice(start, starts[i + 1]))[0] ?? ''),
+  );
   const [name = ''] = words;
   if (!/^(put|get|del)$/.test(name)) throw new TxnLineError(starts[0] ?? 0, 'expected put, get or del');
   const { path } = findCommand(txnCommands, [name], { program: '', globals: [] });
@@ -116,9 +125,13 @@ export function parseInteractiveRequestOp(line: string): MessageInit<RequestOp> 
     );
   }
   const [key, value, extra] = flags.args;
-  if (key === undefined && !(name === 'get' && flags.bool('prefix'))) throw new TxnLineError(line.length, 'expected a key');
+  if (key === undefined && !(name === 'get' && flags.bool('prefix')))
+    throw new TxnLineError(line.length, 'expected a key');
   if (extra !== undefined)
-    throw new TxnLineError(starts[words.lastIndexOf(extra)] ?? 0, 'unexpected word: put a key or a value with spaces in quotes');
+    throw new TxnLineError(
+      starts[words.lastIndexOf(extra)] ?? 0,
+      'unexpected word: put a key or a value with spaces in quotes',
+    );
   if (name === 'put' && value === undefined && !flags.bool('ignore-value'))
     throw new TxnLineError(line.length, 'expected a value; write "" for an empty one');
   return withErrorPosition(starts[1] ?? 0, () => parseTxnRequestOp(key === undefined ? `${line} ""` : line));

@@ -45,7 +45,10 @@ const requestSection = (title: string, prompt: string, example: string): Section
     const request = parseInteractiveRequestOp(line);
     const key = request.requestPut?.key;
     // The server would refuse the whole transaction, after all lines were typed.
-    if (key !== undefined && before.some(({ requestPut }) => requestPut?.key !== undefined && equalBytes(requestPut.key, key)))
+    if (
+      key !== undefined &&
+      before.some(({ requestPut }) => requestPut?.key !== undefined && equalBytes(requestPut.key, key))
+    )
       throw new TxnLineError(0, `this section already puts ${quote(key)}`);
     return request;
   },
@@ -78,7 +81,10 @@ class TxnPrompt {
     const input = await lineEditor.read(prompt, complete);
     if (input.kind === 'line') return input;
     writeStdout('\n');
-    throw new CommandError(input.kind === 'interrupt' ? interruptedExit : ExitCode.InvalidInput, 'canceled: nothing was committed');
+    throw new CommandError(
+      input.kind === 'interrupt' ? interruptedExit : ExitCode.InvalidInput,
+      'canceled: nothing was committed',
+    );
   }
 
   async #section<T>(section: Section<T>): Promise<T[]> {
@@ -95,7 +101,9 @@ class TxnPrompt {
         this.#lostPastedLine ||= pasted;
         const indent = ' '.repeat([...line.slice(0, error.at)].length);
         writeStdout(`  ${line.replaceAll('\t', ' ')}\n  ${indent}^ ${error.message}\n`);
-        writeStdout(`The line was not added; the up arrow brings it back.\n${section.title}  e.g. ${section.example}\n`);
+        writeStdout(
+          `The line was not added; the up arrow brings it back.\n${section.title}  e.g. ${section.example}\n`,
+        );
       }
     }
   }

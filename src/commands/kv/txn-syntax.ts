@@ -111,14 +111,21 @@ export interface TxnInput {
 export const txnCommands: CommandSpec = {
   name: '',
   summary: '',
-  commands: [putCommand, getCommand, delCommand].map((spec) => ({ ...spec, flags: (spec.flags ?? []).filter((f) => f.tsetcdOnly !== true) })),
+  commands: [putCommand, getCommand, delCommand].map((spec) => ({
+    ...spec,
+    flags: (spec.flags ?? []).filter((f) => f.tsetcdOnly !== true),
+  })),
 };
 
 /** Called with the words of a line that are ignored, as etcdctl ignores them. */
 export type ExtraArgsHandler = (words: readonly string[]) => void;
 
 /** Parses a `put`, `get` or `del` line. @throws CommandError */
-export function parseTxnRequestOp(line: string, input: TxnInput = stdin, onExtraWords?: ExtraArgsHandler): MessageInit<RequestOp> {
+export function parseTxnRequestOp(
+  line: string,
+  input: TxnInput = stdin,
+  onExtraWords?: ExtraArgsHandler,
+): MessageInit<RequestOp> {
   const words = splitLineIntoWords(line);
   if (words.length < 2) throw invalid(`invalid txn compare request: ${line}`);
   let flags: ParsedFlags;
@@ -146,21 +153,27 @@ function readSection<T>(input: TxnInput, parse: (line: string) => T): T[] {
   const out: T[] = [];
   for (;;) {
     const line = input.next();
-    if (line === undefined) throw new CommandError(ExitCode.InvalidInput, 'EOF', { cause: new ErrorHint(earlyEndMessage) });
+    if (line === undefined)
+      throw new CommandError(ExitCode.InvalidInput, 'EOF', { cause: new ErrorHint(earlyEndMessage) });
     const text = trimGoWhitespace(line);
     if (text === '') return out;
     out.push(parse(text));
   }
 }
 
-const earlyEndMessage = 'the input ends too early: each of the three sections ends with an empty line, also the last one';
+const earlyEndMessage =
+  'the input ends too early: each of the three sections ends with an empty line, also the last one';
 
 /**
  * Reads the three sections of a transaction: conditions, operations if they hold, operations
  * otherwise.
  * @throws CommandError
  */
-export function readTxn(input: TxnInput, prompt: (text: string) => void = () => undefined, onExtraWords?: ExtraArgsHandler): MessageInit<TxnRequest> {
+export function readTxn(
+  input: TxnInput,
+  prompt: (text: string) => void = () => undefined,
+  onExtraWords?: ExtraArgsHandler,
+): MessageInit<TxnRequest> {
   const request = (line: string): MessageInit<RequestOp> => parseTxnRequestOp(line, input, onExtraWords);
   prompt('compares:');
   const compare = readSection(input, parseCompare);

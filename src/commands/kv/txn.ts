@@ -47,13 +47,20 @@ export const txnCommand: CommandSpec = {
     },
     { command: 'txn --interactive', about: 'the same with prompts' },
   ],
-  flags: [{ name: 'interactive', short: 'i', type: 'bool', usage: 'prompt for each section' }, ...confirmationFlags, ...outputFlags],
+  flags: [
+    { name: 'interactive', short: 'i', type: 'bool', usage: 'prompt for each section' },
+    ...confirmationFlags,
+    ...outputFlags,
+  ],
   async run(inv) {
     if (inv.args.length > 0) throw badArgsError('txn command does not accept argument');
     const request = await readRequest(inv);
     const items = deletedRanges(request);
     const look = (): Promise<ActionPreview> =>
-      Promise.resolve({ deed: `run a transaction${items.length === 0 ? '' : ' that may delete these ranges of keys'}`, items });
+      Promise.resolve({
+        deed: `run a transaction${items.length === 0 ? '' : ' that may delete these ranges of keys'}`,
+        items,
+      });
     if (!(await confirmWithPreview(inv, look, { weight: items.length === 0 ? 'small' : 'usual' }))) return;
     inv.print('txn', await inv.call(KV.txn, request));
   },

@@ -24,7 +24,12 @@ export const waitCommand: CommandSpec = {
   ],
   flags: [
     { name: 'deleted', type: 'bool', usage: 'until there is no such key' },
-    { name: 'for', type: 'duration', value: 'TIME', usage: 'at most this long, such as 60s; 0s only looks; without it for ever' },
+    {
+      name: 'for',
+      type: 'duration',
+      value: 'TIME',
+      usage: 'at most this long, such as 60s; 0s only looks; without it for ever',
+    },
     { name: 'value', type: 'string', value: 'VALUE', usage: 'until it has this value' },
   ],
   complete: ['keys'],
@@ -32,7 +37,8 @@ export const waitCommand: CommandSpec = {
     const { flags } = inv;
     const [name] = inv.args;
     if (inv.args.length !== 1 || name === undefined || name === '') throw badArgsError('wait command needs one key');
-    if (flags.bool('deleted') && flags.given('value')) throw badArgsError('--deleted and --value cannot be given together');
+    if (flags.bool('deleted') && flags.given('value'))
+      throw badArgsError('--deleted and --value cannot be given together');
     const key = argumentToBytes(name);
     const value = flags.given('value') ? argumentToBytes(flags.string('value')) : undefined;
     const isSo = (kv: KeyValue | undefined): boolean => {
@@ -53,13 +59,18 @@ export const waitCommand: CommandSpec = {
         const { kvs, header } = await inv.call(KV.range, { key });
         if (isSo(kvs[0])) return;
         if (isLate) break;
-        watcher = client.watchRange({ key, rangeEnd: new Uint8Array(0) }, { startRevision: (header?.revision ?? 0) + 1 });
+        watcher = client.watchRange(
+          { key, rangeEnd: new Uint8Array(0) },
+          { startRevision: (header?.revision ?? 0) + 1 },
+        );
         try {
-          for await (const { events } of watcher) if (events.some(({ type, kv }) => isSo(type === 1 ? undefined : kv))) return;
+          for await (const { events } of watcher)
+            if (events.some(({ type, kv }) => isSo(type === 1 ? undefined : kv))) return;
           break;
         } catch (error) {
           // The history was compacted while the connection was away: look at the key again.
-          if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw rpcErrorToCommandError(error);
+          if (!(error instanceof WatchCanceledError) || error.compactRevision === 0)
+            throw rpcErrorToCommandError(error);
         }
       }
     } finally {

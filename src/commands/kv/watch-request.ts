@@ -27,7 +27,8 @@ export function parseWatchArgs(
     throw badArgsError(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${quote(env.rangeEnd)}`);
   const before = argsBeforeDash < 0 ? args : args.slice(0, argsBeforeDash);
   const exec = argsBeforeDash < 0 ? [] : args.slice(argsBeforeDash);
-  if (dashGiven && exec.length === 0) throw badArgsError('bad number of arguments (found separator --, but no commands)');
+  if (dashGiven && exec.length === 0)
+    throw badArgsError('bad number of arguments (found separator --, but no commands)');
   if (env.key !== '') {
     if (before.length > 0) throw badArgsError('bad number of arguments (found conflicting environment key)');
     return { args: env.rangeEnd === '' ? [env.key] : [env.key, env.rangeEnd], exec };
@@ -47,7 +48,8 @@ export function parseInteractiveWatchArgs(
   env: { key: string; rangeEnd: string },
   dashGiven: boolean,
 ): WatchArgs {
-  if (!dashGiven || args.length === argsBeforeDash || argsBeforeDash < 0) return parseWatchArgs(args, argsBeforeDash, env, dashGiven);
+  if (!dashGiven || args.length === argsBeforeDash || argsBeforeDash < 0)
+    return parseWatchArgs(args, argsBeforeDash, env, dashGiven);
   const names = [env.key, env.rangeEnd].filter((n) => n !== '');
   return { args: [...names, ...args.slice(0, argsBeforeDash)], exec: args.slice(argsBeforeDash) };
 }

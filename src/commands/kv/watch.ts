@@ -19,7 +19,12 @@ import { formatIsoTime, RevisionInfoFetcher } from './revision-info.ts';
 import { parseInteractiveWatchArgs, parseWatchArgs, parseWatchRange, type WatchArgs } from './watch-request.ts';
 
 /** Runs the command for one event; returns etcdctl's exit code when it fails. */
-async function execForEvent(event: Event, revision: number, exec: readonly string[], env: NodeJS.ProcessEnv): Promise<void> {
+async function execForEvent(
+  event: Event,
+  revision: number,
+  exec: readonly string[],
+  env: NodeJS.ProcessEnv,
+): Promise<void> {
   const failure = await runChildCommand(exec, {
     ...env,
     ETCD_WATCH_REVISION: String(revision),
@@ -61,7 +66,10 @@ async function handleBatch({ printer, exec, env, asker }: EventHandling, batch: 
 const timeLookupBatchSize = 100;
 
 /** Yields each event with the line before it. Events of one revision need only one question. */
-async function* withTimes(asker: RevisionInfoFetcher, events: readonly Event[]): AsyncGenerator<readonly [Event, string], void> {
+async function* withTimes(
+  asker: RevisionInfoFetcher,
+  events: readonly Event[],
+): AsyncGenerator<readonly [Event, string], void> {
   let revision: number | undefined;
   let line = Promise.resolve('');
   for (let i = 0; i < events.length; i += timeLookupBatchSize) {
@@ -121,7 +129,12 @@ function truncateBatch(batch: WatchBatch, count: number): WatchBatch {
 }
 
 /** Shows events until the limit is reached. It is an error if the watch ends earlier. */
-async function followWatch(inv: CommandInvocation, watcher: Watcher, taker: EventHandling, enough: WatchLimit = { count: 0, forMs: 0 }): Promise<number> {
+async function followWatch(
+  inv: CommandInvocation,
+  watcher: Watcher,
+  taker: EventHandling,
+  enough: WatchLimit = { count: 0, forMs: 0 },
+): Promise<number> {
   let left = enough.count;
   let late = false;
   const timer =
@@ -146,7 +159,8 @@ async function followWatch(inv: CommandInvocation, watcher: Watcher, taker: Even
     if (error instanceof WatchCanceledError) {
       writeStderr(`watch was canceled (${error.message})\n`);
       const last = watcher.canceledBy;
-      if (last !== undefined) taker.printer.print('watch', { ...last, cancelReason: error.compactRevision === 0 ? last.cancelReason : '' });
+      if (last !== undefined)
+        taker.printer.print('watch', { ...last, cancelReason: error.compactRevision === 0 ? last.cancelReason : '' });
     } else if (error instanceof EtcdError) writeStderr(`watch was canceled (${formatRpcError(error)})\n`);
     else throw error;
   } finally {
@@ -175,7 +189,9 @@ async function runInteractiveWatch(inv: CommandInvocation, env: NodeJS.ProcessEn
     const [name] = words;
     if (name === undefined || (name !== 'watch' && name !== 'progress')) {
       writeStderr(
-        name === undefined ? `Invalid command: ${text} (watch and progress supported)\n` : `Invalid command ${text} (only support watch)\n`,
+        name === undefined
+          ? `Invalid command: ${text} (watch and progress supported)\n`
+          : `Invalid command ${text} (only support watch)\n`,
       );
       return;
     }
@@ -229,10 +245,18 @@ export const watchCommand: CommandSpec = {
   ],
   examples: [
     { command: 'watch config/ --prefix --prev-kv', about: 'changes below config/, with what was there before' },
-    { command: "watch jobs/ --prefix --rev=1 -- sh -c 'echo $ETCD_WATCH_KEY'", about: 'a command for every event since the beginning' },
+    {
+      command: "watch jobs/ --prefix --rev=1 -- sh -c 'echo $ETCD_WATCH_KEY'",
+      about: 'a command for every event since the beginning',
+    },
   ],
   flags: [
-    { name: 'count', type: 'int', usage: 'end after so many events; with --for, exit code 1 when they did not come', tsetcdOnly: true },
+    {
+      name: 'count',
+      type: 'int',
+      usage: 'end after so many events; with --for, exit code 1 when they did not come',
+      tsetcdOnly: true,
+    },
     { name: 'for', type: 'duration', value: 'TIME', usage: 'end after this time, such as 30s', tsetcdOnly: true },
     { name: 'interactive', short: 'i', type: 'bool', usage: 'read `watch` and `progress` lines from standard input' },
     { name: 'prefix', type: 'bool', usage: 'all keys that begin with the given one' },
@@ -255,14 +279,22 @@ export const watchCommand: CommandSpec = {
     const line = parseWatchArgs(inv.args, inv.flags.argsBeforeDash, names, inv.flags.argsBeforeDash >= 0);
     // Check the arguments before asking for a password.
     parseWatchRange(inv.flags, line.args);
-    if (inv.showsHints && line.args.length === 1 && (inv.flags.bool('prefix') ? /\*$/ : /[/*]$/).test(line.args[0] ?? ''))
-      writeStderr('hint: this watches exactly that name; for all keys below a prefix, write `watch PREFIX --prefix`, without *\n');
+    if (
+      inv.showsHints &&
+      line.args.length === 1 &&
+      (inv.flags.bool('prefix') ? /\*$/ : /[/*]$/).test(line.args[0] ?? '')
+    )
+      writeStderr(
+        'hint: this watches exactly that name; for all keys below a prefix, write `watch PREFIX --prefix`, without *\n',
+      );
     const watches = await openWatchClient(inv);
     const printer = await inv.printer();
     const times = inv.flags.has('times') && inv.flags.bool('times');
     if (times && printer.format !== 'simple') throw badArgsError('--times is only for `--write-out=simple`');
     const asker = times ? new RevisionInfoFetcher(inv) : undefined;
     const taker = { printer, exec: line.exec, env, asker };
-    return followWatch(inv, openWatcher(watches, inv.flags, line), taker, parseWatchLimit(inv.flags)).finally(() => asker?.close());
+    return followWatch(inv, openWatcher(watches, inv.flags, line), taker, parseWatchLimit(inv.flags)).finally(() =>
+      asker?.close(),
+    );
   },
 };

@@ -42,7 +42,9 @@ const grant: CommandSpec = {
   name: 'grant',
   args: '<ttl>',
   summary: 'Make a lease',
-  about: ['Makes a lease that expires after so many seconds, or a time such as `5m`, unless it is renewed; keys put under it go with it.'],
+  about: [
+    'Makes a lease that expires after so many seconds, or a time such as `5m`, unless it is renewed; keys put under it go with it.',
+  ],
   examples: [
     { command: 'lease grant 60', about: 'a lease of one minute' },
     { command: 'lease grant 3600 -w json', about: 'its id as JSON' },
@@ -53,7 +55,10 @@ const grant: CommandSpec = {
       () => (inv.isTsetcd && /^[\d.]+[nuµmsh]/.test(text) ? parseSeconds(text) : parseInt64(text, 10)),
       (why) => badArgsError(`bad TTL (${why})`),
     );
-    inv.print('grant', await callWithErrorContext(inv, 'grant', () => inv.call(Lease.leaseGrant, { TTL: counter(ttl) })));
+    inv.print(
+      'grant',
+      await callWithErrorContext(inv, 'grant', () => inv.call(Lease.leaseGrant, { TTL: counter(ttl) })),
+    );
   },
 };
 
@@ -74,10 +79,17 @@ const revoke: CommandSpec = {
     const look = async (): Promise<ActionPreview> => {
       const { keys } = await inv.call(Lease.leaseTimeToLive, { ID: id, keys: true });
       const deed = `end lease ${formatPaddedHexId(id)} and delete its ${keys.length} keys`;
-      return { deed, items: keys.slice(0, shownMax).map(quoteIfUnprintable), more: Math.max(0, keys.length - shownMax) };
+      return {
+        deed,
+        items: keys.slice(0, shownMax).map(quoteIfUnprintable),
+        more: Math.max(0, keys.length - shownMax),
+      };
     };
     if (!(await confirmWithPreview(inv, look))) return;
-    inv.print('revoke', { id, response: await callWithErrorContext(inv, 'revoke', () => inv.call(Lease.leaseRevoke, { ID: id })) });
+    inv.print('revoke', {
+      id,
+      response: await callWithErrorContext(inv, 'revoke', () => inv.call(Lease.leaseRevoke, { ID: id })),
+    });
   },
 };
 
@@ -95,7 +107,11 @@ const timeToLive: CommandSpec = {
   async run(inv) {
     const text = inv.onlyArg('lease timetolive command needs lease ID as argument');
     const keys = inv.flags.bool('keys');
-    const response = await inv.call(Lease.leaseTimeToLive, { ID: parseLeaseId(text), keys }, { exit: ExitCode.BadConnection });
+    const response = await inv.call(
+      Lease.leaseTimeToLive,
+      { ID: parseLeaseId(text), keys },
+      { exit: ExitCode.BadConnection },
+    );
     inv.print('timeToLive', { response, keys });
   },
 };
@@ -119,7 +135,8 @@ async function renewOnce(inv: CommandInvocation, id: bigint): Promise<void> {
   try {
     inv.print('keepAlive', await client.keepLeaseOnce(id, { timeoutMs: inv.commandTimeoutMs }));
   } catch (error) {
-    if (error instanceof LeaseExpiredError) throw new CommandError(ExitCode.BadConnection, errors.leaseNotFound.message);
+    if (error instanceof LeaseExpiredError)
+      throw new CommandError(ExitCode.BadConnection, errors.leaseNotFound.message);
     throw rpcErrorToCommandError(error, ExitCode.BadConnection);
   }
 }
@@ -146,7 +163,9 @@ const keepAlive: CommandSpec = {
     kept.onRenewed = (r) => inv.print('keepAlive', r);
     await new Promise<void>((resolve, reject) => {
       kept.onLost = (error) =>
-        error.cause instanceof EtcdError ? reject(new CommandError(ExitCode.BadConnection, formatRpcError(error.cause))) : resolve();
+        error.cause instanceof EtcdError
+          ? reject(new CommandError(ExitCode.BadConnection, formatRpcError(error.cause)))
+          : resolve();
     });
     if ((await inv.printer()).format === 'simple') writeStdout(`lease ${formatPaddedHexId(id)} expired or revoked.\n`);
   },

@@ -17,7 +17,11 @@ export interface BoxTableStyle {
  * A table for a terminal with this many columns. If it is too wide, columns without information are
  * removed; then rows and columns are swapped; then each row gets its own table.
  */
-export function renderFittedBoxTable(header: readonly string[], rows: readonly (readonly string[])[], columns = Infinity): string {
+export function renderFittedBoxTable(
+  header: readonly string[],
+  rows: readonly (readonly string[])[],
+  columns = Infinity,
+): string {
   const whole = renderBoxTable(header, rows);
   const fits = (text: string): boolean => text.indexOf('\n') <= columns;
   if (fits(whole) || rows.length === 0) return whole;
@@ -36,11 +40,18 @@ export function renderFittedBoxTable(header: readonly string[], rows: readonly (
   return fits(all) ? all : rows.map((row) => turned([row])).join('');
 }
 
-export function renderBoxTable(header: readonly string[], rows: readonly (readonly string[])[], style: BoxTableStyle = { align: 'right' }): string {
+export function renderBoxTable(
+  header: readonly string[],
+  rows: readonly (readonly string[])[],
+  style: BoxTableStyle = { align: 'right' },
+): string {
   // Escape before the widths are measured.
   const shown = escapesControlChars(1) ? escapeTextForTerminal : (cell: string): string => cell;
   const table = new Table({
-    head: header.map((h) => ({ content: shown(style.capitals === false ? h : h.toUpperCase()), hAlign: 'center' })) as unknown as string[],
+    head: header.map((h) => ({
+      content: shown(style.capitals === false ? h : h.toUpperCase()),
+      hAlign: 'center',
+    })) as unknown as string[],
     colAligns: header.map(() => style.align),
     style: { head: [], border: [], compact: true, 'padding-left': 1, 'padding-right': 1 },
   });

@@ -21,16 +21,20 @@ export interface ChangeSink {
 }
 
 /** Whether the command prints its own text for people, since no format or columns were chosen. */
-export const usesDefaultFormat = ({ format, options }: Printer): boolean => format === 'simple' && options.pairColumns === undefined;
+export const usesDefaultFormat = ({ format, options }: Printer): boolean =>
+  format === 'simple' && options.pairColumns === undefined;
 
 /** The style of a change's JSON. Expressions always work on text, as they do for `get`. */
-export const changeJsonStyle = ({ format, options }: Printer): JsonStyle => jsonStyleFromOptions({ ...options, utf8: options.utf8 || format.includes('=') });
+export const changeJsonStyle = ({ format, options }: Printer): JsonStyle =>
+  jsonStyleFromOptions({ ...options, utf8: options.utf8 || format.includes('=') });
 
 /** @throws CommandError if the format cannot show changes */
 export function createChangeSink(printer: Printer, titles: readonly string[]): ChangeSink {
   const { format, options } = printer;
-  if (printer.supports('document')) return { add: (change) => printer.print('document', change.json()), end: () => undefined };
-  if (!printer.supports('rows')) throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+  if (printer.supports('document'))
+    return { add: (change) => printer.print('document', change.json()), end: () => undefined };
+  if (!printer.supports('rows'))
+    throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
   const columns = options.pairColumns ?? defaultColumns;
   const header = [...titles, ...columns.map(({ name, title }) => (format === 'csv' ? name : title))];
   const shown = createValueCellFormatter(options.decode);

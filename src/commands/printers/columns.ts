@@ -41,13 +41,18 @@ export function resolveColumns(names: readonly string[]): readonly KeyValueColum
   const plain = (name: string): string => name.toLowerCase().replace(/[-_ ]/g, '');
   return names.map((wanted) => {
     const found = columns.find(({ name }) => plain(name) === plain(wanted));
-    if (found === undefined) throw badArgsError(`there is no column ${JSON.stringify(wanted)}: give some of ${keyValueColumnNames.join(', ')}`);
+    if (found === undefined)
+      throw badArgsError(
+        `there is no column ${JSON.stringify(wanted)}: give some of ${keyValueColumnNames.join(', ')}`,
+      );
     return found;
   });
 }
 
 /** Shows values unchanged, or decoded on one line. */
-export function createValueCellFormatter(decode: ((value: Uint8Array) => DecodedValue | undefined) | undefined): ValueCellFormatter {
+export function createValueCellFormatter(
+  decode: ((value: Uint8Array) => DecodedValue | undefined) | undefined,
+): ValueCellFormatter {
   return (value) => {
     const decoded = decode?.(value);
     return decoded === undefined ? value : Buffer.from(formatDecodedLine(decoded), 'utf8');

@@ -20,7 +20,8 @@ const escaped = /^(?:'|base64:|[\s'"\ufeff]*[=+\-@\uff1d\uff0b\uff0d\uff20])/;
 const number = /^[-+]?\d+(?:\.\d+)?$/;
 
 export function formatCsvCell(cell: TableCell): string {
-  if (typeof cell !== 'string' && (!isUtf8(cell) || cell.includes(0))) return `base64:${Buffer.from(cell).toString('base64')}`;
+  if (typeof cell !== 'string' && (!isUtf8(cell) || cell.includes(0)))
+    return `base64:${Buffer.from(cell).toString('base64')}`;
   const text = typeof cell === 'string' ? cell : utf8Text(cell);
   const safe = escaped.test(text) && !number.test(text) ? `'${text}` : text;
   // Also quote cells with a semicolon or tab, which separate cells in some countries' spreadsheets.
@@ -28,7 +29,8 @@ export function formatCsvCell(cell: TableCell): string {
 }
 
 export function csvFormat(options: PrintOptions): OutputFormat {
-  const write = (out: BufferedStdout, cells: readonly TableCell[]): void => out.text(`${cells.map(formatCsvCell).join(',')}\n`);
+  const write = (out: BufferedStdout, cells: readonly TableCell[]): void =>
+    out.text(`${cells.map(formatCsvCell).join(',')}\n`);
   const columns = options.pairColumns ?? defaultColumns;
   const names = columns.map(({ name }) => name);
   const shown = createValueCellFormatter(options.decode);
@@ -57,7 +59,10 @@ export function csvFormat(options: PrintOptions): OutputFormat {
     ...createListFormat(list, { ...options, exact: true }),
     timeToLive: ({ response: r }) => {
       const lease = [formatPaddedHexId(r.ID), String(r.grantedTTL), String(r.TTL)];
-      list(['lease', 'granted', 'remaining', 'key'], r.keys.length === 0 ? [[...lease, '']] : r.keys.map((key) => [...lease, key]));
+      list(
+        ['lease', 'granted', 'remaining', 'key'],
+        r.keys.length === 0 ? [[...lease, '']] : r.keys.map((key) => [...lease, key]),
+      );
     },
     range,
     get: wholeRangePrinter(range),
@@ -66,7 +71,8 @@ export function csvFormat(options: PrintOptions): OutputFormat {
       if (!begun) write(out, ['event', ...names]);
       begun = true;
       for (const { type, kv } of events)
-        if (kv !== undefined) write(out, [type === 1 ? 'DELETE' : 'PUT', ...columns.map(({ cell }) => cell(kv, shown))]);
+        if (kv !== undefined)
+          write(out, [type === 1 ? 'DELETE' : 'PUT', ...columns.map(({ cell }) => cell(kv, shown))]);
       out.flush();
     },
   };

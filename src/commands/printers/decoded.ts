@@ -11,7 +11,11 @@ export function formatDecodedLine(decoded: DecodedValue): string {
   return decoded.form === 'text' || decoded.form === 'yaml' ? decoded.text() : decoded.json();
 }
 
-export function withDecodedValues(format: OutputFormat, show: Show, textOf: (decoded: DecodedValue) => string): OutputFormat {
+export function withDecodedValues(
+  format: OutputFormat,
+  show: Show,
+  textOf: (decoded: DecodedValue) => string,
+): OutputFormat {
   const pair = (kv: KeyValue): KeyValue => {
     const decoded = show(kv.value);
     return decoded === undefined ? kv : { ...kv, value: Buffer.from(textOf(decoded), 'utf8') };

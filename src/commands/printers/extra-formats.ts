@@ -55,7 +55,8 @@ export function gridFormat(options: PrintOptions): OutputFormat {
     };
     return {
       pairs: (kvs) => {
-        for (const kv of kvs) if (rows.push(columns.map(({ cell }) => cellText(cell(kv, shown)))) === tableRowsMax) draw();
+        for (const kv of kvs)
+          if (rows.push(columns.map(({ cell }) => cellText(cell(kv, shown)))) === tableRowsMax) draw();
       },
       end: () => {
         if (rows.length > 0 || !drawn) draw();
@@ -69,7 +70,10 @@ export function gridFormat(options: PrintOptions): OutputFormat {
     range,
     get: wholeRangePrinter(range),
     timeToLive: ({ response: r }) =>
-      grid(['lease', 'granted', 'remaining', 'keys'], [[formatPaddedHexId(r.ID), `${r.grantedTTL}s`, `${r.TTL}s`, r.keys.map(quoteIfUnprintable).join('\n')]]),
+      grid(
+        ['lease', 'granted', 'remaining', 'keys'],
+        [[formatPaddedHexId(r.ID), `${r.grantedTTL}s`, `${r.TTL}s`, r.keys.map(quoteIfUnprintable).join('\n')]],
+      ),
   };
 }
 
@@ -79,7 +83,8 @@ export function gridFormat(options: PrintOptions): OutputFormat {
  */
 export function columnLinesFormat({ pairColumns = defaultColumns, decode }: PrintOptions): OutputFormat {
   const shown = createValueCellFormatter(decode);
-  const line = (kv: KeyValue, before = ''): string => `${before}${pairColumns.map(({ cell }) => cellText(cell(kv, shown))).join('\t')}\n`;
+  const line = (kv: KeyValue, before = ''): string =>
+    `${before}${pairColumns.map(({ cell }) => cellText(cell(kv, shown))).join('\t')}\n`;
   const range = (): RangeSink => {
     const out = new BufferedStdout();
     return {
@@ -90,9 +95,17 @@ export function columnLinesFormat({ pairColumns = defaultColumns, decode }: Prin
     };
   };
   const watch: OutputFormat['watch'] = ({ events }) =>
-    writeStdout(events.map(({ type, kv }) => (kv === undefined ? '' : line(kv, type === 1 ? 'DELETE\t' : 'PUT\t'))).join(''));
-  const draw: RowPrinter = (_header, rows) => writeStdout(rows.map((row) => `${row.map(cellText).join('\t')}\n`).join(''));
-  return { ...createListFormat(draw, { decode, pairColumns, exact: true }), range, get: wholeRangePrinter(range), watch };
+    writeStdout(
+      events.map(({ type, kv }) => (kv === undefined ? '' : line(kv, type === 1 ? 'DELETE\t' : 'PUT\t'))).join(''),
+    );
+  const draw: RowPrinter = (_header, rows) =>
+    writeStdout(rows.map((row) => `${row.map(cellText).join('\t')}\n`).join(''));
+  return {
+    ...createListFormat(draw, { decode, pairColumns, exact: true }),
+    range,
+    get: wholeRangePrinter(range),
+    watch,
+  };
 }
 
 export function jsonLinesFormat(options: PrintOptions): OutputFormat {

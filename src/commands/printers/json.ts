@@ -74,9 +74,12 @@ export function formatMessageJson(typeName: string, message: object, style: Json
       const list = value as readonly unknown[];
       if (list.length > 0) parts.push(`"${wireName}":[${list.map((v) => scalar(row, v, style)).join(',')}]`);
     } else if (oneof !== '')
-      parts.push(`${quoteJsonString(oneof.charAt(0).toUpperCase() + oneof.slice(1))}:{"${wireName}":${scalar(row, value, style)}}`);
+      parts.push(
+        `${quoteJsonString(oneof.charAt(0).toUpperCase() + oneof.slice(1))}:{"${wireName}":${scalar(row, value, style)}}`,
+      );
     else if (!isZero(row, value)) {
-      const decoded = typeName === 'mvccpb.KeyValue' && name === 'value' ? style.value?.(value as Uint8Array) : undefined;
+      const decoded =
+        typeName === 'mvccpb.KeyValue' && name === 'value' ? style.value?.(value as Uint8Array) : undefined;
       if (decoded !== undefined) {
         parts.push(`"${wireName}":${decoded}`);
         continue;
@@ -113,10 +116,13 @@ export function createJsonLineFormat(style: JsonStyle, write: (json: string) => 
     watch: (r) =>
       write(
         `{"Header":${r.header === undefined ? '{}' : message('ResponseHeader', r.header)},"Events":${
-          r.events.length === 0 ? 'null' : `[${r.events.map((e) => formatMessageJson('mvccpb.Event', e, style)).join(',')}]`
+          r.events.length === 0
+            ? 'null'
+            : `[${r.events.map((e) => formatMessageJson('mvccpb.Event', e, style)).join(',')}]`
         },"CompactRevision":${r.compactRevision},"Canceled":${r.canceled},"Created":${r.created},"CancelReason":${quoteJsonString(r.cancelReason)}}`,
       ),
-    grant: (r) => write(`{${formatEmbeddedHeader(r.header)}"ID":${r.ID},"TTL":${r.TTL},"Error":${quoteJsonString(r.error)}}`),
+    grant: (r) =>
+      write(`{${formatEmbeddedHeader(r.header)}"ID":${r.ID},"TTL":${r.TTL},"Error":${quoteJsonString(r.error)}}`),
     revoke: (r) => write(message('LeaseRevokeResponse', r.response)),
     keepAlive: (r) => write(`{${formatEmbeddedHeader(r.header)}"ID":${r.ID},"TTL":${r.TTL}}`),
     timeToLive: ({ response: r }) =>
@@ -125,7 +131,8 @@ export function createJsonLineFormat(style: JsonStyle, write: (json: string) => 
           r.keys.length === 0 ? 'null' : `[${r.keys.map((k) => formatJsonBytes(k, style)).join(',')}]`
         }}`,
       ),
-    leases: (r) => write(`{${formatEmbeddedHeader(r.header)}"leases":[${r.leases.map((l) => `{"id":${l.ID}}`).join(',')}]}`),
+    leases: (r) =>
+      write(`{${formatEmbeddedHeader(r.header)}"leases":[${r.leases.map((l) => `{"id":${l.ID}}`).join(',')}]}`),
     memberList: show('MemberListResponse'),
     member: told,
     moveLeader: () => write('{}'),
@@ -173,7 +180,10 @@ export function createJsonRangeSink(style: JsonStyle): (head: RangeMetadata) => 
   return (head) => {
     const out = new BufferedStdout();
     let any = false;
-    const before = head.header === undefined ? '' : `"header":${formatMessageJson('etcdserverpb.ResponseHeader', head.header, style)}`;
+    const before =
+      head.header === undefined
+        ? ''
+        : `"header":${formatMessageJson('etcdserverpb.ResponseHeader', head.header, style)}`;
     out.text(`{${before}`);
     return {
       pairs(kvs) {
@@ -184,7 +194,11 @@ export function createJsonRangeSink(style: JsonStyle): (head: RangeMetadata) => 
         }
       },
       end() {
-        const tail = formatMessageJson('etcdserverpb.RangeResponse', { more: head.more, count: head.count }, style).slice(1);
+        const tail = formatMessageJson(
+          'etcdserverpb.RangeResponse',
+          { more: head.more, count: head.count },
+          style,
+        ).slice(1);
         out.text(`${any ? ']' : ''}${tail === '}' || (before === '' && !any) ? '' : ','}${tail}\n`);
         out.flush();
       },

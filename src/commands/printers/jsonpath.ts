@@ -9,10 +9,20 @@ import { compareJsonTrees, type OutputTemplate, formatJsonTree } from './templat
 
 type Step =
   | { readonly kind: 'fields'; readonly names: readonly string[] }
-  | { readonly kind: 'slice'; readonly from?: number | undefined; readonly to?: number | undefined; readonly by: number }
+  | {
+      readonly kind: 'slice';
+      readonly from?: number | undefined;
+      readonly to?: number | undefined;
+      readonly by: number;
+    }
   | { readonly kind: 'indexes'; readonly at: readonly number[] }
   | { readonly kind: 'all' | 'deep' }
-  | { readonly kind: 'filter'; readonly left: Operand; readonly operator?: string | undefined; readonly right?: Operand | undefined };
+  | {
+      readonly kind: 'filter';
+      readonly left: Operand;
+      readonly operator?: string | undefined;
+      readonly right?: Operand | undefined;
+    };
 
 interface Path {
   /** Whether the path begins at the whole answer rather than at the current item of the range. */
@@ -62,10 +72,12 @@ class Parser extends ExpressionScanner {
 
   #quoted(): string | undefined {
     const text = this.take(/"(?:[^"\\]|\\[^])*"|'(?:[^'\\]|\\[^])*'/y);
-    return text?.slice(1, -1).replace(/\\(?:u([0-9a-fA-F]{4})|([^]))/g, (_all, code: string | undefined, char: string) => {
-      if (code !== undefined) return String.fromCharCode(Number.parseInt(code, 16));
-      return ({ n: '\n', t: '\t', r: '\r' } as Readonly<Record<string, string>>)[char] ?? char;
-    });
+    return text
+      ?.slice(1, -1)
+      .replace(/\\(?:u([0-9a-fA-F]{4})|([^]))/g, (_all, code: string | undefined, char: string) => {
+        if (code !== undefined) return String.fromCharCode(Number.parseInt(code, 16));
+        return ({ n: '\n', t: '\t', r: '\r' } as Readonly<Record<string, string>>)[char] ?? char;
+      });
   }
 
   #path(): Path {
@@ -81,7 +93,8 @@ class Parser extends ExpressionScanner {
       else if (this.take(/\.(?=\[)/y) !== undefined) continue;
       else if (this.take(/\.(?![\s})]|$)/y) !== undefined) steps.push(this.#field());
       else if (this.take(/\[\s*/y) !== undefined) steps.push(this.#subscript());
-      else if (start !== undefined || steps.length > 0 || this.take(/\./y) !== undefined) return { absolute: start === '$', steps };
+      else if (start !== undefined || steps.length > 0 || this.take(/\./y) !== undefined)
+        return { absolute: start === '$', steps };
       else this.fail('a path such as .kvs[*].key is awaited');
     }
   }
@@ -101,7 +114,8 @@ class Parser extends ExpressionScanner {
       this.#expect(/\s*\)/y, ') of the filter');
     } else {
       const names: string[] = [];
-      for (let name = this.#quoted(); name !== undefined; name = this.take(/\s*,\s*/y) && this.#quoted()) names.push(name);
+      for (let name = this.#quoted(); name !== undefined; name = this.take(/\s*,\s*/y) && this.#quoted())
+        names.push(name);
       step = names.length > 0 ? { kind: 'fields', names } : this.#numbers();
     }
     this.#expect(/\s*\]/y, ']');
@@ -109,8 +123,12 @@ class Parser extends ExpressionScanner {
   }
 
   #numbers(): Step {
-    const number = (text: string | undefined): number | undefined => (text === undefined || text === '' ? undefined : Number(text));
-    const text = this.#expect(/-?\d*(?:\s*[:,]\s*-?\d*)*/y, 'a number, a name in quotes, * or a filter').replace(/\s/g, '');
+    const number = (text: string | undefined): number | undefined =>
+      text === undefined || text === '' ? undefined : Number(text);
+    const text = this.#expect(/-?\d*(?:\s*[:,]\s*-?\d*)*/y, 'a number, a name in quotes, * or a filter').replace(
+      /\s/g,
+      '',
+    );
     if (!text.includes(':')) {
       if (!/^-?\d+(,-?\d+)*$/.test(text)) this.fail('a number, a name in quotes, * or a filter is missing');
       return { kind: 'indexes', at: text.split(',').map(Number) };
@@ -197,7 +215,8 @@ class Evaluation {
     let out = '';
     for (const piece of pieces) {
       if (typeof piece === 'string') out += piece;
-      else if ('range' in piece) for (const item of this.valuesOf(piece.range, current)) out += this.text(piece.body, item);
+      else if ('range' in piece)
+        for (const item of this.valuesOf(piece.range, current)) out += this.text(piece.body, item);
       else out += this.valuesOf(piece, current).map(formatJsonTree).join(' ');
     }
     return out;
@@ -210,7 +229,10 @@ export function compileJsonPath(expression: string): OutputTemplate {
   // A single path needs no braces.
   const parser = new Parser(/^\s*[.$[][^{]*$/.test(expression) ? `{${expression.trim()}}` : expression);
   const pieces = parser.pieces();
-  return { whole: (root) => new Evaluation(root).text(pieces, root), pairs: parser.usesRoot ? undefined : perKeyValueRenderer(pieces) };
+  return {
+    whole: (root) => new Evaluation(root).text(pieces, root),
+    pairs: parser.usesRoot ? undefined : perKeyValueRenderer(pieces),
+  };
 }
 
 /**
@@ -218,15 +240,18 @@ export function compileJsonPath(expression: string): OutputTemplate {
  * as soon as it is read.
  */
 function perKeyValueRenderer(pieces: readonly JsonPathNode[]): OutputTemplate['pairs'] {
-  const steps = (piece: JsonPathNode): readonly Step[] => (typeof piece === 'string' ? [] : 'range' in piece ? piece.range.steps : piece.steps);
+  const steps = (piece: JsonPathNode): readonly Step[] =>
+    typeof piece === 'string' ? [] : 'range' in piece ? piece.range.steps : piece.steps;
   const firstName = (piece: JsonPathNode): string | undefined => {
     const [first] = steps(piece);
     return first?.kind === 'fields' && first.names.length === 1 ? first.names[0] : undefined;
   };
   const place = pieces.findIndex((piece) => firstName(piece) === 'kvs');
   const piece = pieces[place];
-  const ofHead = (other: JsonPathNode): boolean => typeof other === 'string' || ['header', 'count', 'more'].includes(firstName(other) ?? '');
-  if (piece === undefined || typeof piece === 'string' || !pieces.every((other) => other === piece || ofHead(other))) return undefined;
+  const ofHead = (other: JsonPathNode): boolean =>
+    typeof other === 'string' || ['header', 'count', 'more'].includes(firstName(other) ?? '');
+  if (piece === undefined || typeof piece === 'string' || !pieces.every((other) => other === piece || ofHead(other)))
+    return undefined;
   if (!['all', 'filter'].includes(steps(piece)[1]?.kind ?? '')) return undefined;
   if (steps(piece).some((step) => step.kind === 'fields' && step.names.length > 1)) return undefined;
   // Apply the path to a list that contains only this pair.

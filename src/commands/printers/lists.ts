@@ -10,21 +10,31 @@ import { formatPaddedHexId } from './simple.ts';
 import { createEtcdctlTableFormat } from './table.ts';
 
 /** @param isContinued  the rows follow others with the same header */
-export type RowPrinter = (header: readonly string[], rows: readonly (readonly TableCell[])[], isContinued?: boolean) => void;
+export type RowPrinter = (
+  header: readonly string[],
+  rows: readonly (readonly TableCell[])[],
+  isContinued?: boolean,
+) => void;
 
 export interface ListFormatOptions extends Pick<PrintOptions, 'decode' | 'pairColumns'> {
   /** Prints sizes as numbers of bytes, and columns by their names, for programs. */
   readonly exact: boolean;
 }
 
-export function createListFormat(draw: RowPrinter, { exact, decode, pairColumns = defaultColumns }: ListFormatOptions): OutputFormat {
+export function createListFormat(
+  draw: RowPrinter,
+  { exact, decode, pairColumns = defaultColumns }: ListFormatOptions,
+): OutputFormat {
   const head = pairColumns.map(({ name, title }) => (exact ? name : title));
   const shown = createValueCellFormatter(decode);
   const cells = (kv: KeyValue): TableCell[] => pairColumns.map(({ cell }) => cell(kv, shown));
   /** A row for each pair of a response, or one without a pair. */
   const responseRows = ({ responsePut, responseRange, responseDeleteRange }: ResponseOp): TableCell[][] => {
     const request = responsePut !== undefined ? 'put' : responseRange !== undefined ? 'get' : 'del';
-    const kvs = responseRange?.kvs ?? responseDeleteRange?.prevKvs ?? (responsePut?.prevKv === undefined ? [] : [responsePut.prevKv]);
+    const kvs =
+      responseRange?.kvs ??
+      responseDeleteRange?.prevKvs ??
+      (responsePut?.prevKv === undefined ? [] : [responsePut.prevKv]);
     return (kvs.length === 0 ? [head.map(() => '')] : kvs.map(cells)).map((row) => [request, ...row]);
   };
   const names = (title: string, list: readonly string[]): void =>

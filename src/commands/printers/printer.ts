@@ -4,7 +4,14 @@ import type { KeyValueColumn } from './columns.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { fieldsFormat } from './fields.ts';
 import { jsonFormat } from './json.ts';
-import type { OutputFormat, ResponseKind, ResponsesByKind, RangeSink, ResponsePrinters, RangeMetadata } from './response-kinds.ts';
+import type {
+  OutputFormat,
+  ResponseKind,
+  ResponsesByKind,
+  RangeSink,
+  ResponsePrinters,
+  RangeMetadata,
+} from './response-kinds.ts';
 import { protobufFormat } from './protobuf.ts';
 import { simpleFormat } from './simple.ts';
 
@@ -54,7 +61,11 @@ const extraFormats: Readonly<Record<string, () => Promise<FormatFactory>>> = {
 };
 
 /** Adds decoding to formats that print values as bytes; the others do it themselves. */
-async function addValueDecoding(format: string, table: OutputFormat, { decode, hex, pairColumns }: PrintOptions): Promise<OutputFormat> {
+async function addValueDecoding(
+  format: string,
+  table: OutputFormat,
+  { decode, hex, pairColumns }: PrintOptions,
+): Promise<OutputFormat> {
   if (decode === undefined) return table;
   if (format === 'protobuf' || (format === 'simple' && hex))
     throw new CommandError(ExitCode.BadFeature, `decoded values cannot be shown ${hex ? 'with --hex' : 'as protobuf'}`);
@@ -66,15 +77,24 @@ async function addValueDecoding(format: string, table: OutputFormat, { decode, h
 async function loadFormat(format: string, { pairColumns }: PrintOptions, own: boolean): Promise<FormatFactory> {
   if (pairColumns !== undefined && format === 'simple') return (await import('./extra-formats.ts')).columnLinesFormat;
   if (pairColumns !== undefined && format !== 'csv' && format !== 'grid')
-    throw new CommandError(ExitCode.BadFeature, `${format.replace(/=[^]*/, '')} has no columns: --columns goes with simple, csv and grid`);
+    throw new CommandError(
+      ExitCode.BadFeature,
+      `${format.replace(/=[^]*/, '')} has no columns: --columns goes with simple, csv and grid`,
+    );
   const [, kind, expression] = (own && /^(jsonpath|template|go-template)=([^]*)$/.exec(format)) || [];
   if (kind !== undefined && expression !== undefined) {
     const { templateOutputFormat } = await import('./template-format.ts');
     const rendering =
-      kind === 'jsonpath' ? (await import('./jsonpath.ts')).compileJsonPath(expression) : (await import('./template.ts')).compileGoTemplate(expression);
+      kind === 'jsonpath'
+        ? (await import('./jsonpath.ts')).compileJsonPath(expression)
+        : (await import('./template.ts')).compileGoTemplate(expression);
     return (its) => templateOutputFormat(its, rendering);
   }
-  const load = Object.hasOwn(formats, format) ? formats[format] : own && Object.hasOwn(extraFormats, format) ? extraFormats[format] : undefined;
+  const load = Object.hasOwn(formats, format)
+    ? formats[format]
+    : own && Object.hasOwn(extraFormats, format)
+      ? extraFormats[format]
+      : undefined;
   if (load === undefined) throw new CommandError(ExitCode.BadFeature, 'unsupported output format');
   return load();
 }
@@ -83,8 +103,10 @@ async function loadFormat(format: string, { pairColumns }: PrintOptions, own: bo
 export async function makePrinter(format: string, options: PrintOptions, own: boolean): Promise<Printer> {
   const table = await addValueDecoding(format, (await loadFormat(format, options, own))(options), options);
   // Scripts may depend on etcdctl's exact message, so add the hint only on a terminal.
-  const hint = own && format === 'table' && process.stderr.isTTY === true ? ': -w grid is a table that fits the terminal' : '';
-  const refused = (): CommandError => new CommandError(ExitCode.BadFeature, `${format} not supported as output format${hint}`);
+  const hint =
+    own && format === 'table' && process.stderr.isTTY === true ? ': -w grid is a table that fits the terminal' : '';
+  const refused = (): CommandError =>
+    new CommandError(ExitCode.BadFeature, `${format} not supported as output format${hint}`);
   return {
     format,
     options,

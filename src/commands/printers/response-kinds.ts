@@ -49,7 +49,11 @@ export interface ResponseWithMessage {
 }
 
 /** @param type  the name of the response in `etcdserverpb` */
-export const responseWithMessage = (words: string, message: ResponseWithMessage['message'], type: string): ResponseWithMessage => ({ words, message, typeName: `etcdserverpb.${type}` });
+export const responseWithMessage = (
+  words: string,
+  message: ResponseWithMessage['message'],
+  type: string,
+): ResponseWithMessage => ({ words, message, typeName: `etcdserverpb.${type}` });
 
 export interface ResponsesByKind {
   put: PutResponse;
@@ -81,7 +85,11 @@ export interface ResponsesByKind {
   /** A JSON text that a command has built, for the formats that are based on JSON. */
   document: string;
   /** A table that a command has built, or its next part, for the formats that have columns. */
-  rows: { readonly header: readonly string[]; readonly rows: readonly (readonly (Uint8Array | string)[])[]; readonly isContinued: boolean };
+  rows: {
+    readonly header: readonly string[];
+    readonly rows: readonly (readonly (Uint8Array | string)[])[];
+    readonly isContinued: boolean;
+  };
 }
 export type ResponseKind = keyof ResponsesByKind;
 

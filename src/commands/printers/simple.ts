@@ -31,7 +31,8 @@ export function formatAlarm(a: AlarmMember): string {
 export function simpleFormat(options: PrintOptions): OutputFormat {
   // Keys and values are escaped under etcd's names too, where other output is not.
   const terminal = process.stdout.isTTY === true;
-  const shown = (b: Uint8Array): Uint8Array => (options.hex ? Buffer.from(formatHexEscapes(b), 'latin1') : terminal ? escapeBytesForTerminal(b) : b);
+  const shown = (b: Uint8Array): Uint8Array =>
+    options.hex ? Buffer.from(formatHexEscapes(b), 'latin1') : terminal ? escapeBytesForTerminal(b) : b;
   const pair = (out: BufferedStdout, kv: KeyValue, valueOnly: boolean): void => {
     if (!valueOnly) {
       out.bytes(shown(kv.key));
@@ -96,14 +97,20 @@ export function simpleFormat(options: PrintOptions): OutputFormat {
       const text = `lease ${formatPaddedHexId(r.ID)} granted with TTL(${r.grantedTTL}s), remaining(${r.TTL}s)`;
       line(keys ? `${text}, attached keys([${r.keys.map(bytesToArgument).join(' ')}])` : text);
     },
-    leases: (r) => writeStdout(`found ${r.leases.length} leases\n${r.leases.map((l) => `${formatPaddedHexId(l.ID)}\n`).join('')}`),
+    leases: (r) =>
+      writeStdout(`found ${r.leases.length} leases\n${r.leases.map((l) => `${formatPaddedHexId(l.ID)}\n`).join('')}`),
     memberList: (r) => {
       writeStdout(
         r.members
           .map((m) =>
-            [formatUnpaddedHexId(m.ID), m.name === '' ? 'unstarted' : 'started', m.name, m.peerURLs.join(','), m.clientURLs.join(','), m.isLearner].join(
-              ', ',
-            ),
+            [
+              formatUnpaddedHexId(m.ID),
+              m.name === '' ? 'unstarted' : 'started',
+              m.name,
+              m.peerURLs.join(','),
+              m.clientURLs.join(','),
+              m.isLearner,
+            ].join(', '),
           )
           .map((l) => `${l}\n`)
           .join(''),
@@ -113,11 +120,14 @@ export function simpleFormat(options: PrintOptions): OutputFormat {
     moveLeader: (r) => line(r.words),
     endpointHealth: (list) => {
       for (const h of list) {
-        if (h.error === '') line(`${h.endpoint} is healthy: successfully committed proposal: took = ${formatDuration(h.tookMs)}`);
+        if (h.error === '')
+          line(`${h.endpoint} is healthy: successfully committed proposal: took = ${formatDuration(h.tookMs)}`);
       }
     },
-    endpointStatus: (list) => writeStdout(list.map((s) => `${endpointStatusCells(s.endpoint, s.status).join(', ')}\n`).join('')),
-    endpointHashKv: (list) => writeStdout(list.map((h) => `${h.endpoint}, ${h.hash.hash}, ${h.hash.hashRevision}\n`).join('')),
+    endpointStatus: (list) =>
+      writeStdout(list.map((s) => `${endpointStatusCells(s.endpoint, s.status).join(', ')}\n`).join('')),
+    endpointHashKv: (list) =>
+      writeStdout(list.map((h) => `${h.endpoint}, ${h.hash.hash}, ${h.hash.hashRevision}\n`).join('')),
     alarm: (r) => writeStdout(r.alarms.map((a) => `${formatAlarm(a)}\n`.replace(' \n', '\n')).join('')),
     downgrade: (r) => line(r.words),
     authChange: (r) => line(r.words),
@@ -130,7 +140,11 @@ export function simpleFormat(options: PrintOptions): OutputFormat {
 }
 
 /** The columns of `endpoint status`. */
-export function endpointStatusCells(endpoint: string, s: StatusResponse, bytes: (size: number) => string = humanBytes): string[] {
+export function endpointStatusCells(
+  endpoint: string,
+  s: StatusResponse,
+  bytes: (size: number) => string = humanBytes,
+): string[] {
   const unused = s.dbSize === 0 ? 0 : Math.trunc((1 - s.dbSizeInUse / s.dbSize) * 100);
   return [
     endpoint,
@@ -164,7 +178,8 @@ export function formatRole(role: string, permissions: readonly Permission[]): st
   };
   const section = (title: string, type: number): void => {
     lines.push(title);
-    for (const p of permissions) if (p.permType === type || p.permType === PermissionType.READWRITE) lines.push(show(p));
+    for (const p of permissions)
+      if (p.permType === type || p.permType === PermissionType.READWRITE) lines.push(show(p));
   };
   section('KV Read:', PermissionType.READ);
   section('KV Write:', PermissionType.WRITE);

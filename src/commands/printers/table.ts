@@ -70,5 +70,7 @@ export function createEtcdctlTableFormat(draw: DrawTable, bytes?: (size: number)
 }
 
 export function tableFormat(options: PrintOptions): OutputFormat {
-  return createEtcdctlTableFormat((header, rows, wide) => options.page(wide ? renderFittedBoxTable(header, rows, options.columns) : renderBoxTable(header, rows)));
+  return createEtcdctlTableFormat((header, rows, wide) =>
+    options.page(wide ? renderFittedBoxTable(header, rows, options.columns) : renderBoxTable(header, rows)),
+  );
 }

@@ -66,7 +66,9 @@ export function templateOutputFormat(options: PrintOptions, rendering: OutputTem
     out.text(terminal && !text.endsWith('\n') ? `${text}\n` : text);
     out.flush();
   };
-  const texts = createJsonLineFormat(style, (json) => finish(new BufferedStdout(), rendering.whole(parseJsonTree(json))));
+  const texts = createJsonLineFormat(style, (json) =>
+    finish(new BufferedStdout(), rendering.whole(parseJsonTree(json))),
+  );
   const { pairs } = rendering;
   const held = (head: RangeMetadata): RangeSink => {
     const all: KeyValue[] = [];

@@ -55,7 +55,8 @@ function sprintf(format: string, values: readonly TemplateValue[]): string {
           case 't':
           case 'd':
             return (
-              (flags.includes('+') && typeof v !== 'string' && number > 0 ? '+' : '') + formatTemplateValue(v).slice(0, Number(digits ?? Infinity))
+              (flags.includes('+') && typeof v !== 'string' && number > 0 ? '+' : '') +
+              formatTemplateValue(v).slice(0, Number(digits ?? Infinity))
             );
           case 'q':
             return quote(formatTemplateValue(v));
@@ -80,7 +81,8 @@ const comparisonFunction =
     compareJsonTrees(a, operator, b);
 
 export const templateFunctions: Readonly<Record<string, (args: readonly TemplateValue[]) => TemplateValue>> = {
-  and: (args) => args[args.findIndex((v) => !isTemplateTruthy(v))] ?? (args.every(isTemplateTruthy) ? args.at(-1) : undefined),
+  and: (args) =>
+    args[args.findIndex((v) => !isTemplateTruthy(v))] ?? (args.every(isTemplateTruthy) ? args.at(-1) : undefined),
   or: (args) => args.find(isTemplateTruthy) ?? args.at(-1),
   not: ([v]) => !isTemplateTruthy(v),
   eq: ([a = null, ...others]) => others.some((b = null) => compareJsonTrees(a, '==', b)),
@@ -92,14 +94,21 @@ export const templateFunctions: Readonly<Record<string, (args: readonly Template
   len: ([v]) => lengthOf(v),
   index: ([v, ...at]) => at.reduce(indexValue, v),
   // As in Go, there is a space between two values if neither is a string.
-  print: (args) => args.map((v, i) => (i > 0 && typeof v !== 'string' && typeof args[i - 1] !== 'string' ? ' ' : '') + formatTemplateValue(v)).join(''),
+  print: (args) =>
+    args
+      .map(
+        (v, i) =>
+          (i > 0 && typeof v !== 'string' && typeof args[i - 1] !== 'string' ? ' ' : '') + formatTemplateValue(v),
+      )
+      .join(''),
   println: (args) => `${args.map(formatTemplateValue).join(' ')}\n`,
   printf: ([format, ...values]) => sprintf(formatTemplateValue(format), values),
   json: ([v]) => stringifyDecodedJson(v),
   base64decode: ([v]) => Buffer.from(formatTemplateValue(v), 'base64').toString('utf8'),
   exists: ([v, ...path]) => {
     let at = v;
-    for (const name of path) at = at instanceof Map ? (at as ReadonlyMap<string, JsonTree>).get(formatTemplateValue(name)) : undefined;
+    for (const name of path)
+      at = at instanceof Map ? (at as ReadonlyMap<string, JsonTree>).get(formatTemplateValue(name)) : undefined;
     return at !== undefined;
   },
 };

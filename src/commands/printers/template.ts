@@ -7,7 +7,13 @@ import { ExpressionScanner } from './scanner.ts';
 import type { JsonTree } from '../../decode/json-text.ts';
 import { badArgsError } from '../process/exit.ts';
 import type { OutputTemplate } from './template-format.ts';
-import { isTemplateTruthy, formatTemplateValue, templateError, templateFunctions, type TemplateValue } from './template-functions.ts';
+import {
+  isTemplateTruthy,
+  formatTemplateValue,
+  templateError,
+  templateFunctions,
+  type TemplateValue,
+} from './template-functions.ts';
 
 interface Operand {
   /**
@@ -87,7 +93,8 @@ class Parser extends ExpressionScanner {
       this.#close();
       return { ...head, body, otherwise: [] };
     }
-    if (/^\s+(?:if|with)\b/.test(this.text.slice(this.at, this.at + 100))) return { ...head, body, otherwise: [this.#action(depth + 1)] };
+    if (/^\s+(?:if|with)\b/.test(this.text.slice(this.at, this.at + 100)))
+      return { ...head, body, otherwise: [this.#action(depth + 1)] };
     this.#close();
     const otherwise = this.nodes(depth + 1);
     if (!this.text.startsWith('end', this.at - 3)) this.fail('{{end}} is missing');
@@ -111,7 +118,11 @@ class Parser extends ExpressionScanner {
 
   #fields(): string[] {
     const fields: string[] = [];
-    for (let name = this.take(/\.([\p{L}_][\p{L}\p{N}_]*)/uy); name !== undefined; name = this.take(/\.([\p{L}_][\p{L}\p{N}_]*)/uy))
+    for (
+      let name = this.take(/\.([\p{L}_][\p{L}\p{N}_]*)/uy);
+      name !== undefined;
+      name = this.take(/\.([\p{L}_][\p{L}\p{N}_]*)/uy)
+    )
       fields.push(name);
     return fields;
   }
@@ -124,9 +135,11 @@ class Parser extends ExpressionScanner {
       return { of, fields: this.#fields() };
     }
     const quoted = this.take(/"(?:[^"\\\n]|\\.)*"|`[^`]*`/y);
-    if (quoted !== undefined) return { of: { literal: quoted.startsWith('`') ? quoted.slice(1, -1) : this.#unquoted(quoted) }, fields: [] };
+    if (quoted !== undefined)
+      return { of: { literal: quoted.startsWith('`') ? quoted.slice(1, -1) : this.#unquoted(quoted) }, fields: [] };
     const number = this.take(/-?\d+(?:\.\d+)?/y);
-    if (number !== undefined) return { of: { literal: /^-?\d{16,}$/.test(number) ? BigInt(number) : Number(number) }, fields: [] };
+    if (number !== undefined)
+      return { of: { literal: /^-?\d{16,}$/.test(number) ? BigInt(number) : Number(number) }, fields: [] };
     const variable = this.take(/\$\w*/y);
     if (variable !== undefined) {
       this.usesVariables = true;
@@ -139,7 +152,8 @@ class Parser extends ExpressionScanner {
     }
     const word = this.take(/\w+/y);
     if (word === undefined) return undefined;
-    if (['true', 'false', 'nil'].includes(word)) return { of: { literal: word === 'nil' ? null : word === 'true' }, fields: [] };
+    if (['true', 'false', 'nil'].includes(word))
+      return { of: { literal: word === 'nil' ? null : word === 'true' }, fields: [] };
     if (!Object.hasOwn(templateFunctions, word))
       this.fail(`there is no function ${word}: give one of ${Object.keys(templateFunctions).join(', ')}`);
     return { of: { call: word }, fields: [] };
@@ -223,7 +237,8 @@ class Evaluation {
     else if ('commands' in of) value = this.#value(of, dot);
     else if ('call' in of) value = templateFunctions[of.call]?.([]);
     else value = of.name === '.' ? dot : this.#variable(of.name).value;
-    for (const name of fields) value = value instanceof Map ? (value as ReadonlyMap<string, JsonTree>).get(name) : undefined;
+    for (const name of fields)
+      value = value instanceof Map ? (value as ReadonlyMap<string, JsonTree>).get(name) : undefined;
     return value;
   }
 }
@@ -240,7 +255,10 @@ export function compileGoTemplate(text: string): OutputTemplate {
   if (text.length > lengthMax) throw badArgsError('--template: the template is too long');
   const parser = new Parser(text);
   const nodes = parser.nodes();
-  return { whole: (root) => new Evaluation(root).text(nodes, root), pairs: parser.usesVariables ? undefined : perKeyValueRenderer(nodes) };
+  return {
+    whole: (root) => new Evaluation(root).text(nodes, root),
+    pairs: parser.usesVariables ? undefined : perKeyValueRenderer(nodes),
+  };
 }
 
 /**
@@ -250,13 +268,18 @@ export function compileGoTemplate(text: string): OutputTemplate {
 function perKeyValueRenderer(nodes: readonly Node[]): OutputTemplate['pairs'] {
   const fieldsOf = (node: Node): readonly string[] => {
     const [[operand, ...more] = [], ...commands] = typeof node === 'string' ? [] : node.commands;
-    return operand === undefined || !('name' in operand.of) || more.length > 0 || commands.length > 0 ? [] : operand.fields;
+    return operand === undefined || !('name' in operand.of) || more.length > 0 || commands.length > 0
+      ? []
+      : operand.fields;
   };
-  const place = nodes.findIndex((node) => typeof node !== 'string' && node.kind === 'range' && fieldsOf(node).join('.') === 'kvs');
+  const place = nodes.findIndex(
+    (node) => typeof node !== 'string' && node.kind === 'range' && fieldsOf(node).join('.') === 'kvs',
+  );
   const range = nodes[place];
   if (range === undefined || typeof range === 'string' || range.otherwise.length > 0) return undefined;
   const ofHead = (node: Node): boolean =>
-    typeof node === 'string' || (node.kind === 'print' && ['header', 'count', 'more'].includes(fieldsOf(node)[0] ?? ''));
+    typeof node === 'string' ||
+    (node.kind === 'print' && ['header', 'count', 'more'].includes(fieldsOf(node)[0] ?? ''));
   if (!nodes.every((node) => node === range || ofHead(node))) return undefined;
   return {
     before: (head) => new Evaluation(head).text(nodes.slice(0, place), head),

@@ -8,7 +8,10 @@ import type { PrintOptions } from './printer.ts';
 export function yamlFormat(options: PrintOptions): OutputFormat {
   const style = jsonStyleFromOptions(options);
   const range = (head: RangeMetadata): RangeSink => {
-    const before = head.header === undefined ? '' : `"header":${formatMessageJson('etcdserverpb.ResponseHeader', head.header, style)}`;
+    const before =
+      head.header === undefined
+        ? ''
+        : `"header":${formatMessageJson('etcdserverpb.ResponseHeader', head.header, style)}`;
     writeStdout(`---\n${before === '' ? '' : toYaml(`{${before}}`)}`);
     let any = false;
     return {
@@ -28,7 +31,11 @@ export function yamlFormat(options: PrintOptions): OutputFormat {
       },
     };
   };
-  return { ...createJsonLineFormat(style, (json) => writeStdout(`---\n${toYaml(json)}`)), range, get: wholeRangePrinter(range) };
+  return {
+    ...createJsonLineFormat(style, (json) => writeStdout(`---\n${toYaml(json)}`)),
+    range,
+    get: wholeRangePrinter(range),
+  };
 }
 
 /** Pairs that are converted at a time. */

@@ -27,12 +27,16 @@ const tooLongHint = 'an environment variable holds at most 128 KiB: read larger 
  * the calling script.
  * @returns undefined after a success, otherwise its exit code and a message
  */
-export async function runChildCommand(words: readonly string[], env: NodeJS.ProcessEnv): Promise<CommandError | undefined> {
+export async function runChildCommand(
+  words: readonly string[],
+  env: NodeJS.ProcessEnv,
+): Promise<CommandError | undefined> {
   const { spawn } = await import('node:child_process');
   const exact = byteExactCommand(words, env);
   const [file = '', ...args] = exact.words;
   const notStarted = ({ code, message }: NodeJS.ErrnoException): CommandError => {
-    if (code === 'ENOENT') return new CommandError(ExitCode.Error, `exec: ${quote(file)}: executable file not found in $PATH`);
+    if (code === 'ENOENT')
+      return new CommandError(ExitCode.Error, `exec: ${quote(file)}: executable file not found in $PATH`);
     if (code === 'E2BIG')
       return new CommandError(ExitCode.Error, `fork/exec ${file}: argument list too long`, {
         cause: Object.assign(new Error(code), { hint: tooLongHint }),

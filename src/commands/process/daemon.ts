@@ -31,8 +31,11 @@ const isSocketFile = (error: unknown): boolean => (error as { port?: number }).p
 /** A plain message when the address is already in use; undefined for other errors. */
 export function addressInUseMessage(error: unknown): string | undefined {
   const { code, address = '', port } = error as NodeJS.ErrnoException & { address?: string; port?: number };
-  if (code === 'EADDRINUSE' && isSocketFile(error)) return `the socket ${address} is taken by another program: a member that runs already?`;
-  return code === 'EADDRINUSE' ? `port ${port} of ${address} is taken by another program: a member that runs already?` : undefined;
+  if (code === 'EADDRINUSE' && isSocketFile(error))
+    return `the socket ${address} is taken by another program: a member that runs already?`;
+  return code === 'EADDRINUSE'
+    ? `port ${port} of ${address} is taken by another program: a member that runs already?`
+    : undefined;
 }
 
 /** Tells systemd that the service is ready, if it was started by systemd. */

@@ -140,7 +140,8 @@ class BackgroundOutput {
   }
 
   async drained(): Promise<void> {
-    while (this.#bytes > 0 && this.#failure === undefined) await new Promise<void>((resolve) => this.#wake.push(resolve));
+    while (this.#bytes > 0 && this.#failure === undefined)
+      await new Promise<void>((resolve) => this.#wake.push(resolve));
     if (this.#failure !== undefined) throw this.#failure;
   }
 }

@@ -28,5 +28,6 @@ export function printWithPager(text: string, pager: string | undefined, env: Nod
     stdio: ['pipe', 'inherit', 'inherit'],
     env: { LESS: 'FRSX', LV: '-c', ...env },
   });
-  if (status === 127 || status === 126 || (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT') writeStdout(text);
+  if (status === 127 || status === 126 || (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT')
+    writeStdout(text);
 }

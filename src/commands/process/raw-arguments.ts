@@ -16,7 +16,9 @@ export function readRawArguments(argv: readonly string[]): readonly string[] {
 export function readRawEnv(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const lossy = Object.keys(env).filter((name) => env[name]?.includes('\ufffd') === true);
   if (lossy.length === 0) return env;
-  const given = new Map(readProcStrings('environ').map((text) => [text.slice(0, text.indexOf('=')), text.slice(text.indexOf('=') + 1)]));
+  const given = new Map(
+    readProcStrings('environ').map((text) => [text.slice(0, text.indexOf('=')), text.slice(text.indexOf('=') + 1)]),
+  );
   return { ...env, ...Object.fromEntries(lossy.map((name) => [name, given.get(name) ?? env[name]])) };
 }
 
@@ -48,7 +50,9 @@ export function byteExactCommand(
   env: NodeJS.ProcessEnv,
 ): { readonly words: readonly string[]; readonly env: NodeJS.ProcessEnv } {
   // Shells cannot set variables with other names.
-  const variables = Object.entries(env).filter(([name, value]) => value !== undefined && foreign.test(value) && /^\w+$/.test(name));
+  const variables = Object.entries(env).filter(
+    ([name, value]) => value !== undefined && foreign.test(value) && /^\w+$/.test(name),
+  );
   if (variables.length === 0 && !words.some((word) => foreign.test(word))) return { words, env };
   const exports = variables.map(([name, value = '']) => `export ${name}=${shellWord(value)}\n`);
   return { words: ['/bin/sh', '-c', `${exports.join('')}exec ${words.map(shellWord).join(' ')}`], env };
@@ -56,10 +60,13 @@ export function byteExactCommand(
 
 /** Shell syntax for exactly these bytes. */
 function shellWord(text: string): string {
-  const octal = (run: string): string => [...run].map((c) => `\\${((c.codePointAt(0) ?? 0) - 0xdc00).toString(8)}`).join('');
+  const octal = (run: string): string =>
+    [...run].map((c) => `\\${((c.codePointAt(0) ?? 0) - 0xdc00).toString(8)}`).join('');
   return text
     .split(/([\udc80-\udcff]+)/)
-    .map((part, i) => (i % 2 === 1 ? `"$(printf '${octal(part)}')"` : part === '' ? '' : `'${part.replaceAll("'", "'\\''")}'`))
+    .map((part, i) =>
+      i % 2 === 1 ? `"$(printf '${octal(part)}')"` : part === '' ? '' : `'${part.replaceAll("'", "'\\''")}'`,
+    )
     .join('')
     .replace(/^$/, "''");
 }

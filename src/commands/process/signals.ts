@@ -37,7 +37,8 @@ export function removeSignalHandlers(): void {
  * since Node hides whether `nohup` asked for that. These commands ignore it only if `nohup` has left another trace.
  */
 export function exitOnHangup(): void {
-  if (basename(process.env['_'] ?? '') !== 'nohup' && !hasUnreadableInput() && !parentIgnoresHangup()) process.removeAllListeners('SIGHUP');
+  if (basename(process.env['_'] ?? '') !== 'nohup' && !hasUnreadableInput() && !parentIgnoresHangup())
+    process.removeAllListeners('SIGHUP');
 }
 
 /** GNU `nohup` replaces a terminal on standard input by /dev/null, opened for writing. */
@@ -54,7 +55,8 @@ function hasUnreadableInput(): boolean {
 function parentIgnoresHangup(): boolean {
   try {
     // The fields after the name: the process group is the third, the mask of ignored signals the 31st.
-    const fields = (pid: number): string[] => readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)?.split(' ') ?? [];
+    const fields = (pid: number): string[] =>
+      readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)?.split(' ') ?? [];
     const parent = fields(process.ppid);
     return (BigInt(parent[30] ?? 0) & 1n) === 1n && parent[2] === fields(process.pid)[2];
   } catch {

@@ -38,11 +38,27 @@ export const gatewayCommand: CommandSpec = {
         { command: 'gateway start --discovery-srv=example.com', about: 'for the members that DNS names' },
       ],
       flags: [
-        { name: 'listen-addr', type: 'string', default: listenAddress, value: 'HOST:PORT', usage: 'address to listen on' },
+        {
+          name: 'listen-addr',
+          type: 'string',
+          default: listenAddress,
+          value: 'HOST:PORT',
+          usage: 'address to listen on',
+        },
         ...discoveryFlags,
-        { name: 'trusted-ca-file', type: 'string', value: 'FILE', usage: 'authorities by which endpoints from SRV records are checked' },
+        {
+          name: 'trusted-ca-file',
+          type: 'string',
+          value: 'FILE',
+          usage: 'authorities by which endpoints from SRV records are checked',
+        },
         endpoints,
-        { name: 'retry-delay', type: 'duration', default: '1m0s', usage: 'time after which a member that was away is tried again' },
+        {
+          name: 'retry-delay',
+          type: 'duration',
+          default: '1m0s',
+          usage: 'time after which a member that was away is tried again',
+        },
       ],
     },
   ],
@@ -73,12 +89,19 @@ export const grpcProxyCommand: CommandSpec = {
           about: 'clients see only the keys below a prefix',
         },
         {
-          command: 'grpc-proxy start --resolver-prefix=___grpc_proxy --resolver-ttl=60 --advertise-client-url=10.0.0.9:23790',
+          command:
+            'grpc-proxy start --resolver-prefix=___grpc_proxy --resolver-ttl=60 --advertise-client-url=10.0.0.9:23790',
           about: 'proxies that show each other as members',
         },
       ],
       flags: [
-        { name: 'listen-addr', type: 'string', default: listenAddress, value: 'HOST:PORT', usage: 'address to listen on' },
+        {
+          name: 'listen-addr',
+          type: 'string',
+          default: listenAddress,
+          value: 'HOST:PORT',
+          usage: 'address to listen on',
+        },
         ...discoveryFlags,
         { name: 'metrics-addr', type: 'string', value: 'URL', usage: 'a further listener for metrics and health' },
         endpoints,
@@ -96,7 +119,12 @@ export const grpcProxyCommand: CommandSpec = {
           usage: 'time between updates of the endpoints from the member list; 0 = never',
         },
         { name: 'dial-keepalive-time', type: 'duration', usage: 'time between pings to the members; 0 = no pings' },
-        { name: 'dial-keepalive-timeout', type: 'duration', default: '20s', usage: 'time a member may take to answer a ping' },
+        {
+          name: 'dial-keepalive-timeout',
+          type: 'duration',
+          default: '20s',
+          usage: 'time a member may take to answer a ping',
+        },
         { name: 'permit-without-stream', type: 'bool', usage: 'ping members also while no call is open' },
         {
           name: 'advertise-client-url',
@@ -112,20 +140,46 @@ export const grpcProxyCommand: CommandSpec = {
           usage: 'prefix under which proxies register; the same for all of them',
         },
         { name: 'resolver-ttl', type: 'int', value: 'SECONDS', usage: 'TTL of the registration in seconds' },
-        { name: 'namespace', type: 'string', value: 'PREFIX', usage: 'prefix under which the keys of all clients stand' },
+        {
+          name: 'namespace',
+          type: 'string',
+          value: 'PREFIX',
+          usage: 'prefix under which the keys of all clients stand',
+        },
         { name: 'enable-pprof', type: 'bool', usage: 'serve profiles at /debug/pprof/' },
-        { name: 'data-dir', type: 'string', default: 'default.proxy', value: 'DIR', usage: 'directory for generated certificates' },
+        {
+          name: 'data-dir',
+          type: 'string',
+          default: 'default.proxy',
+          value: 'DIR',
+          usage: 'directory for generated certificates',
+        },
         { name: 'max-send-bytes', type: 'int', default: '1572864', usage: 'largest request to a member, in bytes' },
         { name: 'max-recv-bytes', type: 'int', default: '2147483647', usage: 'largest answer of a member, in bytes' },
-        { name: 'grpc-keepalive-min-time', type: 'duration', default: '5s', usage: 'least time between pings of a client' },
+        {
+          name: 'grpc-keepalive-min-time',
+          type: 'duration',
+          default: '5s',
+          usage: 'least time between pings of a client',
+        },
         {
           name: 'grpc-keepalive-interval',
           type: 'duration',
           default: '2h0m0s',
           usage: 'time between pings to a silent client; 0 = no pings',
         },
-        { name: 'grpc-keepalive-timeout', type: 'duration', default: '20s', usage: 'time a client may take to answer a ping' },
-        { name: 'cert', type: 'string', value: 'FILE', usage: 'certificate shown to the members, without a common name' },
+        {
+          name: 'grpc-keepalive-timeout',
+          type: 'duration',
+          default: '20s',
+          usage: 'time a client may take to answer a ping',
+        },
+        {
+          name: 'cert',
+          type: 'string',
+          value: 'FILE',
+          usage: 'certificate shown to the members, without a common name',
+        },
         { name: 'key', type: 'string', value: 'FILE', usage: 'key of the certificate shown to the members' },
         { name: 'cacert', type: 'string', value: 'FILE', usage: 'authorities by which the members are checked' },
         { name: 'insecure-skip-tls-verify', type: 'bool', usage: 'take any certificate of a member (for tests only)' },
@@ -137,7 +191,11 @@ export const grpcProxyCommand: CommandSpec = {
           value: 'FILE',
           usage: 'authorities by which clients are checked; given, clients need a certificate',
         },
-        { name: 'listen-cipher-suites', type: 'strings', usage: 'TLS 1.2 cipher suites for clients, by their IANA names' },
+        {
+          name: 'listen-cipher-suites',
+          type: 'strings',
+          usage: 'TLS 1.2 cipher suites for clients, by their IANA names',
+        },
         { name: 'auto-tls', type: 'bool', usage: 'TLS for clients with a certificate of its own making' },
         { name: 'client-crl-file', type: 'string', value: 'FILE', usage: 'certificates of clients that were revoked' },
         {
@@ -147,7 +205,12 @@ export const grpcProxyCommand: CommandSpec = {
           value: 'YEARS',
           usage: 'validity of a certificate of its own making, in years',
         },
-        { name: 'tls-min-version', type: 'string', default: 'TLS1.2', usage: 'lowest TLS version for clients: TLS1.2 or TLS1.3' },
+        {
+          name: 'tls-min-version',
+          type: 'string',
+          default: 'TLS1.2',
+          usage: 'lowest TLS version for clients: TLS1.2 or TLS1.3',
+        },
         { name: 'tls-max-version', type: 'string', usage: 'highest TLS version for clients: TLS1.2 or TLS1.3' },
         {
           name: 'experimental-serializable-ordering',
@@ -173,4 +236,8 @@ export const grpcProxyCommand: CommandSpec = {
   ],
 };
 
-export const proxyRootCommand: CommandSpec = { name: '', summary: 'The proxies of a cluster.', commands: [gatewayCommand, grpcProxyCommand] };
+export const proxyRootCommand: CommandSpec = {
+  name: '',
+  summary: 'The proxies of a cluster.',
+  commands: [gatewayCommand, grpcProxyCommand],
+};

@@ -37,13 +37,18 @@ export async function discoverProxyEndpoints(flags: SrvDiscoveryFlags, log: Log)
     else failures.push(`"${endpoint.url}" ${failure}`);
   }
   const checked = { 'srv-server': domain, endpoints: good.map((e) => e.url) };
-  if (failures.length > 0) log.warn('failed to validate discovered endpoints', { ...checked, error: failures.join(',') });
+  if (failures.length > 0)
+    log.warn('failed to validate discovered endpoints', { ...checked, error: failures.join(',') });
   else log.info('using validated discovered SRV endpoints', checked);
   return good;
 }
 
 /** Why an endpoint's certificate is not valid for the domain; undefined when it is. */
-function tlsFailure({ record }: DiscoveredEndpoint, domain: string, ca: Buffer | undefined): Promise<string | undefined> {
+function tlsFailure(
+  { record }: DiscoveredEndpoint,
+  domain: string,
+  ca: Buffer | undefined,
+): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = connect({ host: record.target, port: record.port, servername: domain, ca });
     const done = (failure?: string): void => {

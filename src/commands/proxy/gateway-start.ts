@@ -65,7 +65,9 @@ export async function startGateway({ flags }: CommandInvocation): Promise<number
     }
     const own = port === listen.port ? addresses.find((a) => listenHosts.includes(a)) : undefined;
     if (own !== undefined)
-      return refuse(`SRV or endpoint (${host}:${port}->${own}:${port}) should not resolve to the gateway listen addr (${listenAddr})\n`);
+      return refuse(
+        `SRV or endpoint (${host}:${port}->${own}:${port}) should not resolve to the gateway listen addr (${listenAddr})\n`,
+      );
   }
   if (targets.length === 0) return refuse('no endpoints found\n');
   const retryMs = flags.duration('retry-delay');

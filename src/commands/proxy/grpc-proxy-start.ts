@@ -44,7 +44,11 @@ class ProxyStartError extends Error {}
 
 /** Resolves with an exit code only if the proxy cannot start. */
 export async function startGrpcProxy({ flags }: CommandInvocation): Promise<number> {
-  const log = createLog({ level: flags.bool('debug') ? 'debug' : 'info', format: 'json', sinks: [openLogSink('default')] });
+  const log = createLog({
+    level: flags.bool('debug') ? 'debug' : 'info',
+    format: 'json',
+    sinks: [openLogSink('default')],
+  });
   exitOnUncaughtError(log, () => 1);
   try {
     checkGrpcProxyFlags(flags);
@@ -63,16 +67,21 @@ export function checkGrpcProxyFlags(flags: ParsedFlags): void {
   const ttl = flags.int('resolver-ttl');
   if (prefix !== '' && ttl < 1) throw new ProxyStartError(`invalid resolver-ttl ${ttl}`);
   if (prefix === '' && ttl > 0) throw new ProxyStartError(`invalid resolver-prefix ${JSON.stringify(prefix)}`);
-  if (prefix !== '' && flags.string('advertise-client-url') === '') throw new ProxyStartError('invalid advertise-client-url ""');
+  if (prefix !== '' && flags.string('advertise-client-url') === '')
+    throw new ProxyStartError('invalid advertise-client-url ""');
   if (flags.bool('auto-tls') && flags.int('self-signed-cert-validity') === 0)
     throw new ProxyStartError('selfSignedCertValidity is invalid,it should be greater than 0');
   const [min, max] = [version(flags, 'tls-min-version'), version(flags, 'tls-max-version')];
   if (max !== undefined && (min ?? '') > max)
-    throw new ProxyStartError(`min version (${flags.string('tls-min-version')}) is greater than max version (${flags.string('tls-max-version')})`);
+    throw new ProxyStartError(
+      `min version (${flags.string('tls-min-version')}) is greater than max version (${flags.string('tls-max-version')})`,
+    );
   if (min === 'TLSv1.3' && flags.strings('listen-cipher-suites').length > 0)
     throw new ProxyStartError('cipher suites cannot be configured when only TLS1.3 is enabled');
   if (flags.has('balance') && !(balancerPolicies as readonly string[]).includes(flags.string('balance')))
-    throw new ProxyStartError(`invalid balance ${JSON.stringify(flags.string('balance'))} (must be one of: ${balancerPolicies.join(', ')})`);
+    throw new ProxyStartError(
+      `invalid balance ${JSON.stringify(flags.string('balance'))} (must be one of: ${balancerPolicies.join(', ')})`,
+    );
 }
 
 function version(flags: ParsedFlags, name: string): ReturnType<typeof parseTlsVersion> {
@@ -103,7 +112,8 @@ function upstreamOptions(flags: ParsedFlags, endpoints: readonly string[], tls: 
 async function start(flags: ParsedFlags, log: ReturnType<typeof createLog>): Promise<void> {
   const clock = new RealClock();
   const tls = await listenerTls(flags, log);
-  if (tls !== undefined) log.info('gRPC proxy server TLS', { 'tls-info': tlsInfo(flags, ['cert-file', 'key-file', 'trusted-ca-file']) });
+  if (tls !== undefined)
+    log.info('gRPC proxy server TLS', { 'tls-info': tlsInfo(flags, ['cert-file', 'key-file', 'trusted-ca-file']) });
   const listenAddr = flags.string('listen-addr');
   const address = parseTcpAddress(listenAddr);
   if (address === undefined) throw new ProxyStartError(`listen tcp: address ${listenAddr}: missing port in address`);
@@ -148,7 +158,8 @@ async function start(flags: ParsedFlags, log: ReturnType<typeof createLog>): Pro
     throw new ProxyStartError(formatListenError(error));
   }
   log.info('listening for gRPC proxy client requests', { address: listenAddr });
-  const own = advertiseClientUrl === '' ? undefined : new Client(selfClientOptions(flags, advertiseClientUrl, tls !== undefined));
+  const own =
+    advertiseClientUrl === '' ? undefined : new Client(selfClientOptions(flags, advertiseClientUrl, tls !== undefined));
   if (own !== undefined) log.info('create proxy client', { grpcProxyAdvertiseClientURL: advertiseClientUrl });
   const pages: ProxyRoutesOptions = {
     log,
@@ -156,7 +167,9 @@ async function start(flags: ParsedFlags, log: ReturnType<typeof createLog>): Pro
     own,
     metrics: () => proxy.metrics.registry.text(),
     memberMetrics: createMetricsFetcher(endpoints, upstreamTls),
-    profiles: flags.bool('enable-pprof') ? createPprofHandler({ argv: process.argv, log: logLevelControl(log) }) : undefined,
+    profiles: flags.bool('enable-pprof')
+      ? createPprofHandler({ argv: process.argv, log: logLevelControl(log) })
+      : undefined,
   };
   if (pages.profiles !== undefined) log.info('gRPC proxy enabled pprof', { path: '/debug/pprof' });
   ready.routes = createProxyHttpHandler(pages);
@@ -261,10 +274,13 @@ function memberTls(flags: ParsedFlags, log: Log): ChannelTls | undefined {
   const [ca, cert, key] = [flags.string('cacert'), flags.string('cert'), flags.string('key')];
   const insecureSkipVerify = flags.bool('insecure-skip-tls-verify');
   if (ca === '' && cert === '' && key === '' && !insecureSkipVerify) return undefined;
-  if ((cert === '') !== (key === '')) throw new ProxyStartError(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
+  if ((cert === '') !== (key === ''))
+    throw new ProxyStartError(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
   let tls: ChannelTls;
   try {
-    tls = loadTlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }, (material) => checkNoCommonName(material, cert));
+    tls = loadTlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }, (material) =>
+      checkNoCommonName(material, cert),
+    );
   } catch (error) {
     if (error instanceof ProxyStartError) throw error;
     const { code, path } = error as NodeJS.ErrnoException;
@@ -299,7 +315,9 @@ function selfClientOptions(flags: ParsedFlags, address: string, secure: boolean)
     connect: connectHttp2,
     connectTimeoutMs: dialMs,
     // This client only checks whether the proxy answers, and need not verify its certificate.
-    tls: secure ? { ...loadTlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }), insecureSkipVerify: ca === '' } : undefined,
+    tls: secure
+      ? { ...loadTlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }), insecureSkipVerify: ca === '' }
+      : undefined,
   };
 }
 
@@ -328,8 +346,15 @@ async function serveMetrics(
   if (url === '') return undefined;
   if (!/^(https?|unixs?):\/\/[^/]+/.test(url)) throw new ProxyStartError(`cannot parse ${JSON.stringify(url)}`);
   const secured = /^(https|unixs):/.test(url);
-  if (secured && tls === undefined) throw new ProxyStartError(`cannot listen on TLS for ${url}: KeyFile and CertFile are not presented`);
-  const listener = new ClientListener({ grpc, http: createProxyHttpHandler(pages), http1Only: true, tls: secured ? tls?.listenerTls() : undefined, log });
+  if (secured && tls === undefined)
+    throw new ProxyStartError(`cannot listen on TLS for ${url}: KeyFile and CertFile are not presented`);
+  const listener = new ClientListener({
+    grpc,
+    http: createProxyHttpHandler(pages),
+    http1Only: true,
+    tls: secured ? tls?.listenerTls() : undefined,
+    log,
+  });
   try {
     await listener.listen(parseListenAddress(url));
   } catch (error) {
@@ -341,7 +366,10 @@ async function serveMetrics(
 }
 
 /** Fetches the metrics page of one member, always the same one. */
-function createMetricsFetcher(endpoints: readonly string[], tls: ChannelTls | undefined): (secure: boolean) => Promise<string> {
+function createMetricsFetcher(
+  endpoints: readonly string[],
+  tls: ChannelTls | undefined,
+): (secure: boolean) => Promise<string> {
   const endpoint = endpoints[Math.floor(Math.random() * endpoints.length)] ?? '';
   return (secure) => {
     const url = `${/^https?:/.test(endpoint) ? '' : secure ? 'https://' : 'http://'}${endpoint}/metrics`;
@@ -359,7 +387,11 @@ function createMetricsFetcher(endpoints: readonly string[], tls: ChannelTls | un
       const pem = (b: Uint8Array | undefined): Buffer | undefined => (b === undefined ? undefined : Buffer.from(b));
       const { ca, cert, key, insecureSkipVerify } = reloadChannelTls(tls) ?? {};
       const request = url.startsWith('https:')
-        ? httpsRequest(url, { ca: pem(ca), cert: pem(cert), key: pem(key), rejectUnauthorized: insecureSkipVerify !== true }, done)
+        ? httpsRequest(
+            url,
+            { ca: pem(ca), cert: pem(cert), key: pem(key), rejectUnauthorized: insecureSkipVerify !== true },
+            done,
+          )
         : httpRequest(url, done);
       request.setTimeout(metricsMs, () => request.destroy(new Error('timeout')));
       request.on('error', reject);

@@ -5,7 +5,11 @@ import { runCommandTree } from '../cli/run.ts';
 import { proxyRootCommand } from './commands.ts';
 
 /** Runs one command line. A proxy runs until a signal; everything else ends the process. */
-export async function runProxy(program: string, argv: readonly string[], env: NodeJS.ProcessEnv = process.env): Promise<void> {
+export async function runProxy(
+  program: string,
+  argv: readonly string[],
+  env: NodeJS.ProcessEnv = process.env,
+): Promise<void> {
   const own = program !== 'etcd';
   const root = withRuns(proxyRootCommand, {
     gateway: async (inv) => (await import('./gateway-start.ts')).startGateway(inv),

@@ -9,23 +9,32 @@ import { formatServerFlagValue } from '../../server/config/flag-values.ts';
 import type { RawServerOptions } from '../../server/config/options.ts';
 
 /** Explains the configuration as text. @throws ConfigError when a member would not start */
-export function explainConfig(options: RawServerOptions, given: { readonly argv: readonly string[]; readonly env: NodeJS.ProcessEnv }): string {
+export function explainConfig(
+  options: RawServerOptions,
+  given: { readonly argv: readonly string[]; readonly env: NodeJS.ProcessEnv },
+): string {
   const { remarks } = buildServerConfig(options, findDefaultRouteAddress);
   const lines: string[] = [];
-  const flags = serverFlagTable.filter((f) => given.argv.some((a) => a.replace(/^--?/, '').split('=', 1)[0] === f.name && a.startsWith('-')));
+  const flags = serverFlagTable.filter((f) =>
+    given.argv.some((a) => a.replace(/^--?/, '').split('=', 1)[0] === f.name && a.startsWith('-')),
+  );
   const variables = serverFlagTable.map((f) => flagEnvVarName(f.name)).filter((name) => (given.env[name] ?? '') !== '');
   if (options.configFile !== undefined) {
     lines.push(`From the file ${options.configFile}.`);
     const ignored = [...flags.filter((f) => f.name !== 'config-file').map((f) => `--${f.name}`), ...variables];
     if (ignored.length > 0) lines.push(`Ignored because of the file: ${ignored.join(', ')}.`);
   } else lines.push('From flags and the environment; there is no config file.');
-  const settings = options.configFile === undefined ? serverFlagTable : [...serverFlagTable, ...configFileOnlySettings].filter((f) => f.key !== undefined);
+  const settings =
+    options.configFile === undefined
+      ? serverFlagTable
+      : [...serverFlagTable, ...configFileOnlySettings].filter((f) => f.key !== undefined);
   const set = settings.filter((f) => options.given.has(f.name) && f.section !== 'Meta');
   lines.push('', set.length === 0 ? 'Everything is at its default.' : 'Set:');
   for (const flag of set) {
     const value = options.values.get(flag.name);
     const shown = flag.name.endsWith('password') ? '***' : value === undefined ? '' : formatServerFlagValue(value);
-    const from = options.configFile !== undefined ? flag.key : flags.includes(flag) ? `--${flag.name}` : flagEnvVarName(flag.name);
+    const from =
+      options.configFile !== undefined ? flag.key : flags.includes(flag) ? `--${flag.name}` : flagEnvVarName(flag.name);
     lines.push(`  ${flag.name} = ${shown}  (${from}; default ${JSON.stringify(flag.value)})`);
   }
   const warnings = remarks.filter((r) => r.level === 'warn');
@@ -33,7 +42,9 @@ export function explainConfig(options: RawServerOptions, given: { readonly argv:
     lines.push(
       '',
       'Warnings:',
-      ...warnings.map((r) => `  ${[r.message, ...Object.values(r.fields).filter((v) => typeof v === 'string')].join(': ')}`),
+      ...warnings.map(
+        (r) => `  ${[r.message, ...Object.values(r.fields).filter((v) => typeof v === 'string')].join(': ')}`,
+      ),
     );
   lines.push('', 'A member would start with this.', '');
   return lines.join('\n');

@@ -17,7 +17,8 @@ export async function discoveryClientOptions(discovery: TokenDiscoveryConfig): P
       insecureTransport: discovery.insecureTransport,
     });
     const { user, password, authToken, serverName, sendBytesMax, receiveBytesMax } = discovery;
-    const login = authToken !== '' ? { token: authToken } : user === '' ? {} : await resolveUserAndPassword(user, password);
+    const login =
+      authToken !== '' ? { token: authToken } : user === '' ? {} : await resolveUserAndPassword(user, password);
     return {
       endpoints: discovery.endpoints,
       ...login,

@@ -36,8 +36,11 @@ export async function joinClientOptions(
       insecureTransport: !endpoints.some((e) => e.startsWith('https:')),
     });
     if (user !== '' && unknown)
-      throw new JoinError('--join-user with --auto-tls: the password would go to whoever answers; give the members certificates');
-    const password = user === '' ? undefined : passwordFile === '' ? env['TSETCD_JOIN_PASSWORD'] : readPasswordFile(passwordFile);
+      throw new JoinError(
+        '--join-user with --auto-tls: the password would go to whoever answers; give the members certificates',
+      );
+    const password =
+      user === '' ? undefined : passwordFile === '' ? env['TSETCD_JOIN_PASSWORD'] : readPasswordFile(passwordFile);
     if (user !== '' && (password ?? '') === '')
       throw new JoinError(`no password for --join-user ${user}: set TSETCD_JOIN_PASSWORD or --join-password-file`);
     return {

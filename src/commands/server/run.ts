@@ -16,7 +16,13 @@ import { createLog, type HostLog, openLogSink, type LogLevel, type LogSink } fro
 import { deferV8Optimisation } from '../../host/v8-optimizer.ts';
 import { collectGarbageWhenIdle, limitHeapGrowth, realHeapControl } from '../../host/heap.ts';
 import { limitMallocRetention } from '../../host/malloc.ts';
-import { ExitCode, flushLogAndExit, disableDebuggerSignal, onStopSignal, exitOnUncaughtError } from '../../host/process.ts';
+import {
+  ExitCode,
+  flushLogAndExit,
+  disableDebuggerSignal,
+  onStopSignal,
+  exitOnUncaughtError,
+} from '../../host/process.ts';
 import { PasswordWorker } from '../../host/password-worker.ts';
 import { processMetricReaders } from '../../host/process-metrics.ts';
 import { RealClock } from '../../host/real-clock.ts';
@@ -41,7 +47,12 @@ import { createTokenProvider } from '../../server/auth/create-token-provider.ts'
 import { BackendFormatError } from '../../store/revlog/log-backend.ts';
 import { WalError } from '../../server/wal/errors.ts';
 import { formatHeaderTraceLine, setHeaderTrace, wantsHeaderTrace } from '../../wire/header-trace.ts';
-import { extendSystemdStartTimeout, formatListenError, notifySystemdReady, addressInUseMessage } from '../process/daemon.ts';
+import {
+  extendSystemdStartTimeout,
+  formatListenError,
+  notifySystemdReady,
+  addressInUseMessage,
+} from '../process/daemon.ts';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
 import { JoinError } from '../../ops/join/join-error.ts';
 import { createTextLogSink, formatReadyMessage, formatStartupSummary } from './terminal-log.ts';
@@ -52,7 +63,11 @@ import { createTextLogSink, formatReadyMessage, formatStartupSummary } from './t
  */
 const poolThreads = '8';
 
-export async function runServer(program: string, argv: readonly string[], env: NodeJS.ProcessEnv = process.env): Promise<void> {
+export async function runServer(
+  program: string,
+  argv: readonly string[],
+  env: NodeJS.ProcessEnv = process.env,
+): Promise<void> {
   // Must be set before the pool is first used.
   process.env.UV_THREADPOOL_SIZE ??= poolThreads;
   const runtime = {
@@ -125,7 +140,10 @@ export async function runServer(program: string, argv: readonly string[], env: N
     running = started;
     const { join } = server;
     if (join !== undefined) {
-      const [{ requestPromotionToVoter }, { fetchMemberParticipation }] = await Promise.all([import('../../ops/join/join.ts'), import('../../ops/join/voter-connectivity.ts')]);
+      const [{ requestPromotionToVoter }, { fetchMemberParticipation }] = await Promise.all([
+        import('../../ops/join/join.ts'),
+        import('../../ops/join/voter-connectivity.ts'),
+      ]);
       requestPromotionToVoter(started, log, {
         present: () => fetchMemberParticipation({ config: { ...server, join }, env }),
         advertised: server.initialAdvertisePeerUrls,
@@ -141,7 +159,8 @@ export async function runServer(program: string, argv: readonly string[], env: N
   }
   notifySystemdReady(log, env);
   onReady?.();
-  if (called !== 'etcd' && isatty(2)) process.stderr.write(`\n${formatReadyMessage(described.advertiseClientUrls)}\n\n`);
+  if (called !== 'etcd' && isatty(2))
+    process.stderr.write(`\n${formatReadyMessage(described.advertiseClientUrls)}\n\n`);
 }
 
 /** Logs whether the directory already contains a member; ends the program when it is unreadable. */
@@ -216,7 +235,12 @@ const quietStartMs = 5000;
 /** Whether a person reads the log: it goes to a terminal, and no format was asked for. */
 function isHumanReadableLog(program: string, { given, values }: RawServerOptions): boolean {
   const outputs = values.get('log-outputs') as readonly string[];
-  return program !== 'etcd' && isatty(2) && !given.has('log-format') && outputs.every((output) => /^(default|stderr)$/.test(output));
+  return (
+    program !== 'etcd' &&
+    isatty(2) &&
+    !given.has('log-format') &&
+    outputs.every((output) => /^(default|stderr)$/.test(output))
+  );
 }
 
 /**
@@ -260,7 +284,10 @@ async function applyDiscovery(config: ServerConfig, { disk, log, env }: StartupC
     return (initialized ? fetchCurrentMembership : joinCluster)({ config: { ...config, join }, log, env });
   }
   if (config.discovery === undefined || initialized) return config;
-  const [{ discoverCluster }, { discoveryClientOptions }] = await Promise.all([import('../../ops/join/discovery.ts'), import('./discovery-client.ts')]);
+  const [{ discoverCluster }, { discoveryClientOptions }] = await Promise.all([
+    import('../../ops/join/discovery.ts'),
+    import('./discovery-client.ts'),
+  ]);
   return discoverCluster(config, log, discoveryClientOptions);
 }
 
@@ -278,7 +305,14 @@ function setLogLevel(log: HostLog, name: string): boolean {
 /** Node's memory figures under the corresponding names of Go's `memstats`. */
 function memoryStats(): Readonly<Record<string, number>> {
   const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
-  return { Sys: rss, HeapAlloc: heapUsed, HeapInuse: heapUsed, HeapSys: heapTotal, HeapIdle: heapTotal - heapUsed, OtherSys: external };
+  return {
+    Sys: rss,
+    HeapAlloc: heapUsed,
+    HeapInuse: heapUsed,
+    HeapSys: heapTotal,
+    HeapIdle: heapTotal - heapUsed,
+    OtherSys: external,
+  };
 }
 
 /** Enables failpoints if one of gofail's variables is set. */
@@ -304,7 +338,12 @@ interface StartupConfig {
  * Reads options, opens the log and creates the configuration. An invalid command line or
  * configuration ends the process here, with etcd's messages.
  */
-async function configure(program: string, words: readonly string[], env: NodeJS.ProcessEnv, args: readonly string[]): Promise<StartupConfig> {
+async function configure(
+  program: string,
+  words: readonly string[],
+  env: NodeJS.ProcessEnv,
+  args: readonly string[],
+): Promise<StartupConfig> {
   const argv = words.filter((w) => w !== '--check-config');
   const namesFormat = env.ETCD_LOG_FORMAT !== undefined || argv.some((a) => /^--?log-format(=|$)/.test(a));
   const isReadable = program !== 'etcd' && isatty(2) && !namesFormat;
@@ -326,7 +365,9 @@ async function configure(program: string, words: readonly string[], env: NodeJS.
           bytes = readFileSync(path);
         } catch (error) {
           const code = (error as NodeJS.ErrnoException).code;
-          throw new Error(`${code === 'EISDIR' ? 'read' : 'open'} ${path}: ${formatFileOpenError(error)}`, { cause: error });
+          throw new Error(`${code === 'EISDIR' ? 'read' : 'open'} ${path}: ${formatFileOpenError(error)}`, {
+            cause: error,
+          });
         }
         try {
           return decodeTextFile(bytes);
@@ -340,7 +381,11 @@ async function configure(program: string, words: readonly string[], env: NodeJS.
     if (!(error instanceof ConfigError)) throw error;
     configFailure(fallback, error, program, args);
   }
-  if (options.values.get('help') === true || options.values.get('h') === true || options.values.get('version') === true) {
+  if (
+    options.values.get('help') === true ||
+    options.values.get('h') === true ||
+    options.values.get('version') === true
+  ) {
     return { options, log: fallback, config: undefined as never };
   }
   let log = fallback;
@@ -377,7 +422,8 @@ function openConfiguredLog(options: RawServerOptions, isReadable: boolean): Host
   const level = parseZapLogLevel(options.values.get('log-level') as string);
   const format = options.values.get('log-format') as string;
   const outputs = options.values.get('log-outputs') as readonly string[];
-  if (level === undefined || (format !== 'json' && format !== 'console') || outputs.includes('systemd/journal')) return undefined;
+  if (level === undefined || (format !== 'json' && format !== 'console') || outputs.includes('systemd/journal'))
+    return undefined;
   const wanted = [...new Set(outputs.length === 0 ? ['default'] : outputs)];
   let rotation: LogRotation | undefined;
   try {
@@ -392,7 +438,10 @@ function openConfiguredLog(options: RawServerOptions, isReadable: boolean): Host
     try {
       sinks.push(openLogSink(output, rotation));
     } catch (error) {
-      throw new ConfigError('verify', `open sink ${JSON.stringify(output)}: open ${output}: ${formatFileOpenError(error)}`);
+      throw new ConfigError(
+        'verify',
+        `open sink ${JSON.stringify(output)}: open ${output}: ${formatFileOpenError(error)}`,
+      );
     }
   }
   return createLog({ level: level as LogLevel, format, sinks: isReadable ? sinks.map(createTextLogSink) : sinks });
@@ -418,7 +467,8 @@ function configFailure(log: HostLog, error: ConfigError, program: string, args: 
     case 'verify':
       log.info('Running: ', { args });
       log.warn('failed to verify flags', { error: error.message });
-      if (error.fields['advertise-client-urls'] === 'missing') log.warn('advertise client URLs are not set', { error: error.message });
+      if (error.fields['advertise-client-urls'] === 'missing')
+        log.warn('advertise client URLs are not set', { error: error.message });
       flushLogAndExit(log, ExitCode.Startup);
     case 'setup':
       log.info('Running: ', { args });
@@ -441,7 +491,8 @@ function startupFailure(log: HostLog, error: unknown, called: string): never {
   // etcd gives no details about invalid token options.
   else if (error instanceof AuthTokenOptionsError)
     log.fatal('discovery failed', { error: 'auth: invalid auth options', reason: error.message });
-  else if (error instanceof BootstrapError || error instanceof DataInconsistencyError) log.fatal('discovery failed', { error });
+  else if (error instanceof BootstrapError || error instanceof DataInconsistencyError)
+    log.fatal('discovery failed', { error });
   else if (
     error instanceof UnusableDataError ||
     error instanceof WalError ||
@@ -453,11 +504,18 @@ function startupFailure(log: HostLog, error: unknown, called: string): never {
   else if (error instanceof DiskError) {
     const { op, path, code } = error;
     const words = errnoText(code);
-    log.fatal('failed to use the data directory', { error: words === undefined ? error : `${op} ${path}: ${words}`, path, errno: code });
+    log.fatal('failed to use the data directory', {
+      error: words === undefined ? error : `${op} ${path}: ${words}`,
+      path,
+      errno: code,
+    });
   } else if (error instanceof TlsFilesError) log.fatal(error.summary, { error });
   else if (isListenError(error)) {
     const taken = called === 'etcd' ? undefined : addressInUseMessage(error);
-    log.fatal('discovery failed', { error: formatListenError(error), ...(taken === undefined ? {} : { reason: taken }) });
+    log.fatal('discovery failed', {
+      error: formatListenError(error),
+      ...(taken === undefined ? {} : { reason: taken }),
+    });
     if (taken !== undefined && isatty(2)) process.stderr.write(`\n${taken}\n`);
   } else log.fatal('failed to start', { error, stack: error instanceof Error ? error.stack : undefined });
   flushLogAndExit(log, serverExitCode(error));

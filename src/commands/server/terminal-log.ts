@@ -15,14 +15,21 @@ export function formatJsonLogAsText(json: string): string {
   const text = (name: string): string => (typeof entry[name] === 'string' ? entry[name] : '');
   const fields = Object.entries(entry)
     .filter(([name, value]) => !omitted.has(name) && value !== null && value !== '')
-    .map(([name, value]) => ` ${name}=${typeof value === 'string' && /^[^\s"]+$/.test(value) ? value : JSON.stringify(value)}`);
+    .map(
+      ([name, value]) =>
+        ` ${name}=${typeof value === 'string' && /^[^\s"]+$/.test(value) ? value : JSON.stringify(value)}`,
+    );
   const line = `${text('ts').slice(11, 19)} ${text('level').toUpperCase().padEnd(5)} ${text('msg')}${fields.length === 0 ? '' : ' '}${fields.join('')}`;
   return escapeTextForTerminal(`${line}\n${text('stack') === '' ? '' : `${text('stack')}\n`}`);
 }
 
 /** A sink for JSON lines that writes them to another one as text. */
 export function createTextLogSink(sink: LogSink): LogSink {
-  return { write: (line) => sink.write(formatJsonLogAsText(line)), flush: () => sink.flush(), close: () => sink.close() };
+  return {
+    write: (line) => sink.write(formatJsonLogAsText(line)),
+    flush: () => sink.flush(),
+    close: () => sink.close(),
+  };
 }
 
 /** Printed at once, since a member may wait long for its peers. */
@@ -33,7 +40,9 @@ export function formatStartupSummary(config: ServerConfig): string {
     ['client URLs', config.advertiseClientUrls.join(', ')],
     ['peer URLs', config.initialAdvertisePeerUrls.join(', ')],
   ] as const;
-  return escapeTextForTerminal(`${versionBanner}\n${rows.map(([name, value]) => `  ${name.padEnd(15)} ${value}\n`).join('')}`);
+  return escapeTextForTerminal(
+    `${versionBanner}\n${rows.map(([name, value]) => `  ${name.padEnd(15)} ${value}\n`).join('')}`,
+  );
 }
 
 /** Says that the member is ready and what to type next. */

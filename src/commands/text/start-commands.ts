@@ -4,7 +4,8 @@ import { urlHostname, isLoopback } from '../../client/health/hosts.ts';
 import { defaultQuotaBytes } from '../../server/apply/quota.ts';
 
 /** Quotes a word for a shell if necessary. */
-export const quoteShellWord = (text: string): string => (/^[\w@%+=:,./[\]-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+export const quoteShellWord = (text: string): string =>
+  /^[\w@%+=:,./[\]-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 
 /** Placeholders for certificate files, whose names differ on each machine. */
 const clientFiles = ' --cert-file server.crt --key-file server.key';
@@ -14,10 +15,12 @@ const peerFiles = ' --peer-cert-file peer.crt --peer-key-file peer.key --peer-tr
 const isSecure = (urls: readonly string[]): boolean => urls.some((url) => url.startsWith('https:'));
 
 /** No member reports these, so a printed command line cannot contain them. */
-export const otherSettingsHint = 'Add the other settings of your members, such as --quota-backend-bytes and --auto-compaction-retention.';
+export const otherSettingsHint =
+  'Add the other settings of your members, such as --quota-backend-bytes and --auto-compaction-retention.';
 
 /** Empty for the default, and if the quota is unknown (0). */
-const quotaFlag = (bytes: number): string => (bytes === 0 || bytes === defaultQuotaBytes ? '' : ` --quota-backend-bytes=${bytes}`);
+const quotaFlag = (bytes: number): string =>
+  bytes === 0 || bytes === defaultQuotaBytes ? '' : ` --quota-backend-bytes=${bytes}`;
 
 export interface JoinCommandOptions {
   readonly name: string;
@@ -48,7 +51,8 @@ function tlsFileFlags(clientUrl: string, peerUrls: readonly string[], how: Clust
 
 /** The command line with which a member joins in one step. */
 export function formatJoinCommand({ name, dataDir, peerUrls, clientUrl, join, how }: JoinCommandOptions): string {
-  const login = (how?.user ?? '') === '' ? '' : ` --join-user ${quoteShellWord(how?.user ?? '')} --join-password-file password.txt`;
+  const login =
+    (how?.user ?? '') === '' ? '' : ` --join-user ${quoteShellWord(how?.user ?? '')} --join-password-file password.txt`;
   return (
     `tsetcd server --name ${quoteShellWord(name)} --data-dir ${quoteShellWord(dataDir)} --join ${quoteShellWord(join.join(','))} ` +
     `--listen-peer-urls ${quoteShellWord(peerUrls.join(','))} --listen-client-urls ${quoteShellWord(clientUrl)}${login}${tlsFileFlags(clientUrl, peerUrls, how)}`
@@ -63,7 +67,9 @@ export function reachableClientUrls(clientUrls: readonly string[], peerUrls: rea
   const peer = peerUrls.find((url) => url.startsWith('http') && !isLoopback(urlHostname(url)));
   const [, host] = /^https?:\/\/(\[[^\]]*\]|[^:/]*)/.exec(peer ?? '') ?? [];
   if (host === undefined) return clientUrls;
-  return clientUrls.map((url) => (isLoopback(urlHostname(url)) ? url.replace(/^(https?:\/\/)(\[[^\]]*\]|[^:/]*)/, `$1${host}`) : url));
+  return clientUrls.map((url) =>
+    isLoopback(urlHostname(url)) ? url.replace(/^(https?:\/\/)(\[[^\]]*\]|[^:/]*)/, `$1${host}`) : url,
+  );
 }
 
 const portOf = (url: string): number => Number(/:(\d+)$/.exec(url)?.[1] ?? 0);
@@ -72,7 +78,11 @@ const portOf = (url: string): number => Number(/:(\d+)$/.exec(url)?.[1] ?? 0);
  * The client port of a new member: a preferred one, unless the members on the same machine have that
  * already. Next in line is the port before its peer port, as in 2379 and 2380.
  */
-function chooseClientPort(preferred: readonly number[], peerUrls: readonly string[], members: readonly Member[]): number {
+function chooseClientPort(
+  preferred: readonly number[],
+  peerUrls: readonly string[],
+  members: readonly Member[],
+): number {
   const machineOf = (url: string): string => (isLoopback(urlHostname(url)) ? 'localhost' : urlHostname(url));
   const machines = new Set(peerUrls.map(machineOf));
   const neighbours = members.filter((m) => m.peerURLs.some((url) => machines.has(machineOf(url))));
@@ -102,7 +112,9 @@ export function formatMemberStartCommands(
   const own = `${scheme}${host}:${chooseClientPort([...replaced.map(portOf), Number(port)], peerUrls, members)}`;
   const peers = quoteShellWord(peerUrls.join(','));
   const dataDir = `/var/lib/${name.replace(/[^\w.-]/g, '_')}.etcd`;
-  const initial = members.flatMap((m) => m.peerURLs.map((url) => `${peerUrls.includes(url) ? name : m.name}=${url}`)).join(',');
+  const initial = members
+    .flatMap((m) => m.peerURLs.map((url) => `${peerUrls.includes(url) ? name : m.name}=${url}`))
+    .join(',');
   const files = tlsFileFlags(own, peerUrls, how);
   return (
     `Start it on its machine, with an empty data directory${files === '' ? '' : ' and its certificates'}:\n\n` +

@@ -48,13 +48,16 @@ const abbreviations: readonly (readonly [hours: number, names: string])[] = [
 export function parseTimeZone(text: string, nearMs: number): TimeZone | undefined {
   if (text === '') return localTimeZone;
   const [, sign, hours = '', minutes = '0'] =
-    /^(?:UTC|GMT)? ?([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?(?: (?:[A-Z]{2,5}|[+-]\d{2,4})|\[[\w/+-]+\])?$/i.exec(text) ?? [];
+    /^(?:UTC|GMT)? ?([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?(?: (?:[A-Z]{2,5}|[+-]\d{2,4})|\[[\w/+-]+\])?$/i.exec(text) ??
+    [];
   if (sign !== undefined) return () => (sign === '-' ? -1 : 1) * (Number(hours) * hourMs + Number(minutes) * minuteMs);
   if (text.includes('/')) return namedZone(text);
   const local = [localTimeZone(nearMs - dayMs), localTimeZone(nearMs + dayMs)];
   // Manila's clocks show PST, too.
   if (/^PST$/i.test(text) && Intl.DateTimeFormat().resolvedOptions().timeZone === 'Asia/Manila') return localTimeZone;
-  const offsets = abbreviations.filter(([, names]) => names.split(' ').includes(text.toUpperCase())).map(([h]) => h * hourMs);
+  const offsets = abbreviations
+    .filter(([, names]) => names.split(' ').includes(text.toUpperCase()))
+    .map(([h]) => h * hourMs);
   const offsetMs = offsets.length === 1 ? offsets[0] : offsets.find((one) => local.includes(one));
   return offsetMs === undefined ? undefined : () => offsetMs;
 }

@@ -38,14 +38,24 @@ export function parseTime(given: string, nowMs: number): PointInTime {
   const agoMs = parseAge(text);
   if (agoMs !== undefined) return { epochMs: nowMs - agoMs, agoMs };
 
-  const invalid = new TimeParseError('invalid', `${quoted} is not a valid time: write 10m, 14:30, 2026-03-01 10:00 or 2026-03-01T10:00:00Z`);
+  const invalid = new TimeParseError(
+    'invalid',
+    `${quoted} is not a valid time: write 10m, 14:30, 2026-03-01 10:00 or 2026-03-01T10:00:00Z`,
+  );
   const fields = splitFields(text);
   const date = fields === undefined ? undefined : parseDate(fields.date);
   // Programs disagree on whether `yesterday` alone is midnight or 24 hours ago.
-  if (fields === undefined || date === undefined || (date.daysAgo !== undefined && fields.clockMs === undefined)) throw invalid;
-  const zone = parseTimeZone(fields.zone, date.year === undefined ? nowMs : Date.UTC(date.year, (date.month ?? 1) - 1, date.day));
+  if (fields === undefined || date === undefined || (date.daysAgo !== undefined && fields.clockMs === undefined))
+    throw invalid;
+  const zone = parseTimeZone(
+    fields.zone,
+    date.year === undefined ? nowMs : Date.UTC(date.year, (date.month ?? 1) - 1, date.day),
+  );
   if (zone === undefined)
-    throw new TimeParseError('unknown-zone', `${quoted} has an unknown or ambiguous time zone: use Z for UTC, or an offset such as +01:00`);
+    throw new TimeParseError(
+      'unknown-zone',
+      `${quoted} has an unknown or ambiguous time zone: use Z for UTC, or an offset such as +01:00`,
+    );
 
   const days = candidateDays(date, zone, nowMs);
   const instants = days.flatMap((startMs) => wallTimeToInstants(startMs + (fields.clockMs ?? 0), zone));
@@ -78,7 +88,10 @@ function normalize(text: string): string {
       .replace(/ m=[+-][\d.]+$|(?<=[+-]\d\d:?\d\d) \([^()]*\)$/, '')
       .replace(/ \((\w+(?:[+-][\d:]+)?)\)$/, ' $1')
       // ISO 8601's basic format, as in the names of backups.
-      .replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)?/i, (_, y, mo, d, h, mi, s = '00') => `${y}-${mo}-${d} ${h}:${mi}:${s}`)
+      .replace(
+        /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)?/i,
+        (_, y, mo, d, h, mi, s = '00') => `${y}-${mo}-${d} ${h}:${mi}:${s}`,
+      )
       // klog: severity, month and day.
       .replace(/^[IWEF](\d\d)(\d\d) /, '--$1-$2 ')
   );

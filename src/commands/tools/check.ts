@@ -12,7 +12,16 @@ import { quote, argumentToBytes } from '../../base/text/quote.ts';
 import { runWriteLoad, type WriteLoadResult } from './write-load.ts';
 
 type Size = 's' | 'm' | 'l' | 'xl';
-const sizes: Readonly<Record<string, Size>> = { s: 's', small: 's', m: 'm', medium: 'm', l: 'l', large: 'l', xl: 'xl', xLarge: 'xl' };
+const sizes: Readonly<Record<string, Size>> = {
+  s: 's',
+  small: 's',
+  m: 'm',
+  medium: 'm',
+  l: 'l',
+  large: 'l',
+  xl: 'xl',
+  xLarge: 'xl',
+};
 
 /** For each load, the wanted number of writes per second and of concurrent callers. */
 const perfLoads = {
@@ -85,7 +94,13 @@ const commonFlags = (prefix: string): FlagSpec[] => [
     usage: 's, m, l or xl (or small, medium, large, xLarge)',
     complete: ['s', 'm', 'l', 'xl'],
   },
-  { name: 'prefix', type: 'string', default: prefix, value: 'PREFIX', usage: 'where the keys of the check are written' },
+  {
+    name: 'prefix',
+    type: 'string',
+    default: prefix,
+    value: 'PREFIX',
+    usage: 'where the keys of the check are written',
+  },
   ...confirmationFlags,
 ];
 
@@ -93,12 +108,17 @@ const commonFlags = (prefix: string): FlagSpec[] => [
  * The lines of the result for a load that should have reached `wanted` writes per second. Any line
  * that does not begin with PASS means that the check failed.
  */
-export function formatPerfVerdicts({ done, seconds, slowestSeconds, stddevSeconds }: WriteLoadResult, wanted: number): string[] {
+export function formatPerfVerdicts(
+  { done, seconds, slowestSeconds, stddevSeconds }: WriteLoadResult,
+  wanted: number,
+): string[] {
   const rate = Math.floor(done / seconds);
   const [slowest, stddev] = [slowestSeconds.toFixed(6), stddevSeconds.toFixed(6)];
   return [
     rate > wanted * rateShare ? `PASS: Throughput is ${rate} writes/s` : `FAIL: Throughput too low: ${rate} writes/s`,
-    slowestSeconds <= slowestMax ? `PASS: Slowest request took ${slowest}s` : `Slowest request took too long: ${slowest}s`,
+    slowestSeconds <= slowestMax
+      ? `PASS: Slowest request took ${slowest}s`
+      : `Slowest request took too long: ${slowest}s`,
     stddevSeconds <= stddevMax ? `PASS: Stddev is ${stddev}s` : `Stddev too high: ${stddev}s`,
   ];
 }
@@ -118,9 +138,18 @@ const perf: CommandSpec = {
   async run(inv) {
     const size = perfLoads[parseLoadSize(inv)];
     const prefix = inv.flags.string('prefix');
-    if (!(await confirmAction(inv, `write up to ${size.rate * perfSeconds} keys below ${quote(prefix)} for ${perfSeconds} s, and delete them`)))
+    if (
+      !(await confirmAction(
+        inv,
+        `write up to ${size.rate * perfSeconds} keys below ${quote(prefix)} for ${perfSeconds} s, and delete them`,
+      ))
+    )
       return 0;
-    await refuseUsedPrefix(inv, prefix, `prefix ${quote(prefix)} has keys. Delete with '${inv.programName} del --prefix ${prefix}' first`);
+    await refuseUsedPrefix(
+      inv,
+      prefix,
+      `prefix ${quote(prefix)} has keys. Delete with '${inv.programName} del --prefix ${prefix}' first`,
+    );
     const meter = await startProgressIndicator(inv, 'check perf', (n) => `${Math.round(n)} writes`);
     const total = size.rate * perfSeconds;
     const result = await runWriteLoad(await clientOptionsFromFlags(inv.flags), {
@@ -170,8 +199,18 @@ const datascale: CommandSpec = {
   async run(inv) {
     const size = scaleLoads[parseLoadSize(inv)];
     const prefix = inv.flags.string('prefix');
-    if (!(await confirmAction(inv, `write ${size.total} keys of ${valueBytes} bytes below ${quote(prefix)}, and delete them`))) return 0;
-    await refuseUsedPrefix(inv, prefix, `prefix ${quote(prefix)} has keys. Delete with ${inv.programName} del --prefix ${prefix} first`);
+    if (
+      !(await confirmAction(
+        inv,
+        `write ${size.total} keys of ${valueBytes} bytes below ${quote(prefix)}, and delete them`,
+      ))
+    )
+      return 0;
+    await refuseUsedPrefix(
+      inv,
+      prefix,
+      `prefix ${quote(prefix)} has keys. Delete with ${inv.programName} del --prefix ${prefix} first`,
+    );
     const before = await residentBytes(inv);
     writeStdout(
       `Start data scale check for work load [${size.total} key-value pairs, ${valueBytes} bytes per key-value, ${size.clients} concurrent clients].\n`,

@@ -32,11 +32,19 @@ export async function findCompletions(program: CliProgram, words: readonly strin
     throw error;
   }
   if (path.spec.rawFlags !== undefined)
-    return last.startsWith('-') ? (await path.spec.rawFlags()).filter((c) => c.value.startsWith(last)) : [{ value: ':files', about: '' }];
+    return last.startsWith('-')
+      ? (await path.spec.rawFlags()).filter((c) => c.value.startsWith(last))
+      : [{ value: ':files', about: '' }];
   const specs = flagsForCommand(path, program.globals, program.name);
   const open = before.at(-1) ?? '';
-  const awaiting = specs.find((f) => f.type !== 'bool' && (open === `--${f.name}` || (f.short !== undefined && open === `-${f.short}`)));
-  const line = (argv: readonly string[]): PartialCommandLine => ({ program, path, flags: parseTypedFlags(argv, specs) });
+  const awaiting = specs.find(
+    (f) => f.type !== 'bool' && (open === `--${f.name}` || (f.short !== undefined && open === `-${f.short}`)),
+  );
+  const line = (argv: readonly string[]): PartialCommandLine => ({
+    program,
+    path,
+    flags: parseTypedFlags(argv, specs),
+  });
   if (awaiting !== undefined) return completeValues(line(rest.slice(0, -1)), awaiting.complete, last);
   const assigned = /^(--([^=]+)=)(.*)$/.exec(last);
   if (assigned !== null) {
@@ -45,7 +53,8 @@ export async function findCompletions(program: CliProgram, words: readonly strin
   }
   if (last.startsWith('-')) return flagCandidates(specs, last);
   const children = (path.spec.commands ?? []).filter((c: CommandSpec) => c.hidden !== true && c.name.startsWith(last));
-  if (children.length > 0 || path.spec.commands !== undefined) return children.map((c) => ({ value: c.name, about: c.summary }));
+  if (children.length > 0 || path.spec.commands !== undefined)
+    return children.map((c) => ({ value: c.name, about: c.summary }));
   const list = path.spec.complete ?? [];
   const typed = line(rest);
   return completeValues(typed, list[Math.min(typed.flags.args.length, list.length - 1)], last);
@@ -74,11 +83,19 @@ function flagCandidates(specs: readonly FlagSpec[], typed: string): CompletionCa
     .map((f) => ({ value: f.type === 'bool' ? `--${f.name}` : `--${f.name}=`, about: f.usage }));
 }
 
-async function completeValues(line: PartialCommandLine, choice: Choice, typed: string, prefix = ''): Promise<CompletionCandidate[]> {
+async function completeValues(
+  line: PartialCommandLine,
+  choice: Choice,
+  typed: string,
+  prefix = '',
+): Promise<CompletionCandidate[]> {
   if (choice === undefined) return [];
   if (choice === 'files') return [{ value: ':files', about: '' }];
   if (choice === 'contexts') return completeContexts(line.program, typed, prefix);
-  const found = typeof choice === 'string' ? await completeFromServer(line, choice, typed) : choice.map((value) => ({ value, about: '' }));
+  const found =
+    typeof choice === 'string'
+      ? await completeFromServer(line, choice, typed)
+      : choice.map((value) => ({ value, about: '' }));
   return found.filter((c) => c.value.startsWith(typed)).map((c) => ({ value: prefix + c.value, about: c.about }));
 }
 
@@ -90,7 +107,11 @@ function completeContexts({ env }: CliProgram, typed: string, prefix: string): C
 /**
  * Asks the server selected by the flags so far. Returns nothing when it does not answer in time.
  */
-async function completeFromServer({ program, path, flags }: PartialCommandLine, kind: Exclude<ServerCompletionKind, 'files' | 'contexts'>, typed: string): Promise<CompletionCandidate[]> {
+async function completeFromServer(
+  { program, path, flags }: PartialCommandLine,
+  kind: Exclude<ServerCompletionKind, 'files' | 'contexts'>,
+  typed: string,
+): Promise<CompletionCandidate[]> {
   const inv = new CommandInvocation(program, path, flags);
   const timeout = new Promise<CompletionCandidate[]>((resolve) => setTimeout(() => resolve([]), liveTimeoutMs));
   const options = { timeoutMs: liveTimeoutMs };

@@ -40,7 +40,9 @@ export const optionsCommand: CommandSpec = {
   args: '',
   group: 'Utility commands',
   summary: 'List the flags that every command understands',
-  about: ['Lists the flags that every command understands. Each has an environment variable, `ETCDCTL_` and its name in capitals.'],
+  about: [
+    'Lists the flags that every command understands. Each has an environment variable, `ETCDCTL_` and its name in capitals.',
+  ],
   examples: [
     { command: 'options', about: 'the list' },
     { command: 'options | grep tls', about: 'those about TLS' },

@@ -46,7 +46,8 @@ async function connectDestination(inv: CommandInvocation, endpoint: string): Pro
 /** Whether both clients are connected to the same cluster; false when that is unknown. */
 async function sameCluster(inv: CommandInvocation, one: Client, other: Client): Promise<boolean> {
   const idOf = async (client: Client): Promise<bigint | undefined> =>
-    (await client.call(Cluster.memberList, { linearizable: false }, { timeoutMs: inv.commandTimeoutMs })).header?.clusterId;
+    (await client.call(Cluster.memberList, { linearizable: false }, { timeoutMs: inv.commandTimeoutMs })).header
+      ?.clusterId;
   try {
     const [a, b] = await Promise.all([idOf(one), idOf(other)]);
     return a !== undefined && a === b;
@@ -140,12 +141,29 @@ export const makeMirrorCommand: CommandSpec = {
     { command: 'make-mirror --prefix=config/ --dest-prefix=copy/ 10.0.0.9:2379', about: 'under another name' },
   ],
   flags: [
-    { name: 'dest-cacert', type: 'string', value: 'FILE', usage: 'CA certificates of the destination', complete: 'files' },
-    { name: 'dest-cert', type: 'string', value: 'FILE', usage: 'client certificate for the destination', complete: 'files' },
+    {
+      name: 'dest-cacert',
+      type: 'string',
+      value: 'FILE',
+      usage: 'CA certificates of the destination',
+      complete: 'files',
+    },
+    {
+      name: 'dest-cert',
+      type: 'string',
+      value: 'FILE',
+      usage: 'client certificate for the destination',
+      complete: 'files',
+    },
     { name: 'dest-insecure-transport', type: 'bool', default: 'true', usage: 'talk to the destination without TLS' },
     { name: 'dest-key', type: 'string', value: 'FILE', usage: "that certificate's private key", complete: 'files' },
     { name: 'dest-password', type: 'string', value: 'PASSWORD', usage: 'password of the user at the destination' },
-    { name: 'dest-prefix', type: 'string', value: 'PREFIX', usage: 'prefix of the copies instead of the one copied from' },
+    {
+      name: 'dest-prefix',
+      type: 'string',
+      value: 'PREFIX',
+      usage: 'prefix of the copies instead of the one copied from',
+    },
     { name: 'dest-user', type: 'string', value: 'NAME[:PASSWORD]', usage: 'user at the destination' },
     { name: 'max-txn-ops', type: 'uint', default: '128', usage: 'changes in one transaction at the destination' },
     { name: 'no-dest-prefix', type: 'bool', usage: 'strip the prefix from the copies' },
@@ -171,7 +189,9 @@ export const makeMirrorCommand: CommandSpec = {
     const stripped = flags.bool('no-dest-prefix') || (!inv.isTsetcd && rev > 1);
     const newPrefix = destPrefix !== '' ? argumentToBytes(destPrefix) : stripped ? new Uint8Array(0) : prefix;
     if (inv.isTsetcd && hasPrefix(newPrefix, prefix) && (await sameCluster(inv, source, target)))
-      throw badArgsError('the destination is the same cluster, and the copies would be copied again: give a --dest-prefix outside of --prefix');
+      throw badArgsError(
+        'the destination is the same cluster, and the copies would be copied again: give a --dest-prefix outside of --prefix',
+      );
     const mirror = new Mirror(source, target, prefix, newPrefix);
     const report = setInterval(() => writeStdout(`${mirror.copied}\n`), reportMs);
     const meter = await startProgressIndicator(inv, 'make-mirror', (n) => pluralizeCount(Math.round(n), 'key'));

@@ -19,7 +19,9 @@ export const treeCommand: CommandSpec = {
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Show keys as a tree',
-  about: ['Shows the keys below a prefix, or all of them, as a tree of their parts between slashes, with the number of keys below each.'],
+  about: [
+    'Shows the keys below a prefix, or all of them, as a tree of their parts between slashes, with the number of keys below each.',
+  ],
   examples: [
     { command: 'tree config/', about: 'what lies below config/' },
     { command: 'tree --depth=1', about: 'only the first level' },
@@ -31,7 +33,10 @@ export const treeCommand: CommandSpec = {
     const prefix = argumentToBytes(inv.args[0] ?? '');
     const client = await inv.client();
     const top = empty();
-    for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, { ...prefixRange(prefix), keysOnly: true }))
+    for await (const { kvs } of readRangeInParts(
+      { client, timeoutMs: inv.commandTimeoutMs },
+      { ...prefixRange(prefix), keysOnly: true },
+    ))
       for (const kv of kvs) insert(top, bytesToArgument(kv.key.subarray(prefix.length)));
     const lines = [`${inv.args[0] ?? '/'} (${top.keys})\n`];
     draw(top, '', 1, inv.flags.int('depth'), lines);
@@ -56,7 +61,9 @@ function draw(node: Node, indent: string, level: number, depth: number, lines: s
   const children = [...node.children];
   children.forEach(([name, child], i) => {
     const last = i === children.length - 1;
-    lines.push(`${indent}${last ? '└── ' : '├── '}${quoteIfUnprintable(argumentToBytes(name))}${child.children.size > 0 ? ` (${child.keys})` : ''}\n`);
+    lines.push(
+      `${indent}${last ? '└── ' : '├── '}${quoteIfUnprintable(argumentToBytes(name))}${child.children.size > 0 ? ` (${child.keys})` : ''}\n`,
+    );
     draw(child, `${indent}${last ? '    ' : '│   '}`, level + 1, depth, lines);
   });
 }

@@ -47,7 +47,8 @@ export async function runWriteLoad(options: ClientOptions, load: WriteLoad): Pro
   let slowest = 0;
   let sum = 0;
   let squares = 0;
-  const granted = (): number => Math.min(load.total, Math.ceil((load.rate * (performance.now() - began + tickMs)) / 1000));
+  const granted = (): number =>
+    Math.min(load.total, Math.ceil((load.rate * (performance.now() - began + tickMs)) / 1000));
   const caller = async (client: Client): Promise<void> => {
     for (;;) {
       if (started >= load.total || performance.now() >= end) return;

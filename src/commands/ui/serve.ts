@@ -20,7 +20,8 @@ import { ClientListener } from '../../wire/listener.ts';
 import { GrpcServer } from '../../wire/server-call.ts';
 
 /** Texts for visitors whom neither a token nor a login can let in. */
-const needsToken = 'This address has no token, or one of another console. Open the address that the program has printed.';
+const needsToken =
+  'This address has no token, or one of another console. Open the address that the program has printed.';
 const needsUsers =
   'This console is for users of the cluster, and the cluster has none. Add users and switch authentication on, or run "tsetcd ui" on your own machine, without --login and --public-url.';
 
@@ -54,7 +55,9 @@ function isLoopback(host: string): boolean {
  * Returns a refusal instead of throwing it, since the error classes of this bundle differ from
  * those of the command line.
  */
-export async function serveConsole(options: ServeConsoleOptions): Promise<ConsoleServerHandle | { readonly refused: string }> {
+export async function serveConsole(
+  options: ServeConsoleOptions,
+): Promise<ConsoleServerHandle | { readonly refused: string }> {
   const { address, cert, key } = options;
   const local = isLoopback(address.host);
   const { publicUrl } = options;
@@ -81,7 +84,13 @@ export async function serveConsole(options: ServeConsoleOptions): Promise<Consol
   }
   const cluster: ClientOptions = { ...options.client, connect: connectHttp2 };
   const own = new NetworkClusterAccess(cluster);
-  const stranger = new Client({ ...cluster, token: undefined, tokens: undefined, username: undefined, password: undefined });
+  const stranger = new Client({
+    ...cluster,
+    token: undefined,
+    tokens: undefined,
+    username: undefined,
+    password: undefined,
+  });
   const clock = new RealClock();
   const served = new WebConsole({
     page,

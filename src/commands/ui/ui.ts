@@ -22,11 +22,28 @@ export const uiCommand: CommandSpec = {
     { command: 'ui --listen=0.0.0.0:8443 --listen-cert=ui.crt --listen-key=ui.key', about: 'for others, who log in' },
   ],
   flags: [
-    { name: 'listen', type: 'string', default: '127.0.0.1:0', value: 'HOST:PORT', usage: 'address to serve the page on; port 0 picks one' },
-    { name: 'listen-cert', type: 'string', value: 'FILE', usage: 'certificate of the page, to serve it by TLS', complete: 'files' },
+    {
+      name: 'listen',
+      type: 'string',
+      default: '127.0.0.1:0',
+      value: 'HOST:PORT',
+      usage: 'address to serve the page on; port 0 picks one',
+    },
+    {
+      name: 'listen-cert',
+      type: 'string',
+      value: 'FILE',
+      usage: 'certificate of the page, to serve it by TLS',
+      complete: 'files',
+    },
     { name: 'listen-key', type: 'string', value: 'FILE', usage: 'key of that certificate', complete: 'files' },
     { name: 'login', type: 'bool', usage: 'have everybody log in as a user of the cluster, on this machine too' },
-    { name: 'public-url', type: 'string', value: 'URL', usage: 'address that browsers use behind a proxy; everybody logs in' },
+    {
+      name: 'public-url',
+      type: 'string',
+      value: 'URL',
+      usage: 'address that browsers use behind a proxy; everybody logs in',
+    },
     { name: 'open', type: 'bool', usage: 'open the page in the browser' },
     { name: 'read-only', type: 'bool', usage: 'let the page change nothing' },
   ],
@@ -36,7 +53,8 @@ export const uiCommand: CommandSpec = {
     const { flags } = inv;
     const listen = flags.string('listen');
     const address = parseTcpAddress(listen);
-    if (address === undefined) throw badArgsError(`bad address to listen on: ${JSON.stringify(listen)}; write HOST:PORT`);
+    if (address === undefined)
+      throw badArgsError(`bad address to listen on: ${JSON.stringify(listen)}; write HOST:PORT`);
     const publicUrl = flags.string('public-url');
     if (publicUrl !== '' && !isHttpOrigin(publicUrl))
       throw badArgsError(`bad --public-url: ${JSON.stringify(publicUrl)}; write https://NAME, without a path`);

@@ -21,10 +21,15 @@ const terminal: LogSink = { write: writeStderr, flush: () => undefined, close: (
  * Creates the environment for a tool: the real disk, and a log to standard error as in etcdutl.
  * @param dataDir  its owner also gets what root creates; empty: the owner of each parent directory
  */
-export function createOfflineToolContext(lockTimeoutMs: number, progress?: (done: OfflineToolProgress) => void, dataDir?: string): OfflineToolContext {
+export function createOfflineToolContext(
+  lockTimeoutMs: number,
+  progress?: (done: OfflineToolProgress) => void,
+  dataDir?: string,
+): OfflineToolContext {
   conserveAddressSpace();
   const sinks = [escapesControlChars(2) ? terminal : (standardError ??= openLogSink('stderr'))];
-  const log = (level: 'info' | 'warn'): ReturnType<typeof createLog> => createLog({ level, format: 'console', wholeSeconds: true, sinks });
+  const log = (level: 'info' | 'warn'): ReturnType<typeof createLog> =>
+    createLog({ level, format: 'console', wholeSeconds: true, sinks });
   const clock = new RealClock();
   return {
     disk: new RealDisk({ owner: dataDir === undefined ? undefined : new FileOwner(dataDir) }),
@@ -42,10 +47,20 @@ export { checkSnapshotRestorable } from '../../server/offline/check-snapshot.ts'
 export { defragDataDir } from '../../server/offline/defrag.ts';
 export { OfflineToolError } from '../../server/offline/errors.ts';
 export { computeOfflineHashKv } from '../../server/offline/hash-kv.ts';
-export { defaultRescueCopyPath, measureRescueCopySpace, type RescueCopySpace } from '../../server/offline/rescue-copy.ts';
+export {
+  defaultRescueCopyPath,
+  measureRescueCopySpace,
+  type RescueCopySpace,
+} from '../../server/offline/rescue-copy.ts';
 export { migrateFromEtcd, migrateToEtcd } from '../../server/offline/migrate-data-dir.ts';
 export { checkRestorePreconditions, restoreSnapshot } from '../../server/offline/restore.ts';
 export { SkippedCorruptionReporter } from '../../server/offline/salvage.ts';
 export { readSnapshotStatus } from '../../server/offline/snapshot-status.ts';
-export { compareByNewestLog, countDivergentEntries, forceSingleMemberCluster, readSurvivingMember, type SurvivingMember } from '../../server/offline/survivor.ts';
+export {
+  compareByNewestLog,
+  countDivergentEntries,
+  forceSingleMemberCluster,
+  readSurvivingMember,
+  type SurvivingMember,
+} from '../../server/offline/survivor.ts';
 export { migrateStorageVersion, parseTargetVersion } from '../../server/offline/storage-version.ts';

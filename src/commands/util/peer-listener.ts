@@ -13,7 +13,10 @@ const listenMs = 1500;
  * @returns the URL at which a member connected; undefined when none did, or when no URL is an
  * address of this machine
  */
-export async function listenForPeerConnection(urls: readonly string[], forMs: number = listenMs): Promise<string | undefined> {
+export async function listenForPeerConnection(
+  urls: readonly string[],
+  forMs: number = listenMs,
+): Promise<string | undefined> {
   const servers: Server[] = [];
   let timer: NodeJS.Timeout | undefined;
   const over = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, forMs, undefined)));
@@ -31,7 +34,10 @@ export async function listenForPeerConnection(urls: readonly string[], forMs: nu
           });
           // The address belongs to another machine, or is already in use.
           server.on('error', () => undefined);
-          server.listen({ host: hostname.replace(/^\[|\]$/g, ''), port: Number(port) || (protocol === 'https:' ? 443 : 80) });
+          server.listen({
+            host: hostname.replace(/^\[|\]$/g, ''),
+            port: Number(port) || (protocol === 'https:' ? 443 : 80),
+          });
           servers.push(server);
         }),
     );

@@ -22,7 +22,8 @@ function reportSkipped(what: string): void {
 }
 
 /** The flag of commands that write to a data directory. */
-export const dataDirFromFlags = ({ flags }: CommandInvocation): string | undefined => (flags.has('data-dir') ? flags.string('data-dir') : undefined);
+export const dataDirFromFlags = ({ flags }: CommandInvocation): string | undefined =>
+  flags.has('data-dir') ? flags.string('data-dir') : undefined;
 
 /**
  * @param dataDir  its owner also gets what root creates
@@ -35,13 +36,21 @@ export async function runOfflineTool<T>(
 ): Promise<T> {
   const offline = await import('./offline.ts');
   const meter = await startProgressIndicator(inv, inv.path.spec.name);
-  const salvage = inv.flags.has(skipCorruptFlag.name) && inv.flags.bool(skipCorruptFlag.name) ? new offline.SkippedCorruptionReporter(reportSkipped) : undefined;
+  const salvage =
+    inv.flags.has(skipCorruptFlag.name) && inv.flags.bool(skipCorruptFlag.name)
+      ? new offline.SkippedCorruptionReporter(reportSkipped)
+      : undefined;
   // While the tool waits for another process's lock, nothing else keeps this process alive.
   const alive = setInterval(() => undefined, 1000);
   try {
-    const tool = offline.createOfflineToolContext(inv.flags.duration('timeout'), (p) => meter.update(p.bytes, p.totalBytes), dataDir);
+    const tool = offline.createOfflineToolContext(
+      inv.flags.duration('timeout'),
+      (p) => meter.update(p.bytes, p.totalBytes),
+      dataDir,
+    );
     const result = await work(offline, { ...tool, salvage });
-    if (salvage !== undefined && salvage.count > 0) writeStderr(`damaged places left out: ${salvage.count}; everything else is there\n`);
+    if (salvage !== undefined && salvage.count > 0)
+      writeStderr(`damaged places left out: ${salvage.count}; everything else is there\n`);
     return result;
   } catch (error) {
     if (!(error instanceof offline.OfflineToolError)) throw error;

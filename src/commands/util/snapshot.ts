@@ -25,7 +25,8 @@ const status: CommandSpec = {
       checkToolOutputFormat(inv);
     } catch (error) {
       // As in etcdutl, report a missing file before an unknown format.
-      if (!existsSync(file)) throw new CommandError(ExitCode.Error, `stat ${file}: no such file or directory`, { cause: error });
+      if (!existsSync(file))
+        throw new CommandError(ExitCode.Error, `stat ${file}: no such file or directory`, { cause: error });
       throw error;
     }
     const s = await runOfflineTool(inv, (offline, tool) => offline.readSnapshotStatus(tool, file));
@@ -51,7 +52,13 @@ export function sortFlagsByName(flags: readonly FlagSpec[]): FlagSpec[] {
 /** Flags that describe the member of the new cluster. */
 export const restoreMemberFlags: readonly FlagSpec[] = [
   { name: 'bump-revision', type: 'uint', usage: 'raise the newest revision by so much' },
-  { name: 'data-dir', type: 'string', value: 'DIR', usage: 'the new data directory; NAME.etcd when not given', complete: 'files' },
+  {
+    name: 'data-dir',
+    type: 'string',
+    value: 'DIR',
+    usage: 'the new data directory; NAME.etcd when not given',
+    complete: 'files',
+  },
   {
     name: 'initial-advertise-peer-urls',
     type: 'string',
@@ -127,14 +134,22 @@ const restore: CommandSpec = {
       usage: 'accepted for compatibility; nothing is mapped',
     },
     skipCorruptFlag,
-    { name: 'skip-hash-check', type: 'bool', usage: 'accept a file without checksum, such as one copied from a data directory' },
+    {
+      name: 'skip-hash-check',
+      type: 'bool',
+      usage: 'accept a file without checksum, such as one copied from a data directory',
+    },
   ]),
   complete: ['files'],
   async run(inv) {
     const path = inv.onlyArg('snapshot restore requires exactly one argument');
     const { flags } = inv;
     await runOfflineTool(inv, (offline, tool) =>
-      offline.restoreSnapshot(tool, { path, skipHashCheck: flags.bool('skip-hash-check'), ...parseRestoreMemberFlags(flags) }),
+      offline.restoreSnapshot(tool, {
+        path,
+        skipHashCheck: flags.bool('skip-hash-check'),
+        ...parseRestoreMemberFlags(flags),
+      }),
     );
   },
 };

@@ -11,7 +11,10 @@ import { permissionTypeNames } from './users.ts';
 
 const callOptions = { timeoutMs: clusterCallTimeoutMs };
 
-export async function handleAuthChange({ access, ask }: ConsoleRequest<'administer'>): Promise<ConsoleResponse<'administer'>> {
+export async function handleAuthChange({
+  access,
+  ask,
+}: ConsoleRequest<'administer'>): Promise<ConsoleResponse<'administer'>> {
   const { client } = access;
   const named = (value: unknown, what: string): string => {
     const text = requireStringField(value, what);
@@ -33,10 +36,18 @@ export async function handleAuthChange({ access, ask }: ConsoleRequest<'administ
       );
       return {};
     case 'give-role':
-      await client.call(Auth.userGrantRole, { user: named(ask.name, 'the name'), role: named(ask.role, 'the role') }, callOptions);
+      await client.call(
+        Auth.userGrantRole,
+        { user: named(ask.name, 'the name'), role: named(ask.role, 'the role') },
+        callOptions,
+      );
       return {};
     case 'take-role':
-      await client.call(Auth.userRevokeRole, { name: named(ask.name, 'the name'), role: named(ask.role, 'the role') }, callOptions);
+      await client.call(
+        Auth.userRevokeRole,
+        { name: named(ask.name, 'the name'), role: named(ask.role, 'the role') },
+        callOptions,
+      );
       return {};
     case 'add-role':
       await addRole(access, named(ask.role, 'the role'), ask.permission);
@@ -48,7 +59,11 @@ export async function handleAuthChange({ access, ask }: ConsoleRequest<'administ
       await extendPermission(access, named(ask.role, 'the role'), ask.permission);
       return {};
     case 'revoke':
-      await client.call(Auth.roleRevokePermission, { role: named(ask.role, 'the role'), ...parseWireRange(ask.range) }, callOptions);
+      await client.call(
+        Auth.roleRevokePermission,
+        { role: named(ask.role, 'the role'), ...parseWireRange(ask.range) },
+        callOptions,
+      );
       return {};
     case 'switch':
       if (ask.on) await enableAuth(access);
@@ -90,7 +105,12 @@ async function addRole(access: ClusterAccess, name: string, permission: ConsoleP
  * Adds a user. With a permission, the user gets it from a new role of the same name. If a step
  * fails, the earlier ones are undone.
  */
-async function addUser(access: ClusterAccess, name: string, password: string, permission: ConsolePermission | undefined): Promise<void> {
+async function addUser(
+  access: ClusterAccess,
+  name: string,
+  password: string,
+  permission: ConsolePermission | undefined,
+): Promise<void> {
   const { client } = access;
   if (permission === undefined) {
     await client.call(Auth.userAdd, { name, password }, callOptions);
@@ -113,7 +133,11 @@ async function addUser(access: ClusterAccess, name: string, password: string, pe
 async function grant({ client }: ClusterAccess, name: string, { type, range }: ConsolePermission): Promise<void> {
   const permType = permissionTypeNames.indexOf(type) as 0 | 1 | 2 | -1;
   if (permType < 0) throw new BadRequest('a permission is to read, write, or both');
-  await client.call(Auth.roleGrantPermission, { name, perm: { permType: permType as 0 | 1 | 2, ...parseWireRange(range) } }, callOptions);
+  await client.call(
+    Auth.roleGrantPermission,
+    { name, perm: { permType: permType as 0 | 1 | 2, ...parseWireRange(range) } },
+    callOptions,
+  );
 }
 
 /**

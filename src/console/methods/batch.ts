@@ -11,15 +11,35 @@ import { errors, RpcError } from '../../api/status.ts';
 import { GuardedChangeWriter } from '../../bulk/guarded-writer.ts';
 import { isLockKey } from '../../bulk/lock-key.ts';
 import { TxnChangeBatcher } from '../../bulk/change-batcher.ts';
-import { type KeyConflict, alwaysFalseCompare, type PlannedChange, modRevisionGuard } from '../../bulk/planned-change.ts';
+import {
+  type KeyConflict,
+  alwaysFalseCompare,
+  type PlannedChange,
+  modRevisionGuard,
+} from '../../bulk/planned-change.ts';
 import type { SortedKeyValues } from '../../bulk/key-value-diff.ts';
 import type { RpcCaller } from '../../bulk/txn-splitter.ts';
 import { planCopyOrMove } from '../../bulk/transfer.ts';
 import { clusterCallTimeoutMs, type ClusterAccess, effectiveUserName } from '../access.ts';
 import { type BatchRun, isUndoBatch, type BatchRunOptions } from '../batch-runs.ts';
-import { BadRequest, parseJsonBytes, mergeOverlappingRanges, toJsonBytes, parseWireRange, toAccessRange, type WireRange } from '../bytes.ts';
+import {
+  BadRequest,
+  parseJsonBytes,
+  mergeOverlappingRanges,
+  toJsonBytes,
+  parseWireRange,
+  toAccessRange,
+  type WireRange,
+} from '../bytes.ts';
 import type { RetainedBatchWithCopies, RetainedBatch } from '../interrupted-batches.ts';
-import type { ConsoleResponse, KeyBatchOperation, InterruptedBatch, JsonBytes, DisplayedKeyRevision, CopyMoveBatch } from '../protocol.ts';
+import type {
+  ConsoleResponse,
+  KeyBatchOperation,
+  InterruptedBatch,
+  JsonBytes,
+  DisplayedKeyRevision,
+  CopyMoveBatch,
+} from '../protocol.ts';
 import { isConnectedToOtherCluster, ClusterMismatchError } from '../cluster-identity.ts';
 import { readRangePages, readRangeWithStaleFallback } from '../reads.ts';
 import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './request.ts';
@@ -42,9 +62,17 @@ const copyAttempts = 300;
 
 type BatchContext = Pick<ConsoleRequest, 'access' | 'clock' | 'signal'>;
 
-export async function handlePlanBatch({ ask, runs, ...asked }: ConsoleRequest<'plan'>): Promise<ConsoleResponse<'plan'>> {
-  await runs.rest('ranges' in ask ? parseRanges(ask.ranges) : mergeOverlappingRanges(sourceAndTargetRanges(ask)), asked.clock);
-  const revision = ask.asOf === undefined ? await newestRevision(asked, ask) : requireUintField(ask.asOf, 'the revision');
+export async function handlePlanBatch({
+  ask,
+  runs,
+  ...asked
+}: ConsoleRequest<'plan'>): Promise<ConsoleResponse<'plan'>> {
+  await runs.rest(
+    'ranges' in ask ? parseRanges(ask.ranges) : mergeOverlappingRanges(sourceAndTargetRanges(ask)),
+    asked.clock,
+  );
+  const revision =
+    ask.asOf === undefined ? await newestRevision(asked, ask) : requireUintField(ask.asOf, 'the revision');
   if (ask.asOf === undefined) runs.notePlan(revision);
   const keys: JsonBytes[] = [];
   const inTheWay: JsonBytes[] = [];
@@ -61,13 +89,23 @@ export async function handlePlanBatch({ ask, runs, ...asked }: ConsoleRequest<'p
 /** Returns the new name of a moved key, so that visitors notice a missing `/` in what they typed. */
 function movedKeyName(batch: KeyBatchOperation, key: Uint8Array): Uint8Array {
   if (batch.what !== 'move') return key;
-  return Buffer.concat([parseJsonBytes(batch.to, 'the second name'), key.subarray(parseJsonBytes(batch.from, 'the first name').length)]);
+  return Buffer.concat([
+    parseJsonBytes(batch.to, 'the second name'),
+    key.subarray(parseJsonBytes(batch.from, 'the first name').length),
+  ]);
 }
 
 /** Asks for a key of the batch: the visitor may lack the permission to read others. */
 async function newestRevision({ access, signal }: BatchContext, batch: KeyBatchOperation): Promise<number> {
-  const key = 'ranges' in batch ? (parseRanges(batch.ranges)[0]?.key ?? emptyBytes) : parseJsonBytes(batch.from, 'the first name');
-  const { header } = await readRangeWithStaleFallback(access, { key: key.length === 0 ? new Uint8Array(1) : key, countOnly: true }, signal);
+  const key =
+    'ranges' in batch
+      ? (parseRanges(batch.ranges)[0]?.key ?? emptyBytes)
+      : parseJsonBytes(batch.from, 'the first name');
+  const { header } = await readRangeWithStaleFallback(
+    access,
+    { key: key.length === 0 ? new Uint8Array(1) : key, countOnly: true },
+    signal,
+  );
   return header?.revision ?? 0;
 }
 
@@ -99,7 +137,12 @@ export async function handleStopBatch({ access, ask, runs }: ConsoleRequest<'sto
 }
 
 /** Names only keys that the visitor may still read, and changes of the cluster that is reached now. */
-export async function handleListInterrupted({ access, ask, runs, signal }: ConsoleRequest<'interrupted'>): Promise<ConsoleResponse<'interrupted'>> {
+export async function handleListInterrupted({
+  access,
+  ask,
+  runs,
+  signal,
+}: ConsoleRequest<'interrupted'>): Promise<ConsoleResponse<'interrupted'>> {
   const kept = runs.interrupted.of(effectiveUserName(access), requireArrayField(ask.own, 'ids', ownMax));
   if (kept.length === 0) return { changes: [] };
   const { roots, unsure } = await resolveUserPermissions(access, signal);
@@ -108,13 +151,21 @@ export async function handleListInterrupted({ access, ask, runs, signal }: Conso
   const changes: InterruptedBatch[] = [];
   for (const { id, batch, revision, done, end, returning, lostKeys, cluster } of kept) {
     const named = 'ranges' in batch ? parseRanges(batch.ranges) : sourceAndTargetRanges(batch);
-    if (!named.every((range) => rangesCover(readable, range)) || (await isConnectedToOtherCluster(access, cluster, signal))) continue;
+    if (
+      !named.every((range) => rangesCover(readable, range)) ||
+      (await isConnectedToOtherCluster(access, cluster, signal))
+    )
+      continue;
     changes.push({ id, batch, revision, done, end, returning, lostKeys });
   }
   return { changes };
 }
 
-export function handleForgetBatch({ access, ask: { batch, revision }, runs }: ConsoleRequest<'forget'>): Promise<ConsoleResponse<'forget'>> {
+export function handleForgetBatch({
+  access,
+  ask: { batch, revision },
+  runs,
+}: ConsoleRequest<'forget'>): Promise<ConsoleResponse<'forget'>> {
   checkBatch(batch);
   runs.interrupted.take(effectiveUserName(access), planId(batch, revision));
   return Promise.resolve({});
@@ -140,7 +191,11 @@ function sourceAndTargetRanges({ from, to, one }: CopyMoveBatch): readonly [Wire
 
 /** Names what was planned. A change and its undo have the same name. */
 function planId(batch: KeyBatchOperation, revision: number): string {
-  return JSON.stringify('ranges' in batch ? [revision, parseRanges(batch.ranges).map(toAccessRange)] : [revision, batch.from, batch.to, batch.one]);
+  return JSON.stringify(
+    'ranges' in batch
+      ? [revision, parseRanges(batch.ranges).map(toAccessRange)]
+      : [revision, batch.from, batch.to, batch.one],
+  );
 }
 
 /** Carries a change out. If it is interrupted, keeps what is needed to finish or undo it. */
@@ -148,7 +203,8 @@ async function applyOrRetain(question: ConsoleRequest<'carryOut'>, run: BatchRun
   const { access, runs } = question;
   const before = runs.interrupted.take(run.options.user, run.options.plan);
   try {
-    if (before !== undefined && (await isConnectedToOtherCluster(access, before.change.cluster, run.signal))) throw new ClusterMismatchError();
+    if (before !== undefined && (await isConnectedToOtherCluster(access, before.change.cluster, run.signal)))
+      throw new ClusterMismatchError();
     await write(question, run, before);
   } finally {
     const left = remainingAfterRun(question, run, before?.change);
@@ -161,7 +217,11 @@ async function applyOrRetain(question: ConsoleRequest<'carryOut'>, run: BatchRun
 }
 
 /** Returns what can be finished or undone after a run. */
-function remainingAfterRun({ ask: { batch }, cluster }: ConsoleRequest<'carryOut'>, run: BatchRun, before: RetainedBatch | undefined): RetainedBatch | undefined {
+function remainingAfterRun(
+  { ask: { batch }, cluster }: ConsoleRequest<'carryOut'>,
+  run: BatchRun,
+  before: RetainedBatch | undefined,
+): RetainedBatch | undefined {
   const { id, user, plan, revision, except } = run.options;
   const common = { id: before?.id ?? id, user, plan, cluster, revision };
   if (isUndoBatch(run.options)) {
@@ -181,10 +241,9 @@ function remainingAfterRun({ ask: { batch }, cluster }: ConsoleRequest<'carryOut
     done: Math.max(run.done, before?.done ?? 0),
     end,
     returning: false,
-    lostKeys: [...new Map([...(before?.lostKeys ?? []), ...run.lostKeys].map((key) => [JSON.stringify(key), key])).values()].slice(
-      0,
-      lostMax,
-    ),
+    lostKeys: [
+      ...new Map([...(before?.lostKeys ?? []), ...run.lostKeys].map((key) => [JSON.stringify(key), key])).values(),
+    ].slice(0, lostMax),
     reached: end ? undefined : laterOf(run.reached, before?.reached),
     settled: run.isOver && run.isHeard,
   };
@@ -232,7 +291,11 @@ async function copyDeleted({ access, clock, runs }: ConsoleRequest<'carryOut'>, 
   runs.interrupted.copy(change, { pages, bytes });
 }
 
-async function write({ ask, checkCluster, ...question }: ConsoleRequest<'carryOut'>, run: BatchRun, before: RetainedBatchWithCopies | undefined): Promise<void> {
+async function write(
+  { ask, checkCluster, ...question }: ConsoleRequest<'carryOut'>,
+  run: BatchRun,
+  before: RetainedBatchWithCopies | undefined,
+): Promise<void> {
   const { access, clock } = question;
   const { signal } = run;
   const asked: BatchContext = { access, clock, signal };
@@ -271,7 +334,10 @@ async function write({ ask, checkCluster, ...question }: ConsoleRequest<'carryOu
     return writes.write(changes);
   };
   try {
-    const changes = ask.back === true ? planBatchUndo(caller, possiblyAppliedChanges(planned, before?.change.reached), revision) : planned;
+    const changes =
+      ask.back === true
+        ? planBatchUndo(caller, possiblyAppliedChanges(planned, before?.change.reached), revision)
+        : planned;
     for await (const change of changes) {
       if (change.sign === '!') throw new BadRequest('a key is in the way that has another value');
       const full = batches.add(change);
@@ -309,12 +375,19 @@ async function* possiblyAppliedChanges<T extends PlannedChange | KeyConflict>(
  * @param kept  what is known of the deletion that is undone
  * @throws BadRequest
  */
-function planChanges(asked: BatchContext, batch: KeyBatchOperation, revision: number, kept?: RetainedBatchWithCopies): AsyncGenerator<PlannedChange | KeyConflict, void> {
+function planChanges(
+  asked: BatchContext,
+  batch: KeyBatchOperation,
+  revision: number,
+  kept?: RetainedBatchWithCopies,
+): AsyncGenerator<PlannedChange | KeyConflict, void> {
   switch (batch.what) {
     case 'delete':
       return planDeletions(asked, parseRanges(batch.ranges), revision, revisionsSeen(batch.seen ?? []));
     case 'restore': {
-      const except = requireArrayField(batch.except, 'exceptions', lostMax).map((key) => bytesToLatin1(parseJsonBytes(key, 'a key')));
+      const except = requireArrayField(batch.except, 'exceptions', lostMax).map((key) =>
+        bytesToLatin1(parseJsonBytes(key, 'a key')),
+      );
       const deletion = { revision, reached: kept?.change.reached };
       const pages = kept?.copies?.pages ?? readDeletedPages(asked, parseRanges(batch.ranges), deletion);
       return planRestorations(asked, pages, new Set(except));
@@ -337,7 +410,8 @@ function planChanges(asked: BatchContext, batch: KeyBatchOperation, revision: nu
   }
 }
 
-const parseRanges = (given: unknown): readonly WireRange[] => mergeOverlappingRanges(requireArrayField(given, 'ranges', rangesMax).map(parseWireRange));
+const parseRanges = (given: unknown): readonly WireRange[] =>
+  mergeOverlappingRanges(requireArrayField(given, 'ranges', rangesMax).map(parseWireRange));
 
 const revisionsSeen = (seen: readonly DisplayedKeyRevision[]): ReadonlyMap<string, number> =>
   new Map(
@@ -422,7 +496,11 @@ async function* planRestorations(
  * The revisions at which the existing keys of a page were last written. Without a quorum this
  * fails: a member that is behind would still have the deleted keys.
  */
-async function readModRevisions(access: ClusterAccess, page: readonly KeyValue[], signal: AbortSignal): Promise<ReadonlyMap<string, number>> {
+async function readModRevisions(
+  access: ClusterAccess,
+  page: readonly KeyValue[],
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, number>> {
   const [first, last] = [page[0], page.at(-1)];
   if (first === undefined || last === undefined) return new Map();
   const range = { key: first.key, rangeEnd: keyAfter(last.key), keysOnly: true, limit: 2 * page.length };

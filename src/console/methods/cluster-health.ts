@@ -29,7 +29,10 @@ interface Addresses {
 }
 const addresses = new WeakMap<ClusterAccess, Addresses>();
 
-export async function detectClusterProblem(access: ClusterAccess, signal: AbortSignal): Promise<ClusterProblem | undefined> {
+export async function detectClusterProblem(
+  access: ClusterAccess,
+  signal: AbortSignal,
+): Promise<ClusterProblem | undefined> {
   const options = { timeoutMs: statusMs, signal };
   let silence: unknown;
   try {
@@ -41,13 +44,16 @@ export async function detectClusterProblem(access: ClusterAccess, signal: AbortS
     }
   } catch (error) {
     // A member that refuses this visitor still runs.
-    if (!(error instanceof RpcError) || (error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded)) return undefined;
+    if (!(error instanceof RpcError) || (error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded))
+      return undefined;
     silence = error;
   }
   if (await useEndpointsWithLeader(access, options)) return undefined;
   // One member may hang while others answer that they have no leader.
   if (silence !== undefined && !(await isClusterLeaderless(access, options)))
-    return (await failOverToOtherMembers(access, options)) ? undefined : { kind: 'silent', detail: rootCauseMessage(silence) };
+    return (await failOverToOtherMembers(access, options))
+      ? undefined
+      : { kind: 'silent', detail: rootCauseMessage(silence) };
   const hasLeader = ({ leader }: StatusResponse): boolean => leader !== 0n;
   const others = await findSameClusterUrls(access, options, hasLeader);
   if (others.length === 0) return { kind: 'no-leader' };
@@ -60,7 +66,8 @@ export async function detectClusterProblem(access: ClusterAccess, signal: AbortS
 const excludedEndpoints = new WeakMap<ClusterAccess, readonly string[]>();
 
 /** Whether there is a choice between endpoints. */
-export const hasAlternativeEndpoints = (access: ClusterAccess): boolean => access.client.endpoints.length > 1 || excludedEndpoints.has(access);
+export const hasAlternativeEndpoints = (access: ClusterAccess): boolean =>
+  access.client.endpoints.length > 1 || excludedEndpoints.has(access);
 
 /**
  * Leaves out members that have lost the others, who go on without them: such a member holds calls back
@@ -86,14 +93,22 @@ export async function useEndpointsWithLeader(access: ClusterAccess, options: Cal
   const lost = knowLeader.every((one) => one === undefined) ? [] : all.filter((_, i) => knowLeader[i] === worst);
   const led = all.filter((endpoint) => !lost.includes(endpoint));
   // Another question may have changed the endpoints meanwhile.
-  if (access.use === undefined || led.join() === endpoints.join() || access.client.endpoints.join() !== endpoints.join()) return hasLed;
+  if (
+    access.use === undefined ||
+    led.join() === endpoints.join() ||
+    access.client.endpoints.join() !== endpoints.join()
+  )
+    return hasLed;
   if (lost.length > 0) excludedEndpoints.set(access, lost);
   else excludedEndpoints.delete(access);
   access.use(led);
   return hasLed;
 }
 
-const withShortTimeout = (options: CallOptions): CallOptions => ({ ...options, timeoutMs: Math.min(options.timeoutMs ?? Infinity, silentMs) });
+const withShortTimeout = (options: CallOptions): CallOptions => ({
+  ...options,
+  timeoutMs: Math.min(options.timeoutMs ?? Infinity, silentMs),
+});
 
 /** Whether members answer, and none of them knows a leader. */
 export async function isClusterLeaderless(access: ClusterAccess, options: CallOptions): Promise<boolean> {
@@ -111,8 +126,13 @@ export async function isClusterLeaderless(access: ClusterAccess, options: CallOp
  * timeout.
  * @throws RpcError at once if there is no leader
  */
-export async function failFastWithoutLeader<T>(access: ClusterAccess, options: CallOptions, answer: Promise<T>): Promise<T> {
-  if (await Promise.race([answer.then(() => false), isClusterLeaderless(access, options)])) throw new RpcError(errors.noLeader);
+export async function failFastWithoutLeader<T>(
+  access: ClusterAccess,
+  options: CallOptions,
+  answer: Promise<T>,
+): Promise<T> {
+  if (await Promise.race([answer.then(() => false), isClusterLeaderless(access, options)]))
+    throw new RpcError(errors.noLeader);
   return answer;
 }
 
@@ -146,10 +166,19 @@ async function findSameClusterUrls(
 ): Promise<readonly string[]> {
   const { urls, clusterId } = addresses.get(access) ?? { urls: [], clusterId: undefined };
   const each = urls.map((url) => [url]);
-  return findRespondingUrls(access, each, options, (status) => status.header?.clusterId === clusterId && isRight(status));
+  return findRespondingUrls(
+    access,
+    each,
+    options,
+    (status) => status.header?.clusterId === clusterId && isRight(status),
+  );
 }
 
-async function noteAddresses(access: ClusterAccess, clusterId: bigint | undefined, options: CallOptions): Promise<void> {
+async function noteAddresses(
+  access: ClusterAccess,
+  clusterId: bigint | undefined,
+  options: CallOptions,
+): Promise<void> {
   const now = performance.now();
   const known = addresses.get(access);
   if (known !== undefined && (await hasClusterChanged(access, known, clusterId, options))) {
@@ -167,13 +196,20 @@ async function noteAddresses(access: ClusterAccess, clusterId: bigint | undefine
 }
 
 /** Whether the given endpoints lead to another cluster than before, perhaps after a silence. */
-async function hasClusterChanged(access: ClusterAccess, known: Addresses, clusterId: bigint | undefined, options: CallOptions): Promise<boolean> {
+async function hasClusterChanged(
+  access: ClusterAccess,
+  known: Addresses,
+  clusterId: bigint | undefined,
+  options: CallOptions,
+): Promise<boolean> {
   if (clusterId !== known.clusterId) return true;
   if (access.use === undefined) return false;
   const given = access.network.endpoints;
   if (access.client.endpoints.every((endpoint) => given.includes(endpoint))) return false;
   const each = given.slice(0, endpointsMax).map((endpoint) => [endpoint]);
-  return (await findRespondingUrls(access, each, options, ({ header }) => header?.clusterId !== known.clusterId)).length > 0;
+  return (
+    (await findRespondingUrls(access, each, options, ({ header }) => header?.clusterId !== known.clusterId)).length > 0
+  );
 }
 
 /**

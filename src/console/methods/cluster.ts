@@ -67,7 +67,8 @@ async function findAlternateEndpoints(access: ClusterAccess, options: CallOption
 
 /** Reads the list of members linearizably; without a leader, as one member knows it. */
 export async function fetchMemberList(access: ClusterAccess, options: CallOptions): Promise<Member[]> {
-  const list = (linearizable: boolean): Promise<MemberListResponse> => access.client.call(Cluster.memberList, { linearizable }, options);
+  const list = (linearizable: boolean): Promise<MemberListResponse> =>
+    access.client.call(Cluster.memberList, { linearizable }, options);
   // A member without a leader holds the first question back until its timeout.
   const withoutLeader = async (): Promise<MemberListResponse> => {
     const { leader } = await access.client.status(options);
@@ -94,7 +95,11 @@ function toMemberStatus(s: StatusResponse, tookMs: number): MemberStatus {
   };
 }
 
-export async function handleClusterState({ access, clock, signal }: ConsoleRequest<'cluster'>): Promise<ConsoleResponse<'cluster'>> {
+export async function handleClusterState({
+  access,
+  clock,
+  signal,
+}: ConsoleRequest<'cluster'>): Promise<ConsoleResponse<'cluster'>> {
   const options = { timeoutMs: statusMs, signal };
   const alarms = access.client.alarms(options).catch(() => []);
   let revision = 0;
@@ -130,7 +135,9 @@ export async function handleClusterState({ access, clock, signal }: ConsoleReque
   if (isImpaired || members.filter((m) => !m.learner).length >= partialPartitionVotersMin) {
     const { latest, found: soon } = diagnoseMembers(access, known, members, clock);
     // The page does not wait for the whole check. Later answers contain the rest.
-    const patience = new Promise<readonly MemberPresence[]>((resolve) => clock.after(isImpaired ? diagnosisWaitMs : 0, () => resolve([])));
+    const patience = new Promise<readonly MemberPresence[]>((resolve) =>
+      clock.after(isImpaired ? diagnosisWaitMs : 0, () => resolve([])),
+    );
     const found = latest ?? (await Promise.race([soon, patience]));
     members = members.map((line, i) => {
       const { presence, takesPart, apartFrom, why = '' } = found[i] ?? {};
@@ -169,7 +176,12 @@ const diagnoses = new WeakMap<ClusterAccess, Diagnosis>();
  * seconds and many connections, so the result is kept for a while, as long as it concerns the same
  * members.
  */
-function diagnoseMembers(access: ClusterAccess, known: readonly Member[], lines: readonly MemberOverview[], clock: Clock): Diagnosis {
+function diagnoseMembers(
+  access: ClusterAccess,
+  known: readonly Member[],
+  lines: readonly MemberOverview[],
+  clock: Clock,
+): Diagnosis {
   const about = lines.map(({ id, status }) => `${id} ${status?.leader ?? 'silent'}`).join();
   const before = diagnoses.get(access);
   if (before?.about === about && before.untilMs > clock.mono()) return before;

@@ -39,7 +39,8 @@ export async function handleChangeFeed(question: ConsoleRequest<'feed'>): Promis
   while (!following.ended) {
     if (!following.hasUpdates) await following.news(keepAliveMs);
     // Changes rarely come alone, so wait for more.
-    if (following.hasChanges && !following.ended) await new Promise<void>((resolve) => clock.after(batchWindowMs, resolve));
+    if (following.hasChanges && !following.ended)
+      await new Promise<void>((resolve) => clock.after(batchWindowMs, resolve));
     // Only as the first answer does a refusal let the page ask for a login.
     if (following.failure !== undefined && !following.hasChanges) break;
     const line = await following.line();
@@ -92,7 +93,8 @@ class FeedSession {
   constructor(question: ConsoleRequest<'feed'>) {
     const { access, ask, signal } = question;
     this.#question = question;
-    this.#proof = this.#sentProof = ask.proof === undefined ? '' : requireStringField(ask.proof, 'the proof of the store');
+    this.#proof = this.#sentProof =
+      ask.proof === undefined ? '' : requireStringField(ask.proof, 'the proof of the store');
     const user = effectiveUserName(access);
     const look = (): void => {
       this.#running = question.runs.of(user);
@@ -102,7 +104,10 @@ class FeedSession {
     look();
     this.#stopListening = question.runs.listen(look);
     this.#focus = ask.focus === undefined ? undefined : parseWireRange(ask.focus.range);
-    this.#isFocused = this.#focus === undefined ? () => false : createFocusFilter(this.#focus, requireStringField(ask.focus?.text, 'the text'));
+    this.#isFocused =
+      this.#focus === undefined
+        ? () => false
+        : createFocusFilter(this.#focus, requireStringField(ask.focus?.text, 'the text'));
     const ranges = mergeOverlappingRanges(requireArrayField(ask.ranges, 'ranges', rangesMax).map(parseWireRange));
     this.#unopened = ranges.length;
     signal.addEventListener('abort', () => this.#end(undefined), { once: true });
@@ -161,7 +166,8 @@ class FeedSession {
   get hasUpdates(): boolean {
     const opens = !this.#sentOpened && this.#unopened === 0;
     const moved = this.#sentOpened && (this.#clusterId !== this.#sentClusterId || this.#proof !== this.#sentProof);
-    const runs = idsOf(this.#running) !== idsOf(this.#sentRunning) || this.#interrupted.join() !== this.#sentInterrupted.join();
+    const runs =
+      idsOf(this.#running) !== idsOf(this.#sentRunning) || this.#interrupted.join() !== this.#sentInterrupted.join();
     const isTroubled = this.#problem?.kind !== this.#sentProblem?.kind;
     return this.ended || this.#isReplaced || this.hasChanges || opens || moved || runs || isTroubled;
   }
@@ -266,7 +272,14 @@ class FeedSession {
     if (this.#focus === undefined || this.#focus.rangeEnd.length > 0) return;
     const { key } = this.#focus;
     const { kvs, header } = await readRangeWithStaleFallback(access, { key, keysOnly: true }, signal);
-    const gone = { key, value: new Uint8Array(), createRevision: 0, modRevision: header?.revision ?? 0, version: 0, lease: 0n };
+    const gone = {
+      key,
+      value: new Uint8Array(),
+      createRevision: 0,
+      modRevision: header?.revision ?? 0,
+      version: 0,
+      lease: 0n,
+    };
     this.#focused.add({ type: kvs[0] === undefined ? 1 : 0, kv: kvs[0] ?? gone, prevKv: undefined });
   }
 }

@@ -14,7 +14,11 @@ const versionsMax = 500;
 const valueBytesMax = 64 * 1024;
 const allBytesMax = 4 * 1024 * 1024;
 
-export async function handleKeyHistory({ access, ask, signal }: ConsoleRequest<'history'>): Promise<ConsoleResponse<'history'>> {
+export async function handleKeyHistory({
+  access,
+  ask,
+  signal,
+}: ConsoleRequest<'history'>): Promise<ConsoleResponse<'history'>> {
   const key = parseJsonBytes(ask.key, 'the key');
   const { changes, compacted, more } = await readKeyHistory(access.client, key, {
     limit: versionsMax,

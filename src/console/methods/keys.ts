@@ -15,21 +15,33 @@ export async function handleGetKey({ access, ask, signal }: ConsoleRequest<'key'
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
   const revision = ask.revision === undefined ? 0 : requireUintField(ask.revision, 'the revision');
   const { kvs, header } =
-    revision === 0 ? await readRangeWithStaleFallback(access, { key: name }, signal) : await access.client.call(KV.range, { key: name, revision }, options);
+    revision === 0
+      ? await readRangeWithStaleFallback(access, { key: name }, signal)
+      : await access.client.call(KV.range, { key: name, revision }, options);
   const [kv] = kvs;
   const now = header?.revision ?? 0;
   if (kv === undefined) return { revision: now, kind: 'text' };
   const answer = { pair: toJsonKeyValue(kv), revision: now, kind: detectValueKind(kv.value) };
   if (kv.lease === 0n) return answer;
   // A user may lack the permission to ask about the lease of a readable key.
-  const left = await failFastWithoutLeader(access, options, access.client.call(Lease.leaseTimeToLive, { ID: kv.lease }, options)).catch(
-    () => undefined,
-  );
+  const left = await failFastWithoutLeader(
+    access,
+    options,
+    access.client.call(Lease.leaseTimeToLive, { ID: kv.lease }, options),
+  ).catch(() => undefined);
   return left === undefined ? answer : { ...answer, ttl: left.TTL };
 }
 
-export async function handleLeaseTtl({ access, ask, signal }: ConsoleRequest<'left'>): Promise<ConsoleResponse<'left'>> {
-  const { TTL } = await access.client.call(Lease.leaseTimeToLive, { ID: parseHexIdField(ask.lease, 'the lease') }, { timeoutMs: clusterCallTimeoutMs, signal });
+export async function handleLeaseTtl({
+  access,
+  ask,
+  signal,
+}: ConsoleRequest<'left'>): Promise<ConsoleResponse<'left'>> {
+  const { TTL } = await access.client.call(
+    Lease.leaseTimeToLive,
+    { ID: parseHexIdField(ask.lease, 'the lease') },
+    { timeoutMs: clusterCallTimeoutMs, signal },
+  );
   return { ttl: TTL };
 }
 
@@ -40,7 +52,10 @@ export async function handleSaveKey({ access, ask }: ConsoleRequest<'save'>): Pr
   const expected = requireUintField(ask.expected, 'the expected revision');
   const { client } = access;
   const options = { timeoutMs: clusterCallTimeoutMs };
-  const granted = ask.ttl === undefined ? undefined : await client.call(Lease.leaseGrant, { TTL: requireUintField(ask.ttl, 'the time') }, options);
+  const granted =
+    ask.ttl === undefined
+      ? undefined
+      : await client.call(Lease.leaseGrant, { TTL: requireUintField(ask.ttl, 'the time') }, options);
   const lease = granted?.ID ?? (ask.lease === undefined ? 0n : parseHexIdField(ask.lease, 'the lease'));
   const keepsLease = expected !== 0 && ask.ttl === undefined && ask.lease === undefined;
   let saved = false;

@@ -27,28 +27,44 @@ function fetchTimeToLive(access: ClusterAccess, id: bigint, signal: AbortSignal)
 }
 
 /** Returns the first keys of a lease. Servers list them in any order. */
-const firstLeaseKeys = (keys: readonly Uint8Array[]): readonly Uint8Array[] => [...keys].sort(compareBytes).slice(0, keysMax);
+const firstLeaseKeys = (keys: readonly Uint8Array[]): readonly Uint8Array[] =>
+  [...keys].sort(compareBytes).slice(0, keysMax);
 
 /**
  * Ends a lease and its keys, if these are the keys that the visitor has seen. @throws BadRequest
  */
-export async function revokeLeaseIfUnchanged(access: ClusterAccess, question: AdminOperation & { readonly what: 'revoke-lease' }): Promise<void> {
+export async function revokeLeaseIfUnchanged(
+  access: ClusterAccess,
+  question: AdminOperation & { readonly what: 'revoke-lease' },
+): Promise<void> {
   const id = parseHexIdField(question.lease, 'the lease');
   const seen = requireArrayField(question.keys, 'keys', keysMax).map((key) => parseJsonBytes(key, 'a key'));
   const { TTL, keys } = await access.client.leaseTimeToLive(id, { keys: true, timeoutMs: clusterCallTimeoutMs });
   const isSame =
-    TTL < 0 || (keys.length === question.keyCount && firstLeaseKeys(keys).every((key, i) => equalBytes(key, seen[i] ?? new Uint8Array())));
+    TTL < 0 ||
+    (keys.length === question.keyCount &&
+      firstLeaseKeys(keys).every((key, i) => equalBytes(key, seen[i] ?? new Uint8Array())));
   if (!isSame) throw new BadRequest('this lease has other keys now: close this, look at them, and try again');
   await access.client.revokeLease(id, { timeoutMs: clusterCallTimeoutMs });
 }
 
-export async function handleListLeases({ access, ask: { after }, signal }: ConsoleRequest<'leases'>): Promise<ConsoleResponse<'leases'>> {
+export async function handleListLeases({
+  access,
+  ask: { after },
+  signal,
+}: ConsoleRequest<'leases'>): Promise<ConsoleResponse<'leases'>> {
   const all = await sortedLeases(access, signal);
   const first = after === undefined ? 0 : all.findIndex((id) => id > parseHexIdField(after, 'the lease'));
   const page = first < 0 ? [] : all.slice(first, first + pageSize);
   const lines = await mapWithConcurrency(page, atOnce, async (id): Promise<LeaseSummary> => {
     const { TTL, grantedTTL, keys } = await fetchTimeToLive(access, id, signal);
-    return { id: idToHex(id), ttl: TTL, granted: grantedTTL, keys: firstLeaseKeys(keys).map(toJsonBytes), keyCount: keys.length };
+    return {
+      id: idToHex(id),
+      ttl: TTL,
+      granted: grantedTTL,
+      keys: firstLeaseKeys(keys).map(toJsonBytes),
+      keyCount: keys.length,
+    };
   });
   const last = page.at(-1);
   return {
@@ -63,7 +79,9 @@ export async function handleListLeases({ access, ask: { after }, signal }: Conso
  */
 function parseLockName(key: Uint8Array, lease: bigint): Uint8Array | undefined {
   const end = `/${idToHex(lease)}`;
-  return utf8Text(key.subarray(Math.max(0, key.length - end.length))) === end ? key.subarray(0, key.length - end.length) : undefined;
+  return utf8Text(key.subarray(Math.max(0, key.length - end.length))) === end
+    ? key.subarray(0, key.length - end.length)
+    : undefined;
 }
 
 export async function handleListLocks({ access, signal }: ConsoleRequest<'locks'>): Promise<ConsoleResponse<'locks'>> {
@@ -87,7 +105,16 @@ export async function handleListLocks({ access, signal }: ConsoleRequest<'locks'
     name: toJsonBytes(name),
     holders: holders
       .sort((a, b) => a.kv.createRevision - b.kv.createRevision)
-      .map(({ kv, ttl }) => ({ key: toJsonBytes(kv.key), lease: idToHex(kv.lease), ttl, value: toJsonBytes(kv.value) })),
+      .map(({ kv, ttl }) => ({
+        key: toJsonBytes(kv.key),
+        lease: idToHex(kv.lease),
+        ttl,
+        value: toJsonBytes(kv.value),
+      })),
   }));
-  return { locks: lines.sort((a, b) => (String(a.name) < String(b.name) ? -1 : 1)), looked: looked.length, leases: all.length };
+  return {
+    locks: lines.sort((a, b) => (String(a.name) < String(b.name) ? -1 : 1)),
+    looked: looked.length,
+    leases: all.length,
+  };
 }

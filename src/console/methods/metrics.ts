@@ -40,7 +40,11 @@ export function parsePlotMetrics(metrics: string): Readonly<Record<PlotMetricNam
   return sums;
 }
 
-export async function handleMetrics({ access, clock, signal }: ConsoleRequest<'figures'>): Promise<ConsoleResponse<'figures'>> {
+export async function handleMetrics({
+  access,
+  clock,
+  signal,
+}: ConsoleRequest<'figures'>): Promise<ConsoleResponse<'figures'>> {
   const members = await fetchMemberList(access, { timeoutMs: listMs, signal });
   return {
     members: await mapWithConcurrency(members, memberCallConcurrency, async (m): Promise<MemberMetricsSample> => {

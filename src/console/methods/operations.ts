@@ -21,20 +21,29 @@ const slowMs = 10 * 60_000;
 const urlsMax = 100;
 
 /** The member with this id, and a client of it. @throws BadRequest, RpcError */
-export async function connectToMemberById(access: ClusterAccess, text: unknown): Promise<{ readonly name: string; readonly client: Client }> {
+export async function connectToMemberById(
+  access: ClusterAccess,
+  text: unknown,
+): Promise<{ readonly name: string; readonly client: Client }> {
   const id = parseHexIdField(text, 'the member');
   const member = (await fetchMemberList(access, { timeoutMs: clusterCallTimeoutMs })).find((m) => m.ID === id);
   if (member === undefined) throw new BadRequest(`there is no member ${idToHex(id)}`);
   if (member.clientURLs.length === 0) throw new BadRequest(`the member ${idToHex(id)} has not started yet`);
   try {
-    return { name: member.name, client: (await connectToMember(access, member, { timeoutMs: clusterCallTimeoutMs })).client };
+    return {
+      name: member.name,
+      client: (await connectToMember(access, member, { timeoutMs: clusterCallTimeoutMs })).client,
+    };
   } catch (error) {
     // The member was only asked for its status: nothing was changed.
     throw error instanceof RpcError ? new RpcError(error.status, { cause: error.cause, unsent: true }) : error;
   }
 }
 
-export async function handleAdminOperation({ access, ask }: ConsoleRequest<'operate'>): Promise<ConsoleResponse<'operate'>> {
+export async function handleAdminOperation({
+  access,
+  ask,
+}: ConsoleRequest<'operate'>): Promise<ConsoleResponse<'operate'>> {
   const { client } = access;
   const soon = { timeoutMs: clusterCallTimeoutMs };
   const slow = { timeoutMs: slowMs };
@@ -59,7 +68,9 @@ export async function handleAdminOperation({ access, ask }: ConsoleRequest<'oper
       return { text: '' };
     }
     case 'add-member': {
-      const peerURLs = requireArrayField(ask.peerUrls, 'peer URLs', urlsMax).map((url) => requireStringField(url, 'a peer URL'));
+      const peerURLs = requireArrayField(ask.peerUrls, 'peer URLs', urlsMax).map((url) =>
+        requireStringField(url, 'a peer URL'),
+      );
       const { member, members } = await client.call(Cluster.memberAdd, { peerURLs, isLearner: ask.learner }, soon);
       const lines = members.map(({ ID, name, peerURLs: peerUrls }) => ({ id: idToHex(ID), name, peerUrls }));
       return { text: formatNewMemberFlags({ id: idToHex(member?.ID ?? 0n), name: '', peerUrls: peerURLs }, lines) };

@@ -6,7 +6,13 @@ import { hasPrefix, isUnboundedRangeEnd, keyAfter, prefixEnd, utf8Bytes } from '
 import { BadRequest, parseJsonBytes, toJsonBytes, parseWireRange } from '../bytes.ts';
 import { readRangeWithStaleFallback } from '../reads.ts';
 import type { ConsoleResponse, PrefixListEntry } from '../protocol.ts';
-import { mapWithConcurrency, requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './request.ts';
+import {
+  mapWithConcurrency,
+  requireArrayField,
+  requireUintField,
+  type ConsoleRequest,
+  requireStringField,
+} from './request.ts';
 
 /** Entries of a page: by default, and at most. */
 const pageDefault = 200;
@@ -21,7 +27,11 @@ const readMax = 1_000;
 const countsMax = 500;
 const countsAtOnce = 4;
 
-export async function handleListPrefix({ access, ask, signal }: ConsoleRequest<'folder'>): Promise<ConsoleResponse<'folder'>> {
+export async function handleListPrefix({
+  access,
+  ask,
+  signal,
+}: ConsoleRequest<'folder'>): Promise<ConsoleResponse<'folder'>> {
   const within = parseWireRange(ask.within);
   const prefix = parseJsonBytes(ask.prefix, 'the prefix');
   const separator = Buffer.from(utf8Bytes(requireStringField(ask.separator, 'the separator')));
@@ -33,7 +43,11 @@ export async function handleListPrefix({ access, ask, signal }: ConsoleRequest<'
   let revision = 0;
   for (;;) {
     const size = Math.min(read, limit - entries.length);
-    const { kvs, more, header } = await readRangeWithStaleFallback(access, { key, rangeEnd: within.rangeEnd, limit: size, keysOnly: true }, signal);
+    const { kvs, more, header } = await readRangeWithStaleFallback(
+      access,
+      { key, rangeEnd: within.rangeEnd, limit: size, keysOnly: true },
+      signal,
+    );
     // Later reads may lack what was written before the place at which they began.
     if (revision === 0) revision = header?.revision ?? 0;
     let open: Uint8Array | undefined;
@@ -41,21 +55,33 @@ export async function handleListPrefix({ access, ask, signal }: ConsoleRequest<'
       if (open !== undefined && hasPrefix(kv.key, open)) continue;
       const at = Buffer.from(kv.key.buffer, kv.key.byteOffset, kv.key.length).indexOf(separator, prefix.length);
       open = at < 0 ? undefined : kv.key.slice(0, at + separator.length);
-      entries.push(open === undefined ? { key: toJsonBytes(kv.key), modRevision: kv.modRevision } : { key: toJsonBytes(open), folder: true });
+      entries.push(
+        open === undefined
+          ? { key: toJsonBytes(kv.key), modRevision: kv.modRevision }
+          : { key: toJsonBytes(open), folder: true },
+      );
     }
     const last = kvs.at(-1);
     if (last === undefined || (!more && open === undefined)) return { entries, revision };
     // The next read begins after the last folder or key.
     key = open === undefined ? keyAfter(last.key) : prefixEnd(open);
     if (isUnboundedRangeEnd(key)) return { entries, revision };
-    if (within.rangeEnd.length > 0 && !isUnboundedRangeEnd(within.rangeEnd) && Buffer.compare(key, within.rangeEnd) >= 0)
+    if (
+      within.rangeEnd.length > 0 &&
+      !isUnboundedRangeEnd(within.rangeEnd) &&
+      Buffer.compare(key, within.rangeEnd) >= 0
+    )
       return { entries, revision };
     if (entries.length >= limit) return { entries, revision, next: toJsonBytes(key) };
     read = open === undefined ? Math.min(readMax, read * 4) : readMin;
   }
 }
 
-export async function handleCountKeys({ access, ask, signal }: ConsoleRequest<'counts'>): Promise<ConsoleResponse<'counts'>> {
+export async function handleCountKeys({
+  access,
+  ask,
+  signal,
+}: ConsoleRequest<'counts'>): Promise<ConsoleResponse<'counts'>> {
   const ranges = requireArrayField(ask.ranges, 'ranges', countsMax).map(parseWireRange);
   return {
     counts: await mapWithConcurrency(ranges, countsAtOnce, async (range) => {

@@ -44,7 +44,11 @@ export function requireArrayField(value: unknown, what: string, max: number): re
 }
 
 /** Runs `work` on each item, `atOnce` of them at a time; the results keep the items' order. */
-export async function mapWithConcurrency<T, R>(items: readonly T[], atOnce: number, work: (item: T) => Promise<R>): Promise<R[]> {
+export async function mapWithConcurrency<T, R>(
+  items: readonly T[],
+  atOnce: number,
+  work: (item: T) => Promise<R>,
+): Promise<R[]> {
   const results = new Array<R>(items.length);
   let next = 0;
   const runner = async (): Promise<void> => {

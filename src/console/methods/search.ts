@@ -49,13 +49,20 @@ function narrowRange(range: WireRange, prefix: string): WireRange {
   const end = prefixEnd(key);
   return {
     key: Buffer.compare(key, range.key) > 0 ? key : range.key,
-    rangeEnd: isUnboundedRangeEnd(range.rangeEnd) || (!isUnboundedRangeEnd(end) && Buffer.compare(end, range.rangeEnd) < 0) ? end : range.rangeEnd,
+    rangeEnd:
+      isUnboundedRangeEnd(range.rangeEnd) || (!isUnboundedRangeEnd(end) && Buffer.compare(end, range.rangeEnd) < 0)
+        ? end
+        : range.rangeEnd,
   };
 }
 
 export async function handleSearch({ access, ask, signal, clock, send }: ConsoleRequest<'search'>): Promise<undefined> {
   const text = requireStringField(ask.text, 'the text to look for');
-  const query: SearchQuery = { ...ask, text, kind: ask.kind === 'prefix' || ask.kind === 'glob' ? ask.kind : 'contains' };
+  const query: SearchQuery = {
+    ...ask,
+    text,
+    kind: ask.kind === 'prefix' || ask.kind === 'glob' ? ask.kind : 'contains',
+  };
   const { kind, values, ignoreCase } = query;
   const prefix = values || ignoreCase || kind === 'contains' ? '' : kind === 'glob' ? globLiteralPrefix(text) : text;
   const ranges = mergeOverlappingRanges(requireArrayField(ask.ranges, 'ranges', rangesMax).map(parseWireRange))

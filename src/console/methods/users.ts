@@ -29,7 +29,11 @@ function ifUnimplemented<T>(answer: T): (error: unknown) => T {
   };
 }
 
-async function fetchRolePermissions(access: ClusterAccess, role: string, signal: AbortSignal): Promise<readonly WirePermission[]> {
+async function fetchRolePermissions(
+  access: ClusterAccess,
+  role: string,
+  signal: AbortSignal,
+): Promise<readonly WirePermission[]> {
   return (await access.client.call(Auth.roleGet, { role }, { timeoutMs: clusterCallTimeoutMs, signal })).perm;
 }
 
@@ -80,7 +84,11 @@ export function rangesCover(granted: readonly WireRange[], wanted: WireRange): b
 
 const isWithin = (range: WireRange, other: WireRange): boolean => rangesCover([other], range);
 
-export async function handleCheckPermission({ access, ask, signal }: ConsoleRequest<'may'>): Promise<ConsoleResponse<'may'>> {
+export async function handleCheckPermission({
+  access,
+  ask,
+  signal,
+}: ConsoleRequest<'may'>): Promise<ConsoleResponse<'may'>> {
   const name = requireStringField(ask.user, 'the user');
   const wanted = parseWireRange(ask.range);
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
@@ -88,7 +96,9 @@ export async function handleCheckPermission({ access, ask, signal }: ConsoleRequ
   if (roles.includes(rootRole)) return { may: true, roles: [rootRole] };
   const granted = await mapWithConcurrency(roles, atOnce, async (role) => ({
     role,
-    ranges: (await fetchRolePermissions(access, role, signal)).filter((p) => permissionTypeNames[p.permType] !== (ask.write ? 'read' : 'write')),
+    ranges: (await fetchRolePermissions(access, role, signal)).filter(
+      (p) => permissionTypeNames[p.permType] !== (ask.write ? 'read' : 'write'),
+    ),
   }));
   const single = granted.filter(({ ranges }) => rangesCover(ranges, wanted)).map(({ role }) => role);
   const together = rangesCover(
@@ -156,15 +166,29 @@ const unauthenticatedUser: UserPermissions = { needsLogin: true, admin: false, r
 const unknownUserErrors: ReadonlySet<string> = new Set(['userEmpty', 'userNotFound', 'invalidAuthToken']);
 
 /** The visitor's rights while the cluster cannot tell them. Forbidden actions are refused later. */
-const assumedPermissions: UserPermissions = { needsLogin: false, unsure: true, admin: false, roots: [everything], writable: [everything] };
+const assumedPermissions: UserPermissions = {
+  needsLogin: false,
+  unsure: true,
+  admin: false,
+  roots: [everything],
+  writable: [everything],
+};
 
-async function fetchUserPermissions(access: ClusterAccess, user: string, options: CallOptions & { readonly signal: AbortSignal }): Promise<UserPermissions> {
+async function fetchUserPermissions(
+  access: ClusterAccess,
+  user: string,
+  options: CallOptions & { readonly signal: AbortSignal },
+): Promise<UserPermissions> {
   const { roles } = await access.client.call(Auth.userGet, { name: user }, options);
-  const granted = (await mapWithConcurrency(roles, atOnce, (role) => fetchRolePermissions(access, role, options.signal))).flat();
+  const granted = (
+    await mapWithConcurrency(roles, atOnce, (role) => fetchRolePermissions(access, role, options.signal))
+  ).flat();
   const rangesFor = (other: 'read' | 'write'): readonly AccessRange[] => {
     const ranges = granted.filter((p) => permissionTypeNames[p.permType] !== other);
     return ranges
-      .filter((range, i) => !ranges.some((one, k) => k !== i && isWithin(range, one) && (k < i || !isWithin(one, range))))
+      .filter(
+        (range, i) => !ranges.some((one, k) => k !== i && isWithin(range, one) && (k < i || !isWithin(one, range))),
+      )
       .map(toAccessRange);
   };
   return { user, needsLogin: false, admin: false, roots: rangesFor('write'), writable: rangesFor('read') };

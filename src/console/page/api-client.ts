@@ -1,5 +1,14 @@
 /** Sends questions to the console's server. */
-import { type ConsoleResponse, type ConsoleParams, clusterIdentityHeader, type ConsoleErrorResponse, type ConsoleMethodName, unknownOutcomeSuffix, sessionTokenHeader, mutatingMethods } from '../protocol.ts';
+import {
+  type ConsoleResponse,
+  type ConsoleParams,
+  clusterIdentityHeader,
+  type ConsoleErrorResponse,
+  type ConsoleMethodName,
+  unknownOutcomeSuffix,
+  sessionTokenHeader,
+  mutatingMethods,
+} from '../protocol.ts';
 import {
   announceLoginToTabs,
   pageBasePath,
@@ -78,16 +87,26 @@ function post(name: string, ask: object, signal?: AbortSignal): Promise<Response
  * Repeats a question with another token if its token has expired. The refused question has had no
  * effect. A change is repeated only for the user who asked for it.
  */
-async function withToken<T>(name: string, signal: AbortSignal | undefined, attempt: (token: string | null) => Promise<T>): Promise<T> {
+async function withToken<T>(
+  name: string,
+  signal: AbortSignal | undefined,
+  attempt: (token: string | null) => Promise<T>,
+): Promise<T> {
   const user = currentUser();
   for (;;) {
     const token = currentToken();
     try {
       return await attempt(token);
     } catch (error) {
-      if (error instanceof ConsoleRequestError && (error.reason === 'denied' || error.reason === 'other-cluster') && name !== 'me') deniedHandler?.();
+      if (
+        error instanceof ConsoleRequestError &&
+        (error.reason === 'denied' || error.reason === 'other-cluster') &&
+        name !== 'me'
+      )
+        deniedHandler?.();
       if (!(error instanceof ConsoleRequestError) || !error.sessionEnded || publicMethods.has(name)) throw error;
-      if (!(await findReplacementToken(token, error.reason === 'closed'))) await renewLoginSession(error, mutatingMethods.has(name));
+      if (!(await findReplacementToken(token, error.reason === 'closed')))
+        await renewLoginSession(error, mutatingMethods.has(name));
       else if (name !== 'me') deniedHandler?.();
       signal?.throwIfAborted();
       if (mutatingMethods.has(name)) await checkSameUser(user);
@@ -112,7 +131,12 @@ interface Sender {
   readonly cluster: string;
 }
 
-async function postOnce(name: string, ask: object, { token, cluster }: Sender, signal: AbortSignal | undefined): Promise<Response> {
+async function postOnce(
+  name: string,
+  ask: object,
+  { token, cluster }: Sender,
+  signal: AbortSignal | undefined,
+): Promise<Response> {
   let response: Response;
   try {
     response = await fetch(`${pageBasePath}api/${name}`, {
@@ -135,10 +159,14 @@ async function postOnce(name: string, ask: object, { token, cluster }: Sender, s
 
 /** The error for a question that did not reach the console, or whose answer was lost. */
 function noResponseError(name: string, error: string): ConsoleRequestError {
-  return new ConsoleRequestError(mutatingMethods.has(name) ? { error: `${error}. ${unknownOutcomeSuffix}`, mayBeDone: true } : { error }, true);
+  return new ConsoleRequestError(
+    mutatingMethods.has(name) ? { error: `${error}. ${unknownOutcomeSuffix}`, mayBeDone: true } : { error },
+    true,
+  );
 }
 
-const isJson = ({ headers }: Response): boolean => /^application\/(json|x-ndjson)\b/.test(headers.get('content-type') ?? '');
+const isJson = ({ headers }: Response): boolean =>
+  /^application\/(json|x-ndjson)\b/.test(headers.get('content-type') ?? '');
 
 /** Characters of a refusal that are shown. */
 const reasonMax = 500;
@@ -152,7 +180,10 @@ const gatewayErrorStatuses: ReadonlySet<number> = new Set([502, 503, 504]);
 async function readResponseError(name: string, response: Response): Promise<ConsoleRequestError> {
   const { status, headers } = response;
   if (isJson(response)) return new ConsoleRequestError((await response.json()) as ConsoleErrorResponse);
-  const text = headers.get('content-type')?.startsWith('text/plain') === true ? (await response.text()).trim().slice(0, reasonMax) : '';
+  const text =
+    headers.get('content-type')?.startsWith('text/plain') === true
+      ? (await response.text()).trim().slice(0, reasonMax)
+      : '';
   const error = text === '' ? `a proxy answered in place of the console: HTTP ${status}` : text;
   return gatewayErrorStatuses.has(status) ? noResponseError(name, error) : new ConsoleRequestError({ error });
 }
@@ -176,7 +207,10 @@ declare global {
 const prefetches = (globalThis.earlyQuestions ??= new Map<string, PrefetchedRequest>());
 
 /** Resolves when the question is answered or has failed. */
-export async function prefetchRequest<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>): Promise<void> {
+export async function prefetchRequest<M extends ConsoleMethodName>(
+  method: M,
+  question: ConsoleParams<M>,
+): Promise<void> {
   const promise = callConsoleApi(method, question);
   const asked: PrefetchedRequest = { promise, answer: undefined };
   prefetches.set(method + JSON.stringify(question), asked);
@@ -187,7 +221,10 @@ export async function prefetchRequest<M extends ConsoleMethodName>(method: M, qu
  * Returns the answer to an early question if it has arrived. A view that has it at once is drawn
  * only once.
  */
-export function prefetchedResponse<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>): ConsoleResponse<M> | undefined {
+export function prefetchedResponse<M extends ConsoleMethodName>(
+  method: M,
+  question: ConsoleParams<M>,
+): ConsoleResponse<M> | undefined {
   const name = method + JSON.stringify(question);
   const answer = prefetches.get(name)?.answer;
   if (answer !== undefined) prefetches.delete(name);
@@ -202,7 +239,11 @@ export function clearPrefetchedRequests(): void {
   prefetches.clear();
 }
 
-export async function callConsoleApi<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>, signal?: AbortSignal): Promise<ConsoleResponse<M>> {
+export async function callConsoleApi<M extends ConsoleMethodName>(
+  method: M,
+  question: ConsoleParams<M>,
+  signal?: AbortSignal,
+): Promise<ConsoleResponse<M>> {
   const name = method + JSON.stringify(question);
   const asked = prefetches.get(name);
   if (asked !== undefined) {
@@ -256,9 +297,15 @@ export async function streamConsoleApi<M extends 'search' | 'feed' | 'carryOut'>
  * browsers open only six other connections to a server, and the feeds of six tabs would block all
  * questions. With HTTP/2, all requests share a connection.
  */
-export async function streamChangeFeed(question: ConsoleParams<'feed'>, signal: AbortSignal, onLine: (line: ConsoleResponse<'feed'>) => void): Promise<void> {
+export async function streamChangeFeed(
+  question: ConsoleParams<'feed'>,
+  signal: AbortSignal,
+  onLine: (line: ConsoleResponse<'feed'>) => void,
+): Promise<void> {
   if (webSocketsWork && !sharesConnection()) {
-    const { opened, failure } = await withToken('feed', signal, (token) => streamOverWebSocket(question, token, signal, onLine));
+    const { opened, failure } = await withToken('feed', signal, (token) =>
+      streamOverWebSocket(question, token, signal, onLine),
+    );
     if (failure !== undefined) throw failure;
     if (opened) return;
   }
@@ -301,7 +348,10 @@ function streamOverWebSocket(
 ): Promise<SocketEnd> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
-    const socket = new WebSocket(`${location.origin.replace('http', 'ws')}${pageBasePath}api/feed`, token === null ? [] : ['Bearer', token]);
+    const socket = new WebSocket(
+      `${location.origin.replace('http', 'ws')}${pageBasePath}api/feed`,
+      token === null ? [] : ['Bearer', token],
+    );
     let opened = false;
     let begun = false;
     let failure: ConsoleRequestError | undefined;

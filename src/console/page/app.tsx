@@ -11,8 +11,23 @@ import { LiveChangesView } from './views/live-view.tsx';
 import { LoginPage, LoginForm } from './views/login.tsx';
 import { Dialog, Notice, useShortcuts } from './components.tsx';
 import { usePageRoute, type ViewName, viewNames } from './route.ts';
-import { prefetchedResponse, callConsoleApi, clearPrefetchedRequests, logout, onPermissionsChange, ConsoleRequestError, consumeTokenFromUrl } from './api-client.ts';
-import { differsFromCurrentCluster, setCurrentClusterId, setCurrentUser, onSessionExpired, shareTokenWithTabs, tokenChangedEvent } from './session.ts';
+import {
+  prefetchedResponse,
+  callConsoleApi,
+  clearPrefetchedRequests,
+  logout,
+  onPermissionsChange,
+  ConsoleRequestError,
+  consumeTokenFromUrl,
+} from './api-client.ts';
+import {
+  differsFromCurrentCluster,
+  setCurrentClusterId,
+  setCurrentUser,
+  onSessionExpired,
+  shareTokenWithTabs,
+  tokenChangedEvent,
+} from './session.ts';
 import { clearRevisionTimes } from './revision-times.ts';
 import { t } from './texts.ts';
 import { toggleTheme } from './theme.ts';
@@ -54,7 +69,9 @@ export function App(): JSX.Element {
         // A new object would restart all views. If a login is needed, the page asks for it in a
         // dialog.
         setMe((before) =>
-          before !== undefined && (found.needsLogin || JSON.stringify(before) === JSON.stringify(found)) ? before : found,
+          before !== undefined && (found.needsLogin || JSON.stringify(before) === JSON.stringify(found))
+            ? before
+            : found,
         );
       },
       (error: ConsoleRequestError) => {
@@ -176,7 +193,10 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
       {/* As one child, banners that come and go do not replace the view, in which somebody may be writing. */}
       <>
         {ended ?? (
-          <ClusterProblemNotice trouble={trouble} onCluster={view === 'cluster' ? undefined : () => go({ view: 'cluster', key: undefined })} />
+          <ClusterProblemNotice
+            trouble={trouble}
+            onCluster={view === 'cluster' ? undefined : () => go({ view: 'cluster', key: undefined })}
+          />
         )}
         {replaced && (
           <div class="banner">
@@ -219,7 +239,8 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
   );
 }
 
-const sameProblem = (a: ChangeFeedProblem | undefined, b: ChangeFeedProblem | undefined): boolean => a?.kind === b?.kind && a?.detail === b?.detail;
+const sameProblem = (a: ChangeFeedProblem | undefined, b: ChangeFeedProblem | undefined): boolean =>
+  a?.kind === b?.kind && a?.detail === b?.detail;
 
 /** Shows a problem that affects all views. */
 function ClusterProblemNotice({
@@ -292,7 +313,9 @@ function useSessionEnd(onDone: () => void): JSX.Element | undefined {
  * Returns failures that no view handles, such as that of a download. They are shown above all
  * views.
  */
-function useUnhandledError(first: Error | undefined): readonly [Error | undefined, (failure: Error | undefined) => void] {
+function useUnhandledError(
+  first: Error | undefined,
+): readonly [Error | undefined, (failure: Error | undefined) => void] {
   const [failure, setFailure] = useState(first);
   useEffect(() => {
     const show = (event: PromiseRejectionEvent): void => {

@@ -22,7 +22,8 @@ const callArgsMax = 32_768;
 
 export function toBase64(bytes: Uint8Array): string {
   let text = '';
-  for (let at = 0; at < bytes.length; at += callArgsMax) text += String.fromCharCode(...bytes.subarray(at, at + callArgsMax));
+  for (let at = 0; at < bytes.length; at += callArgsMax)
+    text += String.fromCharCode(...bytes.subarray(at, at + callArgsMax));
   return btoa(text);
 }
 
@@ -85,7 +86,8 @@ export interface DisplaySegment {
 }
 
 /** Control characters, and characters that hide, join or reverse others. */
-const invisibleChars = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]+/g;
+const invisibleChars =
+  /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]+/g;
 /** Like `unseen`, without line ends and tabs. */
 const invisibleInLines =
   /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]+/g;
@@ -135,7 +137,9 @@ function isJoiner(text: string, at: number, found: string): boolean {
   if (found !== '\u200c' && found !== '\u200d') return false;
   const [before, next] = [text.slice(Math.max(0, at - nearby), at), text.slice(at + 1, at + 3)];
   const { letter, nextLetter, emoji, nextEmoji } = (joinRules ??= makeJoinRules());
-  return (letter.test(before) && nextLetter.test(next)) || (found === '\u200d' && emoji.test(before) && nextEmoji.test(next));
+  return (
+    (letter.test(before) && nextLetter.test(next)) || (found === '\u200d' && emoji.test(before) && nextEmoji.test(next))
+  );
 }
 
 function escapeChar(c: string, binary: boolean): string {
@@ -176,7 +180,9 @@ function splitSegments(value: JsonBytes, lines: boolean): readonly DisplaySegmen
   const text = binary ? atob(value.base64) : value;
   const parts: DisplaySegment[] = [];
   let from = 0;
-  for (const { 0: found, index } of text.matchAll(binary ? invisibleInBytes : lines ? invisibleInLines : invisibleChars)) {
+  for (const { 0: found, index } of text.matchAll(
+    binary ? invisibleInBytes : lines ? invisibleInLines : invisibleChars,
+  )) {
     if (isJoiner(text, index, found)) continue;
     if (index > from) parts.push({ text: text.slice(from, index), escape: false });
     parts.push({ text: Array.from(found, (c) => escapeChar(c, binary)).join(''), escape: true });

@@ -77,7 +77,8 @@ export class RecentChangeLog {
   #onFeedMessage(line: FeedMessage, focus: FeedFocus | undefined): void {
     this.count += line.changes.length + line.skipped;
     const wanted = filterToFeedFocus(this.#filter);
-    const isFocused = wanted !== undefined && JSON.stringify(focus) === JSON.stringify(wanted) && line.focused !== undefined;
+    const isFocused =
+      wanted !== undefined && JSON.stringify(focus) === JSON.stringify(wanted) && line.focused !== undefined;
     const { changes, skipped } = isFocused ? line.focused : line;
     const fresh = isFocused ? changes : changes.filter((change) => matches(change, this.#filter));
     // A reopened feed does not send earlier changes.

@@ -22,7 +22,13 @@ export function EscapedBytes({ value, lines }: { value: JsonBytes; lines?: boole
   );
 }
 
-export function Notice({ kind = 'info', children }: { kind?: 'info' | 'good' | 'bad'; children: ComponentChildren }): JSX.Element {
+export function Notice({
+  kind = 'info',
+  children,
+}: {
+  kind?: 'info' | 'good' | 'bad';
+  children: ComponentChildren;
+}): JSX.Element {
   return (
     <p class={`notice ${kind}`} role={kind === 'bad' ? 'alert' : 'status'}>
       {children}
@@ -56,7 +62,12 @@ const actingButtons = '.primary, .danger';
  * first ask the user. One gesture presses one button: neither a double click nor a held Enter key
  * confirms what the user has not read.
  */
-export function Dialog(props: { title: string; wide?: boolean; onClose: () => void; children: ComponentChildren }): JSX.Element {
+export function Dialog(props: {
+  title: string;
+  wide?: boolean;
+  onClose: () => void;
+  children: ComponentChildren;
+}): JSX.Element {
   const element = useRef<HTMLDialogElement>(null);
   const isOver = useRef(false);
   const titleId = useId();
@@ -82,13 +93,19 @@ export function Dialog(props: { title: string; wide?: boolean; onClose: () => vo
         props.onClose();
       }}
       onClickCapture={(event) => {
-        if (event.detail < 2 || !(event.target instanceof Element) || event.target.closest(actingButtons) === null) return;
+        if (event.detail < 2 || !(event.target instanceof Element) || event.target.closest(actingButtons) === null)
+          return;
         event.preventDefault();
         event.stopPropagation();
       }}
       onKeyDown={(event) => {
         event.stopPropagation();
-        if (event.key === 'Enter' && event.repeat && event.target instanceof Element && event.target.matches('input, button'))
+        if (
+          event.key === 'Enter' &&
+          event.repeat &&
+          event.target instanceof Element &&
+          event.target.matches('input, button')
+        )
           event.preventDefault();
         // The browser would close the dialog at the second Escape, even if the first was declined.
         if (event.key !== 'Escape' || event.defaultPrevented) return;

@@ -4,4 +4,6 @@ import { storedKeySeparator } from './tree/separator.ts';
 import { prefetchRequest, consumeTokenFromUrl } from './api-client.ts';
 
 const folder = { within: { start: '' }, prefix: '', separator: storedKeySeparator(), limit: treeFirstPageSize };
-globalThis.firstAnswers = consumeTokenFromUrl().then(() => Promise.all([prefetchRequest('me', {}), prefetchRequest('folder', folder)]));
+globalThis.firstAnswers = consumeTokenFromUrl().then(() =>
+  Promise.all([prefetchRequest('me', {}), prefetchRequest('folder', folder)]),
+);

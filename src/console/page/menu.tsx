@@ -23,7 +23,10 @@ export function ActionMenu({ label, items, place, onClose }: ActionMenuProps): J
   useLayoutEffect(() => {
     const box = element.current?.getBoundingClientRect();
     if (box !== undefined)
-      setAt({ x: Math.max(0, Math.min(place.x, innerWidth - box.width)), y: Math.max(0, Math.min(place.y, innerHeight - box.height)) });
+      setAt({
+        x: Math.max(0, Math.min(place.x, innerWidth - box.width)),
+        y: Math.max(0, Math.min(place.y, innerHeight - box.height)),
+      });
     element.current?.querySelector('button')?.focus();
   }, []);
   useEffect(() => {
@@ -47,7 +50,14 @@ export function ActionMenu({ label, items, place, onClose }: ActionMenuProps): J
     buttons.at((active + step) % buttons.length)?.focus();
   };
   return (
-    <div ref={element} class="menu" role="menu" aria-label={label} style={{ left: `${at.x}px`, top: `${at.y}px` }} onKeyDown={onKeyDown}>
+    <div
+      ref={element}
+      class="menu"
+      role="menu"
+      aria-label={label}
+      style={{ left: `${at.x}px`, top: `${at.y}px` }}
+      onKeyDown={onKeyDown}
+    >
       {items.map((item) => (
         <button
           key={item.label}

@@ -22,7 +22,8 @@ export function recordRevisionTime(revision: number, at = Date.now()): void {
   lastMessageAt = at;
   if (revision <= (timestamps.at(-1)?.revision ?? 0)) return;
   timestamps.push({ revision, at: isUnbroken ? at : undefined });
-  if (timestamps.length > timestampsMax) timestamps = timestamps.filter((mark, i) => i % 2 === 0 || mark.at === undefined);
+  if (timestamps.length > timestampsMax)
+    timestamps = timestamps.filter((mark, i) => i % 2 === 0 || mark.at === undefined);
 }
 
 /** Forgets all revisions: the store is another one. */

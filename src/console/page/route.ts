@@ -21,7 +21,10 @@ export function parseRouteHash(hash: string): PageRoute {
   const [, view = '', text = ''] = /^#([^/]*)\/?(.*)$/s.exec(hash) ?? [];
   const [, base64] = /^\/([^/]+)$/.exec(text) ?? [];
   const key = (base64 === undefined ? undefined : decodeBinaryKey(unescaped(base64))) ?? unescaped(text);
-  return { view: viewNames.includes(view as ViewName) ? (view as ViewName) : 'keys', key: key === '' ? undefined : key };
+  return {
+    view: viewNames.includes(view as ViewName) ? (view as ViewName) : 'keys',
+    key: key === '' ? undefined : key,
+  };
 }
 
 function unescaped(text: string): string {
@@ -44,7 +47,9 @@ function decodeBinaryKey(base64: string): JsonBytes | undefined {
 
 export function formatRouteHash({ view, key }: PageRoute): string {
   if (key === undefined) return `#${view}`;
-  return typeof key === 'string' ? `#${view}/${encodeURIComponent(key)}` : `#${view}//${encodeURIComponent(toBase64(decodeJsonBytes(key)))}`;
+  return typeof key === 'string'
+    ? `#${view}/${encodeURIComponent(key)}`
+    : `#${view}//${encodeURIComponent(toBase64(decodeJsonBytes(key)))}`;
 }
 
 /** Lets the browser ask before it closes the page, as long as something would be lost. */

@@ -12,7 +12,8 @@ export const englishTexts = {
   title: 'etcd console',
   views: { keys: 'Keys', live: 'Live', leases: 'Leases & locks', cluster: 'Cluster', users: 'Users' },
   readOnly: 'read-only',
-  noRights: (user: string) => `No role of ${user} lets it read keys. An administrator can grant one, in the view Users.`,
+  noRights: (user: string) =>
+    `No role of ${user} lets it read keys. An administrator can grant one, in the view Users.`,
   skip: 'Skip to the content',
   logout: 'Log out',
   theme: 'Switch between light and dark',
@@ -29,7 +30,8 @@ export const englishTexts = {
   cutOff: 'nothing came from it any more',
 
   /** Shown above every view, until the page is loaded again. */
-  replaced: 'This is another cluster, or one that was restored from a backup or set up anew: what you see is from before.',
+  replaced:
+    'This is another cluster, or one that was restored from a backup or set up anew: what you see is from before.',
   reload: 'Load the page again',
   otherCluster: 'This is the console of another cluster now.',
 
@@ -39,7 +41,8 @@ export const englishTexts = {
     refused: 'Changes cannot be followed: what you see may be old. It is tried again.',
     silent: 'No member of the cluster answers: what you see may be old, and nothing can be changed.',
     'no-leader': 'The cluster has no leader: what you see may be old, and nothing can be changed.',
-    'cut-off': 'The member that serves this page has lost the others: what you see may be old. Use the console of another member.',
+    'cut-off':
+      'The member that serves this page has lost the others: what you see may be old. Use the console of another member.',
     'no-space': 'The database has reached its quota: the cluster takes no writes.',
     corrupt: 'The members’ data differ: the cluster takes no writes.',
     look: 'See what helps',
@@ -102,7 +105,15 @@ export const englishTexts = {
     missing: 'This key is not there. It may have been deleted.',
     past: 'See what it was',
     tabs: { value: 'Value', history: 'History' },
-    forms: { text: 'Text', json: 'JSON', yaml: 'YAML', hex: 'Hex', base64: 'Base64', kubernetes: 'Kubernetes', proto: 'by a .proto file' },
+    forms: {
+      text: 'Text',
+      json: 'JSON',
+      yaml: 'YAML',
+      hex: 'Hex',
+      base64: 'Base64',
+      kubernetes: 'Kubernetes',
+      proto: 'by a .proto file',
+    },
     form: 'Show as',
     schema: 'The .proto file of the program',
     type: 'Message',
@@ -135,7 +146,8 @@ export const englishTexts = {
     value: 'Value',
     checkAs: 'Edit as',
     checks: { text: 'plain text', json: 'JSON', yaml: 'YAML' },
-    invalid: (kind: string, error: string) => `This is not valid ${kind}: ${error}\nTo store it as it is, edit it as plain text.`,
+    invalid: (kind: string, error: string) =>
+      `This is not valid ${kind}: ${error}\nTo store it as it is, edit it as plain text.`,
     review: 'Review',
     checking: 'Checking…',
     back: 'Back to editing',
@@ -180,7 +192,8 @@ export const englishTexts = {
     first: 'There is no earlier version to compare with.',
     gone: (rev: number) => `Revision ${rev} was compacted meanwhile: its value is gone.`,
     restore: 'Restore',
-    restoreAbout: (rev: number) => `Writes the value of revision ${rev} again, as a new version. What is there now stays in the history.`,
+    restoreAbout: (rev: number) =>
+      `Writes the value of revision ${rev} again, as a new version. What is there now stays in the history.`,
     unleased: 'This version went with its lease. Once restored, the key stays until it is deleted.',
     current: 'now',
   },
@@ -200,7 +213,8 @@ export const englishTexts = {
     resume: 'Go on',
     empty: 'Changes appear here as they happen.',
     rate: (n: number) => `${formatThousands(n)} a second`,
-    missed: (n: number) => `Up to ${formatThousands(n)} more, not shown: they came too fast, or while the page was cut off.`,
+    missed: (n: number) =>
+      `Up to ${formatThousands(n)} more, not shown: they came too fast, or while the page was cut off.`,
     label: 'Changes',
   },
 
@@ -223,7 +237,8 @@ export const englishTexts = {
     waiting: (n: number) => `${formatThousands(n)} waiting`,
     revoke: 'Revoke',
     every: (seconds: number) => `There are many leases: they are looked at every ${formatThousands(seconds)} seconds.`,
-    looked: (n: number, all: number) => `The first ${formatThousands(n)} of ${formatThousands(all)} leases were looked at.`,
+    looked: (n: number, all: number) =>
+      `The first ${formatThousands(n)} of ${formatThousands(all)} leases were looked at.`,
   },
 
   cluster: {
@@ -236,7 +251,15 @@ export const englishTexts = {
     learner: 'learner',
     away: 'not reachable',
     unstarted: 'not started yet',
-    columns: { name: 'Name', role: 'Role', version: 'Version', size: 'Size', lag: 'Behind', address: 'Address', actions: 'Actions' },
+    columns: {
+      name: 'Name',
+      role: 'Role',
+      version: 'Version',
+      size: 'Size',
+      lag: 'Behind',
+      address: 'Address',
+      actions: 'Actions',
+    },
     inUse: (text: string) => `${text} in use`,
     entries: (n: number) => (n === 0 ? '–' : plural(n, 'entry', 'entries')),
     revision: (n: number) => `revision ${formatThousands(n)}`,
@@ -284,7 +307,8 @@ export const englishTexts = {
     },
     'disarm-corrupt': {
       label: 'Clear the alarm',
-      about: 'Tells the cluster that the data of all members agree again. Replace the member with the wrong data first.',
+      about:
+        'Tells the cluster that the data of all members agree again. Replace the member with the wrong data first.',
     },
     'add-member': {
       label: 'Add',
@@ -300,7 +324,8 @@ export const englishTexts = {
   },
 
   batch: {
-    compacted: 'The history was compacted since you began, so that it is not known any more what has changed. Close this and begin again.',
+    compacted:
+      'The history was compacted since you began, so that it is not known any more what has changed. Close this and begin again.',
     more: (n: string) => `and ${n} more`,
     progress: (done: number, total: number) => `${formatThousands(done)} of ${formatThousands(total)}…`,
     stop: 'Stop',
@@ -310,7 +335,9 @@ export const englishTexts = {
     /** Changes that stopped halfway. */
     interrupted: {
       delete: (n: number) =>
-        n === 0 ? 'The deletion stopped. Keys may be gone.' : `The deletion stopped halfway: ${plural(n, 'key')} deleted, perhaps more.`,
+        n === 0
+          ? 'The deletion stopped. Keys may be gone.'
+          : `The deletion stopped halfway: ${plural(n, 'key')} deleted, perhaps more.`,
       copy: (n: number) => `The copy stopped halfway: ${plural(n, 'key')} copied, perhaps more.`,
       move: (n: number) => `The renaming stopped halfway: ${plural(n, 'key')} renamed, perhaps more.`,
     },
@@ -320,7 +347,8 @@ export const englishTexts = {
       copy: (n: number) => `${plural(n, 'key')} copied.`,
       move: (n: number) => `${plural(n, 'key')} renamed.`,
     },
-    notFinished: 'The history was compacted meanwhile, so this cannot be finished here. Begin again for the remaining keys.',
+    notFinished:
+      'The history was compacted meanwhile, so this cannot be finished here. Begin again for the remaining keys.',
     notUndone: 'The history was compacted meanwhile, so this cannot be undone.',
     /** Changes that another page has begun. */
     elsewhere: {
@@ -343,7 +371,8 @@ export const englishTexts = {
     undoing: (n: number) => `${plural(n, 'key')} restored so far…`,
     back: (n: number) => `${plural(n, 'key')} brought back.`,
     compacted: 'The history was compacted meanwhile: the deleted values are gone.',
-    notBack: (n: number) => `${plural(n, 'key')} could not be: written again meanwhile, without their lease, or part of a lock.`,
+    notBack: (n: number) =>
+      `${plural(n, 'key')} could not be: written again meanwhile, without their lease, or part of a lock.`,
   },
 
   transfer: {
@@ -351,7 +380,8 @@ export const englishTexts = {
       button: 'Copy',
       about: 'The values stay as they are. A copy goes when the lease of its original ends.',
       planned: (n: number) => `${plural(n, 'key')} will be written:`,
-      halfway: (done: number, total: number) => `Not finished. Copied so far: ${formatThousands(done)} of ${plural(total, 'key')}, perhaps more.`,
+      halfway: (done: number, total: number) =>
+        `Not finished. Copied so far: ${formatThousands(done)} of ${plural(total, 'key')}, perhaps more.`,
     },
     move: {
       button: 'Rename',
@@ -363,13 +393,15 @@ export const englishTexts = {
     newName: 'New name',
     newPrefix: 'New beginning of the names',
     nothing: 'There is nothing to do: the keys are there already, or gone.',
-    conflicts: (n: number) => `${plural(n, 'key')} of that name ${n === 1 ? 'is' : 'are'} there with another value. Nothing was written.`,
+    conflicts: (n: number) =>
+      `${plural(n, 'key')} of that name ${n === 1 ? 'is' : 'are'} there with another value. Nothing was written.`,
     overwrite: 'Write over them',
     left: (n: number) => `Somebody changed ${plural(n, 'key')} meanwhile: left alone. Do it again to include them.`,
     goOn: 'Go on',
     goBack: 'Take it back',
     returned: (n: number) => `Not finished. Taken back so far: ${plural(n, 'key')}, perhaps more.`,
-    notBack: (n: number) => `Somebody changed ${plural(n, 'key')} meanwhile: left as they are. All others are as they were before.`,
+    notBack: (n: number) =>
+      `Somebody changed ${plural(n, 'key')} meanwhile: left as they are. All others are as they were before.`,
   },
 
   findings: {
@@ -396,7 +428,8 @@ export const englishTexts = {
     },
     apart: {
       text: 'This member and another one have no connection with each other: the cluster may need a third one to go on.',
-      remedy: 'See whether both reach each other at their peer URLs: firewalls, routes, names. `tsetcd doctor` names both.',
+      remedy:
+        'See whether both reach each other at their peer URLs: firewalls, routes, names. `tsetcd doctor` names both.',
     },
     'no-space': {
       text: 'The database has reached its quota: the cluster takes no writes.',
@@ -406,11 +439,17 @@ export const englishTexts = {
       text: 'This member’s data differ from the others’.',
       remedy: 'Remove the member, empty its data directory, and add it again. Then clear the alarm.',
     },
-    'quota-near': { text: 'The database comes near its quota.', remedy: 'Compact and defragment, or raise --quota-backend-bytes.' },
+    'quota-near': {
+      text: 'The database comes near its quota.',
+      remedy: 'Compact and defragment, or raise --quota-backend-bytes.',
+    },
     fragmented: { text: 'Much of the database file is free space.', remedy: 'Defragment this member.' },
     learner: { text: 'This member is a learner: it has no vote yet.', remedy: 'Promote it when it has caught up.' },
     versions: { text: 'The members run different versions.', remedy: 'Finish the upgrade soon.' },
-    lagging: { text: 'This member is behind the others.', remedy: 'Look at its disk and at the network between the members.' },
+    lagging: {
+      text: 'This member is behind the others.',
+      remedy: 'Look at its disk and at the network between the members.',
+    },
     unstarted: {
       text: 'This member was added and has not started yet.',
       remedy: 'Start it with these flags, with its name in place of NAME. Or remove it: it counts for the quorum.',
@@ -427,7 +466,8 @@ export const englishTexts = {
     refuses: {
       label: 'refuses the console',
       text: 'This member runs, and refuses the console.',
-      remedy: 'Nothing is wrong with its data: leave it in the cluster. Start the console with the user or certificate that it asks for.',
+      remedy:
+        'Nothing is wrong with its data: leave it in the cluster. Start the console with the user or certificate that it asks for.',
     },
     unreachable: {
       label: 'not reachable from here',
@@ -446,7 +486,10 @@ export const englishTexts = {
       text: 'This member is gone: nobody answers at its addresses, and no other member is connected with it.',
       remedy: 'Start it again. If its data are lost, replace it: "tsetcd cluster replace" says how.',
     },
-  } satisfies Record<Exclude<Presence, 'serves'>, { readonly label: string; readonly text: string; readonly remedy: string }>,
+  } satisfies Record<
+    Exclude<Presence, 'serves'>,
+    { readonly label: string; readonly text: string; readonly remedy: string }
+  >,
 
   users: {
     off: 'Authentication is off: everybody may do everything.',
@@ -476,7 +519,8 @@ export const englishTexts = {
     changes: {
       'add-user': {
         title: 'New user',
-        about: 'What is named below may be done by this user alone, by a role of the same name. Leave the key empty to give roles later.',
+        about:
+          'What is named below may be done by this user alone, by a role of the same name. Leave the key empty to give roles later.',
         button: 'Add',
       },
       'add-role': { title: 'New role', about: 'Users who get this role may do what it allows.', button: 'Add' },
@@ -490,7 +534,11 @@ export const englishTexts = {
         about: `Nobody can log in as ${name} any more, and programs that do so are refused from now on.`,
         button: 'Delete',
       }),
-      'give-role': (name: string) => ({ title: `Give ${name} a role`, about: `${name} may then do what the role allows.`, button: 'Give' }),
+      'give-role': (name: string) => ({
+        title: `Give ${name} a role`,
+        about: `${name} may then do what the role allows.`,
+        button: 'Give',
+      }),
       'take-role': (name: string, role: string) => ({
         title: `Take ${role} from ${name}`,
         about: `${name} loses what only this role allows, at once.`,
@@ -501,7 +549,11 @@ export const englishTexts = {
         about: 'All users who have this role lose what only it allows, at once.',
         button: 'Delete',
       }),
-      grant: (role: string) => ({ title: `Allow more: ${role}`, about: 'Holds for all users who have this role.', button: 'Allow' }),
+      grant: (role: string) => ({
+        title: `Allow more: ${role}`,
+        about: 'Holds for all users who have this role.',
+        button: 'Allow',
+      }),
       revoke: (role: string, keys: string) => ({
         title: `Take ${keys} from ${role}`,
         about: 'All users who have this role lose the right, at once.',
@@ -509,7 +561,8 @@ export const englishTexts = {
       }),
       on: {
         title: 'Switch authentication on',
-        about: 'From then on everybody has to log in, programs too. There must be a user root, who may do everything: know its password.',
+        about:
+          'From then on everybody has to log in, programs too. There must be a user root, who may do everything: know its password.',
         button: 'Switch on',
       },
       off: {

@@ -99,13 +99,19 @@ export class PooledDiskThread {
   #write({ file, bytes, position, uncached }: Extract<DiskOp, { kind: 'write' }>, done: Done): void {
     const to = file as DiskThreadFile;
     if (uncached !== true) writeAll(to.fd, bytes, position, done);
-    else this.#uncached.write(to.uncachedFd(), bytes, position, (n) => writeAll(to.fd, bytes.subarray(n), position + n, done));
+    else
+      this.#uncached.write(to.uncachedFd(), bytes, position, (n) =>
+        writeAll(to.fd, bytes.subarray(n), position + n, done),
+      );
   }
 
   #read({ file, into, position, uncached }: Extract<DiskOp, { kind: 'read' }>, done: Done): void {
     const from = file as DiskThreadFile;
     if (uncached !== true) readAll(from.fd, into, position, done);
-    else this.#uncached.read(from.uncachedFd(), into, position, (n) => readAll(from.fd, into.subarray(n), position + n, done));
+    else
+      this.#uncached.read(from.uncachedFd(), into, position, (n) =>
+        readAll(from.fd, into.subarray(n), position + n, done),
+      );
   }
 
   #timed(job: DiskJob, done: Done, sync: (timed: Done) => void): void {

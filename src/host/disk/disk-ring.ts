@@ -43,7 +43,17 @@ export const opStatusField = 6;
 export const opEndMarkerField = 7;
 export const opEndMarker = { no: 0, ofJob: 1, ofPart: 2 } as const;
 
-export const diskOpCode = { nothing: 0, write: 1, sync: 2, truncate: 3, allocate: 4, rename: 5, unlink: 6, syncDir: 7, exit: 8 } as const;
+export const diskOpCode = {
+  nothing: 0,
+  write: 1,
+  sync: 2,
+  truncate: 3,
+  allocate: 4,
+  rename: 5,
+  unlink: 6,
+  syncDir: 7,
+  exit: 8,
+} as const;
 
 /** The result of an operation that was skipped because an earlier one of its job failed. */
 export const opStatusSkipped = 1;
@@ -72,7 +82,8 @@ export function createDiskRingView(memory: SharedArrayBuffer): DiskRing {
 
 /** Messages to the thread besides the ring, in the order in which operations need them. */
 export type DiskRingMessage =
-  { readonly buffer: SharedArrayBuffer; readonly slot: number; readonly generation: number } | { readonly paths: readonly string[] };
+  | { readonly buffer: SharedArrayBuffer; readonly slot: number; readonly generation: number }
+  | { readonly paths: readonly string[] };
 
 export interface DiskWorkerData {
   readonly memory: SharedArrayBuffer;

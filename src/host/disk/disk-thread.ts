@@ -199,7 +199,8 @@ export class SharedDiskThread {
         break;
       }
     }
-    if (syncMs > this.#slowSyncMs) this.#quickSyncsWanted = Math.max(this.#quickSyncsWanted, syncsAveraged) * quickSyncsGrowth;
+    if (syncMs > this.#slowSyncMs)
+      this.#quickSyncsWanted = Math.max(this.#quickSyncsWanted, syncsAveraged) * quickSyncsGrowth;
     this.#inPlace++;
     process.nextTick(() => {
       this.#inPlace--;
@@ -297,7 +298,11 @@ export class SharedDiskThread {
       case 'read':
         throw new Error(`an urgent disk thread does not read: ${op.file.path}`);
       case 'sync':
-        this.#setOp(this.#skipSyncs ? ring.diskOpCode.nothing : ring.diskOpCode.sync, (op.file as DiskThreadFile).fd, op);
+        this.#setOp(
+          this.#skipSyncs ? ring.diskOpCode.nothing : ring.diskOpCode.sync,
+          (op.file as DiskThreadFile).fd,
+          op,
+        );
         return;
       case 'truncate':
         positions[this.#setOp(ring.diskOpCode.truncate, (op.file as DiskThreadFile).fd, op)] = op.bytes;
@@ -329,9 +334,15 @@ export class SharedDiskThread {
    */
   #encodeWrite(op: Extract<DiskOp, { kind: 'write' }>, from: number, staged: StagingBuffer[]): number | undefined {
     const bytes =
-      op.bytes.length === 0 || op.bytes.buffer instanceof SharedArrayBuffer ? op.bytes : this.#stage(op.bytes.subarray(from), staged);
+      op.bytes.length === 0 || op.bytes.buffer instanceof SharedArrayBuffer
+        ? op.bytes
+        : this.#stage(op.bytes.subarray(from), staged);
     if (bytes === undefined) return undefined;
-    const slot = this.#setOp(bytes.length === 0 ? ring.diskOpCode.nothing : ring.diskOpCode.write, (op.file as DiskThreadFile).fd, op);
+    const slot = this.#setOp(
+      bytes.length === 0 ? ring.diskOpCode.nothing : ring.diskOpCode.write,
+      (op.file as DiskThreadFile).fd,
+      op,
+    );
     if (bytes.length === 0) return 0;
     this.#ring.positions[slot] = op.position + from;
     const buffer = bytes.buffer as SharedArrayBuffer;
@@ -416,11 +427,13 @@ export class SharedDiskThread {
       const slot = (this.#completed + i) & (ring.ringOpSlotCount - 1);
       const status = ops[slot * ring.intsPerRingOp + ring.opStatusField] as number;
       job.syncMs += durations[slot] as number;
-      if (status < 0) job.error = new DiskError({ code: errnoName(status), ...diskOpErrorContext(this.#slotOps[slot] as DiskOp) });
+      if (status < 0)
+        job.error = new DiskError({ code: errnoName(status), ...diskOpErrorContext(this.#slotOps[slot] as DiskOp) });
       this.#slotOps[slot] = undefined;
     }
     this.#completed = (this.#completed + part.slots) | 0;
-    for (const staging of part.staged) if (--staging.parts === 0 && staging !== this.#staging) this.#stagingFree.push(staging);
+    for (const staging of part.staged)
+      if (--staging.parts === 0 && staging !== this.#staging) this.#stagingFree.push(staging);
     if (!part.last) return;
     this.#jobs--;
     this.jobDone(job, job.error, job.syncMs);
@@ -448,7 +461,10 @@ export class SharedDiskThread {
 
   #failAll(): void {
     // A long job may be in several parts, some of them still waiting.
-    const jobs = new Set([...this.#running.slice(this.#runningFrom).map((part) => part.job), ...this.#waiting.splice(0)]);
+    const jobs = new Set([
+      ...this.#running.slice(this.#runningFrom).map((part) => part.job),
+      ...this.#waiting.splice(0),
+    ]);
     this.#running = [];
     this.#runningFrom = 0;
     for (const job of jobs) {

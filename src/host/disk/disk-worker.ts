@@ -28,7 +28,9 @@ export class DiskWorker {
   /** Returns when the thread should end. */
   run(): void {
     const { control } = this.#ring;
-    do while (Atomics.load(control, ring.submittedCounterIndex) === this.#next) Atomics.wait(control, ring.submittedCounterIndex, this.#next);
+    do
+      while (Atomics.load(control, ring.submittedCounterIndex) === this.#next)
+        Atomics.wait(control, ring.submittedCounterIndex, this.#next);
     while (this.runPart());
   }
 
@@ -67,7 +69,10 @@ export class DiskWorker {
     try {
       switch (code) {
         case ring.diskOpCode.write: {
-          const bytes = this.#bufferOf(ops[at + ring.opBufferSlotField] as number, ops[at + ring.opBufferGenerationField] as number);
+          const bytes = this.#bufferOf(
+            ops[at + ring.opBufferSlotField] as number,
+            ops[at + ring.opBufferGenerationField] as number,
+          );
           writeAll(fd, bytes, ops[at + ring.opOffsetField] as number, ops[at + ring.opLengthField] as number, position);
           break;
         }
@@ -145,7 +150,8 @@ function writeAll(fd: number, bytes: Uint8Array, offset: number, length: number,
 
 function allocate(fd: number, upTo: number): void {
   const zeros = new Uint8Array(allocateStepBytes);
-  for (let at = fs.fstatSync(fd).size; at < upTo; at += zeros.length) writeAll(fd, zeros, 0, Math.min(zeros.length, upTo - at), at);
+  for (let at = fs.fstatSync(fd).size; at < upTo; at += zeros.length)
+    writeAll(fd, zeros, 0, Math.min(zeros.length, upTo - at), at);
 }
 
 function syncDir(path: string): void {

@@ -42,7 +42,9 @@ function requirePackage(path: string): unknown {
 function loadNativeFileLock(): TryLock {
   try {
     const file = `fs-native-extensions/prebuilds/${process.platform}-${process.arch}/fs-native-extensions.node`;
-    const native = requirePackage(file) as { tryLock(fd: number, offset: number, length: number, exclusive: boolean): void };
+    const native = requirePackage(file) as {
+      tryLock(fd: number, offset: number, length: number, exclusive: boolean): void;
+    };
     if (typeof native.tryLock === 'function') {
       return (fd) => {
         try {

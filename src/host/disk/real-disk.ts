@@ -1,6 +1,14 @@
 /** The disk interface on the real file system. */
 import * as fs from 'node:fs';
-import { DiskError, type Disk, type DiskFile, type DiskLock, type DiskStat, type DiskThread, type FileOpenOptions } from '../../base/disk.ts';
+import {
+  DiskError,
+  type Disk,
+  type DiskFile,
+  type DiskLock,
+  type DiskStat,
+  type DiskThread,
+  type FileOpenOptions,
+} from '../../base/disk.ts';
 import type { DiskThreadFile } from './disk-job.ts';
 import { PooledDiskThread } from './disk-pool.ts';
 import { inlineSyncMsDefault, SharedDiskThread } from './disk-thread.ts';
@@ -121,7 +129,9 @@ export class RealDisk implements Disk {
       const common = { name, skipSyncs: this.#skipSyncs, onEnd };
       // Threads in Deno cannot share open files.
       const isShared = urgent && process.versions['deno'] === undefined;
-      const started = isShared ? new SharedDiskThread({ ...common, quickSyncMs: this.#quickSyncMs }) : new PooledDiskThread(common);
+      const started = isShared
+        ? new SharedDiskThread({ ...common, quickSyncMs: this.#quickSyncMs })
+        : new PooledDiskThread(common);
       thread = started;
       this.#threads.set(name, thread);
     }
@@ -206,7 +216,8 @@ class RealFile implements DiskThreadFile {
 
   allocate(bytes: number): void {
     const zeros = new Uint8Array(allocateStepBytes);
-    for (let at = this.size(); at < bytes; at += zeros.length) this.write(zeros.subarray(0, Math.min(zeros.length, bytes - at)), at);
+    for (let at = this.size(); at < bytes; at += zeros.length)
+      this.write(zeros.subarray(0, Math.min(zeros.length, bytes - at)), at);
   }
 
   sync(): void {

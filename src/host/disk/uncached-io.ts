@@ -19,7 +19,10 @@ export function openUncached(fd: number, write: boolean): number | undefined {
   if (process.platform !== 'linux') return undefined;
   try {
     // The file may have been renamed or removed.
-    return fs.openSync(`/proc/self/fd/${fd}`, (write ? fs.constants.O_RDWR : fs.constants.O_RDONLY) | fs.constants.O_DIRECT);
+    return fs.openSync(
+      `/proc/self/fd/${fd}`,
+      (write ? fs.constants.O_RDWR : fs.constants.O_RDONLY) | fs.constants.O_DIRECT,
+    );
   } catch {
     return undefined;
   }

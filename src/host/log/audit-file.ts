@@ -12,11 +12,19 @@ const backlogBytesMax = 64 * 1024 * 1024;
  * @param log  receives a message when lines are dropped
  * @throws the file system's error
  */
-export function openAuditFile(options: { readonly file: string; readonly rotation: LogRotation }, log: Log = silentLog): LogSink {
+export function openAuditFile(
+  options: { readonly file: string; readonly rotation: LogRotation },
+  log: Log = silentLog,
+): LogSink {
   const { file, rotation } = options;
   const sink = openLogSink(file, rotation, backlogBytesMax, {
-    began: (why) => log.warn('the audit log is incomplete: its file takes no lines, and they are dropped', { path: file, error: why }),
-    deleted: () => log.warn('the file of the audit log was deleted while it was in use: a new one begins', { path: file }),
+    began: (why) =>
+      log.warn('the audit log is incomplete: its file takes no lines, and they are dropped', {
+        path: file,
+        error: why,
+      }),
+    deleted: () =>
+      log.warn('the file of the audit log was deleted while it was in use: a new one begins', { path: file }),
     ended: (dropped) => log.warn('the audit log goes on: its file takes lines again', { path: file, dropped }),
   });
   const flush = (): void => sink.flush();

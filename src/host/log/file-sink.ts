@@ -146,7 +146,11 @@ export class FileLogSink implements LogSink {
     }
     let count = 0;
     do room -= Buffer.byteLength(this.#lines[count++] ?? '');
-    while (count < this.#lines.length && count < linesPerWriteMax && Buffer.byteLength(this.#lines[count] ?? '') <= room);
+    while (
+      count < this.#lines.length &&
+      count < linesPerWriteMax &&
+      Buffer.byteLength(this.#lines[count] ?? '') <= room
+    );
     const taken = this.#lines.splice(0, count).join('');
     this.#heldBytes -= taken.length;
     return Buffer.from(taken, 'utf8');
@@ -166,7 +170,8 @@ export class FileLogSink implements LogSink {
         return;
       }
       this.#writing = false;
-      if (error !== null) this.#handleWriteFailure(bytes.subarray(at), at === 0 ? isRest : bytes[at - 1] !== lineEnd, error.message);
+      if (error !== null)
+        this.#handleWriteFailure(bytes.subarray(at), at === 0 ? isRest : bytes[at - 1] !== lineEnd, error.message);
       else if (!isRest) this.#took();
       if (this.#closed) this.#leave();
       else this.#pump();

@@ -60,7 +60,12 @@ export function createLog(options: LoggerOptions): HostLog {
  * full.
  * @throws the file system's error.
  */
-export function openLogSink(output: string, rotation?: LogRotation, heldBytesMax = backlogBytesMax, losses?: LogLossObserver): LogSink {
+export function openLogSink(
+  output: string,
+  rotation?: LogRotation,
+  heldBytesMax = backlogBytesMax,
+  losses?: LogLossObserver,
+): LogSink {
   if (output === 'default' || output === 'stderr') return openStream(2);
   if (output === 'stdout') return openStream(1);
   // Create the folder only for rotating files, as etcd does.
@@ -82,7 +87,10 @@ function openStream(fd: 1 | 2): LogSink {
   try {
     // Open the pipe or terminal again: the new descriptor can be non-blocking without affecting
     // other processes that share the old one.
-    return new PipeLogSink(openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY), true);
+    return new PipeLogSink(
+      openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY),
+      true,
+    );
   } catch {
     return new PipeLogSink(fd, false);
   }
@@ -277,7 +285,9 @@ class ZapLog implements HostLog {
     return this.#shared.level === 'debug';
   }
   drops(level: LogLevel, message: string): boolean {
-    return logLevels.indexOf(level) < logLevels.indexOf(this.#shared.level) || this.#shared.sampler.drops(level, message);
+    return (
+      logLevels.indexOf(level) < logLevels.indexOf(this.#shared.level) || this.#shared.sampler.drops(level, message)
+    );
   }
 
   debug(message: string, fields?: LogFields): void {
@@ -320,7 +330,13 @@ class ZapLog implements HostLog {
     for (const sink of this.#options.sinks) sink.write(line);
   }
 
-  #json(level: LogLevel, caller: string, message: string, fields: LogFields | undefined, stack: string | undefined): string {
+  #json(
+    level: LogLevel,
+    caller: string,
+    message: string,
+    fields: LogFields | undefined,
+    stack: string | undefined,
+  ): string {
     const logger = this.#name === undefined ? '' : `"logger":${JSON.stringify(this.#name)},`;
     let line = `{"level":"${level}","ts":"${formatLogTimestamp()}",${logger}"caller":${JSON.stringify(caller)},"msg":${JSON.stringify(message)}`;
     for (const [key, value] of Object.entries(fields ?? {})) line += `,${JSON.stringify(key)}:${formatLogField(value)}`;
@@ -328,11 +344,21 @@ class ZapLog implements HostLog {
     return `${line}}\n`;
   }
 
-  #console(level: LogLevel, caller: string, message: string, fields: LogFields | undefined, stack: string | undefined): string {
-    const time = this.#options.wholeSeconds === true ? formatLogTimestamp().replace(/\.\d+(?:Z|([+-]\d\d)(\d\d))$/, wholeSeconds) : formatLogTimestamp();
+  #console(
+    level: LogLevel,
+    caller: string,
+    message: string,
+    fields: LogFields | undefined,
+    stack: string | undefined,
+  ): string {
+    const time =
+      this.#options.wholeSeconds === true
+        ? formatLogTimestamp().replace(/\.\d+(?:Z|([+-]\d\d)(\d\d))$/, wholeSeconds)
+        : formatLogTimestamp();
     const parts = [time, level, ...(this.#name === undefined ? [] : [this.#name]), caller, message];
     const entries = Object.entries(fields ?? {});
-    if (entries.length > 0) parts.push(`{${entries.map(([k, v]) => `${JSON.stringify(k)}: ${formatLogField(v)}`).join(', ')}}`);
+    if (entries.length > 0)
+      parts.push(`{${entries.map(([k, v]) => `${JSON.stringify(k)}: ${formatLogField(v)}`).join(', ')}}`);
     return `${parts.join('\t')}\n${stack === undefined ? '' : `${stack}\n`}`;
   }
 }

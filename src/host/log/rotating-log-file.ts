@@ -43,7 +43,8 @@ export class RotatingLogFile {
    */
   replace(): number | undefined {
     try {
-      if (existsSync(this.#path)) renameSync(this.#path, join(dirname(this.#path), `${this.#prefix}${this.#stamp()}${this.#extension}`));
+      if (existsSync(this.#path))
+        renameSync(this.#path, join(dirname(this.#path), `${this.#prefix}${this.#stamp()}${this.#extension}`));
       const fd = openSync(this.#path, 'a', 0o600);
       this.#scheduleCleanup();
       return fd;
@@ -81,7 +82,8 @@ export class RotatingLogFile {
       const plain = compressed ? name.slice(0, -3) : name;
       if (!plain.endsWith(this.#extension)) continue;
       const stamp = plain.slice(this.#prefix.length, plain.length - this.#extension.length);
-      if (/^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}$/.test(stamp)) found.push({ path: join(dirname(this.#path), name), stamp, compressed });
+      if (/^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}$/.test(stamp))
+        found.push({ path: join(dirname(this.#path), name), stamp, compressed });
     }
     return found.sort((a, b) => (a.stamp < b.stamp ? 1 : -1));
   }
@@ -96,7 +98,10 @@ export class RotatingLogFile {
     for (const [i, file] of this.#oldFiles().entries()) {
       // A name with a time to come does not tell the age.
       const isOver =
-        daysMax > 0 && (file.stamp > now ? statSync(file.path).mtimeMs < Date.now() - daysMax * dayMs : parseFileTimestamp(file.stamp) < oldest);
+        daysMax > 0 &&
+        (file.stamp > now
+          ? statSync(file.path).mtimeMs < Date.now() - daysMax * dayMs
+          : parseFileTimestamp(file.stamp) < oldest);
       if ((filesMax > 0 && i >= filesMax) || isOver) await rm(file.path, { force: true });
       else kept.push(file);
     }

@@ -58,7 +58,9 @@ export async function ensureSelfSignedCert(
         : [
             {
               name: 'subjectAltName' as const,
-              altNames: names.map((n) => (isIP(n) === 0 ? { type: 2 as const, value: n } : { type: 7 as const, ip: n })),
+              altNames: names.map((n) =>
+                isIP(n) === 0 ? { type: 2 as const, value: n } : { type: 7 as const, ip: n },
+              ),
             },
           ]),
     ],

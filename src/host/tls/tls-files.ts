@@ -92,7 +92,8 @@ export class TlsFiles {
   constructor(options: TlsFilesOptions) {
     this.#options = options;
     this.#requiresClientCert = options.clientCertAuth || options.trustedCaFile !== '';
-    const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, allowedCommonNames, allowedHostnames } = options;
+    const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, allowedCommonNames, allowedHostnames } =
+      options;
     if (certFile === '' || keyFile === '') {
       throw new TlsFilesError(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`);
     }
@@ -106,7 +107,9 @@ export class TlsFiles {
         `AllowedCNs and AllowedHostnames are mutually exclusive (cns=${formatGoStringList(allowedCommonNames)}, hostnames=${formatGoStringList(allowedHostnames)})`,
       );
     }
-    this.#watched = [...new Set([certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile])].filter((f) => f !== '');
+    this.#watched = [...new Set([certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile])].filter(
+      (f) => f !== '',
+    );
     this.#stamp = statFingerprint(this.#watched);
     this.#material = this.#read();
   }
@@ -156,7 +159,9 @@ export class TlsFiles {
     if (host !== undefined && !socket.authorized && !this.#options.selfSigned) {
       const named = certificate === undefined || isCertValidForHost(certificate, hostOf(host));
       const wrong =
-        certificate !== undefined && !named ? hostnameMismatchText(certificate, hostOf(host)) : this.#checkChain(socket, certificate, 'server');
+        certificate !== undefined && !named
+          ? hostnameMismatchText(certificate, hostOf(host))
+          : this.#checkChain(socket, certificate, 'server');
       if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
     }
     if (certificate !== undefined && !this.#hasAllowedName(common, certificate)) return notAllowed;
@@ -178,7 +183,8 @@ export class TlsFiles {
       this.#failure = '';
     } catch (error) {
       const { message } = error as Error;
-      if (message !== this.#failure) log.warn('failed to reload TLS files; the former ones stay in use', { ...paths, error });
+      if (message !== this.#failure)
+        log.warn('failed to reload TLS files; the former ones stay in use', { ...paths, error });
       this.#failure = message;
     }
     return this.#material;
@@ -186,7 +192,8 @@ export class TlsFiles {
 
   /** Returns `former` when the content has not changed. */
   #read(former?: LoadedTlsFiles): LoadedTlsFiles {
-    const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, ciphers, minVersion, maxVersion } = this.#options;
+    const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, ciphers, minVersion, maxVersion } =
+      this.#options;
     const cert = readPem(certFile);
     const key = readPem(keyFile);
     const own = clientCertFile !== '';
@@ -195,7 +202,8 @@ export class TlsFiles {
     const trusted = trustedCaFile === '' ? undefined : readCaBundle(trustedCaFile);
     const ca = trusted?.bytes;
     const hash = createHash('sha256');
-    for (const part of [cert, key, clientCert, clientKey, ca ?? '']) hash.update(String(part.length)).update(':').update(part);
+    for (const part of [cert, key, clientCert, clientKey, ca ?? ''])
+      hash.update(String(part.length)).update(':').update(part);
     const fingerprint = hash.digest('hex');
     if (fingerprint === former?.fingerprint) return former;
     const common: SecureContextOptions & { allowPartialTrustChain: boolean } = {
@@ -237,9 +245,14 @@ export class TlsFiles {
    * Checks again, by Go's rules, a certificate that OpenSSL refused. Returns the reason for a
    * refusal, or undefined when it is trusted.
    */
-  #checkChain(socket: TLSSocket, certificate: X509Certificate | undefined, usage: CertificateUsage): string | undefined {
+  #checkChain(
+    socket: TLSSocket,
+    certificate: X509Certificate | undefined,
+    usage: CertificateUsage,
+  ): string | undefined {
     if (certificate === undefined) return 'tls: no certificate';
-    if (!shouldReverifyByGoRules(socket.authorizationError)) return opensslErrorToGoText(socket.authorizationError, certificate, Date.now());
+    if (!shouldReverifyByGoRules(socket.authorizationError))
+      return opensslErrorToGoText(socket.authorizationError, certificate, Date.now());
     return this.#current().trusted.fault(certificate, peerCertificateChain(certificate), { usage, nowMs: Date.now() });
   }
 
@@ -332,8 +345,10 @@ function checkContext(options: SecureContextOptions, paths: { readonly cert: str
     createSecureContext(options);
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
-    if (code === 'ERR_OSSL_X509_KEY_VALUES_MISMATCH') throw new TlsFilesError('tls: private key does not match public key');
-    if (code === 'ERR_OSSL_X509_KEY_TYPE_MISMATCH') throw new TlsFilesError('tls: private key type does not match public key type');
+    if (code === 'ERR_OSSL_X509_KEY_VALUES_MISMATCH')
+      throw new TlsFilesError('tls: private key does not match public key');
+    if (code === 'ERR_OSSL_X509_KEY_TYPE_MISMATCH')
+      throw new TlsFilesError('tls: private key type does not match public key type');
     throw new TlsFilesError(`tls: ${message} (${paths.cert}, ${paths.key})`);
   }
 }
@@ -382,7 +397,11 @@ function hostOf(name: string): { readonly name: string; readonly isAddress: bool
 }
 
 /** etcd's check that a client's certificate is valid for the address of its connection. */
-async function sanMismatch(certificate: X509Certificate, remote: string | undefined, lookup: LookupFunction): Promise<string | undefined> {
+async function sanMismatch(
+  certificate: X509Certificate,
+  remote: string | undefined,
+  lookup: LookupFunction,
+): Promise<string | undefined> {
   const { addresses, hosts } = parseSubjectAltNames(certificate.subjectAltName);
   if (addresses.length === 0 && hosts.length === 0) return undefined;
   if (remote === undefined) return 'tls: a certificate with names needs an address to compare them with';

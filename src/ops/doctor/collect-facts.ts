@@ -19,13 +19,27 @@ import { Client } from '../../client/client.ts';
 import { raftLagWarningEntries } from '../../client/health/cluster-health.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import { type PeerPortProbe, probePeerPort } from '../../client/health/peer-port-probe.ts';
-import { isGrpcProxyMemberList, type ClusterMemberList, refetchMembersIfPartitioned, fetchMemberList, attachLeaderMemberLists } from '../../client/health/member-list.ts';
+import {
+  isGrpcProxyMemberList,
+  type ClusterMemberList,
+  refetchMembersIfPartitioned,
+  fetchMemberList,
+  attachLeaderMemberLists,
+} from '../../client/health/member-list.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { didEndpointRespond } from '../../client/health/observation.ts';
 import { loginToAnyMember } from '../../client/shared-login.ts';
 import { formatRpcError } from '../../commands/cli/rpc-failure.ts';
 import { urlHostname } from '../../client/health/hosts.ts';
-import { canonicalEndpointAddress, isHostResolvable, isProbeUnanswered as isHung, type ProbeOptions, certValidityPeriod, type EndpointProbe, probeEndpoint } from '../../client/health/endpoint-probe.ts';
+import {
+  canonicalEndpointAddress,
+  isHostResolvable,
+  isProbeUnanswered as isHung,
+  type ProbeOptions,
+  certValidityPeriod,
+  type EndpointProbe,
+  probeEndpoint,
+} from '../../client/health/endpoint-probe.ts';
 import type { MemberDataHash, DoctorFacts } from './facts.ts';
 import { diskLatencyThresholds } from './metric-rules.ts';
 import { measureMemberLatencies } from './latency.ts';
@@ -55,7 +69,8 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
   const looking = { ...options, client: login.client };
   const cluster = new Client({ ...looking.client, connectTimeoutMs: options.lookMs, failFast: true });
   // Without a token, members would only say that no user was given.
-  const whyRefused = (text: string): string => (login.unanswered !== true ? text : 'the login got no answer, which takes a majority');
+  const whyRefused = (text: string): string =>
+    login.unanswered !== true ? text : 'the login got no answer, which takes a majority';
   let isUnanswered = false;
   const answered = async <Res>(answer: Promise<Res>, what?: string): Promise<Res | undefined> => {
     try {
@@ -68,21 +83,32 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       return undefined;
     }
   };
-  const ask = <Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, what?: string): Promise<Res | undefined> =>
-    answered(cluster.call(method, request, { timeoutMs: options.lookMs }), what);
+  const ask = <Req, Res>(
+    method: MethodDef<Req, Res>,
+    request: MessageInit<Req>,
+    what?: string,
+  ): Promise<Res | undefined> => answered(cluster.call(method, request, { timeoutMs: options.lookMs }), what);
   const askMembers = async (endpoints = looking.client.endpoints): Promise<ClusterMemberList | undefined> => {
-    const known = await answered(fetchMemberList({ ...looking.client, endpoints }, options.lookMs), 'the list of members');
+    const known = await answered(
+      fetchMemberList({ ...looking.client, endpoints }, options.lookMs),
+      'the list of members',
+    );
     if (known === undefined || !isGrpcProxyMemberList(known.members)) return known;
     unseen.push('the members: a gRPC proxy answers, which lists itself in their place: give the endpoints of members');
     return undefined;
   };
   try {
-    const askAlarms = (): Promise<AlarmResponse | undefined> => ask(Maintenance.alarm, { action: AlarmAction.GET }, 'alarms');
+    const askAlarms = (): Promise<AlarmResponse | undefined> =>
+      ask(Maintenance.alarm, { action: AlarmAction.GET }, 'alarms');
     const askAuth = (): Promise<AuthStatusResponse | undefined> => ask(Auth.authStatus, {});
     const [given, { known: first, visits: more }, firstAlarms, firstAuth] = await Promise.all([
       probeAllEndpoints(options.client.endpoints, true, looking),
       askMembers().then(async (known) => {
-        const asked = new Set(options.client.endpoints.map((e) => canonicalEndpointAddress(parseEndpoint(e, looking.client.tls !== undefined))));
+        const asked = new Set(
+          options.client.endpoints.map((e) =>
+            canonicalEndpointAddress(parseEndpoint(e, looking.client.tls !== undefined)),
+          ),
+        );
         const urls = (known?.members ?? []).flatMap((m) => m.clientURLs);
         const others = urls.filter((url) => !asked.has(canonicalEndpointAddress(parseEndpoint(url, false))));
         return { known, visits: await probeAllEndpoints([...new Set(others)], false, looking) };
@@ -92,14 +118,19 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
     ]);
     const others = await retryHungEndpoints([...given, ...more], first?.members ?? [], looking);
     // Behind a load balancer, the first question may have gone to a member that hangs, and so may the next one.
-    const answering = first === undefined && isUnanswered ? [...given, ...others].filter((v) => v.status !== undefined) : [];
+    const answering =
+      first === undefined && isUnanswered ? [...given, ...others].filter((v) => v.status !== undefined) : [];
     const places = answering.flatMap(({ endpoint }) => Array<string>(probeRetriesMax).fill(endpoint));
     const second = places.length > 0 ? await askMembers(places) : undefined;
     const seen = [...given, ...others, ...more];
     const sinceMs = performance.now();
     const isAskedAgain = isUnanswered || seemsToLag(seen);
-    const firstVisits = isAskedAgain ? await reprobeServingMembers(seen, first?.members ?? second?.members ?? [], looking) : seen;
-    const now = (await refetchMembersIfPartitioned(looking.client, first?.clusterId, firstVisits, options.lookMs))?.members ?? second?.members;
+    const firstVisits = isAskedAgain
+      ? await reprobeServingMembers(seen, first?.members ?? second?.members ?? [], looking)
+      : seen;
+    const now =
+      (await refetchMembersIfPartitioned(looking.client, first?.clusterId, firstVisits, options.lookMs))?.members ??
+      second?.members;
     const members = now ?? first?.members;
     const allVisits = now === undefined ? firstVisits : await probeRemainingEndpoints(now, firstVisits, looking);
     const visits = await attachLeaderMemberLists(allVisits, looking.client, options.lookMs);
@@ -114,7 +145,8 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       firstAuth ?? (isAgain ? askAuth() : undefined),
     ]);
     const isStalled = isUnanswered;
-    const isLeaderless = visits.some((v) => v.status !== undefined) && visits.every((v) => (v.status?.leader ?? 0n) === 0n);
+    const isLeaderless =
+      visits.some((v) => v.status !== undefined) && visits.every((v) => (v.status?.leader ?? 0n) === 0n);
     if (alarms === undefined && isLeaderless && !unseen.some((what) => what.startsWith('alarms: ')))
       unseen.push('alarms: members without a leader do not hear of new ones');
     // Before 3.5, there was no request for the authentication status. If a caller without a name
@@ -127,7 +159,12 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       if (url.startsWith('https:') && door === 'open' && certificate === undefined)
         unseen.push(`the certificate that ${url} shows other members: the handshake failed`);
     // Before the hashes, which load the members.
-    const paces = await measureMemberLatencies(visits, looking, { sinceMs, disks: diskLatencyThresholds, isStalled, listed: members });
+    const paces = await measureMemberLatencies(visits, looking, {
+      sinceMs,
+      disks: diskLatencyThresholds,
+      isStalled,
+      listed: members,
+    });
     const read = await fetchDataHashes(visits, looking, unseen);
     return {
       nowMs: Date.now(),
@@ -146,7 +183,10 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       paces,
       hashes: read.hashes,
       isDamaged: members?.length === 1 && read.isDamaged,
-      unknownPeers: await unknownPeers(members ?? [], looking, { unseen, isWorking: visits.some(canServeQuorumRequests) }),
+      unknownPeers: await unknownPeers(members ?? [], looking, {
+        unseen,
+        isWorking: visits.some(canServeQuorumRequests),
+      }),
       unseen: [...new Set(unseen)],
     };
   } finally {
@@ -182,10 +222,19 @@ const isAnonymous = ({ token, tokens, tls }: CollectFactsOptions['client']): boo
 
 function isAuthError(error: RpcError): boolean {
   const reason = etcdErrorName(error.status);
-  return reason === 'userEmpty' || reason === 'permissionDenied' || reason === 'invalidAuthToken' || reason === 'notSupportedForLearner';
+  return (
+    reason === 'userEmpty' ||
+    reason === 'permissionDenied' ||
+    reason === 'invalidAuthToken' ||
+    reason === 'notSupportedForLearner'
+  );
 }
 
-function probeAllEndpoints(endpoints: readonly string[], given: boolean, looking: ProbeOptions): Promise<EndpointProbe[]> {
+function probeAllEndpoints(
+  endpoints: readonly string[],
+  given: boolean,
+  looking: ProbeOptions,
+): Promise<EndpointProbe[]> {
   return Promise.all(endpoints.slice(0, endpointsMax).map((endpoint) => probeEndpoint(endpoint, given, looking)));
 }
 
@@ -194,37 +243,55 @@ function probeAllEndpoints(endpoints: readonly string[], given: boolean, looking
  * answer in time, and behind a load balancer, the next connection may lead to another one. Returns the
  * visits that were answered, also those that were refused, such as for a certificate.
  */
-async function retryHungEndpoints(visits: readonly EndpointProbe[], members: readonly Member[], looking: ProbeOptions): Promise<EndpointProbe[]> {
+async function retryHungEndpoints(
+  visits: readonly EndpointProbe[],
+  members: readonly Member[],
+  looking: ProbeOptions,
+): Promise<EndpointProbe[]> {
   const places = visits
     .filter((v) => isHung(v.trouble))
     .flatMap((v) => Array<EndpointProbe>(isAdvertisedByOneMember(v, members) ? 1 : probeRetriesMax).fill(v))
     .slice(0, endpointsMax);
   const again = await Promise.all(places.map((v) => probeEndpoint(v.endpoint, v.given, looking)));
-  const isSame = (a: EndpointProbe, b: EndpointProbe): boolean => a.address === b.address && a.trouble?.text === b.trouble?.text;
+  const isSame = (a: EndpointProbe, b: EndpointProbe): boolean =>
+    a.address === b.address && a.trouble?.text === b.trouble?.text;
   return again.filter(
-    (v, i) => didEndpointRespond(v) && !isHung(v.trouble) && (v.status !== undefined || again.findIndex((o) => isSame(o, v)) === i),
+    (v, i) =>
+      didEndpointRespond(v) &&
+      !isHung(v.trouble) &&
+      (v.status !== undefined || again.findIndex((o) => isSame(o, v)) === i),
   );
 }
 
 /** Whether exactly one member advertises the endpoint; otherwise it may be that of a load balancer. */
 const isAdvertisedByOneMember = ({ address }: EndpointProbe, members: readonly Member[]): boolean =>
-  members.filter((m) => m.clientURLs.some((url) => canonicalEndpointAddress(parseEndpoint(url, false)) === address)).length === 1;
+  members.filter((m) => m.clientURLs.some((url) => canonicalEndpointAddress(parseEndpoint(url, false)) === address))
+    .length === 1;
 
 /** What was seen of these members and of the given endpoints; visits those that were not seen yet. */
-async function probeRemainingEndpoints(members: readonly Member[], seen: readonly EndpointProbe[], looking: ProbeOptions): Promise<readonly EndpointProbe[]> {
-  const urls = new Map(members.flatMap((m) => m.clientURLs).map((url) => [canonicalEndpointAddress(parseEndpoint(url, false)), url]));
+async function probeRemainingEndpoints(
+  members: readonly Member[],
+  seen: readonly EndpointProbe[],
+  looking: ProbeOptions,
+): Promise<readonly EndpointProbe[]> {
+  const urls = new Map(
+    members.flatMap((m) => m.clientURLs).map((url) => [canonicalEndpointAddress(parseEndpoint(url, false)), url]),
+  );
   const kept = seen.filter((v) => v.given || urls.has(v.address));
   for (const { address } of kept) urls.delete(address);
   return [...kept, ...(await probeAllEndpoints([...urls.values()], false, looking))];
 }
 
 /** Whether it can answer what takes a majority; a learner refuses that. */
-const canServeQuorumRequests = ({ status }: EndpointProbe): boolean => status !== undefined && status.leader !== 0n && !status.isLearner;
+const canServeQuorumRequests = ({ status }: EndpointProbe): boolean =>
+  status !== undefined && status.leader !== 0n && !status.isLearner;
 
 /** A busy cluster writes thousands of entries between two visits. */
 function seemsToLag(visits: readonly EndpointProbe[]): boolean {
   const seen = visits.flatMap(({ status }) => status ?? []);
-  return Math.max(...seen.map((s) => s.raftIndex)) - Math.min(...seen.map((s) => s.raftAppliedIndex)) > raftLagWarningEntries;
+  return (
+    Math.max(...seen.map((s) => s.raftIndex)) - Math.min(...seen.map((s) => s.raftAppliedIndex)) > raftLagWarningEntries
+  );
 }
 
 /**
@@ -233,7 +300,11 @@ function seemsToLag(visits: readonly EndpointProbe[]): boolean {
  * member may be asked this time: if that one hangs, both visits count. A member that is only busy gets
  * a second chance.
  */
-async function reprobeServingMembers(visits: readonly EndpointProbe[], members: readonly Member[], looking: ProbeOptions): Promise<EndpointProbe[]> {
+async function reprobeServingMembers(
+  visits: readonly EndpointProbe[],
+  members: readonly Member[],
+  looking: ProbeOptions,
+): Promise<EndpointProbe[]> {
   const again = visits.map(async (v): Promise<EndpointProbe[]> => {
     if (v.status === undefined || v.status.leader === 0n) return [v];
     const now = await probeEndpoint(v.endpoint, v.given, looking);
@@ -244,7 +315,10 @@ async function reprobeServingMembers(visits: readonly EndpointProbe[], members: 
   return (await Promise.all(again)).flat();
 }
 
-function describeSkippedChecks({ endpoint, status, trouble, metrics, clockAheadMs }: EndpointProbe, whyRefused: (text: string) => string): string[] {
+function describeSkippedChecks(
+  { endpoint, status, trouble, metrics, clockAheadMs }: EndpointProbe,
+  whyRefused: (text: string) => string,
+): string[] {
   if (trouble?.kind === 'login') return [`the state of ${endpoint}: ${whyRefused(trouble.text)}`];
   if (status === undefined) return [];
   return [
@@ -263,10 +337,15 @@ async function fetchDataHashes(
   options: ProbeOptions & { readonly deep: boolean },
   unseen: string[],
 ): Promise<{ readonly hashes: readonly MemberDataHash[]; readonly isDamaged: boolean }> {
-  const byMember = new Map(visits.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])));
-  const here = [...byMember.values()].flatMap(({ endpoint, status }) => (status === undefined ? [] : [{ endpoint, status }]));
+  const byMember = new Map(
+    visits.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])),
+  );
+  const here = [...byMember.values()].flatMap(({ endpoint, status }) =>
+    status === undefined ? [] : [{ endpoint, status }],
+  );
   const isTooLarge = !options.deep && here.some(({ status }) => status.dbSizeInUse > hashedBytesMax);
-  if (isTooLarge && here.length > 1) unseen.push('whether the members hold the same data: --deep reads all of it to compare');
+  if (isTooLarge && here.length > 1)
+    unseen.push('whether the members hold the same data: --deep reads all of it to compare');
   if (isTooLarge) return { hashes: [], isDamaged: false };
   const revision = Math.min(...here.map(({ status }) => status.header?.revision ?? 0));
   const timeoutMs = options.deep ? deepHashTimeoutMs : options.lookMs;

@@ -4,7 +4,12 @@ import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import type { RuleContext, DoctorFinding } from './rule-context.ts';
 import { urlHostname, isLoopback } from '../../client/health/hosts.ts';
 import { didEndpointRespond } from '../../client/health/observation.ts';
-import { isProbeUnanswered, type ProbeFailure, type CertValidityPeriod, type EndpointProbe } from '../../client/health/endpoint-probe.ts';
+import {
+  isProbeUnanswered,
+  type ProbeFailure,
+  type CertValidityPeriod,
+  type EndpointProbe,
+} from '../../client/health/endpoint-probe.ts';
 
 const dayMs = 24 * 60 * 60 * 1000;
 /**
@@ -22,7 +27,10 @@ export function* findConnectivityProblems(c: RuleContext): Generator<DoctorFindi
   yield* checkLogins(c);
   for (const visit of c.facts.visits) {
     const owners = c.membersAdvertising(visit);
-    if (isProbeUnanswered(visit.trouble) && c.facts.visits.some((v) => v.address === visit.address && didEndpointRespond(v) && !isProbeUnanswered(v.trouble))) {
+    if (
+      isProbeUnanswered(visit.trouble) &&
+      c.facts.visits.some((v) => v.address === visit.address && didEndpointRespond(v) && !isProbeUnanswered(v.trouble))
+    ) {
       if (owners.length !== 1 && c.health.members.length > 1) yield hungBackendFinding(c, visit);
       continue;
     }
@@ -58,7 +66,13 @@ function* checkPeerUrlsReachable(c: RuleContext): Generator<DoctorFinding, void>
   const doors = members.flatMap((m) => {
     if (c.presenceOf(m.ID)?.takesPart !== true) return [];
     const knocks = tried.filter((k) => m.peerURLs.includes(k.url) && !(isSpread && isLoopback(urlHostname(k.url))));
-    return [{ m, isOpen: knocks.some((k) => k.door === 'open'), shut: knocks.find((k) => k.door === 'closed' || k.door === 'silent') }];
+    return [
+      {
+        m,
+        isOpen: knocks.some((k) => k.door === 'open'),
+        shut: knocks.find((k) => k.door === 'closed' || k.door === 'silent'),
+      },
+    ];
   });
   const wrong = doors.filter((d) => !d.isOpen);
   // A firewall may drop what comes from here. So of several, only those count whose machine answers
@@ -125,15 +139,25 @@ function hungBackendFinding(c: RuleContext, { endpoint: at }: EndpointProbe): Do
 }
 
 /** @param owner  a member that advertises the endpoint */
-function* checkEndpointProbe(c: RuleContext, visit: EndpointProbe, owner: Member | undefined): Generator<DoctorFinding, void> {
+function* checkEndpointProbe(
+  c: RuleContext,
+  visit: EndpointProbe,
+  owner: Member | undefined,
+): Generator<DoctorFinding, void> {
   const { trouble } = visit;
   if (trouble === undefined || trouble.kind === 'login') return;
   // A member may advertise several URLs, some of them for clients in other networks.
-  const isElsewhere = !visit.given && (trouble.kind === 'unknown-name' || (trouble.kind === 'silent' && trouble.hangs !== true));
+  const isElsewhere =
+    !visit.given && (trouble.kind === 'unknown-name' || (trouble.kind === 'silent' && trouble.hangs !== true));
   if (isElsewhere && owner !== undefined && c.probeAtAdvertisedUrl(owner.ID) !== undefined) return;
   const where = text(visit.endpoint);
   const runs = owner !== undefined && c.presenceOf(owner.ID)?.takesPart === true;
-  const about = { id: trouble.kind, endpoint: visit.endpoint, member: owner?.ID.toString(16), remedy: remedyForProbeFailure(trouble, visit) };
+  const about = {
+    id: trouble.kind,
+    endpoint: visit.endpoint,
+    member: owner?.ID.toString(16),
+    remedy: remedyForProbeFailure(trouble, visit),
+  };
   if (owner !== undefined && c.isPresent(owner.ID))
     yield {
       ...about,
@@ -200,7 +224,10 @@ function lostMemberRemedy(c: RuleContext, id: bigint): string {
   return `; if its machine or its data is lost: ${c.command(`cluster replace ${id.toString(16)} --name=NAME --peer-urls=URL`)}`;
 }
 
-function remedyForProbeFailure({ kind, text: why, instead, hangs }: ProbeFailure, { endpoint: from, host }: EndpointProbe): string {
+function remedyForProbeFailure(
+  { kind, text: why, instead, hangs }: ProbeFailure,
+  { endpoint: from, host }: EndpointProbe,
+): string {
   const bare = from.replace(/^[a-z]+:\/\//i, '');
   switch (kind) {
     case 'unknown-name':
@@ -223,7 +250,9 @@ function remedyForProbeFailure({ kind, text: why, instead, hangs }: ProbeFailure
     case 'client-certificate':
       return 'give a certificate signed by the authority that the member trusts: --cert=FILE --key=FILE';
     case 'peer-port':
-      return instead === undefined ? 'give the port of its --listen-client-urls' : `call it --endpoints=${text(instead)}`;
+      return instead === undefined
+        ? 'give the port of its --listen-client-urls'
+        : `call it --endpoints=${text(instead)}`;
     case 'not-etcd':
       return 'give the port of a member: --listen-client-urls has it';
     case 'failing':
@@ -237,9 +266,14 @@ function* checkAdvertisedUrls(c: RuleContext): Generator<DoctorFinding, void> {
   const members = c.facts.members ?? [];
   const elsewhere = (host: string): boolean => !isLoopback(host);
   // Advertising a loopback address is fine if all members run on one machine.
-  const spread = members.some((m) => m.peerURLs.some((url) => elsewhere(urlHostname(url)))) || c.met.some(({ visit }) => elsewhere(visit.host));
+  const spread =
+    members.some((m) => m.peerURLs.some((url) => elsewhere(urlHostname(url)))) ||
+    c.met.some(({ visit }) => elsewhere(visit.host));
   for (const { ID, clientURLs } of members) {
-    const url = clientURLs.find((u) => ['0.0.0.0', '::'].includes(urlHostname(u)) || (spread && u.startsWith('http') && isLoopback(urlHostname(u))));
+    const url = clientURLs.find(
+      (u) =>
+        ['0.0.0.0', '::'].includes(urlHostname(u)) || (spread && u.startsWith('http') && isLoopback(urlHostname(u))),
+    );
     if (url === undefined) continue;
     yield {
       id: 'advertises-loopback',
@@ -261,7 +295,12 @@ function* checkClocks({ met }: RuleContext): Generator<DoctorFinding, void> {
   const all = off.map(({ ms }) => ms);
   const [first = 0] = all;
   if (off.length > 1 && off.length === met.length && Math.max(...all) - Math.min(...all) < clockSkewMsMax)
-    yield { id: 'clock', severity: 'warning', what: `this machine's clock is ${words(-first)} those of all members`, remedy };
+    yield {
+      id: 'clock',
+      severity: 'warning',
+      what: `this machine's clock is ${words(-first)} those of all members`,
+      remedy,
+    };
   else
     for (const { id, name, ms } of off)
       yield {
@@ -278,25 +317,36 @@ function* checkCertificates(c: RuleContext): Generator<DoctorFinding, void> {
   if (own !== undefined) yield* checkExpiry(own, nowMs, 'your certificate (--cert)', {});
   for (const { id, name, visit } of c.met)
     if (visit.certificate !== undefined)
-      yield* checkExpiry(visit.certificate, nowMs, `the certificate of ${name}`, { member: id.toString(16), endpoint: visit.endpoint });
+      yield* checkExpiry(visit.certificate, nowMs, `the certificate of ${name}`, {
+        member: id.toString(16),
+        endpoint: visit.endpoint,
+      });
   for (const { url, certificate } of c.facts.knocks ?? []) {
     const owner = c.facts.members?.find((m) => m.peerURLs.includes(url));
     // A certificate may serve clients and peers; report it only once.
-    const isTold = c.met.some(({ id, visit }) => id === owner?.ID && visit.certificate?.untilMs === certificate?.untilMs);
+    const isTold = c.met.some(
+      ({ id, visit }) => id === owner?.ID && visit.certificate?.untilMs === certificate?.untilMs,
+    );
     if (owner === undefined || certificate === undefined || isTold) continue;
     const whose = `the certificate that ${c.nameOf(owner.ID)} shows the other members (--peer-cert-file)`;
     yield* checkExpiry(certificate, nowMs, whose, { member: owner.ID.toString(16), endpoint: url });
   }
 }
 
-function* checkExpiry(validity: CertValidityPeriod, nowMs: number, whose: string, about: Pick<DoctorFinding, 'member' | 'endpoint'>): Generator<DoctorFinding, void> {
+function* checkExpiry(
+  validity: CertValidityPeriod,
+  nowMs: number,
+  whose: string,
+  about: Pick<DoctorFinding, 'member' | 'endpoint'>,
+): Generator<DoctorFinding, void> {
   if (validity.fromMs > nowMs) {
     yield {
       ...about,
       id: 'certificate-ends',
       severity: 'critical',
       what: `${whose} is not valid before ${new Date(validity.fromMs).toISOString().replace(/\.\d+Z$/, 'Z')}`,
-      remedy: 'see whether the clocks are right, here and where it was issued; if they are, issue a new one: `cert issue`',
+      remedy:
+        'see whether the clocks are right, here and where it was issued; if they are, issue a new one: `cert issue`',
     };
     return;
   }
@@ -310,6 +360,7 @@ function* checkExpiry(validity: CertValidityPeriod, nowMs: number, whose: string
     id: 'certificate-ends',
     severity: isDue(expiryThresholds.critical) ? 'critical' : 'warning',
     what: leftMs < 0 ? `${whose} ended on ${when}` : `${whose} ends on ${when}, in ${Math.floor(leftMs / dayMs)} days`,
-    remedy: 'issue a new one: `cert issue` does, from the authority of `cert init`; members take new files without a restart',
+    remedy:
+      'issue a new one: `cert issue` does, from the authority of `cert init`; members take new files without a restart',
   };
 }

@@ -19,7 +19,10 @@ export interface DoctorReport {
 export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorReport {
   const c = new RuleContext(facts, program);
   const found = [...findMemberProblems(c), ...findConnectivityProblems(c), ...findMetricProblems(c)];
-  const findings = [...found.filter((f) => f.severity === 'critical'), ...found.filter((f) => f.severity === 'warning')];
+  const findings = [
+    ...found.filter((f) => f.severity === 'critical'),
+    ...found.filter((f) => f.severity === 'warning'),
+  ];
   const { members, leader, spare } = c.health;
   return {
     verdict: findings[0]?.severity ?? (c.met.length === 0 || facts.members === undefined ? 'unknown' : 'healthy'),

@@ -47,17 +47,31 @@ export interface SlowDiskEvidence {
 }
 
 /** Whether more than one operation in a hundred was slow; `isSure` is false for very few. */
-export function detectSlowDisk({ metrics, before }: MemberLatencySample, limits: DiskLatencyLimits): (SlowDiskEvidence & { readonly isSure: boolean }) | undefined {
+export function detectSlowDisk(
+  { metrics, before }: MemberLatencySample,
+  limits: DiskLatencyLimits,
+): (SlowDiskEvidence & { readonly isSure: boolean }) | undefined {
   const found = (['critical', 'warning'] as const).flatMap((severity) => {
     const { count: times = 0, of = 0, bound = 0 } = metrics?.above(limits.name, limits[severity], before) ?? {};
     if (times * 100 <= of) return [];
-    return [{ severity, times, of, seconds: bound, isSure: times >= slowOperationThresholds.times || times * bound >= slowOperationThresholds.seconds }];
+    return [
+      {
+        severity,
+        times,
+        of,
+        seconds: bound,
+        isSure: times >= slowOperationThresholds.times || times * bound >= slowOperationThresholds.seconds,
+      },
+    ];
   });
   return found.find((f) => f.isSure) ?? found[0];
 }
 
 /** The visits with the metrics that were read last. */
-export function probesWithLatestMetrics(visits: readonly EndpointProbe[], paces: readonly MemberLatencySample[]): readonly EndpointProbe[] {
+export function probesWithLatestMetrics(
+  visits: readonly EndpointProbe[],
+  paces: readonly MemberLatencySample[],
+): readonly EndpointProbe[] {
   return visits.map((v) => {
     const metrics = paces.find((p) => p.member === memberIdFromMetrics(v.metrics))?.metrics;
     return metrics === undefined ? v : { ...v, metrics };
@@ -79,7 +93,9 @@ export async function measureMemberLatencies(
   looking: ProbeOptions,
   { sinceMs, disks, isStalled, listed = [] }: LatencyOptions,
 ): Promise<MemberLatencySample[]> {
-  const members = new Map(visits.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])));
+  const members = new Map(
+    visits.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])),
+  );
   const measured = [...members].map(async ([member, v]) => ({
     member,
     majorityMs: isStalled || members.size < 2 ? undefined : await measureQuorumReadMs(v, looking),
@@ -96,9 +112,17 @@ export async function measureMemberLatencies(
   }
 }
 
-async function rereadMetrics({ metrics: before, ...pace }: MemberLatencySample, endpoint: string, looking: ProbeOptions): Promise<MemberLatencySample> {
+async function rereadMetrics(
+  { metrics: before, ...pace }: MemberLatencySample,
+  endpoint: string,
+  looking: ProbeOptions,
+): Promise<MemberLatencySample> {
   if (before === undefined) return pace;
-  const { code, body = '' } = await probeHttp(parseEndpoint(endpoint, looking.client.tls !== undefined), '/metrics', looking);
+  const { code, body = '' } = await probeHttp(
+    parseEndpoint(endpoint, looking.client.tls !== undefined),
+    '/metrics',
+    looking,
+  );
   if (code !== 200) return pace;
   const metrics = new ScrapedMetrics(body);
   // Behind a load balancer, another member may have answered.
@@ -108,9 +132,17 @@ async function rereadMetrics({ metrics: before, ...pace }: MemberLatencySample, 
   return { ...pace, metrics, before: isSame ? before : undefined };
 }
 
-async function measureQuorumReadMs({ endpoint, status }: EndpointProbe, looking: ProbeOptions): Promise<number | undefined> {
+async function measureQuorumReadMs(
+  { endpoint, status }: EndpointProbe,
+  looking: ProbeOptions,
+): Promise<number | undefined> {
   if (status === undefined || status.isLearner || status.leader === 0n) return undefined;
-  const client = new Client({ ...looking.client, endpoints: [endpoint], connectTimeoutMs: looking.lookMs, failFast: true });
+  const client = new Client({
+    ...looking.client,
+    endpoints: [endpoint],
+    connectTimeoutMs: looking.lookMs,
+    failFast: true,
+  });
   const fastest = async (serializable: boolean): Promise<number> => {
     const took: number[] = [];
     while (took.length < readsTimed) {

@@ -2,7 +2,12 @@
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { compareVersions, majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
 import type { DowngradeInfo, Member } from '../../api/gen/etcdserverpb.ts';
-import { diagnoseClusterHealth, leadsOwnCluster, type MemberOverview, quotaWarningRatio } from '../../client/health/cluster-health.ts';
+import {
+  diagnoseClusterHealth,
+  leadsOwnCluster,
+  type MemberOverview,
+  quotaWarningRatio,
+} from '../../client/health/cluster-health.ts';
 import type { RuleContext, DoctorFinding } from './rule-context.ts';
 import { isLoopback } from '../../client/health/hosts.ts';
 import { observedMemberId, reportsHavingLeader, memberIdFromMetrics } from '../../client/health/observation.ts';
@@ -27,7 +32,8 @@ const leaderElsewhereRemedy =
   'ask the other members too, each at its own address, with --endpoints, and start those that are away. Never remove one now, nor go on with one alone: the others may serve. When they are lost for ever: docs/runbooks/quorum-loss.md';
 
 /** What to do when a full database holds more than old revisions. */
-const fullDatabaseRemedy = 'if it stays full, delete keys and repeat this, or raise --quota-backend-bytes of all members';
+const fullDatabaseRemedy =
+  'if it stays full, delete keys and repeat this, or raise --quota-backend-bytes of all members';
 
 export function* findMemberProblems(c: RuleContext): Generator<DoctorFinding, void> {
   yield* checkClusterHealth(c);
@@ -116,7 +122,10 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       case 'versions':
         // During a downgrade, the finding about it says what to do: the newest version may not start any more.
         if (findActiveDowngrade(c) === undefined)
-          yield found(`the members run different versions: ${detail}`, 'finish the upgrade: start each member with the newest of them');
+          yield found(
+            `the members run different versions: ${detail}`,
+            'finish the upgrade: start each member with the newest of them',
+          );
         break;
       case 'quota-near':
         yield found(
@@ -129,7 +138,9 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       case 'fragmented':
         yield found(
           `${detail} of the database file of ${name} is unused`,
-          c.isLearner(id) ? 'let it have its vote first (member promote): a learner refuses to defrag' : c.commandAt('defrag', id),
+          c.isLearner(id)
+            ? 'let it have its vote first (member promote): a learner refuses to defrag'
+            : c.commandAt('defrag', id),
         );
         break;
       case 'lagging':
@@ -142,7 +153,10 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
           c.presenceOf(id)?.takesPart === false &&
           !c.facts.visits.some((v) => v.trouble !== undefined && c.membersAdvertising(v).some((m) => m.ID === id))
         )
-          yield found(`${name} is away: ${quoteIfUnprintable(argumentToBytes(detail))}`, 'start it, or replace it: cluster replace');
+          yield found(
+            `${name} is away: ${quoteIfUnprintable(argumentToBytes(detail))}`,
+            'start it, or replace it: cluster replace',
+          );
         break;
       // These are reported with the alarms.
       case 'no-space':
@@ -154,7 +168,8 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       id: 'stalled',
       severity: 'critical',
       what: 'the members know a leader, but the cluster does not answer: what needs a majority waits until its time is over',
-      remedy: 'see to the disk and the processor of the leader, and to the network between the members: their logs tell what was slow',
+      remedy:
+        'see to the disk and the processor of the leader, and to the network between the members: their logs tell what was slow',
     };
   const isGone = (id: bigint): boolean => id !== 0n && c.facts.members?.some((m) => m.ID === id) === false;
   // `alarm disarm` clears every alarm: the members would write again, each on its own data.
@@ -164,7 +179,10 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
     else {
       const found = alarm === 1 ? noSpaceFinding(c, memberID) : staleCorruptAlarmFinding(c, memberID);
       yield isCorrupt
-        ? { ...found, remedy: 'first mend the data that differ, see below: whoever clears this alarm clears that one, too' }
+        ? {
+            ...found,
+            remedy: 'first mend the data that differ, see below: whoever clears this alarm clears that one, too',
+          }
         : found;
     }
   }
@@ -211,12 +229,16 @@ function* checkLeaderByMetrics({ facts, met }: RuleContext): Generator<DoctorFin
 
 /** Text and remedy for two members that have no connection with each other. */
 function describeDisconnectedMembers(c: RuleContext, a: bigint, b: bigint): [what: string, remedy: string] {
-  const urlOf = (id: bigint): string => quoteIfUnprintable(argumentToBytes(c.facts.members?.find((m) => m.ID === id)?.peerURLs[0] ?? ''));
+  const urlOf = (id: bigint): string =>
+    quoteIfUnprintable(argumentToBytes(c.facts.members?.find((m) => m.ID === id)?.peerURLs[0] ?? ''));
   // Without these, the others are enough, but none of them reaches a majority.
   const { members } = c.health;
   const needed = members.filter(
     ({ id, takesPart }) =>
-      takesPart === true && id !== a && id !== b && faultTolerance(members.map((m) => (m.id === id ? { ...m, takesPart: false } : m))) < 0,
+      takesPart === true &&
+      id !== a &&
+      id !== b &&
+      faultTolerance(members.map((m) => (m.id === id ? { ...m, takesPart: false } : m))) < 0,
   );
   const names = needed.map((m) => c.nameOf(m.id)).join(' or ');
   return [
@@ -227,7 +249,9 @@ function describeDisconnectedMembers(c: RuleContext, a: bigint, b: bigint): [wha
 
 /** The member with the smallest quota stops the writes of all. */
 function* checkQuotas(c: RuleContext): Generator<DoctorFinding, void> {
-  const known = c.lines().flatMap(({ id, status }) => (status === undefined || status.quota <= 0 ? [] : [{ id, quota: status.quota }]));
+  const known = c
+    .lines()
+    .flatMap(({ id, status }) => (status === undefined || status.quota <= 0 ? [] : [{ id, quota: status.quota }]));
   const largest = Math.max(...known.map((m) => m.quota));
   for (const { id, quota } of known.filter((m) => m.quota < largest))
     yield {
@@ -241,9 +265,12 @@ function* checkQuotas(c: RuleContext): Generator<DoctorFinding, void> {
 
 function noSpaceFinding(c: RuleContext, id: bigint): DoctorFinding {
   // An etcd raises the alarm as soon as a write would exceed its quota, so it may never reach it.
-  const hasAlarm = (m: MemberOverview): boolean => c.facts.alarms.some((a) => a.alarm === 1 && a.memberID.toString(16) === m.id);
+  const hasAlarm = (m: MemberOverview): boolean =>
+    c.facts.alarms.some((a) => a.alarm === 1 && a.memberID.toString(16) === m.id);
   const isFull = (m: MemberOverview): boolean =>
-    m.status !== undefined && m.status.quota > 0 && m.status.dbSize >= m.status.quota * (hasAlarm(m) ? quotaWarningRatio : 1);
+    m.status !== undefined &&
+    m.status.quota > 0 &&
+    m.status.dbSize >= m.status.quota * (hasAlarm(m) ? quotaWarningRatio : 1);
   const learners = c.lines().filter((m) => m.learner && isFull(m));
   const first = learners.map((m) => `${c.command(`member remove ${m.id}`)}; `).join('');
   const names = learners.map((m) => c.nameOf(BigInt(`0x${m.id}`))).join(', ');
@@ -278,7 +305,8 @@ function* checkCorruptRows({ facts }: RuleContext): Generator<DoctorFinding, voi
 function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   const about = { id: 'corrupt', severity: 'critical', member: id.toString(16) } as const;
   const disarm = c.command('alarm disarm');
-  if (c.facts.isDamaged === true) return { ...about, what: corruptRowText, remedy: `${corruptRowRemedy}; then ${disarm}` };
+  if (c.facts.isDamaged === true)
+    return { ...about, what: corruptRowText, remedy: `${corruptRowRemedy}; then ${disarm}` };
   if (c.facts.members?.length === 1 && c.facts.hashes.length === 0)
     return {
       ...about,
@@ -376,7 +404,8 @@ function* checkDuplicateMembers({ facts, met }: RuleContext): Generator<DoctorFi
     const places = new Map<number, string>();
     for (const visit of facts.visits) {
       // A gRPC proxy sends a member's status, and metrics of its own.
-      const started = memberIdFromMetrics(visit.metrics) === id ? visit.metrics?.sum('process_start_time_seconds') : undefined;
+      const started =
+        memberIdFromMetrics(visit.metrics) === id ? visit.metrics?.sum('process_start_time_seconds') : undefined;
       if (started !== undefined && !places.has(started)) places.set(started, visit.endpoint);
     }
     // Behind one address, a restart looks the same.
@@ -409,7 +438,16 @@ function* checkDivergedMembers({ facts }: RuleContext, members: readonly Member[
   const isMember = (id: bigint | undefined): boolean => members.some((m) => m.ID === id);
   const seen = facts.visits.flatMap((visit) => {
     const id = observedMemberId(visit);
-    return id === undefined ? [] : [{ id, endpoint: visit.endpoint, where: quoteIfUnprintable(argumentToBytes(visit.endpoint)), leader: reportedLeader(visit) }];
+    return id === undefined
+      ? []
+      : [
+          {
+            id,
+            endpoint: visit.endpoint,
+            where: quoteIfUnprintable(argumentToBytes(visit.endpoint)),
+            leader: reportedLeader(visit),
+          },
+        ];
   });
   const known = seen.find(({ leader }) => isMember(leader));
   if (known === undefined) return;
@@ -450,8 +488,14 @@ function* checkVersions(c: RuleContext): Generator<DoctorFinding, void> {
     };
   for (const { id, name, status } of c.met) {
     const { version } = status;
-    const about = { member: id.toString(16), remedy: `upgrade, one minor version at a time; ${majorMinorVersion(etcdServerVersion)} is current` };
-    if (compareVersions(version, corruptingReleases.from) >= 0 && compareVersions(version, corruptingReleases.before) < 0)
+    const about = {
+      member: id.toString(16),
+      remedy: `upgrade, one minor version at a time; ${majorMinorVersion(etcdServerVersion)} is current`,
+    };
+    if (
+      compareVersions(version, corruptingReleases.from) >= 0 &&
+      compareVersions(version, corruptingReleases.before) < 0
+    )
       yield {
         ...about,
         id: 'version-corrupts',
@@ -459,7 +503,12 @@ function* checkVersions(c: RuleContext): Generator<DoctorFinding, void> {
         what: `${name} runs ${version}, which can lose the agreement of data in a crash`,
       };
     else if (compareVersions(version, oldestSupportedVersion) < 0)
-      yield { ...about, id: 'version-old', severity: 'warning', what: `${name} runs ${version}, which gets no corrections any more` };
+      yield {
+        ...about,
+        id: 'version-old',
+        severity: 'warning',
+        what: `${name} runs ${version}, which gets no corrections any more`,
+      };
   }
 }
 

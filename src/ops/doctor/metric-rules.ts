@@ -9,7 +9,8 @@ import { type DiskLatencyLimits, detectSlowDisk } from './latency.ts';
 /**
  * From the first value on, in seconds, leaders are lost; from the second one on, clients time out.
  */
-export const diskLatencyThresholds: readonly (DiskLatencyLimits & Pick<DoctorFinding, 'id' | 'remedy'> & { readonly verb: string })[] = [
+export const diskLatencyThresholds: readonly (DiskLatencyLimits &
+  Pick<DoctorFinding, 'id' | 'remedy'> & { readonly verb: string })[] = [
   {
     id: 'slow-disk',
     name: 'etcd_disk_wal_fsync_duration_seconds',
@@ -78,7 +79,11 @@ export function* findMetricProblems(c: RuleContext): Generator<DoctorFinding, vo
 
 type FindingSubject = Pick<DoctorFinding, 'member'>;
 
-function* checkLatency({ facts }: RuleContext, { id, name, status }: RespondingMember, about: FindingSubject): Generator<DoctorFinding, void> {
+function* checkLatency(
+  { facts }: RuleContext,
+  { id, name, status }: RespondingMember,
+  about: FindingSubject,
+): Generator<DoctorFinding, void> {
   const pace = facts.paces?.find((p) => p.member === id);
   if (pace === undefined) return;
   for (const { verb, remedy, id: kind, ...limits } of diskLatencyThresholds) {
@@ -100,7 +105,12 @@ function* checkLatency({ facts }: RuleContext, { id, name, status }: RespondingM
     };
 }
 
-function* checkEventRates({ facts }: RuleContext, { id, name }: RespondingMember, metrics: ScrapedMetrics, about: FindingSubject): Generator<DoctorFinding, void> {
+function* checkEventRates(
+  { facts }: RuleContext,
+  { id, name }: RespondingMember,
+  metrics: ScrapedMetrics,
+  about: FindingSubject,
+): Generator<DoctorFinding, void> {
   const startedMs = 1000 * (metrics.sum('process_start_time_seconds') ?? NaN);
   const hours = Math.max(0, facts.nowMs - startedMs) / 3_600_000;
   const pace = facts.paces?.find((p) => p.member === id);
@@ -108,7 +118,8 @@ function* checkEventRates({ facts }: RuleContext, { id, name }: RespondingMember
   const timesOf = (counter: string, { least, perHour, now }: typeof leaderChanges): string | undefined => {
     const times = metrics.sum(counter) ?? 0;
     const since = hours < 1 ? pluralizeCount(Math.ceil(hours * 60), 'minute') : `${hours.toFixed(1)} hours`;
-    if (hours <= recentHours) return times >= least && times > hours * perHour ? `${times} times in ${since}` : undefined;
+    if (hours <= recentHours)
+      return times >= least && times > hours * perHour ? `${times} times in ${since}` : undefined;
     const risen = (pace?.metrics?.sum(counter) ?? 0) - (pace?.before?.sum(counter) ?? Infinity);
     return risen >= now ? `${risen} times just now` : undefined;
   };
@@ -134,11 +145,17 @@ function* checkEventRates({ facts }: RuleContext, { id, name }: RespondingMember
       id: 'late-heartbeats',
       severity: 'warning',
       what: `${name} has sent its heartbeats late ${late}`,
-      remedy: 'its disk or its processor is overloaded: give it more, or raise --heartbeat-interval and --election-timeout',
+      remedy:
+        'its disk or its processor is overloaded: give it more, or raise --heartbeat-interval and --election-timeout',
     };
 }
 
-function* checkRevisionCount(c: RuleContext, { id, name, status }: RespondingMember, metrics: ScrapedMetrics, about: FindingSubject): Generator<DoctorFinding, void> {
+function* checkRevisionCount(
+  c: RuleContext,
+  { id, name, status }: RespondingMember,
+  metrics: ScrapedMetrics,
+  about: FindingSubject,
+): Generator<DoctorFinding, void> {
   const compacted = metrics.sum('etcd_debugging_mvcc_compact_revision');
   const keys = metrics.sum('etcd_debugging_mvcc_keys_total');
   if (compacted === undefined || keys === undefined) return;

@@ -50,7 +50,12 @@ export class RuleContext {
     }
     this.met = [...met.values()];
     const members = facts.members ?? this.met.map(({ id, status, visit }) => memberFromStatus(id, status, visit));
-    this.health = computeClusterHealth(members, facts.visits, facts.knocks ?? [], probesWithLatestMetrics(facts.visits, facts.paces ?? []));
+    this.health = computeClusterHealth(
+      members,
+      facts.visits,
+      facts.knocks ?? [],
+      probesWithLatestMetrics(facts.visits, facts.paces ?? []),
+    );
     this.revision = Math.max(0, ...this.met.map(({ status }) => status.header?.revision ?? 0));
   }
 
@@ -76,7 +81,9 @@ export class RuleContext {
    * etcd's default.
    */
   membersAdvertising({ address }: EndpointProbe): readonly Member[] {
-    return (this.facts.members ?? []).filter((m) => m.clientURLs.some((url) => canonicalEndpointAddress(parseEndpoint(url, false)) === address));
+    return (this.facts.members ?? []).filter((m) =>
+      m.clientURLs.some((url) => canonicalEndpointAddress(parseEndpoint(url, false)) === address),
+    );
   }
 
   /** The visit in which the member answered at a URL that it alone advertises. */
@@ -95,13 +102,17 @@ export class RuleContext {
     const fit = this.met.filter(({ status }) => !status.isLearner && status.leader !== 0n);
     const given = this.met.filter(({ visit }) => visit.given);
     const isGivenFit = fit.some((m) => given.includes(m)) && given.every(({ status }) => status.leader !== 0n);
-    if (this.facts.called !== undefined && (isGivenFit || fit.length === 0)) return this.#formatCommand(words, undefined);
+    if (this.facts.called !== undefined && (isGivenFit || fit.length === 0))
+      return this.#formatCommand(words, undefined);
     return this.#formatCommand(words, fit.length === 0 ? this.#voterEndpoints() : fit.map((m) => m.visit.endpoint));
   }
 
   /** A command to paste, for one member or all voters that answered. */
   commandAt(words: string, at?: bigint): string {
-    const wanted = at === undefined ? this.#voterEndpoints() : this.met.filter(({ id }) => id === at).map((m) => this.#exclusiveEndpoint(m));
+    const wanted =
+      at === undefined
+        ? this.#voterEndpoints()
+        : this.met.filter(({ id }) => id === at).map((m) => this.#exclusiveEndpoint(m));
     const given = this.facts.visits.filter((v) => v.given).map((v) => v.endpoint);
     const isSame = wanted.length === given.length && wanted.every((endpoint) => given.includes(endpoint));
     return this.#formatCommand(words, isSame && this.facts.called !== undefined ? undefined : wanted);

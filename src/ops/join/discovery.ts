@@ -52,7 +52,8 @@ export async function discoverCluster(
   }
   const own = new Map([[config.name, config.initialAdvertisePeerUrls]]);
   const initialClusterToken = discovery.token;
-  if (config.initialClusterState === 'existing') return Object.freeze({ ...config, initialCluster: own, initialClusterToken });
+  if (config.initialClusterState === 'existing')
+    return Object.freeze({ ...config, initialCluster: own, initialClusterToken });
   const initialCluster = await discoverByToken(config, discovery, await client(discovery), log);
   return Object.freeze({ ...config, initialCluster, initialClusterToken });
 }
@@ -68,7 +69,8 @@ async function discoverBySrv(
   const own = new Map<string, string>();
   for (const url of config.initialAdvertisePeerUrls) {
     const { hostname, port, protocol } = new URL(url);
-    for (const address of await resolveHost(hostname.replace(/^\[|\]$/g, ''))) own.set(`${address} ${port}`, protocol.slice(0, -1));
+    for (const address of await resolveHost(hostname.replace(/^\[|\]$/g, '')))
+      own.set(`${address} ${port}`, protocol.slice(0, -1));
   }
   const found: string[] = [];
   const failures: string[] = [];
@@ -98,7 +100,10 @@ async function discoverBySrv(
       failure = (error as Error).message;
     }
     // As in etcd, a failure counts only when no record was found at all.
-    const error = here.length === 0 && failure !== undefined ? `error querying DNS SRV records for _${service} ${failure}` : undefined;
+    const error =
+      here.length === 0 && failure !== undefined
+        ? `error querying DNS SRV records for _${service} ${failure}`
+        : undefined;
     if (error !== undefined) failures.push(error);
     log.info(`get cluster for ${service.startsWith('etcd-server-ssl') ? 'etcd-server-ssl' : 'etcd-server'} SRV`, {
       'service-scheme': scheme,
@@ -135,7 +140,10 @@ async function resolveHost(host: string): Promise<string[]> {
 }
 
 /** The scheme of this member's own URL, if the record refers to it. */
-async function matchOwnScheme(record: SrvRecord, own: ReadonlyMap<string, string>): Promise<string | undefined | Error> {
+async function matchOwnScheme(
+  record: SrvRecord,
+  own: ReadonlyMap<string, string>,
+): Promise<string | undefined | Error> {
   try {
     for (const address of await lookupHost(record.target)) {
       const scheme = own.get(`${address} ${record.port}`);
@@ -256,7 +264,8 @@ class Registry {
     const [memberKey, memberInfo] = [utf8Text(kv.key).trim(), utf8Text(kv.value).trim()];
     const fields = { memberKey, memberInfo };
     if (!memberInfo.includes('=')) return this.#log.warn('invalid peer info returned from discovery service', fields);
-    if (members.some((m) => m.key === memberKey)) return this.#log.warn('found duplicate peer from discovery service', fields);
+    if (members.some((m) => m.key === memberKey))
+      return this.#log.warn('found duplicate peer from discovery service', fields);
     members.push({ key: memberKey, value: memberInfo, createRevision: kv.createRevision });
     members.sort((a, b) => a.createRevision - b.createRevision);
     this.#log.info('found peer from discovery service', fields);
@@ -272,7 +281,10 @@ class Registry {
       for (const { kv } of events) if (kv !== undefined) this.#add(members, kv);
       if (members.length >= size) break;
     }
-    this.#log.info('found all needed peers from discovery service', { clusterSize: size, 'found-peers': members.length });
+    this.#log.info('found all needed peers from discovery service', {
+      clusterSize: size,
+      'found-peers': members.length,
+    });
   }
 
   /**

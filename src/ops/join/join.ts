@@ -57,7 +57,10 @@ export async function joinCluster({ config, log, env }: JoinOptions): Promise<Se
   const client = new Client(await joinClientOptions(config, env));
   const clock = new RealClock();
   try {
-    log.info('joining a running cluster', { endpoints: config.join.endpoints, 'advertise-peer-urls': config.initialAdvertisePeerUrls });
+    log.info('joining a running cluster', {
+      endpoints: config.join.endpoints,
+      'advertise-peer-urls': config.initialAdvertisePeerUrls,
+    });
     return await new ClusterJoiner(config, log, client, createRemoteClusterClient(config, clock, silentLog, tls)).run();
   } finally {
     client.close();
@@ -72,13 +75,23 @@ export async function fetchCurrentMembership({ config, env }: JoinOptions): Prom
   let client: Client | undefined;
   try {
     client = new Client(await joinClientOptions(config, env));
-    const { members, header: found } = await client.call(Cluster.memberList, { linearizable: false }, { timeoutMs: memberListTimeoutMs });
+    const { members, header: found } = await client.call(
+      Cluster.memberList,
+      { linearizable: false },
+      { timeoutMs: memberListTimeoutMs },
+    );
     // A gRPC proxy names no members, so it is as good as no answer.
     if (isGrpcProxyMemberList(members)) return config;
-    return Object.freeze({ ...config, initialCluster: buildInitialCluster(config, members), join: { ...config.join, found } });
+    return Object.freeze({
+      ...config,
+      initialCluster: buildInitialCluster(config, members),
+      join: { ...config.join, found },
+    });
   } catch (error) {
     const isAway = !(error instanceof RpcError) || noResponseCodes.includes(error.code);
-    return isAway ? config : Object.freeze({ ...config, join: { ...config.join, found: { memberId: 0n, clusterId: 0n } } });
+    return isAway
+      ? config
+      : Object.freeze({ ...config, join: { ...config.join, found: { memberId: 0n, clusterId: 0n } } });
   } finally {
     client?.close();
   }
@@ -155,7 +168,11 @@ class ClusterJoiner {
       if (own === undefined) {
         const obstacle = await this.#mayAdd(members, header?.clusterId ?? 0n, view);
         if (obstacle !== undefined) return obstacle;
-        const { member } = await this.#client.call(Cluster.memberAdd, { peerURLs: [...urls], isLearner: true }, { timeoutMs: callMs });
+        const { member } = await this.#client.call(
+          Cluster.memberAdd,
+          { peerURLs: [...urls], isLearner: true },
+          { timeoutMs: callMs },
+        );
         this.#log.info('the cluster has this member as a learner', { 'member-id': formatIdAsHex(member?.ID ?? 0n) });
         // The next check will find this member in the list.
         return { key: 'added', what: 'its members do not know of this one yet' };
@@ -164,7 +181,10 @@ class ClusterJoiner {
       // A starting member asks one of the others for the cluster's members, so that one must
       // already know of the new member.
       if (view === undefined || !view.members.some((m) => m.id === own.ID) || view.members.length !== members.length)
-        return { key: 'unknown', what: 'the other members do not know of this one yet, or do not answer at their peer URLs' };
+        return {
+          key: 'unknown',
+          what: 'the other members do not know of this one yet, or do not answer at their peer URLs',
+        };
       return Object.freeze({ ...this.#config, initialCluster: buildInitialCluster(this.#config, members) });
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
@@ -182,10 +202,13 @@ class ClusterJoiner {
       return await this.#client.call(Cluster.memberList, { linearizable: true }, { timeoutMs: callMs });
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      const known = await this.#client.call(Cluster.memberList, { linearizable: false }, { timeoutMs: callMs }).catch(() => undefined);
+      const known = await this.#client
+        .call(Cluster.memberList, { linearizable: false }, { timeoutMs: callMs })
+        .catch(() => undefined);
       const voters = known?.members.filter((m) => !m.isLearner) ?? [];
       const isAwaited = voters.some(
-        (m) => m.name === '' && m.clientURLs.length === 0 && sameUrls(m.peerURLs, this.#config.initialAdvertisePeerUrls),
+        (m) =>
+          m.name === '' && m.clientURLs.length === 0 && sameUrls(m.peerURLs, this.#config.initialAdvertisePeerUrls),
       );
       if (known === undefined || voters.length !== 2 || !isAwaited) throw error;
       return known;
@@ -259,8 +282,13 @@ class ClusterJoiner {
     if (cluster === 'not_decided') return { key: 'version', what: 'its members have not agreed on a version yet' };
     const tooOld = checkJoinableClusterVersion(cluster);
     if (tooOld !== undefined) throw new JoinError(tooOld);
-    if (compareMinorVersions(cluster, etcdServerVersion) > 0 && !(await this.#remote.downgradeEnabled(peerUrls, peerMs)))
-      throw new JoinError(`the cluster is at version ${cluster}, and this program at ${etcdServerVersion}: it takes one that is as new`);
+    if (
+      compareMinorVersions(cluster, etcdServerVersion) > 0 &&
+      !(await this.#remote.downgradeEnabled(peerUrls, peerMs))
+    )
+      throw new JoinError(
+        `the cluster is at version ${cluster}, and this program at ${etcdServerVersion}: it takes one that is as new`,
+      );
     return undefined;
   }
 
@@ -270,7 +298,11 @@ class ClusterJoiner {
     const what = error.message.replace(/^etcdserver: /, '');
     switch (reason) {
       case 'tooManyLearners':
-        return { key: reason, what: 'another learner is catching up, and there may be only so many (--max-learners)', forMs: learnerMs };
+        return {
+          key: reason,
+          what: 'another learner is catching up, and there may be only so many (--max-learners)',
+          forMs: learnerMs,
+        };
       case 'unhealthy':
       case 'memberNotEnoughStarted':
       case 'memberNotEnoughStartedUnknown':
@@ -299,7 +331,10 @@ class ClusterJoiner {
       reason === 'notSupportedForLearner' ||
       reason === 'notLeader'
     )
-      return { key: 'away', what: `no answer from a cluster with a leader at ${this.#config.join.endpoints.join(', ')} (${what})` };
+      return {
+        key: 'away',
+        what: `no answer from a cluster with a leader at ${this.#config.join.endpoints.join(', ')} (${what})`,
+      };
     throw new JoinError(what);
   }
 
@@ -317,7 +352,8 @@ class ClusterJoiner {
 
 const sameUrls = (a: readonly string[], b: readonly string[]): boolean => [...a].sort().join() === [...b].sort().join();
 
-const isOwnMachine = (url: string): boolean => /^(unixs?:|https?:\/\/(localhost|127\.[\d.]+|\[::1\]|0\.0\.0\.0|\[::\])(:|$))/.test(url);
+const isOwnMachine = (url: string): boolean =>
+  /^(unixs?:|https?:\/\/(localhost|127\.[\d.]+|\[::1\]|0\.0\.0\.0|\[::\])(:|$))/.test(url);
 
 /**
  * Peer URLs by name. Two other members may have the same name. Their names only have to differ
@@ -375,7 +411,11 @@ export interface SelfPromotionOptions {
  * no login, since members ask each other directly. First, all voters that run have to be connected with
  * it, in both directions.
  */
-export function requestPromotionToVoter({ member }: Pick<RunningServer, 'member'>, log: Log, options: SelfPromotionOptions = {}): void {
+export function requestPromotionToVoter(
+  { member }: Pick<RunningServer, 'member'>,
+  log: Log,
+  options: SelfPromotionOptions = {},
+): void {
   const { waitMs = secondVoterUptimeMs, present = () => Promise.resolve(undefined), advertised } = options;
   if (!member.isLearner) return;
   const began = performance.now();
@@ -405,7 +445,10 @@ export function requestPromotionToVoter({ member }: Pick<RunningServer, 'member'
     member.promoteMember(member.memberId, (error) => {
       if (error === undefined || !member.isLearner) {
         log.info('this member has caught up and has its vote');
-        if (isSecond) log.warn('from now on the cluster needs both of its members to write: let a third one join, so that one may fail');
+        if (isSecond)
+          log.warn(
+            'from now on the cluster needs both of its members to write: let a third one join, so that one may fail',
+          );
         return;
       }
       if (permanentErrors.some((e) => e.message === error.message)) return;
@@ -422,7 +465,10 @@ export function requestPromotionToVoter({ member }: Pick<RunningServer, 'member'
 }
 
 /** Says how to change the peer URLs, if the settings have others by now than the cluster. */
-function peerUrlUpdateHint({ cluster, memberId }: RunningServer['member'], advertised: readonly string[] | undefined): string {
+function peerUrlUpdateHint(
+  { cluster, memberId }: RunningServer['member'],
+  advertised: readonly string[] | undefined,
+): string {
   const known = cluster.member(memberId)?.peerUrls;
   if (advertised === undefined || known === undefined || sameUrls(known, advertised)) return '';
   return `. The cluster keeps the peer URLs of the first start; to change them: tsetcd member update ${formatIdAsHex(memberId)} --peer-urls=${advertised.join(',')}`;
@@ -431,5 +477,7 @@ function peerUrlUpdateHint({ cluster, memberId }: RunningServer['member'], adver
 /** Whether there is only one voter, and no third member running that will get a vote, too. */
 function wouldBeSecondVoter(member: RunningServer['member']): boolean {
   const others = member.cluster.members().filter((m) => m.id !== member.memberId);
-  return others.filter((m) => !m.isLearner).length === 1 && !others.some((m) => m.isLearner && member.isConnectedWith(m.id));
+  return (
+    others.filter((m) => !m.isLearner).length === 1 && !others.some((m) => m.isLearner && member.isConnectedWith(m.id))
+  );
 }

@@ -16,7 +16,10 @@ const probeMs = 3000;
 export type MemberParticipation = Pick<MemberPresence, 'id' | 'takesPart'>;
 
 /** Asks the cluster which of its members take part; undefined without an answer. */
-export async function fetchMemberParticipation({ config, env }: Pick<JoinOptions, 'config' | 'env'>): Promise<readonly MemberParticipation[] | undefined> {
+export async function fetchMemberParticipation({
+  config,
+  env,
+}: Pick<JoinOptions, 'config' | 'env'>): Promise<readonly MemberParticipation[] | undefined> {
   try {
     return (await checkCluster(await joinClientOptions(config, env), { timeoutMs: probeMs })).members;
   } catch {

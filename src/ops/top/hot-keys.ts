@@ -33,7 +33,9 @@ export class HeavyHitterCounter {
     const sorted = [...this.counts.values()].sort((a, b) => a - b);
     const middle = sorted[sorted.length >> 1] ?? 0;
     this.lost += middle;
-    this.counts = new Map([...this.counts].flatMap(([n, count]) => (count > middle ? [[n, count - middle] as const] : [])));
+    this.counts = new Map(
+      [...this.counts].flatMap(([n, count]) => (count > middle ? [[n, count - middle] as const] : [])),
+    );
   }
 }
 
@@ -77,7 +79,10 @@ export class HotKeyTracker {
       const above = name.slice(0, name.lastIndexOf('/', name.length - 2) + 1);
       largest.set(above, Math.max(largest.get(above) ?? 0, count));
     }
-    return hottest(new Map([...sums].filter(([name, count]) => (largest.get(name) ?? 0) < count * dominantShare)), most);
+    return hottest(
+      new Map([...sums].filter(([name, count]) => (largest.get(name) ?? 0) < count * dominantShare)),
+      most,
+    );
   }
 
   #sum(what: 'keys' | 'folders'): Map<string, number> {

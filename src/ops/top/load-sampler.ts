@@ -102,7 +102,8 @@ export class ClusterLoadSampler {
         this.#members.length === 0
           ? await fetchMemberList(this.#probeOptions.client, timeoutMs)
           : await this.#cluster.call(Cluster.memberList, { linearizable: false }, { timeoutMs });
-      if (!isGrpcProxyMemberList(members)) this.#members = members.slice(0, membersMax).sort((a, b) => (a.name < b.name ? -1 : 1));
+      if (!isGrpcProxyMemberList(members))
+        this.#members = members.slice(0, membersMax).sort((a, b) => (a.name < b.name ? -1 : 1));
     } catch (error) {
       if (!(error instanceof RpcError) || this.#members.length === 0) throw error;
     }
@@ -175,11 +176,22 @@ export class ClusterLoadSampler {
       const status = await this.#status(endpoint);
       const { code, body } = await http;
       const metrics = code === 200 ? new ScrapedMetrics(body ?? '') : undefined;
-      return { member, atMs, status, metrics, sighting: { endpoint, address: canonicalEndpointAddress(target), status, metrics } };
+      return {
+        member,
+        atMs,
+        status,
+        metrics,
+        sighting: { endpoint, address: canonicalEndpointAddress(target), status, metrics },
+      };
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
       const { trouble = { kind: 'failing', text: formatRpcError(error) } } = await http;
-      return { member, atMs, away: trouble.text, sighting: { endpoint, address: canonicalEndpointAddress(target), trouble } };
+      return {
+        member,
+        atMs,
+        away: trouble.text,
+        sighting: { endpoint, address: canonicalEndpointAddress(target), trouble },
+      };
     }
   }
 
@@ -200,17 +212,26 @@ const isReadingFromMember = ({ ID }: Member, { status, metrics }: MemberReading)
 
 const requestTimes = 'etcd_server_request_duration_seconds';
 
-function computeMemberLoad({ member, atMs, status, metrics, away }: MemberReading, before: MemberReading | undefined, newest: number): MemberLoad {
+function computeMemberLoad(
+  { member, atMs, status, metrics, away }: MemberReading,
+  before: MemberReading | undefined,
+  newest: number,
+): MemberLoad {
   const about = { id: member.ID.toString(16), name: member.name };
   if (status === undefined) return { ...about, role: 'away', away };
   const leads = status.leader === member.ID;
-  const state = { ...about, role: leads ? 'leader' : status.isLearner ? 'learner' : 'follower', dbBytes: status.dbSize } as const;
+  const state = {
+    ...about,
+    role: leads ? 'leader' : status.isLearner ? 'learner' : 'follower',
+    dbBytes: status.dbSize,
+  } as const;
   const lag = Math.max(0, newest - status.raftAppliedIndex);
   const watchers = metrics?.sum('etcd_debugging_mvcc_watcher_total');
   const earlier = before?.metrics;
   // After a restart, the member's counters begin at zero.
   const isSame = metrics?.sum('process_start_time_seconds') === earlier?.sum('process_start_time_seconds');
-  if (metrics === undefined || earlier === undefined || before === undefined || !isSame) return { ...state, lag, watchers };
+  if (metrics === undefined || earlier === undefined || before === undefined || !isSame)
+    return { ...state, lag, watchers };
   const seconds = Math.max(0.001, (atMs - before.atMs) / 1000);
   const rate = (name: string, labels = ''): number =>
     Math.max(0, (metrics.sum(name, labels) ?? 0) - (earlier.sum(name, labels) ?? 0)) / seconds;

@@ -2,10 +2,19 @@
  * Applies a configuration change to a configuration. The result is the new configuration, or the
  * reason for refusing the change.
  */
-import { ConfChangeTransition, ConfChangeType, noMemberId, type ConfChangeSingle, type ConfChangeV2, type MemberId } from '../types.ts';
+import {
+  ConfChangeTransition,
+  ConfChangeType,
+  noMemberId,
+  type ConfChangeSingle,
+  type ConfChangeV2,
+  type MemberId,
+} from '../types.ts';
 import { validateMembershipConfig, isJointConfig, type MembershipConfig } from './config.ts';
 
-export type ConfChangeResult = { readonly config: MembershipConfig; readonly refused: undefined } | { readonly config: undefined; readonly refused: string };
+export type ConfChangeResult =
+  | { readonly config: MembershipConfig; readonly refused: undefined }
+  | { readonly config: undefined; readonly refused: string };
 
 /** Whether a change is empty, which requests to leave the joint configuration. */
 export function isLeaveJointChange(change: ConfChangeV2): boolean {
@@ -23,13 +32,20 @@ export function isEnterJointChange(change: ConfChangeV2): boolean {
 export function applyChangeToConfig(config: MembershipConfig, change: ConfChangeV2): ConfChangeResult {
   if (isLeaveJointChange(change)) return leaveJoint(config);
   if (isEnterJointChange(change)) {
-    return enterJoint(config, change.transition !== ConfChangeTransition.ConfChangeTransitionJointExplicit, change.changes);
+    return enterJoint(
+      config,
+      change.transition !== ConfChangeTransition.ConfChangeTransitionJointExplicit,
+      change.changes,
+    );
   }
   return applySimpleConfChange(config, change.changes);
 }
 
 /** Applies a change of at most one voter, without a joint configuration. */
-export function applySimpleConfChange(config: MembershipConfig, changes: readonly ConfChangeSingle[]): ConfChangeResult {
+export function applySimpleConfChange(
+  config: MembershipConfig,
+  changes: readonly ConfChangeSingle[],
+): ConfChangeResult {
   if (changes.every((c) => c.nodeId === noMemberId)) return { config, refused: undefined };
   if (isJointConfig(config)) return refusedResult('a simple change needs the joint configuration to be left first');
   const next = toDraft(config);
@@ -46,7 +62,11 @@ export function applySimpleConfChange(config: MembershipConfig, changes: readonl
  * Enters a joint configuration: the current voters become the outgoing half, and the changes apply
  * to the incoming half.
  */
-export function enterJoint(config: MembershipConfig, autoLeave: boolean, changes: readonly ConfChangeSingle[]): ConfChangeResult {
+export function enterJoint(
+  config: MembershipConfig,
+  autoLeave: boolean,
+  changes: readonly ConfChangeSingle[],
+): ConfChangeResult {
   if (isJointConfig(config)) return refusedResult('already in a joint configuration');
   if (config.voters.size === 0) return refusedResult('a configuration without voters cannot become joint');
   const next = toDraft(config);

@@ -47,7 +47,8 @@ export function configToConfState(config: MembershipConfig): ConfState {
 /** What is wrong with a configuration; undefined if it is valid. */
 export function validateMembershipConfig(config: MembershipConfig): string | undefined {
   for (const id of config.learners) {
-    if (config.voters.has(id) || config.votersOutgoing.has(id)) return `${id.toString(16)} is learner and voter at once`;
+    if (config.voters.has(id) || config.votersOutgoing.has(id))
+      return `${id.toString(16)} is learner and voter at once`;
   }
   for (const id of config.learnersNext) {
     if (!config.votersOutgoing.has(id)) return `${id.toString(16)} is a learner to be, but no outgoing voter`;

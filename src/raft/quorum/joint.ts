@@ -11,7 +11,10 @@ export function jointCommittedIndex(incoming: readonly number[], outgoing: reado
 }
 
 /** The election is lost if either half is lost, and won if both are won. */
-export function jointVoteResult(incoming: readonly (boolean | undefined)[], outgoing: readonly (boolean | undefined)[]): VoteResult {
+export function jointVoteResult(
+  incoming: readonly (boolean | undefined)[],
+  outgoing: readonly (boolean | undefined)[],
+): VoteResult {
   const a = majorityVoteResult(incoming);
   if (outgoing.length === 0) return a;
   const b = majorityVoteResult(outgoing);

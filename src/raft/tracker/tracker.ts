@@ -3,7 +3,13 @@
  * active members.
  */
 import { mustExist } from '../../base/invariant.ts';
-import { configToConfState, emptyMembershipConfig, isJointConfig, configMemberIds, type MembershipConfig } from '../confchange/config.ts';
+import {
+  configToConfState,
+  emptyMembershipConfig,
+  isJointConfig,
+  configMemberIds,
+  type MembershipConfig,
+} from '../confchange/config.ts';
 import { jointCommittedIndex, jointVoteResult } from '../quorum/joint.ts';
 import type { VoteResult } from '../quorum/majority.ts';
 import type { ConfState, MemberId } from '../types.ts';

@@ -188,7 +188,9 @@ export class Applier implements TxnCheckContext {
   readTxn(request: TxnRequest): ApplyResult {
     try {
       const outcome = executeReadTxn(this.#kv, request, this);
-      return outcome.error === undefined ? successResult(this.#kv.currentRev, [outcome.body]) : errorResult(outcome.error);
+      return outcome.error === undefined
+        ? successResult(this.#kv.currentRev, [outcome.body])
+        : errorResult(outcome.error);
     } catch (error) {
       // The revisions were checked before. If one was compacted nevertheless, the request fails,
       // not the member.
@@ -214,7 +216,8 @@ export class Applier implements TxnCheckContext {
   }
 
   #alarmRefusal(request: InternalRaftRequest): Status | undefined {
-    if (this.#alarms.isRaised(AlarmType.CORRUPT) && isRefusedWhenCorrupt(request) && !this.#servesCorruptRows()) return errors.corrupt;
+    if (this.#alarms.isRaised(AlarmType.CORRUPT) && isRefusedWhenCorrupt(request) && !this.#servesCorruptRows())
+      return errors.corrupt;
     if (this.#alarms.isRaised(AlarmType.NOSPACE)) {
       if (request.put !== undefined || request.leaseGrant !== undefined) return errors.noSpace;
       // Count the whole request, whichever branch is taken.

@@ -41,7 +41,8 @@ export class BackendQuota {
 
   /** @param quotaBackendBytes as configured: 0 = default, negative = no limit */
   constructor(quotaBackendBytes: number, backend: { readonly sizeBytes: number }) {
-    this.limitBytes = quotaBackendBytes < 0 ? Infinity : quotaBackendBytes === 0 ? defaultQuotaBytes : quotaBackendBytes;
+    this.limitBytes =
+      quotaBackendBytes < 0 ? Infinity : quotaBackendBytes === 0 ? defaultQuotaBytes : quotaBackendBytes;
     this.#backend = backend;
   }
 

@@ -50,7 +50,11 @@ export interface AuthStore {
    * changed, and the token belongs to an old revision.
    * @param from  the caller's address, for the log of failures
    */
-  prepare(request: RaftRequest, done: (error: Status | undefined, request: RaftRequest | undefined) => void, from?: string): void;
+  prepare(
+    request: RaftRequest,
+    done: (error: Status | undefined, request: RaftRequest | undefined) => void,
+    from?: string,
+  ): void;
   restore(): void;
   close(): void;
 }

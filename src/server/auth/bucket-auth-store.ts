@@ -55,7 +55,10 @@ export const bcryptCostDefault = 10;
 /** Shorter passwords are accepted, with a warning. */
 const shortPasswordLength = 8;
 
-const passwordTooLong: Status = Object.freeze({ code: Code.Unknown, message: 'bcrypt: password length exceeds 72 bytes' });
+const passwordTooLong: Status = Object.freeze({
+  code: Code.Unknown,
+  message: 'bcrypt: password length exceeds 72 bytes',
+});
 
 export interface BucketAuthStoreOptions {
   readonly backend: Pick<Backend, 'get' | 'put' | 'delete' | 'entries' | 'leaseKeys' | 'consistentIndex'>;
@@ -200,7 +203,9 @@ export class BucketAuthStore implements AuthStore {
     }
     if (r.authUserGet !== undefined) {
       const user = this.#users.get(r.authUserGet.name);
-      return user === undefined ? errorResult(errors.userNotFound) : successResult(AuthUserGetResponse.encode({ roles: user.roles }));
+      return user === undefined
+        ? errorResult(errors.userNotFound)
+        : successResult(AuthUserGetResponse.encode({ roles: user.roles }));
     }
     if (r.authRoleGet !== undefined) {
       const role = this.#roles.get(r.authRoleGet.role);
@@ -209,18 +214,28 @@ export class BucketAuthStore implements AuthStore {
       const perm = r.authRoleGet.role === rootRoleName ? [rootPermission] : role.keyPermission;
       return successResult(AuthRoleGetResponse.encode({ perm }));
     }
-    if (r.authUserList !== undefined) return successResult(AuthUserListResponse.encode({ users: namesOf(this.#users) }));
-    if (r.authRoleList !== undefined) return successResult(AuthRoleListResponse.encode({ roles: namesOf(this.#roles) }));
+    if (r.authUserList !== undefined)
+      return successResult(AuthUserListResponse.encode({ users: namesOf(this.#users) }));
+    if (r.authRoleList !== undefined)
+      return successResult(AuthRoleListResponse.encode({ roles: namesOf(this.#roles) }));
     const error = this.#change(r);
     return error === undefined ? successResult(emptyBytes) : errorResult(error);
   }
 
-  prepare(request: RaftRequest, done: (error: Status | undefined, request: RaftRequest | undefined) => void, from = ''): void {
+  prepare(
+    request: RaftRequest,
+    done: (error: Status | undefined, request: RaftRequest | undefined) => void,
+    from = '',
+  ): void {
     const { authUserAdd, authUserChangePassword, authenticate } = request;
     if (authenticate !== undefined) {
       this.#checkPassword({ name: authenticate.name ?? '', from }, authenticate.password ?? '', (error) => {
         if (error !== undefined) done(error, undefined);
-        else done(undefined, { ...request, authenticate: { name: authenticate.name, simpleToken: this.#tokens.prefix() } });
+        else
+          done(undefined, {
+            ...request,
+            authenticate: { name: authenticate.name, simpleToken: this.#tokens.prefix() },
+          });
       });
     } else if (authUserAdd !== undefined && authUserAdd.options?.noPassword !== true) {
       this.#hash(authUserAdd.name ?? '', authUserAdd.password ?? '', (error, hashedPassword) => {
@@ -419,7 +434,9 @@ export class BucketAuthStore implements AuthStore {
     this.#log.info('granted/updated a permission to a user', {
       'user-name': r.name,
       'permission-name':
-        Object.keys(Permission_Type).find((n) => Permission_Type[n as keyof typeof Permission_Type] === perm.permType) ?? '',
+        Object.keys(Permission_Type).find(
+          (n) => Permission_Type[n as keyof typeof Permission_Type] === perm.permType,
+        ) ?? '',
       'key-size': perm.key.length,
       'range-end-size': perm.rangeEnd.length,
     });
@@ -447,14 +464,20 @@ export class BucketAuthStore implements AuthStore {
     const user = this.#users.get(r.name);
     if (user === undefined || user.options?.noPassword === true) return errorResult(errors.authFailed);
     const index = this.#backend.consistentIndex;
-    const { error, token } = this.#tokens.assign({ username: r.name, revision: this.#revision, index, prefix: r.simpleToken });
+    const { error, token } = this.#tokens.assign({
+      username: r.name,
+      revision: this.#revision,
+      index,
+      prefix: r.simpleToken,
+    });
     return error === undefined ? new TokenResult(token) : errorResult(error);
   }
 
   // Passwords.
 
   #hash(name: string, password: string, done: (error: Status | undefined, hash: string) => void): void {
-    if (password.length < shortPasswordLength) this.#log.warn('the password is shorter than 8 characters', { 'user-name': name });
+    if (password.length < shortPasswordLength)
+      this.#log.warn('the password is shorter than 8 characters', { 'user-name': name });
     this.#hasher.hash(password, this.#cost, (failure, hash) => {
       if (failure !== undefined) done(hasherStatus(failure), '');
       else done(undefined, Buffer.from(hash, 'latin1').toString('base64'));
@@ -614,7 +637,10 @@ function hasherStatus(failure: PasswordHasherFailure): Status {
   return failure === 'busy' ? errors.requestTooManyRequests : failure === 'too-long' ? passwordTooLong : errors.stopped;
 }
 
-function isSameRange(a: { key: Uint8Array; rangeEnd: Uint8Array }, b: { key: Uint8Array; rangeEnd: Uint8Array }): boolean {
+function isSameRange(
+  a: { key: Uint8Array; rangeEnd: Uint8Array },
+  b: { key: Uint8Array; rangeEnd: Uint8Array },
+): boolean {
   return equalBytes(a.key, b.key) && equalBytes(a.rangeEnd, b.rangeEnd);
 }
 

@@ -16,7 +16,8 @@ export interface TokenProviderDeps {
 
 /** @throws AuthTokenOptionsError */
 export function createTokenProvider(options: AuthTokenOptions, parts: TokenProviderDeps): TokenProvider {
-  if (options.kind === 'simple') return new SimpleTokenProvider({ clock: parts.clock, random: parts.random, ttlMs: parts.simpleTtlMs });
+  if (options.kind === 'simple')
+    return new SimpleTokenProvider({ clock: parts.clock, random: parts.random, ttlMs: parts.simpleTtlMs });
   if (options.kind === '') return new NoopTokenProvider();
   const read = (path: string): Uint8Array | undefined => (path === '' ? undefined : parts.readFile(path));
   return new JwtTokenProvider({

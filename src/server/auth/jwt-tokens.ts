@@ -38,7 +38,10 @@ export interface JwtProviderOptions {
 /** Longer tokens are refused without parsing. */
 const tokenLengthMax = 8192;
 
-const verifyOnly: Status = Object.freeze({ code: Code.Unknown, message: 'auth: token signing attempted with verify-only key' });
+const verifyOnly: Status = Object.freeze({
+  code: Code.Unknown,
+  message: 'auth: token signing attempted with verify-only key',
+});
 
 /** The curve of each ES method. */
 const curves: Readonly<Record<string, string>> = { ES256: 'prime256v1', ES384: 'secp384r1', ES512: 'secp521r1' };
@@ -66,7 +69,8 @@ export class JwtTokenProvider extends StatelessTokenProvider {
     this.#ttlMs = options.ttlMs;
     this.#header = base64url(JSON.stringify({ alg: this.#method, typ: 'JWT' }));
     if (this.#method.startsWith('HS')) {
-      if (options.privateKey === undefined || options.privateKey.length === 0) throw new AuthTokenOptionsError('auth: missing key data');
+      if (options.privateKey === undefined || options.privateKey.length === 0)
+        throw new AuthTokenOptionsError('auth: missing key data');
       this.#secret = createSecretKey(options.privateKey);
       return;
     }
@@ -76,13 +80,17 @@ export class JwtTokenProvider extends StatelessTokenProvider {
     const own = this.#privateKey === undefined ? undefined : createPublicKey(this.#privateKey);
     if (options.publicKey !== undefined && options.publicKey.length !== 0) {
       this.#publicKey = readKey(() => createPublicKey(Buffer.from(options.publicKey ?? [])));
-      if (own !== undefined && !own.equals(this.#publicKey)) throw new AuthTokenOptionsError("auth: public and private keys don't match");
+      if (own !== undefined && !own.equals(this.#publicKey))
+        throw new AuthTokenOptionsError("auth: public and private keys don't match");
     } else this.#publicKey = own;
     if (this.#publicKey === undefined) throw new AuthTokenOptionsError('auth: missing key data');
     checkKeyType(this.#publicKey, this.#method);
   }
 
-  assign(of: { readonly username: string; readonly revision: number }): { error: Status | undefined; token: () => string } {
+  assign(of: { readonly username: string; readonly revision: number }): {
+    error: Status | undefined;
+    token: () => string;
+  } {
     if (this.#secret === undefined && this.#privateKey === undefined) return { error: verifyOnly, token: () => '' };
     return { error: undefined, token: () => this.#sign(of.username, of.revision) };
   }
@@ -126,7 +134,11 @@ export class JwtTokenProvider extends StatelessTokenProvider {
         .digest();
     const key = this.#privateKey as KeyObject;
     if (this.#method.startsWith('PS')) {
-      return sign(this.#digest, bytes, { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST });
+      return sign(this.#digest, bytes, {
+        key,
+        padding: constants.RSA_PKCS1_PSS_PADDING,
+        saltLength: constants.RSA_PSS_SALTLEN_DIGEST,
+      });
     }
     return sign(this.#digest, bytes, this.#method.startsWith('ES') ? { key, dsaEncoding: 'ieee-p1363' } : key);
   }
@@ -143,7 +155,12 @@ export class JwtTokenProvider extends StatelessTokenProvider {
         const saltLength = constants.RSA_PSS_SALTLEN_AUTO;
         return verify(this.#digest, bytes, { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength }, signature);
       }
-      return verify(this.#digest, bytes, this.#method.startsWith('ES') ? { key, dsaEncoding: 'ieee-p1363' } : key, signature);
+      return verify(
+        this.#digest,
+        bytes,
+        this.#method.startsWith('ES') ? { key, dsaEncoding: 'ieee-p1363' } : key,
+        signature,
+      );
     } catch {
       // The signature is malformed, and the library throws.
       return false;
@@ -185,7 +202,9 @@ function parseJwtPart(part: string): Record<string, unknown> | undefined {
   if (bytes === undefined) return undefined;
   try {
     const parsed: unknown = JSON.parse(bytes.toString('utf8'));
-    return typeof parsed === 'object' && parsed !== null && !Array.isArray(parsed) ? (parsed as Record<string, unknown>) : undefined;
+    return typeof parsed === 'object' && parsed !== null && !Array.isArray(parsed)
+      ? (parsed as Record<string, unknown>)
+      : undefined;
   } catch {
     return undefined;
   }

@@ -22,7 +22,14 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Random } from '../../base/random.ts';
 import { RecentPasswordHints } from './password-hints.ts';
-import { loginConnectionKey, loginCallerHost, type LoginFailureKeys, loginFailureKeys, type LoginCaller, LoginFailureTracker } from './login-failures.ts';
+import {
+  loginConnectionKey,
+  loginCallerHost,
+  type LoginFailureKeys,
+  loginFailureKeys,
+  type LoginCaller,
+  LoginFailureTracker,
+} from './login-failures.ts';
 
 /** The longest time for which pauses delay an attempt, ms. */
 export const loginDelayMsMax = 1000;
@@ -98,7 +105,8 @@ export class LoginBackoff {
   /** Calls `attempt.go` now or later; returns false when the queue is full. */
   enter(attempt: LoginAttempt): boolean {
     const known = this.#known.has(attempt);
-    if (this.#waiting >= queuedLoginsMax) for (const guess of this.#guesses.values()) this.#drop(guess, (w) => w.gone());
+    if (this.#waiting >= queuedLoginsMax)
+      for (const guess of this.#guesses.values()) this.#drop(guess, (w) => w.gone());
     if (this.#waiting >= queuedLoginsMax) {
       this.refused++;
       if (!this.#evictFor(attempt, known)) return false;
@@ -143,7 +151,14 @@ export class LoginBackoff {
 
   #join(attempt: LoginAttempt): LoginSource {
     const name = loginSourceKey(attempt);
-    const sender = this.#senders.get(name) ?? { name, host: loginCallerHost(attempt), keys: loginFailureKeys(attempt), waiting: 0, rank: 0, nextMs: 0 };
+    const sender = this.#senders.get(name) ?? {
+      name,
+      host: loginCallerHost(attempt),
+      keys: loginFailureKeys(attempt),
+      waiting: 0,
+      rank: 0,
+      nextMs: 0,
+    };
     this.#senders.set(name, sender);
     sender.waiting++;
     this.#waiting++;
@@ -227,7 +242,8 @@ export class LoginBackoff {
       }
       if (rank === Infinity) continue;
       longest ??= guess;
-      const isLikelier = rank < likeliestRank || (rank === likeliestRank && guess.callers.length > (likeliest?.callers.length ?? 0));
+      const isLikelier =
+        rank < likeliestRank || (rank === likeliestRank && guess.callers.length > (likeliest?.callers.length ?? 0));
       if (isLikelier) [likeliest, likeliestRank] = [guess, rank];
     }
     const guess = this.#longestNext ? longest : likeliest;
@@ -248,7 +264,10 @@ export class LoginBackoff {
 
 /** The first of the elements with the highest count. */
 function maxByCount<T>(list: readonly T[], countOf: (of: T) => number): T | undefined {
-  return list.reduce<T | undefined>((most, one) => (most === undefined || countOf(one) > countOf(most) ? one : most), undefined);
+  return list.reduce<T | undefined>(
+    (most, one) => (most === undefined || countOf(one) > countOf(most) ? one : most),
+    undefined,
+  );
 }
 
 function passwordGroupKey({ user, password }: LoginCredentials): string {

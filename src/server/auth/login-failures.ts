@@ -83,7 +83,8 @@ export class LoginFailureTracker {
   pause(keys: LoginFailureKeys, now: number): void {
     for (const [key, free] of keys) {
       const f = this.#recent(key, now);
-      if (f !== undefined && f.count >= free) f.nextMs = now + Math.min(loginBackoffMsMax, firstBackoffMs * 2 ** Math.min(10, f.count - free));
+      if (f !== undefined && f.count >= free)
+        f.nextMs = now + Math.min(loginBackoffMsMax, firstBackoffMs * 2 ** Math.min(10, f.count - free));
     }
   }
 

@@ -6,7 +6,11 @@ export interface PasswordHasher {
   /** A bcrypt hash, `$2a$cost$…`. */
   hash(password: string, cost: number, done: (failure: PasswordHasherFailure | undefined, hash: string) => void): void;
   /** Also returns false when `hash` is malformed. */
-  compare(password: string, hash: string, done: (failure: PasswordHasherFailure | undefined, matches: boolean) => void): void;
+  compare(
+    password: string,
+    hash: string,
+    done: (failure: PasswordHasherFailure | undefined, matches: boolean) => void,
+  ): void;
   close(): void;
   /** Number of answered jobs, and of jobs refused because too many waited, since the start. */
   readonly stats?: { readonly served: number; readonly refused: number };

@@ -87,7 +87,11 @@ function updateMaxEnd(node: Node): void {
 }
 
 /** Visits the nodes that overlap the range, sorted by start; returns false once there was a gap. */
-function visit(node: Node | undefined, range: { readonly start: string; readonly end: string }, met: CoveredSpan): boolean {
+function visit(
+  node: Node | undefined,
+  range: { readonly start: string; readonly end: string },
+  met: CoveredSpan,
+): boolean {
   if (node === undefined) return true;
   if (range.start < node.start && range.end <= node.start) return visit(node.left, range, met);
   if (range.start >= node.end) {

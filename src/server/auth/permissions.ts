@@ -70,5 +70,8 @@ export function isValidPermissionRange(p: Permission): boolean {
 function interval(key: Uint8Array, rangeEnd: Uint8Array): { start: string; end: string } {
   const range = toStoreKeyRange(key, rangeEnd);
   const start = bytesToLatin1(range.key);
-  return { start, end: range.end === undefined ? start + '\0' : range.end.length === 0 ? endOfKeys : bytesToLatin1(range.end) };
+  return {
+    start,
+    end: range.end === undefined ? start + '\0' : range.end.length === 0 ? endOfKeys : bytesToLatin1(range.end),
+  };
 }

@@ -4,7 +4,13 @@
  * both kinds apply the same log.
  */
 import type { MessageInit } from '../../api/proto-io.ts';
-import type { DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } from '../../api/gen/etcdserverpb.ts';
+import type {
+  DeleteRangeRequest,
+  PutRequest,
+  RangeRequest,
+  RequestOp,
+  TxnRequest,
+} from '../../api/gen/etcdserverpb.ts';
 import type { Status } from '../../api/status.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import type { AuthInfo, RaftRequest } from '../../api/proposal.ts';
@@ -18,7 +24,11 @@ export interface PermissionChecker {
 }
 
 /** Why this request may not be applied while auth is on; undefined when it may. */
-export function checkRequestPermissions(judge: PermissionChecker, info: AuthInfo | undefined, r: RaftRequest): Status | undefined {
+export function checkRequestPermissions(
+  judge: PermissionChecker,
+  info: AuthInfo | undefined,
+  r: RaftRequest,
+): Status | undefined {
   if (r.put !== undefined) return checkPut(judge, info, r.put);
   if (r.txn !== undefined) return checkTxn(judge, info, r.txn);
   if (r.range !== undefined) return checkRange(judge, info, r.range);
@@ -54,7 +64,11 @@ function needsAdmin(r: RaftRequest): boolean {
   );
 }
 
-function checkRange(judge: PermissionChecker, info: AuthInfo | undefined, r: MessageInit<RangeRequest>): Status | undefined {
+function checkRange(
+  judge: PermissionChecker,
+  info: AuthInfo | undefined,
+  r: MessageInit<RangeRequest>,
+): Status | undefined {
   return judge.checkRange(info, r.key ?? emptyBytes, r.rangeEnd ?? emptyBytes, false);
 }
 
@@ -62,7 +76,11 @@ function checkRange(judge: PermissionChecker, info: AuthInfo | undefined, r: Mes
  * A user who may revoke a lease can delete its keys. So to attach a key, the user must be allowed
  * to write all keys of the lease.
  */
-function checkPut(judge: PermissionChecker, info: AuthInfo | undefined, r: MessageInit<PutRequest>): Status | undefined {
+function checkPut(
+  judge: PermissionChecker,
+  info: AuthInfo | undefined,
+  r: MessageInit<PutRequest>,
+): Status | undefined {
   const key = r.key ?? emptyBytes;
   return (
     judge.checkRange(info, key, emptyBytes, true) ??
@@ -71,14 +89,24 @@ function checkPut(judge: PermissionChecker, info: AuthInfo | undefined, r: Messa
   );
 }
 
-function checkDelete(judge: PermissionChecker, info: AuthInfo | undefined, r: MessageInit<DeleteRangeRequest>): Status | undefined {
+function checkDelete(
+  judge: PermissionChecker,
+  info: AuthInfo | undefined,
+  r: MessageInit<DeleteRangeRequest>,
+): Status | undefined {
   const key = r.key ?? emptyBytes;
   const end = r.rangeEnd ?? emptyBytes;
-  return judge.checkRange(info, key, end, true) ?? (r.prevKv === true ? judge.checkRange(info, key, end, false) : undefined);
+  return (
+    judge.checkRange(info, key, end, true) ?? (r.prevKv === true ? judge.checkRange(info, key, end, false) : undefined)
+  );
 }
 
 /** The user needs permissions for both branches, whichever is taken. */
-function checkTxn(judge: PermissionChecker, info: AuthInfo | undefined, r: MessageInit<TxnRequest>): Status | undefined {
+function checkTxn(
+  judge: PermissionChecker,
+  info: AuthInfo | undefined,
+  r: MessageInit<TxnRequest>,
+): Status | undefined {
   for (const c of r.compare ?? []) {
     const denied = judge.checkRange(info, c.key ?? emptyBytes, c.rangeEnd ?? emptyBytes, false);
     if (denied !== undefined) return denied;
@@ -86,7 +114,11 @@ function checkTxn(judge: PermissionChecker, info: AuthInfo | undefined, r: Messa
   return checkOps(judge, info, r.success ?? []) ?? checkOps(judge, info, r.failure ?? []);
 }
 
-function checkOps(judge: PermissionChecker, info: AuthInfo | undefined, ops: readonly MessageInit<RequestOp>[]): Status | undefined {
+function checkOps(
+  judge: PermissionChecker,
+  info: AuthInfo | undefined,
+  ops: readonly MessageInit<RequestOp>[],
+): Status | undefined {
   for (const op of ops) {
     let denied: Status | undefined;
     if (op.requestRange !== undefined) denied = checkRange(judge, info, op.requestRange);

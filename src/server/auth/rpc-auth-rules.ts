@@ -60,15 +60,24 @@ const user: RpcAuthRule = { need: 'user', refusal: ({ auth }, info) => auth.chec
 const admin: RpcAuthRule = { need: 'admin', refusal: ({ auth }, info) => auth.checkAdmin(info) };
 const inner: RpcAuthRule = { need: 'inner', refusal: () => undefined, anonymous: () => true };
 
-function keys<Req>(refusal: (auth: AuthStore, info: AuthInfo | undefined, request: Req) => Status | undefined): RpcAuthRule {
+function keys<Req>(
+  refusal: (auth: AuthStore, info: AuthInfo | undefined, request: Req) => Status | undefined,
+): RpcAuthRule {
   return { need: 'keys', refusal: ({ auth }, info, request) => refusal(auth, info, request) };
 }
 
-function lease<Req>(refusal: (scope: RpcAuthScope, info: AuthInfo | undefined, request: Req) => Status | undefined): RpcAuthRule {
-  return { need: 'lease', refusal: (scope, info, request) => scope.auth.checkUser(info) ?? refusal(scope, info, request) };
+function lease<Req>(
+  refusal: (scope: RpcAuthScope, info: AuthInfo | undefined, request: Req) => Status | undefined,
+): RpcAuthRule {
+  return {
+    need: 'lease',
+    refusal: (scope, info, request) => scope.auth.checkUser(info) ?? refusal(scope, info, request),
+  };
 }
 
-function own<Req>(refusal: (auth: AuthStore, info: AuthInfo | undefined, request: Req) => Status | undefined): RpcAuthRule {
+function own<Req>(
+  refusal: (auth: AuthStore, info: AuthInfo | undefined, request: Req) => Status | undefined,
+): RpcAuthRule {
   return { need: 'own', refusal: ({ auth }, info, request) => refusal(auth, info, request) };
 }
 
@@ -104,15 +113,23 @@ const rules: Readonly<Record<MethodPath | NonEtcdMethodPath, RpcAuthRule>> = {
   '/etcdserverpb.KV/Range': readRange,
   '/etcdserverpb.KV/RangeStream': readRange,
   '/etcdserverpb.KV/Put': keys<PutRequest>((auth, info, put) => auth.check(info, { put })),
-  '/etcdserverpb.KV/DeleteRange': keys<DeleteRangeRequest>((auth, info, deleteRange) => auth.check(info, { deleteRange })),
+  '/etcdserverpb.KV/DeleteRange': keys<DeleteRangeRequest>((auth, info, deleteRange) =>
+    auth.check(info, { deleteRange }),
+  ),
   '/etcdserverpb.KV/Txn': keys<TxnRequest>((auth, info, txn) => auth.check(info, { txn })),
   '/etcdserverpb.KV/Compact': admin,
   '/etcdserverpb.Watch/Watch': watch,
-  '/tsetcdpb.History/Written': keys<WrittenRequest>((auth, info, { key }) => auth.checkRange(info, key, new Uint8Array(0), false)),
+  '/tsetcdpb.History/Written': keys<WrittenRequest>((auth, info, { key }) =>
+    auth.checkRange(info, key, new Uint8Array(0), false),
+  ),
 
   '/etcdserverpb.Lease/LeaseGrant': user,
-  '/etcdserverpb.Lease/LeaseRevoke': lease<LeaseRevokeRequest>(({ auth }, info, { ID }) => auth.checkLease(info, ID, true)),
-  '/etcdserverpb.Lease/LeaseKeepAlive': lease<LeaseKeepAliveRequest>(({ auth }, info, { ID }) => auth.checkLease(info, ID, true)),
+  '/etcdserverpb.Lease/LeaseRevoke': lease<LeaseRevokeRequest>(({ auth }, info, { ID }) =>
+    auth.checkLease(info, ID, true),
+  ),
+  '/etcdserverpb.Lease/LeaseKeepAlive': lease<LeaseKeepAliveRequest>(({ auth }, info, { ID }) =>
+    auth.checkLease(info, ID, true),
+  ),
   '/etcdserverpb.Lease/LeaseTimeToLive': lease<LeaseTimeToLiveRequest>(({ auth }, info, r) =>
     r.keys ? auth.checkLease(info, r.ID, false) : undefined,
   ),
@@ -196,7 +213,12 @@ export function rpcAuthRequirement(method: MethodDef): RpcAuthRequirement | unde
  * Why this caller may not make this call; undefined when it may.
  * @param request  the decoded request; for a streaming method, the current message
  */
-export function authorizeRpc(scope: RpcAuthScope, method: MethodDef, info: AuthInfo | undefined, request: unknown): Status | undefined {
+export function authorizeRpc(
+  scope: RpcAuthScope,
+  method: MethodDef,
+  info: AuthInfo | undefined,
+  request: unknown,
+): Status | undefined {
   if (!scope.auth.enabled) return undefined;
   const found = ruleOf(method);
   return found === undefined ? errors.permissionDenied : found.refusal(scope, info, request as never);

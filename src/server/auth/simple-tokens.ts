@@ -50,7 +50,10 @@ export class SimpleTokenProvider implements TokenProvider {
     return out;
   }
 
-  assign(of: { readonly username: string; readonly index: number; readonly prefix: string }): { error: undefined; token: () => string } {
+  assign(of: { readonly username: string; readonly index: number; readonly prefix: string }): {
+    error: undefined;
+    token: () => string;
+  } {
     const token = `${of.prefix}.${of.index}`;
     this.#held.set(token, { username: of.username, expiresAt: this.#clock.mono() + this.#ttlMs });
     return { error: undefined, token: () => token };

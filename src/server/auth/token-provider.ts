@@ -10,7 +10,12 @@ export interface TokenProvider {
    * @param of.index  raft index before the entry's, so that all members store the same token
    * @returns a function that creates the token's text, which only the answering member needs
    */
-  assign(of: { readonly username: string; readonly revision: number; readonly index: number; readonly prefix: string }): {
+  assign(of: {
+    readonly username: string;
+    readonly revision: number;
+    readonly index: number;
+    readonly prefix: string;
+  }): {
     error: Status | undefined;
     token: () => string;
   };

@@ -86,6 +86,13 @@ export function emptyLogBootstrapState(
   snapshotter: Snapshotter,
 ): Omit<BootstrapResult, 'memberId' | 'clusterId' | 'remotes'> {
   const hardState = { term: 0, vote: 0n, commit: 0 };
-  const raftInitial = { hardState, confState: emptyConfState(), entries: [], snapshotIndex: 0, snapshotTerm: 0, applied: 0 };
+  const raftInitial = {
+    hardState,
+    confState: emptyConfState(),
+    entries: [],
+    snapshotIndex: 0,
+    snapshotTerm: 0,
+    applied: 0,
+  };
   return { wal, snapshotter, raftInitial, snapshotIndex: 0, repaired: false, backend };
 }

@@ -45,7 +45,11 @@ export async function bootstrap(options: BootstrapOptions): Promise<BootstrapRes
   return bootstrapFromDataDir(options, walOptions, snapshotter);
 }
 
-async function freshStart(options: BootstrapOptions, walOptions: WalOptions, snapshotter: Snapshotter): Promise<BootstrapResult> {
+async function freshStart(
+  options: BootstrapOptions,
+  walOptions: WalOptions,
+  snapshotter: Snapshotter,
+): Promise<BootstrapResult> {
   const { config, backend, paths } = options;
   if (backend.consistentIndex > 0) {
     throw new UnusableDataError(

@@ -31,15 +31,20 @@ export async function refuseCopiedDataDir(options: BootstrapOptions, own: Member
   // A forced new cluster does not talk to the members of the old one.
   if (config.forceNewCluster) return;
   const members = readStoredMembers(backend);
-  if (join?.found !== undefined) checkJoinEndpoints(join.found, own, { dataDir: paths.dataDir, log, isAlone: members.length === 1 });
+  if (join?.found !== undefined)
+    checkJoinEndpoints(join.found, own, { dataDir: paths.dataDir, log, isAlone: members.length === 1 });
   if (join !== undefined && join.found === undefined && members.length === 1)
-    log.warn('no answer from the endpoints of --join; going on with the data that is there, as the only member of its cluster', {
-      endpoints: join.endpoints,
-      'data-dir': paths.dataDir,
-    });
+    log.warn(
+      'no answer from the endpoints of --join; going on with the data that is there, as the only member of its cluster',
+      {
+        endpoints: join.endpoints,
+        'data-dir': paths.dataDir,
+      },
+    );
   // The store of a member that is still joining may contain only the founder.
   const isSole = members.length === 1 && members[0]?.id === own.memberId;
-  if (remote !== undefined && isSole) refuseReplaced(options, await fetchCurrentMembers(remote, otherInitialPeerUrls(config), own.clusterId), own);
+  if (remote !== undefined && isSole)
+    refuseReplaced(options, await fetchCurrentMembers(remote, otherInitialPeerUrls(config), own.clusterId), own);
   // A copy of a single member disturbs nobody, unless it is going to join a cluster.
   if (remote?.findRunningUrl === undefined || (members.length < 2 && join === undefined)) return;
   const others = members.filter((m) => m.id !== own.memberId).flatMap((m) => m.peerUrls);
@@ -57,7 +62,11 @@ export async function refuseCopiedDataDir(options: BootstrapOptions, own: Member
  * Checks what the endpoints of `--join` have answered. This member does not serve yet, so the
  * answer is from another process.
  */
-function checkJoinEndpoints(found: MemberIdentity, own: MemberIdentity, { dataDir, log, isAlone }: JoinCheckContext): void {
+function checkJoinEndpoints(
+  found: MemberIdentity,
+  own: MemberIdentity,
+  { dataDir, log, isAlone }: JoinCheckContext,
+): void {
   if (found.memberId === own.memberId && found.clusterId === own.clusterId)
     throw alreadyRunningError(own, dataDir, 'one of the endpoints of --join');
   // A member that has joined before, or that others have joined, may have endpoints or a login in its
@@ -89,25 +98,35 @@ function refuseReplaced(options: BootstrapOptions, now: readonly ClusterMember[]
   const { config, paths, log } = options;
   if (now.length === 0 || now.some((m) => m.id === own.memberId)) return;
   if (isClusterRebootstrapped(options, now, own)) return warnClusterRebootstrapped(options);
-  const added = now.find((m) => m.clientUrls.length === 0 && m.peerUrls.some((url) => config.initialAdvertisePeerUrls.includes(url)));
+  const added = now.find(
+    (m) => m.clientUrls.length === 0 && m.peerUrls.some((url) => config.initialAdvertisePeerUrls.includes(url)),
+  );
   const choice =
     'To join it, start with an empty data directory, and keep this one. To go on with this data instead, stop the members of that cluster';
   if (added !== undefined)
     throw new BootstrapError(
       `the cluster waits for a new member at ${added.peerUrls.join(',')}, but ${paths.dataDir} holds the data of member ${formatIdAsHex(own.memberId)}, which has left that cluster and would go on alone. ${choice}`,
     );
-  log.warn(`this member is alone, and a cluster with the same id runs without it: clients see other data there than here. ${choice}`, {
-    'data-dir': paths.dataDir,
-    'peer-urls': now.flatMap((m) => m.peerUrls),
-  });
+  log.warn(
+    `this member is alone, and a cluster with the same id runs without it: clients see other data there than here. ${choice}`,
+    {
+      'data-dir': paths.dataDir,
+      'peer-urls': now.flatMap((m) => m.peerUrls),
+    },
+  );
 }
 
 /**
  * Whether the others do not know this member, and wait for one that was removed long ago. Members that
  * start empty compute the ids of the first day from their flags.
  */
-function isClusterRebootstrapped({ backend }: BootstrapOptions, now: readonly ClusterMember[], { memberId }: MemberIdentity): boolean {
-  const wasRemoved = ({ id }: ClusterMember): boolean => backend.get('members_removed', utf8Bytes(formatIdAsHex(id))) !== undefined;
+function isClusterRebootstrapped(
+  { backend }: BootstrapOptions,
+  now: readonly ClusterMember[],
+  { memberId }: MemberIdentity,
+): boolean {
+  const wasRemoved = ({ id }: ClusterMember): boolean =>
+    backend.get('members_removed', utf8Bytes(formatIdAsHex(id))) !== undefined;
   return !now.some((m) => m.id === memberId) && now.some((m) => m.clientUrls.length === 0 && wasRemoved(m));
 }
 
@@ -124,7 +143,11 @@ function warnClusterRebootstrapped({ paths: { dataDir }, log }: BootstrapOptions
  * The member list of the first other member that answers. This one's address may have changed since
  * its data was copied.
  */
-function fetchCurrentMembers(remote: RemoteClusterSource, urls: readonly string[], clusterId: bigint): Promise<readonly ClusterMember[]> {
+function fetchCurrentMembers(
+  remote: RemoteClusterSource,
+  urls: readonly string[],
+  clusterId: bigint,
+): Promise<readonly ClusterMember[]> {
   const answers = urls.map(async (url) => {
     const found = await remote.members([url], probeTimeoutMs, true);
     if (found?.clusterId !== clusterId) throw new Error('no answer');

@@ -66,16 +66,21 @@ export function resolveDataDirPaths(config: Pick<ServerConfig, 'dataDir' | 'walD
 export function openDataDir(disk: Disk, paths: DataDirPaths, log: Log): DiskLock {
   makeDir(disk, paths.dataDir, log);
   for (const name of disk.list(paths.dataDir)) {
-    if (name === 'proxy') throw new UnusableDataError(`invalid datadir: ${paths.dataDir}/proxy is of a v2 proxy, which no longer exists`);
-    if (!knownNames.has(name)) log.warn('found invalid file under data directory', { filename: name, 'data-dir': paths.dataDir });
+    if (name === 'proxy')
+      throw new UnusableDataError(`invalid datadir: ${paths.dataDir}/proxy is of a v2 proxy, which no longer exists`);
+    if (!knownNames.has(name))
+      log.warn('found invalid file under data directory', { filename: name, 'data-dir': paths.dataDir });
   }
   makeDir(disk, paths.memberDir, log);
   const lock = disk.lock(`${paths.memberDir}/lock`);
-  if (lock === undefined) throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by another process`);
+  if (lock === undefined)
+    throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by another process`);
   try {
     const incomplete = detectIncompleteDataDir(disk, paths);
     if (incomplete === 'being written')
-      throw new DataDirLockedError(`a restore or a conversion into ${paths.dataDir} is running: start the member when that has ended`);
+      throw new DataDirLockedError(
+        `a restore or a conversion into ${paths.dataDir} is running: start the member when that has ended`,
+      );
     if (incomplete === 'left') {
       throw new UnusableDataError(
         `${paths.dataDir} is incomplete: a restore or a conversion into it did not come to its end; remove the directory and do it again`,
@@ -93,7 +98,10 @@ export function openDataDir(disk: Disk, paths: DataDirPaths, log: Log): DiskLock
  * Whether an offline tool is writing the directory, or has left it incomplete; undefined for a complete
  * one.
  */
-export function detectIncompleteDataDir(disk: Disk, { memberDir }: Pick<DataDirPaths, 'memberDir'>): 'being written' | 'left' | undefined {
+export function detectIncompleteDataDir(
+  disk: Disk,
+  { memberDir }: Pick<DataDirPaths, 'memberDir'>,
+): 'being written' | 'left' | undefined {
   const path = `${memberDir}/${incompleteMarkerFile}`;
   if (disk.stat(path) === undefined) return undefined;
   let mark: DiskFile;

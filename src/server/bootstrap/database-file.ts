@@ -45,7 +45,8 @@ export type DatabaseFileKind = 'store' | 'none' | 'changed' | 'foreign';
 export function reconcileDatabaseFile(disk: Disk, snapDir: string): DatabaseFileKind {
   const { db, store, exported, export_, adopted } = databasePathsIn(snapDir);
   disk.removeTree(export_);
-  for (const dir of [db, store]) if (disk.stat(dir)?.isDirectory === true && isPartlyRemovedDir(disk, dir)) disk.removeTree(dir);
+  for (const dir of [db, store])
+    if (disk.stat(dir)?.isDirectory === true && isPartlyRemovedDir(disk, dir)) disk.removeTree(dir);
   let stat = disk.stat(db);
   if (stat === undefined && disk.stat(adopted) !== undefined) {
     disk.rename(adopted, db);
@@ -157,7 +158,10 @@ export async function exportStoreToBbolt({ disk, clock, log, snapDir, backend }:
   }
   const freeBytes = disk.freeBytes(snapDir);
   if (backend.sizeInUseBytes > freeBytes) {
-    log.warn('no room to leave the store as a bbolt file', { 'size-in-use-bytes': backend.sizeInUseBytes, 'free-bytes': freeBytes });
+    log.warn('no room to leave the store as a bbolt file', {
+      'size-in-use-bytes': backend.sizeInUseBytes,
+      'free-bytes': freeBytes,
+    });
     return false;
   }
   const start = clock.mono();

@@ -1,7 +1,16 @@
 /** Starts a member that joins a running cluster: it asks the others for the members. */
-import { BootstrapError, type BootstrapResult, type BootstrapOptions, emptyLogBootstrapState } from './bootstrap-options.ts';
+import {
+  BootstrapError,
+  type BootstrapResult,
+  type BootstrapOptions,
+  emptyLogBootstrapState,
+} from './bootstrap-options.ts';
 import { checkInitialCluster, type NewClusterState } from './new-cluster.ts';
-import { checkJoinableClusterVersion, type RemoteClusterSource, type RemoteClusterView } from '../membership/remote-cluster.ts';
+import {
+  checkJoinableClusterVersion,
+  type RemoteClusterSource,
+  type RemoteClusterView,
+} from '../membership/remote-cluster.ts';
 import { compareMinorVersions, isPreviousMinorVersion } from '../../base/version.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { invariant } from '../../base/invariant.ts';
@@ -41,9 +50,15 @@ export async function refuseAlreadyBootstrapped(options: BootstrapOptions, first
  * Refuses to found a cluster when a running one waits for this member. It would get another id than
  * it has there, and the others would send it away.
  */
-function refuseNewClusterIfAdded({ members }: RemoteClusterView, memberId: MemberId, { name, initialCluster }: ServerConfig): void {
+function refuseNewClusterIfAdded(
+  { members }: RemoteClusterView,
+  memberId: MemberId,
+  { name, initialCluster }: ServerConfig,
+): void {
   const own = formatUrls(initialCluster.get(name) ?? []);
-  const added = members.find((m) => m.id !== memberId && m.name === '' && m.clientUrls.length === 0 && formatUrls(m.peerUrls) === own);
+  const added = members.find(
+    (m) => m.id !== memberId && m.name === '' && m.clientUrls.length === 0 && formatUrls(m.peerUrls) === own,
+  );
   if (added === undefined) return;
   throw new BootstrapError(
     `a running cluster waits for this member, which was added to it as ${formatIdAsHex(added.id)}: start it with --initial-cluster-state=existing`,
@@ -56,7 +71,10 @@ function refuseNewClusterIfAdded({ members }: RemoteClusterView, memberId: Membe
  * were restored from a backup begin with a snapshot that has the index of those entries: raft would
  * take the new member for one that has the snapshot, and never send it.
  */
-export async function findBootstrappedPeers(options: BootstrapOptions, first: NewClusterState): Promise<readonly ClusterMember[]> {
+export async function findBootstrappedPeers(
+  options: BootstrapOptions,
+  first: NewClusterState,
+): Promise<readonly ClusterMember[]> {
   const { config, remote } = options;
   const found = await Promise.all(
     otherInitialPeerUrls(config).map(async (url): Promise<readonly ClusterMember[]> => {
@@ -98,12 +116,18 @@ export async function fetchRemotePeers(
  * Starts a member that was added to a running cluster. It gets its ids from there, and everything
  * else through raft.
  */
-export async function joinExistingCluster(options: BootstrapOptions, walOptions: WalOptions, snapshotter: Snapshotter): Promise<BootstrapResult> {
+export async function joinExistingCluster(
+  options: BootstrapOptions,
+  walOptions: WalOptions,
+  snapshotter: Snapshotter,
+): Promise<BootstrapResult> {
   const { config, remote, serverVersion, log } = options;
   await checkInitialCluster(config, options.urls);
   const cluster = await remote?.members(otherInitialPeerUrls(config), remoteMembersMs);
   if (remote === undefined || cluster === undefined) {
-    throw new BootstrapError('cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs');
+    throw new BootstrapError(
+      'cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs',
+    );
   }
   const memberId = await matchMembers(config, cluster, options.urls);
   await refuseLostData(options, cluster, memberId);
@@ -112,14 +136,23 @@ export async function joinExistingCluster(options: BootstrapOptions, walOptions:
   checkMaxLearners(config, cluster.members);
   const wal = WAL.create(walOptions, Metadata.encode({ NodeID: memberId, ClusterID: cluster.clusterId }));
   log.info('joining an existing cluster', { 'local-member-id': memberId, 'cluster-id': cluster.clusterId });
-  return { ...emptyLogBootstrapState(options, wal, snapshotter), memberId, clusterId: cluster.clusterId, remotes: others };
+  return {
+    ...emptyLogBootstrapState(options, wal, snapshotter),
+    memberId,
+    clusterId: cluster.clusterId,
+    remotes: others,
+  };
 }
 
 /**
  * Finds this member's id in the cluster. The configured members must match those of the cluster by
  * their URLs. @throws BootstrapError
  */
-async function matchMembers(config: ServerConfig, cluster: RemoteClusterView, urls: PeerUrlComparer): Promise<MemberId> {
+async function matchMembers(
+  config: ServerConfig,
+  cluster: RemoteClusterView,
+  urls: PeerUrlComparer,
+): Promise<MemberId> {
   const shown = cluster.members.map(
     (m) =>
       `&{ID:${formatIdAsHex(m.id)} RaftAttributes:{PeerURLs:[${m.peerUrls.join(' ')}] IsLearner:${m.isLearner}} Attributes:{Name:${m.name} ClientURLs:[${m.clientUrls.join(' ')}]}}`,
@@ -133,12 +166,17 @@ async function matchMembers(config: ServerConfig, cluster: RemoteClusterView, ur
   const left = new Map(cluster.members.map((m) => [formatUrls(m.peerUrls), m]));
   // Match URLs with the same text first. Host names are resolved only for the rest, since those of
   // a member that is down may not resolve.
-  const spelled = [...config.initialCluster].sort(([, a], [, b]) => Number(left.has(formatUrls(b))) - Number(left.has(formatUrls(a))));
+  const spelled = [...config.initialCluster].sort(
+    ([, a], [, b]) => Number(left.has(formatUrls(b))) - Number(left.has(formatUrls(a))),
+  );
   for (const [name, peerUrls] of spelled) {
     let match = left.get(formatUrls(peerUrls));
-    for (const m of left.values()) if (match === undefined && (await urls.compare(m.peerUrls, peerUrls)).same) match = m;
+    for (const m of left.values())
+      if (match === undefined && (await urls.compare(m.peerUrls, peerUrls)).same) match = m;
     if (match === undefined) {
-      throw refuse(`unmatched member while checking PeerURLs (${JSON.stringify(peerUrls)} of ${JSON.stringify(name)} are no member's)`);
+      throw refuse(
+        `unmatched member while checking PeerURLs (${JSON.stringify(peerUrls)} of ${JSON.stringify(name)} are no member's)`,
+      );
     }
     left.delete(formatUrls(match.peerUrls));
     if (name === config.name) own = match.id;
@@ -179,13 +217,16 @@ async function checkVersions(
   }
   // Only a cluster with a quorum can answer. A single member that waits for this one as its second
   // has none.
-  const patienceMs = found.some(({ cluster }) => compareMinorVersions(cluster, serverVersion) > 0) ? remoteVersionMs : remoteDowngradeMs;
+  const patienceMs = found.some(({ cluster }) => compareMinorVersions(cluster, serverVersion) > 0)
+    ? remoteVersionMs
+    : remoteDowngradeMs;
   const answers = await Promise.all(found.map(({ member }) => remote.downgradeEnabled(member.peerUrls, patienceMs)));
   // A cluster that is being downgraded accepts members of the target version, while its own version
   // is still the next higher one.
   const fits = answers.includes(true)
     ? (cluster: string): boolean => isPreviousMinorVersion(serverVersion, cluster)
-    : (cluster: string): boolean => checkJoinableClusterVersion(cluster) === undefined && compareMinorVersions(cluster, serverVersion) <= 0;
+    : (cluster: string): boolean =>
+        checkJoinableClusterVersion(cluster) === undefined && compareMinorVersions(cluster, serverVersion) <= 0;
   for (const { member, cluster } of found) {
     if (fits(cluster)) continue;
     log.warn('cluster version of remote member is not compatible', {

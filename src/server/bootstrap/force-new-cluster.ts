@@ -25,7 +25,10 @@ export interface ForceNewClusterOptions {
  * Returns the entries to append, and the hard state in which they are committed. Does not write
  * anything.
  */
-export function planForceNewCluster(of: ForceNewClusterOptions): { readonly added: Entry[]; readonly hardState: HardState } {
+export function planForceNewCluster(of: ForceNewClusterOptions): {
+  readonly added: Entry[];
+  readonly hardState: HardState;
+} {
   const { config, memberId, entries, snapshotIndex, snapshotTerm, hardState } = of;
   const members = membersAfter(of);
   const last = entries.at(-1);
@@ -55,7 +58,8 @@ export function planForceNewCluster(of: ForceNewClusterOptions): { readonly adde
   }
   // Nobody else reads the context of a removal. Here it tells later starts where the others were.
   for (const member of members)
-    if (member.id !== memberId) add(ConfChangeType.ConfChangeRemoveNode, member.id, encodeMemberContext({ member, isPromote: false }));
+    if (member.id !== memberId)
+      add(ConfChangeType.ConfChangeRemoveNode, member.id, encodeMemberContext({ member, isPromote: false }));
   return { added, hardState: { term, vote: hardState.term === term ? hardState.vote : 0n, commit: index } };
 }
 
@@ -69,7 +73,11 @@ export function isOnlyVoter(of: Pick<ForceNewClusterOptions, 'config' | 'memberI
  * Computes the members after all entries are applied. Some changes are refused, by the same rules
  * as when they are applied.
  */
-function membersAfter({ config, backend, entries }: Pick<ForceNewClusterOptions, 'config' | 'backend' | 'entries'>): ClusterMember[] {
+function membersAfter({
+  config,
+  backend,
+  entries,
+}: Pick<ForceNewClusterOptions, 'config' | 'backend' | 'entries'>): ClusterMember[] {
   const cluster = new ClusterMembership(
     {
       get: (bucket, key) => backend.get(bucket, key),

@@ -13,7 +13,10 @@ export interface InitialClusterConfig {
  * @returns the problem in etcd's words; undefined if the initial cluster contains the member's name
  * and URLs, and no URL twice
  */
-export async function findInitialClusterProblem(of: InitialClusterConfig, urls: PeerUrlComparer): Promise<string | undefined> {
+export async function findInitialClusterProblem(
+  of: InitialClusterConfig,
+  urls: PeerUrlComparer,
+): Promise<string | undefined> {
   const { name, cluster, advertised } = of;
   const own = cluster.get(name);
   if (own === undefined) return `couldn't find local name ${JSON.stringify(name)} in the initial cluster configuration`;

@@ -1,7 +1,12 @@
 /**
  * Starts a new cluster: computes ids and first entries, which are the same on each member (D-11).
  */
-import { BootstrapError, type BootstrapResult, type BootstrapOptions, emptyLogBootstrapState } from './bootstrap-options.ts';
+import {
+  BootstrapError,
+  type BootstrapResult,
+  type BootstrapOptions,
+  emptyLogBootstrapState,
+} from './bootstrap-options.ts';
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { invariant } from '../../base/invariant.ts';
@@ -53,7 +58,12 @@ export async function computeNewClusterState({ config, urls }: BootstrapOptions)
   const own = members.find((m) => m.name === config.name);
   invariant(own !== undefined, 'the member is part of its cluster');
   const entries = members.map((m, i): Entry => {
-    const change = { id: 0n, type: ConfChangeType.ConfChangeAddNode, nodeId: m.id, context: utf8Bytes(formatMemberJson(m)) };
+    const change = {
+      id: 0n,
+      type: ConfChangeType.ConfChangeAddNode,
+      nodeId: m.id,
+      context: utf8Bytes(formatMemberJson(m)),
+    };
     return { Type: EntryType.EntryConfChange, Term: 1, Index: i + 1, Data: ConfChangeCodec.encode(change) };
   });
   return {
@@ -76,11 +86,16 @@ interface NewClusterInputs {
  * Begins the log of a new cluster's member. Resolves when the first entries are synced, before any
  * message leaves (D-11).
  */
-export async function bootstrapNewCluster(options: BootstrapOptions, { first, others, wal, snapshotter }: NewClusterInputs): Promise<BootstrapResult> {
+export async function bootstrapNewCluster(
+  options: BootstrapOptions,
+  { first, others, wal, snapshotter }: NewClusterInputs,
+): Promise<BootstrapResult> {
   const { memberId, clusterId, hardState, entries } = first;
   const empty = emptyLogBootstrapState(options, wal, snapshotter);
   if (others.length > 0) {
-    options.log.info('the other members have data already; this one gets it from them', { 'local-member-id': memberId });
+    options.log.info('the other members have data already; this one gets it from them', {
+      'local-member-id': memberId,
+    });
     return { ...empty, memberId, clusterId, remotes: others };
   }
   // Nothing else happens during this write, so pass `alone`.

@@ -49,7 +49,10 @@ export interface ReceivedDatabaseOptions {
  * Replaces the store. Calls `swapped` in the turn of the replacement, and resolves when the new store
  * is durable; never if the current one is closed first. @throws BoltError, DiskError
  */
-export async function installReceivedDatabase(options: ReceivedDatabaseOptions, swapped: (next: LogBackend) => void): Promise<void> {
+export async function installReceivedDatabase(
+  options: ReceivedDatabaseOptions,
+  swapped: (next: LogBackend) => void,
+): Promise<void> {
   const { disk, clock, log, path, snapDir, backendDir, metadata, former } = options;
   const start = clock.mono();
   const isStore = disk.stat(path)?.isDirectory === true;
@@ -78,10 +81,14 @@ export async function installReceivedDatabase(options: ReceivedDatabaseOptions, 
   disk.rename(built, backendDir);
   disk.syncDir(snapDir);
   const next = options.open();
-  invariant(next.consistentIndex >= metadata.index || next.consistentIndex === 0, 'a received database reaches its snapshot', {
-    database: next.consistentIndex,
-    snapshot: metadata.index,
-  });
+  invariant(
+    next.consistentIndex >= metadata.index || next.consistentIndex === 0,
+    'a received database reaches its snapshot',
+    {
+      database: next.consistentIndex,
+      snapshot: metadata.index,
+    },
+  );
   if (next.consistentIndex < metadata.index) next.setConsistentIndex(metadata.index, metadata.term);
   if (metadata.confState !== undefined) {
     // If the database is newer than its snapshot, use the members that it contains. The
@@ -102,5 +109,7 @@ function removeOldStore(disk: Disk, dir: string, aside: string): Promise<void> {
     thread.submit(ops, done);
     return true;
   };
-  return new Promise<void>((done) => removeDirInBackground({ disk, dir, aside, submit, done })).finally(() => thread.close());
+  return new Promise<void>((done) => removeDirInBackground({ disk, dir, aside, submit, done })).finally(() =>
+    thread.close(),
+  );
 }

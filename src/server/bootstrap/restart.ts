@@ -34,7 +34,11 @@ interface PersistedState {
   readonly backend: Backend;
 }
 
-export async function bootstrapFromDataDir(options: BootstrapOptions, walOptions: WalOptions, snapshotter: Snapshotter): Promise<BootstrapResult> {
+export async function bootstrapFromDataDir(
+  options: BootstrapOptions,
+  walOptions: WalOptions,
+  snapshotter: Snapshotter,
+): Promise<BootstrapResult> {
   const recovered = openWalAtNewestSnapshot(walOptions, snapshotter);
   const { wal } = recovered;
   try {
@@ -60,21 +64,37 @@ export async function bootstrapFromDataDir(options: BootstrapOptions, walOptions
  * Returns the store. If a received snapshot was saved, but had not replaced the store yet, it does
  * so now.
  */
-async function finishSnapshotInstall(options: BootstrapOptions, recovered: RecoveredWal, snapshotter: Snapshotter): Promise<Backend> {
+async function finishSnapshotInstall(
+  options: BootstrapOptions,
+  recovered: RecoveredWal,
+  snapshotter: Snapshotter,
+): Promise<Backend> {
   const { backend, disk, log } = options;
   const metadata = recovered.snapshot?.metadata;
   if (metadata === undefined || backend.consistentIndex >= metadata.index) return backend;
   if (disk.stat(snapshotter.databasePath(metadata.index)) === undefined) return backend;
-  log.info('Recovering from snapshot backend', { 'snapshot-index': metadata.index, 'consistent-index': backend.consistentIndex });
+  log.info('Recovering from snapshot backend', {
+    'snapshot-index': metadata.index,
+    'consistent-index': backend.consistentIndex,
+  });
   return options.installDatabase(metadata);
 }
 
 /** Repeats a first start that was interrupted before it wrote an entry or a vote (D-11). */
-async function retryFirstStart(options: BootstrapOptions, former: PersistedState, snapshotter: Snapshotter): Promise<BootstrapResult> {
+async function retryFirstStart(
+  options: BootstrapOptions,
+  former: PersistedState,
+  snapshotter: Snapshotter,
+): Promise<BootstrapResult> {
   const { memberId, clusterId, recovered } = former;
   const { wal } = recovered;
   if (options.config.initialClusterState === 'existing')
-    return { ...emptyLogBootstrapState(options, wal, snapshotter), memberId, clusterId, remotes: await fetchRemotePeers(options, memberId, clusterId) };
+    return {
+      ...emptyLogBootstrapState(options, wal, snapshotter),
+      memberId,
+      clusterId,
+      remotes: await fetchRemotePeers(options, memberId, clusterId),
+    };
   const first = await computeNewClusterState(options);
   if (first.memberId !== memberId || first.clusterId !== clusterId)
     throw new UnusableDataError(
@@ -87,12 +107,18 @@ async function retryFirstStart(options: BootstrapOptions, former: PersistedState
  * @throws UnusableDataError if store, log and snapshots do not belong together, or the member must not
  * continue
  */
-function refuseMismatchedData({ paths, serverVersion }: BootstrapOptions, former: PersistedState, snapshotter: Snapshotter): void {
+function refuseMismatchedData(
+  { paths, serverVersion }: BootstrapOptions,
+  former: PersistedState,
+  snapshotter: Snapshotter,
+): void {
   const { memberId, recovered, snapshotIndex, snapshotTerm, backend } = former;
   const { consistentIndex, consistentTerm } = backend;
   refuseNewerVersion(backend, serverVersion);
   if (backend.get('members_removed', utf8Bytes(formatIdAsHex(memberId))) !== undefined)
-    throw new UnusableDataError(`member ${formatIdAsHex(memberId)} has been permanently removed from the cluster; its data directory must be removed`);
+    throw new UnusableDataError(
+      `member ${formatIdAsHex(memberId)} has been permanently removed from the cluster; its data directory must be removed`,
+    );
   if (consistentIndex < snapshotIndex)
     throw new UnusableDataError(
       `failed to find database snapshot file (snap: snapshot file doesn't exist): ${snapshotter.databasePath(snapshotIndex)}; ` +
@@ -111,7 +137,11 @@ function refuseMismatchedData({ paths, serverVersion }: BootstrapOptions, former
 }
 
 /** Continues with raft's former state; with `--force-new-cluster`, as the only member. */
-async function resumeFromLog(options: BootstrapOptions, former: PersistedState, snapshotter: Snapshotter): Promise<BootstrapResult> {
+async function resumeFromLog(
+  options: BootstrapOptions,
+  former: PersistedState,
+  snapshotter: Snapshotter,
+): Promise<BootstrapResult> {
   const { config, log } = options;
   const { memberId, clusterId, recovered, snapshotIndex, snapshotTerm, backend } = former;
   const { wal } = recovered;
@@ -120,11 +150,17 @@ async function resumeFromLog(options: BootstrapOptions, former: PersistedState, 
   // store was committed.
   const commit = Math.max(recovered.hardState.commit, consistentIndex);
   const confState = checkedConfState(
-    (consistentIndex >= snapshotIndex ? backend.confState : undefined) ?? recovered.snapshot?.metadata?.confState ?? emptyConfState(),
+    (consistentIndex >= snapshotIndex ? backend.confState : undefined) ??
+      recovered.snapshot?.metadata?.confState ??
+      emptyConfState(),
     backend,
     log,
   );
-  const withRaft = (hardState: HardState, entries: readonly Entry[], remotes: readonly ClusterMember[]): BootstrapResult => ({
+  const withRaft = (
+    hardState: HardState,
+    entries: readonly Entry[],
+    remotes: readonly ClusterMember[],
+  ): BootstrapResult => ({
     memberId,
     clusterId,
     wal,
@@ -181,7 +217,12 @@ function checkedConfState(confState: ConfState, backend: Backend, log: Log): Con
   return checked;
 }
 
-function termOf(entries: readonly Entry[], snapshotIndex: number, snapshotTerm: number, index: number): number | undefined {
+function termOf(
+  entries: readonly Entry[],
+  snapshotIndex: number,
+  snapshotTerm: number,
+  index: number,
+): number | undefined {
   return index === snapshotIndex ? snapshotTerm : entries[index - snapshotIndex - 1]?.Term;
 }
 

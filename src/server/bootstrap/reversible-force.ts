@@ -57,5 +57,7 @@ export function isForcedStartEntry({ Type, Data }: Entry): boolean {
   if (Type !== EntryType.EntryNormal) return false;
   // A new leader begins with an empty entry; etcd 3.5 announced itself by the former API.
   if (Data.length === 0 || isV2Request(Data)) return true;
-  return Object.entries(InternalRaftRequest.decode(Data)).every(([name, value]) => value === undefined || discardableRequests.has(name));
+  return Object.entries(InternalRaftRequest.decode(Data)).every(
+    ([name, value]) => value === undefined || discardableRequests.has(name),
+  );
 }

@@ -29,7 +29,8 @@ const probeTimeoutMs = 5000;
 
 /** The note of a refused start, in the member's directory. */
 export const forceRefusedMarkerFile = 'others-ran';
-const forceRefusedMarkerText = 'The other members ran when this one was to go on alone. Remove this file to do so when they are stopped.\n';
+const forceRefusedMarkerText =
+  'The other members ran when this one was to go on alone. Remove this file to do so when they are stopped.\n';
 
 type ForceCheckOptions = Pick<BootstrapOptions, 'config' | 'remote' | 'backend' | 'log' | 'disk' | 'paths'>;
 /** `left`: the members that this one has removed to go on alone, if nothing was written since. */
@@ -41,7 +42,10 @@ export async function refuseUnsafeForce(options: ForceCheckOptions, own: LocalMe
   const hasLeft = own.left.length > 0;
   if (!config.forceNewCluster && !hasLeft) return removeForceRefusedMarker(disk, paths.memberDir);
   const words: RefusalWording = hasLeft
-    ? { what: 'this one, which was forced to go on alone (cluster rescue) while they were away,', remedy: preRescueCopyAdvice(options) }
+    ? {
+        what: 'this one, which was forced to go on alone (cluster rescue) while they were away,',
+        remedy: preRescueCopyAdvice(options),
+      }
     : { what: '--force-new-cluster', remedy: 'Start it without the flag' };
   const path = `${paths.memberDir}/${forceRefusedMarkerFile}`;
   const why =
@@ -58,7 +62,10 @@ export async function refuseUnsafeForce(options: ForceCheckOptions, own: LocalMe
     disk.syncDir(paths.memberDir);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    log.warn('failed to note that other members run: do not start this one again before they are stopped', { path, error: error.message });
+    log.warn('failed to note that other members run: do not start this one again before they are stopped', {
+      path,
+      error: error.message,
+    });
   }
   throw new BootstrapError(`${why}. To go on with this data alone, stop the others first, and remove ${path}`);
 }
@@ -69,7 +76,10 @@ export async function refuseUnsafeForce(options: ForceCheckOptions, own: LocalMe
  *
  * @throws BootstrapError
  */
-export async function refuseOutdatedRescueDir({ config: { dataDir, walDir }, copyInUse }: BootstrapOptions, own: LocalRaftLog): Promise<void> {
+export async function refuseOutdatedRescueDir(
+  { config: { dataDir, walDir }, copyInUse }: BootstrapOptions,
+  own: LocalRaftLog,
+): Promise<void> {
   const copy = await copyInUse?.(own);
   if (copy === undefined) return;
   throw new BootstrapError(
@@ -101,10 +111,14 @@ async function describeAffectedMembers(
   const own = members.find((m) => m.id === memberId);
   const others = members.filter((m) => m !== own).flatMap((m) => m.peerUrls);
   if (own === undefined || others.length === 0) return undefined;
-  log.info('looking whether other members run, since this one would end them by going on alone', { 'peer-urls': others });
+  log.info('looking whether other members run, since this one would end them by going on alone', {
+    'peer-urls': others,
+  });
   // At another address, it is a copy that founds a cluster of its own: the others do not meet it. The
   // advertised address alone does not tell that, since it has no effect after the first start.
-  const isAtHome = formatUrls(own.peerUrls) === formatUrls(config.initialAdvertisePeerUrls) || remote.isStartingAt?.(own.peerUrls, probeTimeoutMs);
+  const isAtHome =
+    formatUrls(own.peerUrls) === formatUrls(config.initialAdvertisePeerUrls) ||
+    remote.isStartingAt?.(own.peerUrls, probeTimeoutMs);
   // Ask everything at once: each question to a machine that is gone takes the whole time.
   const [home, url, running] = await Promise.all([
     isAtHome,
@@ -132,7 +146,8 @@ function preRescueCopyAdvice({ config: { dataDir, walDir }, disk }: ForceCheckOp
   const beside = `${stripTrailingSlashes(dataDir)}.before-rescue`;
   // This directory may be a copy itself: one that was rescued in its turn, or one that was started with
   // the log that the rescue has changed.
-  const copy = disk.stat(beside) === undefined ? beside.replace(/\.before-rescue(\.\d+)?(?=\.before-rescue$)/, '') : beside;
+  const copy =
+    disk.stat(beside) === undefined ? beside.replace(/\.before-rescue(\.\d+)?(?=\.before-rescue$)/, '') : beside;
   const log = walDir === '' ? '' : `, with --wal-dir at the copy of its log beside that (${copy}.wal)`;
   return (
     `Start it with the copy of its data directory that the rescue kept: ${copy}, or before-rescue in it; of several, the one with the highest number${log}. ` +
@@ -149,7 +164,10 @@ async function probeRunningMembers(
 ): Promise<readonly ClusterMember[]> {
   const runs = async ({ id, peerUrls }: ClusterMember): Promise<boolean> => {
     if (id === memberId) return true;
-    const [known, starts] = await Promise.all([remote.members(peerUrls, probeTimeoutMs, true), remote.isStartingAt?.(peerUrls, probeTimeoutMs)]);
+    const [known, starts] = await Promise.all([
+      remote.members(peerUrls, probeTimeoutMs, true),
+      remote.isStartingAt?.(peerUrls, probeTimeoutMs),
+    ]);
     if (starts === true) return true;
     // In the list of a member that lost its data and was started with an empty directory, nobody has
     // served. It has no writes, and gives this one no majority.

@@ -83,7 +83,10 @@ function hostToResolve(url: string): string | undefined {
 }
 
 function withHost(url: string, address: string): string {
-  return url.replace(/^(https?:\/\/)[^:/]+/, (_all, scheme: string) => scheme + (address.includes(':') ? `[${address}]` : address));
+  return url.replace(
+    /^(https?:\/\/)[^:/]+/,
+    (_all, scheme: string) => scheme + (address.includes(':') ? `[${address}]` : address),
+  );
 }
 
 function equalLists(a: readonly string[], b: readonly string[]): boolean {

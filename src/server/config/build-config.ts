@@ -3,12 +3,26 @@ import { splitHostPort } from '../../base/host-port.ts';
 import { formatDuration } from '../../base/duration.ts';
 import type { AuditConfig, ServerConfig } from './config.ts';
 import { featureGates, serverFlagTable } from './flag-table.ts';
-import { type ServerFlagValue, formatServerFlagValue, parseFlagValue, parseCompactionRetention, parseUrlListFlag, FlagValueError } from './flag-values.ts';
+import {
+  type ServerFlagValue,
+  formatServerFlagValue,
+  parseFlagValue,
+  parseCompactionRetention,
+  parseUrlListFlag,
+  FlagValueError,
+} from './flag-values.ts';
 import { parseJoinConfig, deriveAdvertiseUrls } from './join.ts';
 import { ConfigError } from './config-error.ts';
 import type { RawServerOptions, DeferredLogMessage } from './options.ts';
 import { parseLogRotation } from './log-rotation.ts';
-import { checkHttp2CipherSuites, toOpenSslCipherList, isSecureUrl, unsupportedCipherSuites, type TlsConfig, parseTlsVersion } from './tls.ts';
+import {
+  checkHttp2CipherSuites,
+  toOpenSslCipherList,
+  isSecureUrl,
+  unsupportedCipherSuites,
+  type TlsConfig,
+  parseTlsVersion,
+} from './tls.ts';
 import { isHttpOrigin } from '../../base/origin.ts';
 
 const electionMsMax = 50_000;
@@ -35,11 +49,18 @@ const deprecated: readonly (readonly [flag: string, message: string])[] = [
 ];
 
 /** @throws ConfigError */
-function buildAuditConfig(text: (name: string) => string, list: (name: string) => readonly string[]): AuditConfig | undefined {
+function buildAuditConfig(
+  text: (name: string) => string,
+  list: (name: string) => readonly string[],
+): AuditConfig | undefined {
   const file = text('audit-log');
   if (file === '') return undefined;
   try {
-    return { file, prefixes: list('audit-log-prefixes'), rotation: parseLogRotation([file], text('audit-log-rotation-config-json')) };
+    return {
+      file,
+      prefixes: list('audit-log-prefixes'),
+      rotation: parseLogRotation([file], text('audit-log-rotation-config-json')),
+    };
   } catch (error) {
     throw new ConfigError('verify', `--audit-log: ${(error as Error).message}`);
   }
@@ -50,7 +71,10 @@ function buildAuditConfig(text: (name: string) => string, list: (name: string) =
  * listens on all interfaces and advertises no address; it then advertises this one
  * @throws ConfigError of kind `verify` or `setup`
  */
-export function buildServerConfig(options: RawServerOptions, defaultHost: () => string | undefined = () => undefined): ServerConfigResult {
+export function buildServerConfig(
+  options: RawServerOptions,
+  defaultHost: () => string | undefined = () => undefined,
+): ServerConfigResult {
   const remarks: DeferredLogMessage[] = [...options.remarks];
   const flags = typedFlagValues(options);
   const { given } = flags;
@@ -59,7 +83,12 @@ export function buildServerConfig(options: RawServerOptions, defaultHost: () => 
   verify(flags, remarks);
   const join = parseJoinConfig(options);
   // Applies only to the command line and the environment.
-  if (join === undefined && options.configFile === undefined && given('listen-client-urls') && !given('advertise-client-urls')) {
+  if (
+    join === undefined &&
+    options.configFile === undefined &&
+    given('listen-client-urls') &&
+    !given('advertise-client-urls')
+  ) {
     throw new ConfigError('verify', '--advertise-client-urls is required when --listen-client-urls is set explicitly', {
       'advertise-client-urls': 'missing',
     });
@@ -69,7 +98,10 @@ export function buildServerConfig(options: RawServerOptions, defaultHost: () => 
   const gates = resolveGates(options.values.get('feature-gates') as ReadonlyMap<string, boolean>);
   const gate = (name: string): boolean => gates.get(name) === true;
   if (gate('LeaseCheckpointPersist') && !gate('LeaseCheckpoint')) {
-    throw new ConfigError('verify', 'enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint');
+    throw new ConfigError(
+      'verify',
+      'enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint',
+    );
   }
 
   const place = buildMemberSettings(flags, join, remarks, defaultHost);
@@ -120,7 +152,11 @@ function buildMemberSettings(
     });
   }
   if (text('data-dir') === '')
-    remarks.push({ level: 'warn', message: "'data-dir' was empty; using default", fields: { 'data-dir': `${name}.etcd` } });
+    remarks.push({
+      level: 'warn',
+      message: "'data-dir' was empty; using default",
+      fields: { 'data-dir': `${name}.etcd` },
+    });
   const dataDir = text('data-dir') === '' ? `${name}.etcd` : text('data-dir');
   const advertise = (kind: 'peer' | 'client', urls: readonly string[]): readonly string[] => {
     if (join !== undefined && !given(kind === 'peer' ? 'initial-advertise-peer-urls' : 'advertise-client-urls'))
@@ -142,12 +178,14 @@ function buildMemberSettings(
   const clusterText =
     discovers && !given('initial-cluster')
       ? ''
-      : text('initial-cluster') === defaultCluster && (name !== 'default' || advertisePeer !== list('initial-advertise-peer-urls'))
+      : text('initial-cluster') === defaultCluster &&
+          (name !== 'default' || advertisePeer !== list('initial-advertise-peer-urls'))
         ? advertisePeer.map((u) => `${name === '' ? 'default' : name}=${u}`).join(',')
         : text('initial-cluster');
   const initialCluster = parseInitialCluster(clusterText);
   const state = text('initial-cluster-state');
-  if (state !== 'new' && state !== 'existing') throw new ConfigError('verify', `unexpected clusterState ${JSON.stringify(state)}`);
+  if (state !== 'new' && state !== 'existing')
+    throw new ConfigError('verify', `unexpected clusterState ${JSON.stringify(state)}`);
   checkDiscovery({ text, list }, clusterText);
   const initialClusterState: ServerConfig['initialClusterState'] = join === undefined ? state : 'existing';
 
@@ -189,7 +227,11 @@ function buildCompactionSettings({ text, bool }: TypedFlagValues) {
 }
 
 /** Warns of settings that are allowed but not recommended. */
-function warnOfUnadvisedSettings({ number, bool }: TypedFlagValues, gate: FeatureGateLookup, remarks: DeferredLogMessage[]): void {
+function warnOfUnadvisedSettings(
+  { number, bool }: TypedFlagValues,
+  gate: FeatureGateLookup,
+  remarks: DeferredLogMessage[],
+): void {
   const quota = number('quota-backend-bytes');
   if (quota > quotaBytesAdvised) {
     remarks.push({
@@ -215,11 +257,16 @@ function warnOfUnadvisedSettings({ number, bool }: TypedFlagValues, gate: Featur
     });
   }
   if (gate('LeaseCheckpoint') && !gate('LeaseCheckpointPersist')) {
-    const message = 'Detected that checkpointing is enabled without persistence. Consider enabling feature gate LeaseCheckpointPersist';
+    const message =
+      'Detected that checkpointing is enabled without persistence. Consider enabling feature gate LeaseCheckpointPersist';
     remarks.push({ level: 'warn', message, fields: {} });
   }
   if (bool('unsafe-no-fsync')) {
-    remarks.push({ level: 'warn', message: 'unsafe no-fsync is enabled: a crash of the machine loses acknowledged writes', fields: {} });
+    remarks.push({
+      level: 'warn',
+      message: 'unsafe no-fsync is enabled: a crash of the machine loses acknowledged writes',
+      fields: {},
+    });
   }
 }
 
@@ -233,7 +280,11 @@ function buildTlsSettings({ text, number, bool, list }: TypedFlagValues, remarks
   if (list('listen-client-urls').some(isSecureUrl)) asSetup(() => checkHttp2CipherSuites(suites));
   const missing = unsupportedCipherSuites(suites);
   if (missing.length > 0)
-    remarks.push({ level: 'warn', message: 'TLS cipher suites are left out: this build does not have them', fields: { missing } });
+    remarks.push({
+      level: 'warn',
+      message: 'TLS cipher suites are left out: this build does not have them',
+      fields: { missing },
+    });
   return {
     clientTls,
     peerTls,
@@ -373,11 +424,16 @@ function buildDiscoveryConfig({ text, number, bool, list }: DiscoveryAccess): Se
 const samplingRateMax = 1_000_000;
 
 /** Undefined when tracing is off; its other flags are then not checked. */
-function buildTracingConfig({ text, number, bool }: Pick<FlagAccessors, 'text' | 'number' | 'bool'>): ServerConfig['tracing'] {
+function buildTracingConfig({
+  text,
+  number,
+  bool,
+}: Pick<FlagAccessors, 'text' | 'number' | 'bool'>): ServerConfig['tracing'] {
   if (!bool('enable-distributed-tracing')) return undefined;
   const rate = number('distributed-tracing-sampling-rate');
   // The misspelling is etcd's.
-  const bad = (why: string): ConfigError => new ConfigError('verify', `distributed tracing configurition is not valid: (${why})`);
+  const bad = (why: string): ConfigError =>
+    new ConfigError('verify', `distributed tracing configurition is not valid: (${why})`);
   if (rate < 0) throw bad('tracing sampling rate must be positive');
   if (rate > samplingRateMax) throw bad(`tracing sampling rate must be less than ${samplingRateMax}`);
   const address = text('distributed-tracing-address');
@@ -401,7 +457,8 @@ function checkDiscovery({ text, list }: Pick<FlagAccessors, 'text' | 'list'>, cl
   }
   if ((text('discovery-token') !== '') !== endpoints.length > 0)
     throw new ConfigError('verify', 'both --discovery-token and --discovery-endpoints must be set');
-  if (endpoints.some((e) => e.trim() === '')) throw new ConfigError('verify', '--discovery-endpoints must not contain empty endpoints');
+  if (endpoints.some((e) => e.trim() === ''))
+    throw new ConfigError('verify', '--discovery-endpoints must not contain empty endpoints');
 }
 
 interface FlagAccessors {
@@ -446,7 +503,9 @@ function verify({ text, number, bool, list }: FlagAccessors, remarks: DeferredLo
   }
   const outputs = list('log-outputs');
   if (outputs.includes('systemd/journal'))
-    fail('--log-outputs systemd/journal is not supported by this build: write to stderr, which systemd takes into the journal');
+    fail(
+      '--log-outputs systemd/journal is not supported by this build: write to stderr, which systemd takes into the journal',
+    );
   if (outputs.length > 1 && outputs.includes('default')) {
     fail(`multi logoutput for "default" is not supported yet`);
   }
@@ -466,10 +525,13 @@ function verify({ text, number, bool, list }: FlagAccessors, remarks: DeferredLo
   ])
     for (const url of urls) checkBindable(url);
   for (const url of list('console-public-urls'))
-    if (!isHttpOrigin(url)) fail(`--console-public-urls must be https://NAME or http://NAME, without a path (got ${url})`);
+    if (!isHttpOrigin(url))
+      fail(`--console-public-urls must be https://NAME or http://NAME, without a path (got ${url})`);
   for (const url of list('initial-advertise-peer-urls'))
     if (hasNoHost(url))
-      fail(`--initial-advertise-peer-urls ${quoted('initial-advertise-peer-urls')} must be "host:port" (unexpected empty host (${url}))`);
+      fail(
+        `--initial-advertise-peer-urls ${quoted('initial-advertise-peer-urls')} must be "host:port" (unexpected empty host (${url}))`,
+      );
   for (const url of list('advertise-client-urls'))
     if (hasNoHost(url))
       fail(
@@ -479,8 +541,10 @@ function verify({ text, number, bool, list }: FlagAccessors, remarks: DeferredLo
   const election = number('election-timeout');
   if (tick <= 0) fail(`--heartbeat-interval must be >0 (set to ${tick}ms)`);
   if (election <= 0) fail(`--election-timeout must be >0 (set to ${election}ms)`);
-  if (5 * tick > election) fail(`--election-timeout[${election}ms] should be at least as 5 times as --heartbeat-interval[${tick}ms]`);
-  if (election > electionMsMax) fail(`--election-timeout[${election}ms] is too long, and should be set less than ${electionMsMax}ms`);
+  if (5 * tick > election)
+    fail(`--election-timeout[${election}ms] should be at least as 5 times as --heartbeat-interval[${tick}ms]`);
+  if (election > electionMsMax)
+    fail(`--election-timeout[${election}ms] is too long, and should be set less than ${electionMsMax}ms`);
   const mode = text('auto-compaction-mode');
   if (mode === '') fail('undefined auto-compaction-mode');
   if (mode !== 'periodic' && mode !== 'revision') fail(`unknown auto-compaction-mode ${JSON.stringify(mode)}`);
@@ -500,7 +564,10 @@ function verify({ text, number, bool, list }: FlagAccessors, remarks: DeferredLo
   }
 }
 
-function tlsConfig(prefix: '' | 'peer-', { text, bool, list }: Pick<FlagAccessors, 'text' | 'list'> & { bool(name: string): boolean }): TlsConfig {
+function tlsConfig(
+  prefix: '' | 'peer-',
+  { text, bool, list }: Pick<FlagAccessors, 'text' | 'list'> & { bool(name: string): boolean },
+): TlsConfig {
   const client = prefix === '';
   return Object.freeze({
     certFile: text(`${prefix}cert-file`),
@@ -512,7 +579,9 @@ function tlsConfig(prefix: '' | 'peer-', { text, bool, list }: Pick<FlagAccessor
     clientCertAuth: bool(`${prefix}client-cert-auth`),
     allowedCommonNames: list(client ? 'client-cert-allowed-cn' : 'peer-cert-allowed-cn'),
     allowedHostnames: list(client ? 'client-cert-allowed-hostname' : 'peer-cert-allowed-hostname'),
-    skipClientSanVerification: bool(client ? 'client-skip-client-san-verification' : 'peer-skip-client-san-verification'),
+    skipClientSanVerification: bool(
+      client ? 'client-skip-client-san-verification' : 'peer-skip-client-san-verification',
+    ),
     auto: bool(`${prefix}auto-tls`),
   });
 }
@@ -520,12 +589,16 @@ function tlsConfig(prefix: '' | 'peer-', { text, bool, list }: Pick<FlagAccessor
 /** Checks that URLs and certificates match. */
 function checkSchemes(tls: TlsConfig, { list }: Pick<FlagAccessors, 'list'>, remarks: DeferredLogMessage[]): void {
   const files = tls.certFile !== '' || tls.keyFile !== '';
-  if (files && tls.auto) remarks.push({ level: 'warn', message: 'ignoring client auto TLS since certs given', fields: {} });
+  if (files && tls.auto)
+    remarks.push({ level: 'warn', message: 'ignoring client auto TLS since certs given', fields: {} });
   const certain = files || tls.auto;
   for (const url of [...list('listen-client-urls'), ...list('listen-client-http-urls')]) {
     if (isSecureUrl(url)) {
       if (certain) continue;
-      throw new ConfigError('setup', `TLS key/cert (--cert-file, --key-file) must be provided for client url ${url} with HTTPS scheme`);
+      throw new ConfigError(
+        'setup',
+        `TLS key/cert (--cert-file, --key-file) must be provided for client url ${url} with HTTPS scheme`,
+      );
     }
     if (certain) {
       remarks.push({
@@ -543,24 +616,35 @@ function checkSchemes(tls: TlsConfig, { list }: Pick<FlagAccessors, 'list'>, rem
     }
   }
   if (!certain && list('listen-metrics-urls').some(isSecureUrl)) {
-    throw new ConfigError('setup', 'client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url');
+    throw new ConfigError(
+      'setup',
+      'client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url',
+    );
   }
   if (!certain && list('console-listen-urls').some(isSecureUrl)) {
-    throw new ConfigError('setup', 'client TLS key/cert (--cert-file, --key-file) must be provided for a console url with HTTPS scheme');
+    throw new ConfigError(
+      'setup',
+      'client TLS key/cert (--cert-file, --key-file) must be provided for a console url with HTTPS scheme',
+    );
   }
 }
 
 function checkPeerSchemes(tls: TlsConfig, { list }: Pick<FlagAccessors, 'list'>, remarks: DeferredLogMessage[]): void {
-  const warn = (message: string, fields: Readonly<Record<string, unknown>>): void => void remarks.push({ level: 'warn', message, fields });
+  const warn = (message: string, fields: Readonly<Record<string, unknown>>): void =>
+    void remarks.push({ level: 'warn', message, fields });
   const files = tls.certFile !== '' || tls.keyFile !== '';
   if (files && tls.auto) warn('ignoring peer auto TLS since certs given', {});
   for (const url of list('listen-peer-urls')) {
     if (isSecureUrl(url)) {
       if (files || tls.auto) continue;
-      throw new ConfigError('setup', `cannot listen on TLS for ${url.replace(/^[a-z]+:\/\//, '')}: KeyFile and CertFile are not presented`);
+      throw new ConfigError(
+        'setup',
+        `cannot listen on TLS for ${url.replace(/^[a-z]+:\/\//, '')}: KeyFile and CertFile are not presented`,
+      );
     }
     const fields = { 'peer-url': url };
-    if (files || tls.auto) warn('scheme is HTTP while key and cert files are present; ignoring key and cert files', fields);
+    if (files || tls.auto)
+      warn('scheme is HTTP while key and cert files are present; ignoring key and cert files', fields);
     if (tls.clientCertAuth) {
       warn('scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL', fields);
     }
@@ -585,7 +669,8 @@ function checkBindable(url: string): void {
   const m = /^([a-z]+):\/\/(.*)$/.exec(url);
   if (m === null || m[1]?.startsWith('unix') === true) return;
   const at = splitHostPort((m[2] ?? '').replace(/[/?#].*$/, ''));
-  if (at !== undefined && at.port > 65535) throw new ConfigError('setup', `listen tcp: address ${at.port}: invalid port`);
+  if (at !== undefined && at.port > 65535)
+    throw new ConfigError('setup', `listen tcp: address ${at.port}: invalid port`);
   if (at === undefined) throw new ConfigError('verify', `missing port in address (${url})`);
   if (at.host === 'localhost') return;
   if (!/^\d{1,3}(\.\d{1,3}){3}$/.test(at.host) && !at.host.includes(':'))

@@ -8,7 +8,11 @@ export class ConfigError extends Error {
   readonly kind: 'usage' | 'panic' | 'verify' | 'setup' | 'fatal';
   readonly fields: Readonly<Record<string, unknown>>;
 
-  constructor(kind: 'usage' | 'panic' | 'verify' | 'setup' | 'fatal', message: string, fields: Readonly<Record<string, unknown>> = {}) {
+  constructor(
+    kind: 'usage' | 'panic' | 'verify' | 'setup' | 'fatal',
+    message: string,
+    fields: Readonly<Record<string, unknown>> = {},
+  ) {
     super(message);
     this.kind = kind;
     this.fields = fields;

@@ -25,7 +25,9 @@ export interface ConfigFileValues {
 
 type Mapping = Readonly<Record<string, unknown>>;
 
-const settings = [...serverFlagTable, ...configFileOnlySettings].filter((s) => s.key !== undefined && s.kind !== 'ignored');
+const settings = [...serverFlagTable, ...configFileOnlySettings].filter(
+  (s) => s.key !== undefined && s.kind !== 'ignored',
+);
 const unmarshalPrefix = 'error unmarshaling JSON: while decoding JSON: json:';
 
 /**
@@ -56,12 +58,18 @@ export function parseConfigFile(path: string, source: ConfigFileSource): ConfigF
   try {
     root = source.parseYaml(text);
   } catch (error) {
-    throw new ConfigError('verify', `error converting YAML to JSON: yaml: ${error instanceof Error ? error.message : String(error)}`);
+    throw new ConfigError(
+      'verify',
+      `error converting YAML to JSON: yaml: ${error instanceof Error ? error.message : String(error)}`,
+    );
   }
   const values = new Map<string, ServerFlagValue>();
   if (root === null || root === undefined) return { values, unknown: [] };
   if (!isMapping(root)) {
-    throw new ConfigError('verify', `${unmarshalPrefix} cannot unmarshal ${jsonType(root)} into Go value of type embed.configYAML`);
+    throw new ConfigError(
+      'verify',
+      `${unmarshalPrefix} cannot unmarshal ${jsonType(root)} into Go value of type embed.configYAML`,
+    );
   }
   for (const [key, type] of sections) {
     const raw = lookup(root, key.split('.'));
@@ -74,7 +82,8 @@ export function parseConfigFile(path: string, source: ConfigFileSource): ConfigF
   return { values, unknown: unknownKeys(root) };
 }
 
-const isMapping = (value: unknown): value is Mapping => typeof value === 'object' && value !== null && !Array.isArray(value);
+const isMapping = (value: unknown): value is Mapping =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 function lookup(root: Mapping, path: readonly string[]): unknown {
   let at: unknown = root;
@@ -146,7 +155,8 @@ const specialStringSettings = new Set([
 ]);
 
 function parseFileValue(setting: ServerFlagDef, raw: unknown): ServerFlagValue {
-  const wrong = (type: string, shown = jsonType(raw)): ConfigError => typeMismatchError(setting.key as string, type, shown);
+  const wrong = (type: string, shown = jsonType(raw)): ConfigError =>
+    typeMismatchError(setting.key as string, type, shown);
   if (setting.name === 'grpc-additional-server-options') {
     if (!Array.isArray(raw)) throw wrong('[]grpc.ServerOption');
     if (raw.length > 0) throw wrong('grpc.ServerOption', jsonType(raw[0]));
@@ -164,7 +174,13 @@ function parseFileValue(setting: ServerFlagDef, raw: unknown): ServerFlagValue {
     case 'uint32':
     case 'int': {
       const type =
-        setting.kind === 'int' ? 'int' : setting.kind === 'uint32' ? 'uint32' : setting.name.startsWith('snapshot-') ? 'uint64' : 'uint';
+        setting.kind === 'int'
+          ? 'int'
+          : setting.kind === 'uint32'
+            ? 'uint32'
+            : setting.name.startsWith('snapshot-')
+              ? 'uint64'
+              : 'uint';
       if (typeof raw !== 'number') throw wrong(type);
       if (!Number.isInteger(raw) || (setting.kind !== 'int' && raw < 0)) throw wrong(type, `number ${raw}`);
       return clampToSafeInteger(raw);

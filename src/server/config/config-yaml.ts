@@ -29,7 +29,9 @@ function checkNames(document: Document, text: string): void {
       const [start = 0, end = 0] = (isScalar(key) && key.range) || [];
       if (value === null || !text.slice(start, end).includes('\n')) return;
       const line = text.slice(0, start).split('\n').length;
-      throw new Error(`line ${line}: did not find expected ',' or '}': a name spans several lines; begin a comment with #`);
+      throw new Error(
+        `line ${line}: did not find expected ',' or '}': a name spans several lines; begin a comment with #`,
+      );
     },
   });
 }

@@ -69,18 +69,39 @@ section('Member', (flag) => {
   flag('wal-dir', 'string', '', 'A directory of its own for the write-ahead log.');
   flag('snapshot-count', 'uint', '10000', 'Applied entries after which a raft snapshot is taken.');
   flag('heartbeat-interval', 'uint', '100', 'Milliseconds between heartbeats.');
-  flag('election-timeout', 'uint', '1000', 'Milliseconds without a leader before an election; at least five heartbeats.');
+  flag(
+    'election-timeout',
+    'uint',
+    '1000',
+    'Milliseconds without a leader before an election; at least five heartbeats.',
+  );
   flag('initial-election-tick-advance', 'bool', 'true', 'Shorten the first election timeout after start.');
   flag('listen-peer-urls', 'urls', 'http://localhost:2380', 'URLs to listen on for members.');
-  flag('listen-client-urls', 'urls', 'http://localhost:2379', 'URLs to listen on for clients (gRPC, and HTTP unless it has its own).');
+  flag(
+    'listen-client-urls',
+    'urls',
+    'http://localhost:2379',
+    'URLs to listen on for clients (gRPC, and HTTP unless it has its own).',
+  );
   flag('listen-client-http-urls', 'urls', '', 'URLs for HTTP clients only; takes HTTP off the client URLs.');
   flag('max-snapshots', 'uint', '5', 'Raft snapshot files kept; 0 keeps all. Deprecated by etcd.');
   flag('max-wals', 'uint', '5', 'WAL files kept; 0 keeps all.');
   flag('memory-mlock', 'bool', 'false', 'Lock memory pages.', {
-    reason: 'a JavaScript engine cannot lock its memory; turn swap off, or run the member in a control group without it',
+    reason:
+      'a JavaScript engine cannot lock its memory; turn swap off, or run the member in a control group without it',
   });
-  flag('quota-backend-bytes', 'int', '0', 'Size of the store at which writes are refused; 0 means 2 GiB, negative no limit.');
-  flag('backend-bbolt-freelist-type', 'string', '', 'Kind of bbolt free list; the store here has none, so array and map are alike.');
+  flag(
+    'quota-backend-bytes',
+    'int',
+    '0',
+    'Size of the store at which writes are refused; 0 means 2 GiB, negative no limit.',
+  );
+  flag(
+    'backend-bbolt-freelist-type',
+    'string',
+    '',
+    'Kind of bbolt free list; the store here has none, so array and map are alike.',
+  );
   flag('backend-batch-interval', 'duration', '0s', 'Longest time before the store commits; 0 means 100ms.');
   flag('backend-batch-limit', 'int', '0', 'Most operations before the store commits; 0 means 10000.');
   flag(
@@ -97,7 +118,12 @@ section('Member', (flag) => {
   );
   flag('max-txn-ops', 'uint', '128', 'Operations allowed in one transaction.');
   flag('max-request-bytes', 'uint', '1572864', 'Largest client request in bytes.');
-  flag('max-concurrent-streams', 'uint32', '4294967295', 'Streams a client connection may have open; the default and 0 mean 10000.');
+  flag(
+    'max-concurrent-streams',
+    'uint32',
+    '4294967295',
+    'Streams a client connection may have open; the default and 0 mean 10000.',
+  );
   flag('grpc-keepalive-min-time', 'duration', '5s', 'Shortest time a client must leave between pings.');
   flag('grpc-keepalive-interval', 'duration', '2h', 'Time between pings to a client; 0 turns them off.');
   flag('grpc-keepalive-timeout', 'duration', '20s', 'Time a client has to answer a ping; 0 turns it off.');
@@ -105,17 +131,35 @@ section('Member', (flag) => {
     key: 'socket-options.reuse-port',
     reason: 'Node shares a port between processes only from 23.1 on; an upgrade of one member needs no shared port',
   });
-  flag('socket-reuse-address', 'bool', 'false', 'SO_REUSEADDR on listeners (always set here).', { key: 'socket-options.reuse-address' });
+  flag('socket-reuse-address', 'bool', 'false', 'SO_REUSEADDR on listeners (always set here).', {
+    key: 'socket-options.reuse-address',
+  });
   flag('enable-grpc-gateway', 'bool', 'true', 'Serve the JSON gateway under /v3.');
-  flag('raft-read-timeout', 'duration', '5s', 'Read timeout of connections between members; at least 5s.', { noKey: true });
-  flag('raft-write-timeout', 'duration', '5s', 'Write timeout of connections between members; at least 5s.', { noKey: true });
+  flag('raft-read-timeout', 'duration', '5s', 'Read timeout of connections between members; at least 5s.', {
+    noKey: true,
+  });
+  flag('raft-write-timeout', 'duration', '5s', 'Write timeout of connections between members; at least 5s.', {
+    noKey: true,
+  });
   flag('feature-gates', 'gates', '', 'Feature gates, as Name=true|false, comma separated.');
 });
 
 section('Clustering', (flag) => {
-  flag('initial-advertise-peer-urls', 'urls', 'http://localhost:2380', 'Peer URLs of this member as told to the cluster.');
-  flag('initial-cluster', 'string', 'default=http://localhost:2380', 'Members at the first start, as name=url, comma separated.');
-  flag('initial-cluster-state', 'enum', 'new', "'new' for a new cluster, 'existing' to join one.", { choices: ['new', 'existing'] });
+  flag(
+    'initial-advertise-peer-urls',
+    'urls',
+    'http://localhost:2380',
+    'Peer URLs of this member as told to the cluster.',
+  );
+  flag(
+    'initial-cluster',
+    'string',
+    'default=http://localhost:2380',
+    'Members at the first start, as name=url, comma separated.',
+  );
+  flag('initial-cluster-state', 'enum', 'new', "'new' for a new cluster, 'existing' to join one.", {
+    choices: ['new', 'existing'],
+  });
   flag('initial-cluster-token', 'string', 'etcd-cluster', 'Salt of the ids of a new cluster and its members.');
   flag(
     'join',
@@ -123,7 +167,12 @@ section('Clustering', (flag) => {
     '',
     'Join the running cluster with these client endpoints, HOST[:PORT] with commas: as a learner first, then with a vote.',
   );
-  flag('join-user', 'string', '', 'User with the root role who adds this member; the password: TSETCD_JOIN_PASSWORD or the next flag.');
+  flag(
+    'join-user',
+    'string',
+    '',
+    'User with the root role who adds this member; the password: TSETCD_JOIN_PASSWORD or the next flag.',
+  );
   flag('join-password-file', 'string', '', 'File whose first line is the password of --join-user.');
   flag('advertise-client-urls', 'urls', 'http://localhost:2379', 'Client URLs of this member as told to clients.');
   flag('discovery-token', 'string', '', 'Discovery: token.', { key: 'discovery-config.token' });
@@ -146,14 +195,19 @@ section('Clustering', (flag) => {
   flag('discovery-insecure-skip-tls-verify', 'bool', 'false', 'Discovery: take any certificate.', {
     key: 'discovery-config.client.secure.insecure-skip-tls-verify',
   });
-  flag('discovery-cert', 'string', '', 'Discovery: client certificate.', { key: 'discovery-config.client.secure.cert' });
+  flag('discovery-cert', 'string', '', 'Discovery: client certificate.', {
+    key: 'discovery-config.client.secure.cert',
+  });
   flag('discovery-key', 'string', '', 'Discovery: client key.', { key: 'discovery-config.client.secure.key' });
   flag('discovery-cacert', 'string', '', 'Discovery: CA bundle.', { key: 'discovery-config.client.secure.cacert' });
   flag('discovery-user', 'string', '', 'Discovery: user, or user:password.', {
     key: 'discovery-config.client.auth.username',
   });
   flag('discovery-password', 'string', '', 'Discovery: password.', { key: 'discovery-config.client.auth.password' });
-  flag('discovery-fallback', 'enum', 'exit', "What to do when discovery fails; only 'exit'.", { noKey: true, choices: ['exit', 'proxy'] });
+  flag('discovery-fallback', 'enum', 'exit', "What to do when discovery fails; only 'exit'.", {
+    noKey: true,
+    choices: ['exit', 'proxy'],
+  });
   flag('discovery-srv', 'string', '', 'DNS domain whose SRV records name the members.');
   flag('discovery-srv-name', 'string', '', 'Suffix of the SRV service name.');
   flag('strict-reconfig-check', 'bool', 'true', 'Refuse membership changes that would lose the quorum.');
@@ -179,14 +233,21 @@ section('Clustering', (flag) => {
 const client = 'client-transport-security';
 const peer = 'peer-transport-security';
 section('Security', (flag) => {
-  const tls = (name: string, kind: ServerFlagKind, value: string, help: string, key: string): void => flag(name, kind, value, help, { key });
+  const tls = (name: string, kind: ServerFlagKind, value: string, help: string, key: string): void =>
+    flag(name, kind, value, help, { key });
   tls('cert-file', 'string', '', 'Certificate for clients.', `${client}.cert-file`);
   tls('key-file', 'string', '', 'Key of that certificate.', `${client}.key-file`);
   tls('client-cert-auth', 'bool', 'false', 'Demand a certificate of clients.', `${client}.client-cert-auth`);
   tls('client-cert-file', 'string', '', 'Certificate this member shows as a client.', `${client}.client-cert-file`);
   tls('client-key-file', 'string', '', 'Key of that certificate.', `${client}.client-key-file`);
   flag('client-crl-file', 'string', '', 'Revoked client certificates.', { noKey: true });
-  tls('client-cert-allowed-hostname', 'strings', '', 'Names allowed in client certificates.', `${client}.allowed-hostname`);
+  tls(
+    'client-cert-allowed-hostname',
+    'strings',
+    '',
+    'Names allowed in client certificates.',
+    `${client}.allowed-hostname`,
+  );
   tls('trusted-ca-file', 'string', '', 'CA of client certificates.', `${client}.trusted-ca-file`);
   tls('auto-tls', 'bool', 'false', 'Make certificates for clients.', `${client}.auto-tls`);
   tls('peer-cert-file', 'string', '', 'Certificate for members.', `${peer}.cert-file`);
@@ -196,7 +257,13 @@ section('Security', (flag) => {
   tls('peer-client-key-file', 'string', '', 'Key of that certificate.', `${peer}.client-key-file`);
   tls('peer-trusted-ca-file', 'string', '', 'CA of members.', `${peer}.trusted-ca-file`);
   tls('peer-cert-allowed-cn', 'strings', '', 'Common names allowed in certificates of members.', `${peer}.allowed-cn`);
-  tls('peer-cert-allowed-hostname', 'strings', '', 'Names allowed in certificates of members.', `${peer}.allowed-hostname`);
+  tls(
+    'peer-cert-allowed-hostname',
+    'strings',
+    '',
+    'Names allowed in certificates of members.',
+    `${peer}.allowed-hostname`,
+  );
   tls('peer-auto-tls', 'bool', 'false', 'Make certificates for members.', `${peer}.auto-tls`);
   tls('self-signed-cert-validity', 'uint', '1', 'Years a made certificate lasts.', 'self-signed-cert-validity');
   flag('peer-crl-file', 'string', '', 'Revoked certificates of members.', { noKey: true });
@@ -227,8 +294,18 @@ section('Profiling and Monitoring', (flag) => {
 });
 
 section('Console', (flag) => {
-  flag('console-listen-urls', 'urls', '', 'URLs to serve the web console on. Its users log in with their names in the cluster.');
-  flag('console-public-urls', 'strings', '', 'Addresses that browsers use behind a proxy, as https://NAME. Then everybody logs in.');
+  flag(
+    'console-listen-urls',
+    'urls',
+    '',
+    'URLs to serve the web console on. Its users log in with their names in the cluster.',
+  );
+  flag(
+    'console-public-urls',
+    'strings',
+    '',
+    'Addresses that browsers use behind a proxy, as https://NAME. Then everybody logs in.',
+  );
 });
 
 section('Logging', (flag) => {
@@ -243,15 +320,30 @@ section('Logging', (flag) => {
     '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}',
     'When and how: megabytes, days and files kept, local time in names, gzip.',
   );
-  flag('audit-log', 'string', '', 'File with a line for each call: who asked for which keys, and what came of it; never a value.');
-  flag('audit-log-prefixes', 'strings', '', 'Only calls about keys with these prefixes, and those that are not about keys.');
+  flag(
+    'audit-log',
+    'string',
+    '',
+    'File with a line for each call: who asked for which keys, and what came of it; never a value.',
+  );
+  flag(
+    'audit-log-prefixes',
+    'strings',
+    '',
+    'Only calls about keys with these prefixes, and those that are not about keys.',
+  );
   flag(
     'audit-log-rotation-config-json',
     'string',
     '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}',
     'When the audit log is replaced by a new file, as for the log.',
   );
-  flag('log-request-keys', 'bool', 'false', 'Name the keys in lines about slow calls; without it only their lengths are shown.');
+  flag(
+    'log-request-keys',
+    'bool',
+    'false',
+    'Name the keys in lines about slow calls; without it only their lengths are shown.',
+  );
   flag('warning-unary-request-duration', 'duration', '300ms', 'A call that takes longer is logged.');
 });
 
@@ -270,7 +362,12 @@ section('Features', (flag) => {
   flag('compaction-sleep-interval', 'duration', '0s', 'Pause between compaction batches; 0 means 10ms.');
   flag('watch-progress-notify-interval', 'duration', '0s', 'Time between progress notifications; 0 means 10m.');
   flag('warning-apply-duration', 'duration', '100ms', 'An apply that takes longer is logged.');
-  flag('bootstrap-defrag-threshold-megabytes', 'uint', '0', 'Defragment at start when that gives back so much; 0 is off.');
+  flag(
+    'bootstrap-defrag-threshold-megabytes',
+    'uint',
+    '0',
+    'Defragment at start when that gives back so much; 0 is off.',
+  );
   flag('max-learners', 'int', '1', 'Learners allowed.');
   flag('snapshot-catchup-entries', 'uint', '5000', 'Raft entries kept behind a snapshot for slow followers.');
   flag('downgrade-check-time', 'duration', '5s', 'Time between checks of a downgrade.');
@@ -282,9 +379,15 @@ section('Unsafe feature', (flag) => {
 });
 
 section('Meta', (flag) => {
-  flag('config-file', 'string', '', 'YAML or JSON file with the configuration; flags and environment are then left aside.', {
-    noKey: true,
-  });
+  flag(
+    'config-file',
+    'string',
+    '',
+    'YAML or JSON file with the configuration; flags and environment are then left aside.',
+    {
+      noKey: true,
+    },
+  );
   flag('version', 'bool', 'false', 'Print the version and exit.', { noKey: true });
   flag('help', 'bool', 'false', 'Print this and exit.', { noKey: true });
   flag('h', 'bool', 'false', 'Print this and exit.', { noKey: true });
@@ -292,14 +395,24 @@ section('Meta', (flag) => {
 
 const fileAlone = 'Config file alone';
 section(fileAlone, (flag) => {
-  flag('client-cert-allowed-cn', 'strings', '', 'Common names allowed in client certificates.', { key: `${client}.allowed-cn` });
-  flag('client-skip-client-san-verification', 'bool', 'false', 'No check of names in certificates of clients of the metrics port.', {
-    key: `${client}.skip-client-san-verification`,
+  flag('client-cert-allowed-cn', 'strings', '', 'Common names allowed in client certificates.', {
+    key: `${client}.allowed-cn`,
   });
+  flag(
+    'client-skip-client-san-verification',
+    'bool',
+    'false',
+    'No check of names in certificates of clients of the metrics port.',
+    {
+      key: `${client}.skip-client-san-verification`,
+    },
+  );
   flag('discovery-server-name', 'string', '', "Discovery: name in the registry's certificate.", {
     key: 'discovery-config.client.secure.server-name',
   });
-  flag('discovery-auth-token', 'string', '', 'Discovery: token in place of a login.', { key: 'discovery-config.client.auth.token' });
+  flag('discovery-auth-token', 'string', '', 'Discovery: token in place of a login.', {
+    key: 'discovery-config.client.auth.token',
+  });
   flag('discovery-max-request-bytes', 'int', '0', 'Discovery: largest request; 0 means 2 MiB.', {
     key: 'discovery-config.client.max-request-bytes',
   });

@@ -64,11 +64,14 @@ function parseInteger(text: string, min: bigint, max: bigint): number {
 }
 
 function parseUint32(text: string): number {
-  const bad = (what: string): FlagValueError => new FlagValueError(`strconv.ParseUint: parsing ${JSON.stringify(text)}: ${what}`);
+  const bad = (what: string): FlagValueError =>
+    new FlagValueError(`strconv.ParseUint: parsing ${JSON.stringify(text)}: ${what}`);
   try {
     return parseInteger(text, 0n, 2n ** 32n - 1n);
   } catch (error) {
-    throw bad(error instanceof FlagValueError && error.message === 'value out of range' ? error.message : 'invalid syntax');
+    throw bad(
+      error instanceof FlagValueError && error.message === 'value out of range' ? error.message : 'invalid syntax',
+    );
   }
 }
 
@@ -86,7 +89,8 @@ export function parseUrlListFlag(text: string): string[] {
 
 function checkUrl(text: string): string {
   const parse = (what: string): FlagValueError => new FlagValueError(`parse ${JSON.stringify(text)}: ${what}`);
-  if (!/^[a-zA-Z][a-zA-Z0-9+.-]*:/.test(text) && /^[^/?#]*:/.test(text)) throw parse('first path segment in URL cannot contain colon');
+  if (!/^[a-zA-Z][a-zA-Z0-9+.-]*:/.test(text) && /^[^/?#]*:/.test(text))
+    throw parse('first path segment in URL cannot contain colon');
   const m = /^([a-zA-Z][a-zA-Z0-9+.-]*):\/\/([^/?#]*)([^?#]*)/.exec(text);
   const scheme = m?.[1]?.toLowerCase();
   if (m === null || scheme === undefined || !['http', 'https', 'unix', 'unixs'].includes(scheme)) {
@@ -95,7 +99,8 @@ function checkUrl(text: string): string {
   if (scheme.startsWith('http')) {
     const port = /^(?:[^@]*@)?(?:\[[^\]]*\]|[^:]*)(:[^:]*)$/.exec(m[2] ?? '')?.[1];
     if (port !== undefined && !/^:\d*$/.test(port)) throw parse(`invalid port ${JSON.stringify(port)} after host`);
-    if (splitHostPort(m[2] ?? '') === undefined) throw new FlagValueError(`URL address does not have the form "host:port": ${text}`);
+    if (splitHostPort(m[2] ?? '') === undefined)
+      throw new FlagValueError(`URL address does not have the form "host:port": ${text}`);
     if ((m[3] ?? '') !== '') throw new FlagValueError(`URL must not contain a path: ${text}`);
   }
   return text;
@@ -109,7 +114,8 @@ function checkUrl(text: string): string {
 function checkEscapes(url: string): void {
   const host = /^\s*https?:\/\/([^/?#]*)/i.exec(url)?.[1]?.replace(/%25.*/, '') ?? '';
   const bad = /%(?![89a-f][0-9a-f]).{0,2}/i.exec(host)?.[0];
-  if (bad !== undefined) throw new FlagValueError(`parse ${JSON.stringify(url.trim())}: invalid URL escape ${JSON.stringify(bad)}`);
+  if (bad !== undefined)
+    throw new FlagValueError(`parse ${JSON.stringify(url.trim())}: invalid URL escape ${JSON.stringify(bad)}`);
 }
 
 function parseOrigins(text: string): string[] {
@@ -161,7 +167,9 @@ export function parseCompactionRetention(mode: string, text: string): number {
 /** Formats a value as the text that gives it. */
 export function formatServerFlagValue(value: ServerFlagValue): string {
   if (typeof value === 'object') {
-    return value instanceof Map ? [...value].map(([k, v]) => `${k}=${v}`).join(',') : (value as readonly string[]).join(',');
+    return value instanceof Map
+      ? [...value].map(([k, v]) => `${k}=${v}`).join(',')
+      : (value as readonly string[]).join(',');
   }
   return String(value);
 }

@@ -31,20 +31,28 @@ export function parseJoinConfig({ values, given }: Pick<RawServerOptions, 'value
   const hosts = values.get('join') as readonly string[];
   const [user, passwordFile] = [text('join-user'), text('join-password-file')];
   if (hosts.length === 0) {
-    if (user !== '' || passwordFile !== '') refuse('--join-user and --join-password-file are for --join, which is not given');
+    if (user !== '' || passwordFile !== '')
+      refuse('--join-user and --join-password-file are for --join, which is not given');
     return undefined;
   }
   if (given.has('force-new-cluster'))
     refuse('--force-new-cluster goes on alone with the data that is there: leave out --join for this start');
   const others = ['initial-cluster', 'discovery-srv', 'discovery-endpoints'].filter((name) => given.has(name));
-  if (others.length > 0) refuse(`--join finds the cluster by itself: leave out ${others.map((name) => `--${name}`).join(' and ')}`);
+  if (others.length > 0)
+    refuse(`--join finds the cluster by itself: leave out ${others.map((name) => `--${name}`).join(' and ')}`);
   if (given.has('initial-cluster-state') && text('initial-cluster-state') === 'new')
     refuse('--join is for a cluster that exists: leave out --initial-cluster-state');
-  if (user.includes(':')) refuse('--join-user is a name alone: a password belongs into --join-password-file or TSETCD_JOIN_PASSWORD');
-  return Object.freeze({ endpoints: hosts.map((host) => normalizeJoinEndpoint(host) ?? refuse(invalidHostMessage(host))), user, passwordFile });
+  if (user.includes(':'))
+    refuse('--join-user is a name alone: a password belongs into --join-password-file or TSETCD_JOIN_PASSWORD');
+  return Object.freeze({
+    endpoints: hosts.map((host) => normalizeJoinEndpoint(host) ?? refuse(invalidHostMessage(host))),
+    user,
+    passwordFile,
+  });
 }
 
-const invalidHostMessage = (host: string): string => `--join: ${JSON.stringify(host)} is neither HOST, HOST:PORT nor a URL of a client port`;
+const invalidHostMessage = (host: string): string =>
+  `--join: ${JSON.stringify(host)} is neither HOST, HOST:PORT nor a URL of a client port`;
 
 /** Adds the default port when there is none; undefined for an invalid endpoint. */
 function normalizeJoinEndpoint(host: string): string | undefined {

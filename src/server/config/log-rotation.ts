@@ -18,7 +18,8 @@ export function parseLogRotation(outputs: readonly string[], text: string): LogR
     throw new Error(`improperly formatted log rotation config: ${goSyntaxErrorMessage(text)}`);
   }
   if (value === null) value = {};
-  if (typeof value !== 'object' || Array.isArray(value)) throw typeMismatchError(value, 'value', 'embed.logRotationConfig');
+  if (typeof value !== 'object' || Array.isArray(value))
+    throw typeMismatchError(value, 'value', 'embed.logRotationConfig');
   const fields = new Map(Object.entries(value as Record<string, unknown>).map(([k, v]) => [k.toLowerCase(), v]));
   const number = (name: string): number => {
     const v = fields.get(name) ?? 0;
@@ -32,7 +33,8 @@ export function parseLogRotation(outputs: readonly string[], text: string): LogR
     return v;
   };
   const filename = fields.get('filename');
-  if (filename !== undefined && filename !== null && typeof filename !== 'string') throw typeMismatchError(filename, 'filename', 'string');
+  if (filename !== undefined && filename !== null && typeof filename !== 'string')
+    throw typeMismatchError(filename, 'filename', 'string');
   return {
     bytesMax: (number('maxsize') || megabytesDefault) * 1024 * 1024,
     daysMax: number('maxage'),
@@ -44,7 +46,10 @@ export function parseLogRotation(outputs: readonly string[], text: string): LogR
 
 function typeMismatchError(value: unknown, field: string, type: string, shown?: string): Error {
   const kind = Array.isArray(value) ? 'array' : typeof value === 'boolean' ? 'bool' : typeof value;
-  const into = field === 'value' ? `Go value of type ${type}` : `Go struct field logRotationConfig.Logger.${field} of type ${type}`;
+  const into =
+    field === 'value'
+      ? `Go value of type ${type}`
+      : `Go struct field logRotationConfig.Logger.${field} of type ${type}`;
   return new Error(`invalid log rotation config: json: cannot unmarshal ${shown ?? kind} into ${into}`);
 }
 

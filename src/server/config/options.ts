@@ -35,7 +35,8 @@ const flagsByName = new Map(serverFlagTable.map((f) => [f.name, f]));
 export function readServerOptions(sources: ServerOptionSources): RawServerOptions {
   const { given, rest } = parseArgv(sources.argv);
   const remarks: DeferredLogMessage[] = [];
-  if (given.get('version') === true || given.get('help') === true || given.get('h') === true) return finish(given, undefined, remarks);
+  if (given.get('version') === true || given.get('help') === true || given.get('h') === true)
+    return finish(given, undefined, remarks);
   if (rest.length > 0) throw new ConfigError('verify', `${JSON.stringify(rest[0])} is not a valid flag`);
 
   const path = given.get('config-file') ?? sources.env.ETCD_CONFIG_FILE;
@@ -43,7 +44,8 @@ export function readServerOptions(sources: ServerOptionSources): RawServerOption
     const { values, unknown } = parseConfigFile(path, sources);
     remarks.push({
       level: 'info',
-      message: 'loaded server configuration, other configuration command line flags and environment variables will be ignored if provided',
+      message:
+        'loaded server configuration, other configuration command line flags and environment variables will be ignored if provided',
       fields: { path },
     });
     for (const key of unknown)
@@ -54,9 +56,14 @@ export function readServerOptions(sources: ServerOptionSources): RawServerOption
   return finish(given, undefined, remarks);
 }
 
-function finish(given: Map<string, ServerFlagValue>, configFile: string | undefined, remarks: readonly DeferredLogMessage[]): RawServerOptions {
+function finish(
+  given: Map<string, ServerFlagValue>,
+  configFile: string | undefined,
+  remarks: readonly DeferredLogMessage[],
+): RawServerOptions {
   const values = new Map<string, ServerFlagValue>();
-  for (const flag of [...serverFlagTable, ...configFileOnlySettings]) if (flag.kind !== 'ignored') values.set(flag.name, parseFlagValue(flag, flag.value));
+  for (const flag of [...serverFlagTable, ...configFileOnlySettings])
+    if (flag.kind !== 'ignored') values.set(flag.name, parseFlagValue(flag, flag.value));
   for (const [name, value] of given) values.set(name, value);
   return { values, given: new Set(given.keys()), configFile, remarks };
 }
@@ -103,7 +110,11 @@ function parseArgv(argv: readonly string[]): { given: Map<string, ServerFlagValu
 /** `ETCD_` variables that belong to related programs, not to the server. */
 const nonServerEnvVars = new Set(['ETCD_CONFIG_FILE', 'ETCD_UNSUPPORTED_ARCH', 'ETCD_VERIFY', 'ETCD_TEST_DIR']);
 
-function readEnvironment(env: ServerOptionSources['env'], given: Map<string, ServerFlagValue>, remarks: DeferredLogMessage[]): void {
+function readEnvironment(
+  env: ServerOptionSources['env'],
+  given: Map<string, ServerFlagValue>,
+  remarks: DeferredLogMessage[],
+): void {
   const used = new Set<string>();
   for (const flag of serverFlagTable) {
     const variable = flagEnvVarName(flag.name);
@@ -139,7 +150,13 @@ function readEnvironment(env: ServerOptionSources['env'], given: Map<string, Ser
     used.add('ETCD_VERSION');
   }
   for (const [variable, text] of Object.entries(env)) {
-    if (!variable.startsWith('ETCD_') || used.has(variable) || nonServerEnvVars.has(variable) || text === undefined || text === '')
+    if (
+      !variable.startsWith('ETCD_') ||
+      used.has(variable) ||
+      nonServerEnvVars.has(variable) ||
+      text === undefined ||
+      text === ''
+    )
       continue;
     remarks.push({
       level: 'warn',

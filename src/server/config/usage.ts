@@ -57,13 +57,21 @@ export function serverHelpText(program: string): string {
       lines.push('', `${section}:`);
     }
     const shown = flag.name === 'data-dir' ? '${name}.etcd' : flag.value;
-    lines.push(`  --${flag.name} '${shown}'`, `    ${flag.help}${flag.reason === undefined ? '' : ' (refused when set)'}`);
-    if (flag.kind === 'gates') for (const g of featureGates) lines.push(`    ${g.name}=true|false (${g.stage} - default=${g.value})`);
+    lines.push(
+      `  --${flag.name} '${shown}'`,
+      `    ${flag.help}${flag.reason === undefined ? '' : ' (refused when set)'}`,
+    );
+    if (flag.kind === 'gates')
+      for (const g of featureGates) lines.push(`    ${g.name}=true|false (${g.stage} - default=${g.value})`);
   }
   return `Examples:\n\n${examples.join('\n')}\n${serverUsageText(program)}${lines.join('\n')}\n`;
 }
 
-export function serverVersionText(platform: { readonly runtime: string; readonly os: string; readonly arch: string }): string {
+export function serverVersionText(platform: {
+  readonly runtime: string;
+  readonly os: string;
+  readonly arch: string;
+}): string {
   return [
     `etcd Version: ${etcdServerVersion}`,
     `Git SHA: tsetcd ${tsetcdVersion}`,

@@ -85,7 +85,10 @@ export class MemberBackgroundTasks {
     failpoint('beforePublishing');
     proposals.propose(
       {
-        clusterMemberAttrSet: { memberID: memberId, memberAttributes: { name: config.name, clientUrls: [...config.advertiseClientUrls] } },
+        clusterMemberAttrSet: {
+          memberID: memberId,
+          memberAttributes: { name: config.name, clientUrls: [...config.advertiseClientUrls] },
+        },
       },
       undefined,
       completionFromCallback((error, result) => {
@@ -150,10 +153,20 @@ export class MemberBackgroundTasks {
       const current = cluster.version;
       // While the versions of some members are unknown, a new cluster starts with 3.0, which is
       // raised later.
-      const wanted = current === undefined ? (lowest ?? '3.0.0') : lowest === undefined ? undefined : this.#nextVersion(current, lowest);
+      const wanted =
+        current === undefined
+          ? (lowest ?? '3.0.0')
+          : lowest === undefined
+            ? undefined
+            : this.#nextVersion(current, lowest);
       if (wanted === undefined) return;
-      if (current === undefined) log.info('setting up initial cluster version using v3 API', { 'cluster-version': majorMinorVersion(wanted) });
-      else log.info('updating cluster version using v3 API', { from: majorMinorVersion(current), to: majorMinorVersion(wanted) });
+      if (current === undefined)
+        log.info('setting up initial cluster version using v3 API', { 'cluster-version': majorMinorVersion(wanted) });
+      else
+        log.info('updating cluster version using v3 API', {
+          from: majorMinorVersion(current),
+          to: majorMinorVersion(wanted),
+        });
       this.#settingVersion = true;
       proposals.propose(
         { clusterVersionSet: { ver: wanted } },

@@ -20,10 +20,18 @@ import { isV2Request, skipInternalV2Request } from '../apply/v2-request.ts';
 import type { ApplyResult, ProposalCallback } from '../../api/proposal.ts';
 import { formatRequestForLog } from '../txn/request-text.ts';
 import type { MemberComponentOptions } from './component-options.ts';
-import { completionFromCallback, raftRequestFieldNumber, type ProposalTracker, type PendingProposal } from './proposals.ts';
+import {
+  completionFromCallback,
+  raftRequestFieldNumber,
+  type ProposalTracker,
+  type PendingProposal,
+} from './proposals.ts';
 import type { RaftTraceSpans } from './raft-spans.ts';
 
-export interface EntryApplierOptions extends Pick<MemberComponentOptions, 'clock' | 'cluster' | 'config' | 'log' | 'memberId'> {
+export interface EntryApplierOptions extends Pick<
+  MemberComponentOptions,
+  'clock' | 'cluster' | 'config' | 'log' | 'memberId'
+> {
   readonly clusterId: bigint;
   readonly alarms: AlarmStore;
   readonly applier: Applier;
@@ -136,7 +144,8 @@ export class EntryApplier {
       this.#paused = { request, beganMs: this.#sliceMs, begun: true };
       return false;
     }
-    if (cluster.version !== undefined && cluster.version !== versionBefore) this.#logVersionChange(cluster.version, versionBefore);
+    if (cluster.version !== undefined && cluster.version !== versionBefore)
+      this.#logVersionChange(cluster.version, versionBefore);
     this.#applied(entry, request, result);
     return true;
   }
@@ -214,9 +223,14 @@ export class EntryApplier {
 
   #logVersionChange(version: string, before: string | undefined): void {
     const ids = { 'cluster-id': this.#options.clusterId, 'local-member-id': this.#options.memberId };
-    if (before === undefined) this.#options.log.info('set initial cluster version', { ...ids, 'cluster-version': majorMinorVersion(version) });
+    if (before === undefined)
+      this.#options.log.info('set initial cluster version', { ...ids, 'cluster-version': majorMinorVersion(version) });
     else {
-      this.#options.log.info('updated cluster version', { ...ids, from: majorMinorVersion(before), to: majorMinorVersion(version) });
+      this.#options.log.info('updated cluster version', {
+        ...ids,
+        from: majorMinorVersion(before),
+        to: majorMinorVersion(version),
+      });
       if (compareVersions(version, before) < 0)
         this.#options.log.info('Cluster version downgrade detected, forcing snapshot', {
           'prev-cluster-version': before,
@@ -236,7 +250,13 @@ export class EntryApplier {
       error: errors.noSpace.message,
     });
     this.#options.proposals.propose(
-      { alarm: { memberID: this.#options.memberId, action: AlarmRequest_AlarmAction.ACTIVATE, alarm: AlarmType.NOSPACE } },
+      {
+        alarm: {
+          memberID: this.#options.memberId,
+          action: AlarmRequest_AlarmAction.ACTIVATE,
+          alarm: AlarmType.NOSPACE,
+        },
+      },
       undefined,
       completionFromCallback(() => {}),
     );

@@ -57,7 +57,13 @@ export interface MemberFacade {
    * number in InternalRaftRequest. `message` is the same request if the caller has decoded it
    * already; it must not be changed afterwards.
    */
-  proposeEncoded(field: number, request: Uint8Array, auth: AuthInfo | undefined, completion: ProposalCallback, message?: unknown): void;
+  proposeEncoded(
+    field: number,
+    request: Uint8Array,
+    auth: AuthInfo | undefined,
+    completion: ProposalCallback,
+    message?: unknown,
+  ): void;
   /**
    * Runs `done` as soon as a read sees every write that was acknowledged before this call. Many
    * callers share one round of messages.
@@ -75,7 +81,11 @@ export interface MemberFacade {
 
   /** Renews a lease on the leader, which may be another member. `ttl` is in seconds. */
   renewLease(id: bigint, done: (error: Status | undefined, ttl: number) => void): void;
-  leaseTimeToLive(id: bigint, withKeys: boolean, done: (error: Status | undefined, info: LeaseInfo | undefined) => void): void;
+  leaseTimeToLive(
+    id: bigint,
+    withKeys: boolean,
+    done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
+  ): void;
 
   /**
    * Runs `fn` with true when the member has had no leader for three election timeouts. Returns a

@@ -54,7 +54,10 @@ export class InitialCampaign {
     // In a fresh data directory the members are in the log, but not in the store yet. A joining
     // member does not know all of them.
     const known = cluster.members().length;
-    const members = Math.max(known, config.initialClusterState === 'new' || known === 0 ? config.initialCluster.size : 0);
+    const members = Math.max(
+      known,
+      config.initialClusterState === 'new' || known === 0 ? config.initialCluster.size : 0,
+    );
     if (members <= 1) {
       report('started as single-node; fast-forwarding election ticks', ticks - 1);
       advance(ticks - 1);
@@ -68,9 +71,13 @@ export class InitialCampaign {
     log.info('starting initial election tick advance', { 'election-ticks': ticks });
     const end = clock.mono() + 5000;
     const poll = clock.every(50, () => {
-      const active = cluster.members().filter((m) => m.id !== memberId && transport.activeSince(m.id) !== undefined).length;
+      const active = cluster
+        .members()
+        .filter((m) => m.id !== memberId && transport.activeSince(m.id) !== undefined).length;
       if (active > 0) {
-        report('initialized peer connections; fast-forwarding election ticks', ticks - 2, { 'active-remote-members': active });
+        report('initialized peer connections; fast-forwarding election ticks', ticks - 2, {
+          'active-remote-members': active,
+        });
         advance(ticks - 2);
       }
       if (active > 0 || clock.mono() > end) poll.cancel();

@@ -127,23 +127,35 @@ export class LeaseRequestRouter {
   }
 
   /** See `MemberFacade.leaseTimeToLive`. */
-  timeToLive(id: bigint, withKeys: boolean, done: (error: Status | undefined, info: LeaseInfo | undefined) => void): void {
+  timeToLive(
+    id: bigint,
+    withKeys: boolean,
+    done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
+  ): void {
     this.#runOnLeader<LeaseInfo>(
       (answer) =>
         this.#whenLeading((error) => {
           if (error !== undefined) answer(error);
-          else failpointWithCallback('beforeLookupWhenLeaseTimeToLive', () => this.#respondTimeToLive(id, withKeys, answer));
+          else
+            failpointWithCallback('beforeLookupWhenLeaseTimeToLive', () =>
+              this.#respondTimeToLive(id, withKeys, answer),
+            );
         }),
       (lead, answer) => this.#options.transport.leaseTimeToLive(lead, id, withKeys, answer),
       done,
     );
   }
 
-  #respondTimeToLive(id: bigint, withKeys: boolean, answer: (error: Status | undefined, info?: LeaseInfo) => void): void {
+  #respondTimeToLive(
+    id: bigint,
+    withKeys: boolean,
+    answer: (error: Status | undefined, info?: LeaseInfo) => void,
+  ): void {
     const { lessor } = this.#options;
     const lease = lessor.lookup(id);
     if (lease === undefined) return answer(undefined, { ttl: -1, grantedTtl: 0, keys: [] });
-    const found = (keys: readonly Uint8Array[]): void => answer(undefined, { ttl: lessor.remaining(id) ?? 0, grantedTtl: lease.ttl, keys });
+    const found = (keys: readonly Uint8Array[]): void =>
+      answer(undefined, { ttl: lessor.remaining(id) ?? 0, grantedTtl: lease.ttl, keys });
     if (withKeys) this.#turns.run(this.#keys(id, found, () => answer(errors.stopped)));
     else found([]);
   }
@@ -175,14 +187,17 @@ export class LeaseRequestRouter {
       const finish = (failed: Status | undefined): void => {
         this.#waitingApplied.delete(waiting);
         timer.cancel();
-        done(failed ?? (this.#stopped ? errors.stopped : this.#options.leadership.isLeader ? undefined : errors.notLeader));
+        done(
+          failed ?? (this.#stopped ? errors.stopped : this.#options.leadership.isLeader ? undefined : errors.notLeader),
+        );
       };
       const timer = this.#options.clock.after(appliedWaitMs, () => finish(errors.timeoutWaitAppliedIndex));
       const waiting = { index, done: () => finish(undefined) };
       this.#waitingApplied.add(waiting);
     };
     // Without ticks, this member does not notice that the others have elected another leader.
-    const ticking = this.#options.clock.mono() - this.#options.loop().lastTickMs < trustedTicks * this.#options.config.heartbeatMs;
+    const ticking =
+      this.#options.clock.mono() - this.#options.loop().lastTickMs < trustedTicks * this.#options.config.heartbeatMs;
     if (ticking && !this.#isLeadershipUncertain) return proceed(undefined);
     this.#options.reads.read((error) => {
       if (error === undefined) this.#isLeadershipUncertain = false;

@@ -33,7 +33,8 @@ export class CatchUpLogRetention {
   begin(to: MemberId, { after, appliedBytes, nowMs }: { after: number; appliedBytes: number; nowMs: number }): void {
     this.#expire(nowMs);
     const claim = this.#claims.get(to);
-    if (claim === undefined) this.#claims.set(to, { after, fromBytes: appliedBytes, isStore: false, transfers: 1, untilMs: 0 });
+    if (claim === undefined)
+      this.#claims.set(to, { after, fromBytes: appliedBytes, isStore: false, transfers: 1, untilMs: 0 });
     else claim.transfers++;
   }
 
@@ -70,6 +71,7 @@ export class CatchUpLogRetention {
   }
 
   #expire(nowMs: number): void {
-    for (const [id, claim] of this.#claims) if (claim.transfers === 0 && nowMs >= claim.untilMs) this.#claims.delete(id);
+    for (const [id, claim] of this.#claims)
+      if (claim.transfers === 0 && nowMs >= claim.untilMs) this.#claims.delete(id);
   }
 }

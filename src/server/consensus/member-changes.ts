@@ -25,7 +25,9 @@ const readyFraction = 0.9;
 /** Time between two checks of a leadership transfer, and between two attempts to reach a leader. */
 const retryMs = 50;
 
-const changeNames: ReadonlyMap<number, string> = new Map(Object.entries(ConfChangeType).map(([name, type]) => [type, name]));
+const changeNames: ReadonlyMap<number, string> = new Map(
+  Object.entries(ConfChangeType).map(([name, type]) => [type, name]),
+);
 
 /** Damaged rows of a single-member cluster, which no other member can repair. */
 export interface SingleMemberCorruption {
@@ -62,7 +64,8 @@ export class MembershipChanger {
     const { cluster, damagedRows } = this.#options;
     // The second member of a cluster copies its data from the first. If a row there is damaged, the
     // new voter could never join, nor be removed again.
-    if (damagedRows !== undefined && cluster.members().length === 1) damagedRows.inspect(() => this.#add(peerUrls, isLearner, done));
+    if (damagedRows !== undefined && cluster.members().length === 1)
+      damagedRows.inspect(() => this.#add(peerUrls, isLearner, done));
     else this.#add(peerUrls, isLearner, done);
   }
 
@@ -106,13 +109,22 @@ export class MembershipChanger {
         return;
       }
     }
-    this.#propose({ id: 0n, type: ConfChangeType.ConfChangeRemoveNode, nodeId: id, context: new Uint8Array(0) }, id, done);
+    this.#propose(
+      { id: 0n, type: ConfChangeType.ConfChangeRemoveNode, nodeId: id, context: new Uint8Array(0) },
+      id,
+      done,
+    );
   }
 
   update(id: MemberId, peerUrls: readonly string[], done: MemberChangeCallback): void {
     const member: ClusterMember = { id, peerUrls: [...peerUrls].sort(), isLearner: false, name: '', clientUrls: [] };
     this.#propose(
-      { id: 0n, type: ConfChangeType.ConfChangeUpdateNode, nodeId: id, context: encodeMemberContext({ member, isPromote: false }) },
+      {
+        id: 0n,
+        type: ConfChangeType.ConfChangeUpdateNode,
+        nodeId: id,
+        context: encodeMemberContext({ member, isPromote: false }),
+      },
       id,
       done,
     );
@@ -145,7 +157,12 @@ export class MembershipChanger {
     }
     const member: ClusterMember = { id, peerUrls: [], isLearner: false, name: '', clientUrls: [] };
     this.#propose(
-      { id: 0n, type: ConfChangeType.ConfChangeAddNode, nodeId: id, context: encodeMemberContext({ member, isPromote: true }) },
+      {
+        id: 0n,
+        type: ConfChangeType.ConfChangeAddNode,
+        nodeId: id,
+        context: encodeMemberContext({ member, isPromote: true }),
+      },
       id,
       done,
     );
@@ -178,7 +195,10 @@ export class MembershipChanger {
         });
         done(undefined);
       } else if (clock.mono() >= end) {
-        log.warn('leadership transfer failed', { 'local-member-id': memberId, error: errors.timeoutLeaderTransfer.message });
+        log.warn('leadership transfer failed', {
+          'local-member-id': memberId,
+          error: errors.timeoutLeaderTransfer.message,
+        });
         done(errors.timeoutLeaderTransfer);
       } else {
         clock.after(retryMs, look);
@@ -213,10 +233,17 @@ export class MembershipChanger {
       case ConfChangeType.ConfChangeAddNode:
       case ConfChangeType.ConfChangeAddLearnerNode: {
         const { member, isPromote } = decodeMemberContext(change.context);
-        invariant(member.id === change.nodeId, 'a configuration change names one member', { change: change.nodeId, context: member.id });
+        invariant(member.id === change.nodeId, 'a configuration change names one member', {
+          change: change.nodeId,
+          context: member.id,
+        });
         if (isPromote) {
           cluster.promote(member.id);
-          log.info('promote member', { 'cluster-id': cluster.clusterId, 'local-member-id': memberId, 'promoted-member-id': member.id });
+          log.info('promote member', {
+            'cluster-id': cluster.clusterId,
+            'local-member-id': memberId,
+            'promoted-member-id': member.id,
+          });
         } else {
           cluster.add(member);
           log.info('added member', {
@@ -240,7 +267,8 @@ export class MembershipChanger {
           'removed-remote-peer-urls': gone?.peerUrls ?? [],
           'removed-remote-peer-is-learner': gone?.isLearner ?? false,
         });
-        if (change.nodeId === memberId) this.#options.onRemoved(led || (gone?.isLearner === false && confState.voters.length === 1));
+        if (change.nodeId === memberId)
+          this.#options.onRemoved(led || (gone?.isLearner === false && confState.voters.length === 1));
         else transport.removePeer(change.nodeId);
         break;
       }
@@ -330,7 +358,9 @@ export class MembershipChanger {
     if (subject?.isLearner === true) return undefined;
     const refused = checkRemoveMember(members, id);
     if (refused !== undefined)
-      return this.#reject('rejecting member remove request; not enough healthy members', refused, { 'requested-member-remove-id': id });
+      return this.#reject('rejecting member remove request; not enough healthy members', refused, {
+        'requested-member-remove-id': id,
+      });
     // Removing an unreachable member does not make the active quorum smaller.
     if (id !== memberId && transport.activeSince(id) === undefined) return undefined;
     const voters = members.filter((m) => !m.isLearner);
@@ -361,7 +391,9 @@ export class MembershipChanger {
     if (!config.strictReconfigCheck) return undefined;
     const refused = checkPromoteMember(cluster.members(), id);
     if (refused === undefined) return undefined;
-    return this.#reject('rejecting member promote request; not enough healthy members', refused, { 'requested-member-remove-id': id });
+    return this.#reject('rejecting member promote request; not enough healthy members', refused, {
+      'requested-member-remove-id': id,
+    });
   }
 
   #reject(text: string, error: Status, about: LogFields): Status {

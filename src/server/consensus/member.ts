@@ -258,7 +258,13 @@ export class Member implements MemberFacade, ReadyLoopHooks {
 
   #makeLeases(): LeaseRequestRouter {
     const { proposals, reads } = this;
-    return new LeaseRequestRouter({ ...this.#componentOptions, lessor: this.lessor, proposals, reads, loop: () => this.loop });
+    return new LeaseRequestRouter({
+      ...this.#componentOptions,
+      lessor: this.lessor,
+      proposals,
+      reads,
+      loop: () => this.loop,
+    });
   }
 
   #makeBackgroundTasks(): MemberBackgroundTasks {
@@ -277,7 +283,16 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   #makeEntries(): EntryApplier {
     const { clusterId, alarms, applier, onApplied, onSlice } = this.#options;
     const { proposals } = this;
-    return new EntryApplier({ ...this.#componentOptions, clusterId, alarms, applier, proposals, spans: this.#spans, onApplied, onSlice });
+    return new EntryApplier({
+      ...this.#componentOptions,
+      clusterId,
+      alarms,
+      applier,
+      proposals,
+      spans: this.#spans,
+      onApplied,
+      onSlice,
+    });
   }
 
   #makeLoop(): ReadyLoop {
@@ -430,7 +445,13 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     this.proposals.propose(request, auth, completion);
   }
 
-  proposeEncoded(field: number, request: Uint8Array, auth: AuthInfo | undefined, completion: ProposalCallback, message?: unknown): void {
+  proposeEncoded(
+    field: number,
+    request: Uint8Array,
+    auth: AuthInfo | undefined,
+    completion: ProposalCallback,
+    message?: unknown,
+  ): void {
     if (this.#tooBusy(false)) {
       this.proposals.failed++;
       completion.complete(errors.tooManyRequestsUnknown, undefined);
@@ -486,7 +507,11 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   renewLease(id: bigint, done: (error: Status | undefined, ttl: number) => void): void {
     this.leases.renew(id, done);
   }
-  leaseTimeToLive(id: bigint, withKeys: boolean, done: (error: Status | undefined, info: LeaseInfo | undefined) => void): void {
+  leaseTimeToLive(
+    id: bigint,
+    withKeys: boolean,
+    done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
+  ): void {
     this.leases.timeToLive(id, withKeys, done);
   }
 
@@ -505,7 +530,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
 
   /** Handles a message from another member. */
   step(message: Message): void {
-    if (message.type === MessageType.MsgApp || message.type === MessageType.MsgHeartbeat) this.#recordLeaderContact(message);
+    if (message.type === MessageType.MsgApp || message.type === MessageType.MsgHeartbeat)
+      this.#recordLeaderContact(message);
     this.loop.step(message);
   }
 
@@ -531,7 +557,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     }
     // A leader sends entries before they are committed, unless it had to send others first, or the store.
     const isOld = message.entries.length > 0 && message.commit > message.index;
-    if (isOld || this.#wasPartitioned || monoMs < this.#catchesUpUntilMs) this.#lateUpTo = Math.max(this.#lateUpTo, message.commit);
+    if (isOld || this.#wasPartitioned || monoMs < this.#catchesUpUntilMs)
+      this.#lateUpTo = Math.max(this.#lateUpTo, message.commit);
     // Entries that arrived in time may wait here, for the disk or until others are applied.
     if (monoMs - this.#committed.atMs < electionMs / 2) return;
     this.#lateUpTo = Math.max(this.#lateUpTo, this.#committed.index);
@@ -634,7 +661,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
 
   #votersChanged(): void {
     const { confState } = this.#raft.status();
-    this.#soleVoter = confState.voters.length === 1 && confState.voters[0] === this.memberId && confState.votersOutgoing.length === 0;
+    this.#soleVoter =
+      confState.voters.length === 1 && confState.voters[0] === this.memberId && confState.votersOutgoing.length === 0;
     this.#initialCampaign.votersChanged();
   }
 
@@ -692,17 +720,23 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   snapshotOf(index: number, term: number): Snapshot {
-    return { data: this.#options.cluster.v2Snapshot(), metadata: { confState: this.#raft.status().confState, index, term } };
+    return {
+      data: this.#options.cluster.v2Snapshot(),
+      metadata: { confState: this.#raft.status().confState, index, term },
+    };
   }
 
   heartbeatLate(to: MemberId, lateMs: number): void {
     this.heartbeatFailures++;
-    this.log.warn('leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk', {
-      to,
-      'heartbeat-interval': formatDuration(this.config.heartbeatMs),
-      'expected-duration': formatDuration(2 * this.config.heartbeatMs),
-      'exceeded-duration': formatDuration(lateMs),
-    });
+    this.log.warn(
+      'leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk',
+      {
+        to,
+        'heartbeat-interval': formatDuration(this.config.heartbeatMs),
+        'expected-duration': formatDuration(2 * this.config.heartbeatMs),
+        'exceeded-duration': formatDuration(lateMs),
+      },
+    );
   }
 
   suspended(ms: number): void {

@@ -41,7 +41,11 @@ export interface PeerTransport {
    *
    * @param members  whom to ask instead of the peers, which are added only when raft starts
    */
-  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerKvHash | undefined>) => void, members?: readonly PeerAddress[]): void;
+  hashes(
+    rev: number,
+    done: (hashes: ReadonlyMap<MemberId, PeerKvHash | undefined>) => void,
+    members?: readonly PeerAddress[],
+  ): void;
   /** The same for one member. */
   hashAt?(id: MemberId, rev: number, done: (hash: PeerKvHash | undefined) => void): void;
   /**
@@ -135,7 +139,12 @@ export const emptyKeyspaceCompactRev = -2;
  * comparable.
  */
 export function toPeerKvHash({ hash, hashRevision, compactRevision, bare }: HashResult, revision: number): PeerKvHash {
-  return { hash, hashRevision, compactRevision: bare && compactRevision >= 0 ? emptyKeyspaceCompactRev : compactRevision, revision };
+  return {
+    hash,
+    hashRevision,
+    compactRevision: bare && compactRevision >= 0 ? emptyKeyspaceCompactRev : compactRevision,
+    revision,
+  };
 }
 
 export const nullPeerTransport: PeerTransport = {

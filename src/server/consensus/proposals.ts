@@ -130,7 +130,13 @@ export class ProposalTracker {
    * See `MemberFacade.proposeEncoded`. The entry consists of the request under its field number,
    * then `header` (field 100) with the id.
    */
-  proposeEncoded(field: number, request: Uint8Array, auth: AuthInfo | undefined, completion: ProposalCallback, message?: unknown): void {
+  proposeEncoded(
+    field: number,
+    request: Uint8Array,
+    auth: AuthInfo | undefined,
+    completion: ProposalCallback,
+    message?: unknown,
+  ): void {
     const low = this.#options.ids.nextLow();
     const header =
       auth === undefined || auth.username === ''
@@ -237,7 +243,8 @@ export class ProposalTracker {
    * never.
    */
   leadershipLost(): void {
-    for (const proposal of this.#proposedAsLeader.takeAll()) if (proposal.completion !== undefined) this.#byId.set(proposal.low, proposal);
+    for (const proposal of this.#proposedAsLeader.takeAll())
+      if (proposal.completion !== undefined) this.#byId.set(proposal.low, proposal);
   }
 
   /**
@@ -317,7 +324,14 @@ export class ProposalTracker {
     for (const proposal of this.#byStartTime.takeAll()) this.#fail(proposal, errors.stopped);
   }
 
-  #take(data: Uint8Array, low: number, onlyInTerm: number, completion: ProposalCallback, field: number, message: unknown): void {
+  #take(
+    data: Uint8Array,
+    low: number,
+    onlyInTerm: number,
+    completion: ProposalCallback,
+    field: number,
+    message: unknown,
+  ): void {
     if (this.#stopped) {
       completion.complete(errors.stopped, undefined);
       return;
@@ -343,6 +357,8 @@ export class ProposalTracker {
 }
 
 /** Makes a completion from a function. */
-export function completionFromCallback(fn: (error: Status | undefined, result: ApplyResult | undefined) => void): ProposalCallback {
+export function completionFromCallback(
+  fn: (error: Status | undefined, result: ApplyResult | undefined) => void,
+): ProposalCallback {
   return { complete: fn };
 }

@@ -31,7 +31,8 @@ export class RaftTraceSpans {
   /** Call this when the entry goes to raft. */
   proposed(data: Uint8Array, work: TraceSpan): void {
     work.event('Send raft proposal');
-    if (this.#open.size < tracedWritesMax) this.#open.set(keyOf(data), { work, raft: work.child('raft'), committedMs: 0 });
+    if (this.#open.size < tracedWritesMax)
+      this.#open.set(keyOf(data), { work, raft: work.child('raft'), committedMs: 0 });
   }
 
   /**

@@ -106,7 +106,11 @@ export class ReadIndex {
       }
       this.#round = undefined;
       const { startMs, readers } = round;
-      const confirmed: ConfirmedRound = { index: state.index, readers, round: { startMs, answeredMs: this.#options.clock.mono() } };
+      const confirmed: ConfirmedRound = {
+        index: state.index,
+        readers,
+        round: { startMs, answeredMs: this.#options.clock.mono() },
+      };
       if (this.#options.applied() >= state.index) this.#release(confirmed);
       else this.#confirmed.push(confirmed);
       if (this.#next.length > 0) this.#options.wake();

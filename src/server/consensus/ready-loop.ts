@@ -27,7 +27,15 @@ import { failpoint, areFailpointsEnabled, failpointWithCallback } from '../../ba
 import { invariant } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
 import { type RaftMachine, type ReadState, type Ready, type SoftState, StateType } from '../../raft/machine.ts';
-import { type Entry, EntryType, type HardState, type MemberId, type Message, MessageType, type Snapshot } from '../../raft/types.ts';
+import {
+  type Entry,
+  EntryType,
+  type HardState,
+  type MemberId,
+  type Message,
+  MessageType,
+  type Snapshot,
+} from '../../raft/types.ts';
 import { RowRepairPendingError } from '../mvcc/types.ts';
 import type { Backend, BackendView } from '../../store/backend.ts';
 import { ApplyBacklog } from './apply-backlog.ts';
@@ -369,12 +377,16 @@ export class ReadyLoop {
     this.#raft.tick();
     this.#watchDisk(now);
     if (this.#droppedMessages > 0) {
-      this.#options.logger.warn('dropped raft messages: too many arrived in one turn', { dropped: this.#droppedMessages, max: inboxMax });
+      this.#options.logger.warn('dropped raft messages: too many arrived in one turn', {
+        dropped: this.#droppedMessages,
+        max: inboxMax,
+      });
       this.#droppedMessages = 0;
     }
     this.#peerProposals.retry(now, true);
     const dropped = this.#peerProposals.takeDropped();
-    if (dropped > 0) this.#options.logger.warn('dropped proposals that other members passed on: no leader took them', { dropped });
+    if (dropped > 0)
+      this.#options.logger.warn('dropped proposals that other members passed on: no leader took them', { dropped });
     this.#turn();
   }
 
@@ -498,7 +510,12 @@ export class ReadyLoop {
 
   #handleDurable(rd: Ready): void {
     this.#backlog.log(rd.entries);
-    const pending: PendingReady = { token: rd.token, messages: rd.messagesAfterAppend, done: false, sinceMs: this.#lastTick };
+    const pending: PendingReady = {
+      token: rd.token,
+      messages: rd.messagesAfterAppend,
+      done: false,
+      sinceMs: this.#lastTick,
+    };
     this.#pending.push(pending);
     if (rd.snapshot !== undefined) {
       // Step 2 in the order at the top of this file.
@@ -572,7 +589,8 @@ export class ReadyLoop {
     const { to } = message;
     const after = this.#options.log.history === undefined ? 0 : (this.#raft.status().progress.get(to)?.endsAt ?? 0);
     this.#retention.begin(to, { after, appliedBytes: this.#appliedBytes, nowMs: this.#clock.mono() });
-    if (after === 0 || !(this.#retention.hasRecentStore(to, after) || this.#isLogShorter(after))) return this.#sendStore(message);
+    if (after === 0 || !(this.#retention.hasRecentStore(to, after) || this.#isLogShorter(after)))
+      return this.#sendStore(message);
     void this.#logSender.send(to, after).then((isDone) => {
       if (this.#stopped) return;
       if (isDone) this.reportSnapshot(to, true);
@@ -594,11 +612,17 @@ export class ReadyLoop {
    */
   #sendStore(message: Message): void {
     const { transport } = this.#options;
-    this.#retention.recordStoreTransfer(message.to, { index: message.snapshot?.metadata?.index ?? 0, appliedBytes: this.#appliedBytes });
+    this.#retention.recordStoreTransfer(message.to, {
+      index: message.snapshot?.metadata?.index ?? 0,
+      appliedBytes: this.#appliedBytes,
+    });
     const asRows = (): void => {
       this.#rowsSentTo.add(message.to);
       const view = this.#options.backend().view();
-      transport.sendSnapshot(this.#snapshotMessage(message, view, this.#dataOf(view.consistentIndex, view.consistentTerm)), view);
+      transport.sendSnapshot(
+        this.#snapshotMessage(message, view, this.#dataOf(view.consistentIndex, view.consistentTerm)),
+        view,
+      );
     };
     if (transport.sendStore === undefined || this.#options.backend().files === undefined) asRows();
     else transport.sendStore(message.to, { files: () => this.#storeFiles(message), asRows });
@@ -620,10 +644,17 @@ export class ReadyLoop {
    */
   #snapshotMessage(
     message: Message,
-    { consistentIndex, consistentTerm, confState }: Pick<BackendView, 'consistentIndex' | 'consistentTerm' | 'confState'>,
+    {
+      consistentIndex,
+      consistentTerm,
+      confState,
+    }: Pick<BackendView, 'consistentIndex' | 'consistentTerm' | 'confState'>,
     data: Uint8Array,
   ): Message {
-    invariant(consistentIndex >= (message.snapshot?.metadata?.index ?? 0), 'a snapshot that is sent reaches what raft asked for');
+    invariant(
+      consistentIndex >= (message.snapshot?.metadata?.index ?? 0),
+      'a snapshot that is sent reaches what raft asked for',
+    );
     return { ...message, snapshot: { data, metadata: { index: consistentIndex, term: consistentTerm, confState } } };
   }
 
@@ -642,7 +673,10 @@ export class ReadyLoop {
   #saveReceivedSnapshot(rd: Ready, snapshot: Snapshot, pending: PendingReady): void {
     const { log, snapshots, logger } = this.#options;
     const index = snapshot.metadata?.index ?? 0;
-    invariant(index > this.#applied, 'a received snapshot is newer than what is applied', { index, applied: this.#applied });
+    invariant(index > this.#applied, 'a received snapshot is newer than what is applied', {
+      index,
+      applied: this.#applied,
+    });
     this.#savingSnapshot = true;
     failpoint('raftBeforeSaveSnap');
     snapshots.save(snapshot, () => {
@@ -718,13 +752,16 @@ export class ReadyLoop {
     if (entry.Index <= this.#options.backend().consistentIndex) return true;
     let asleep = false;
     let over = false;
-    failpointWithCallback(entry.Type === EntryType.EntryNormal ? 'beforeApplyOneEntryNormal' : 'beforeApplyOneConfChange', () => {
-      over = true;
-      if (!asleep) return;
-      this.#applyHeld = false;
-      this.#slept = true;
-      this.wake();
-    });
+    failpointWithCallback(
+      entry.Type === EntryType.EntryNormal ? 'beforeApplyOneEntryNormal' : 'beforeApplyOneConfChange',
+      () => {
+        over = true;
+        if (!asleep) return;
+        this.#applyHeld = false;
+        this.#slept = true;
+        this.wake();
+      },
+    );
     asleep = !over;
     this.#applyHeld = asleep;
     return over;
@@ -734,7 +771,10 @@ export class ReadyLoop {
   #applyEntry(entry: Entry, deadline: number): boolean {
     const { events } = this.#options;
     const backend = this.#options.backend();
-    invariant(entry.Index === this.#applied + 1, 'entries are applied one after the other', { index: entry.Index, applied: this.#applied });
+    invariant(entry.Index === this.#applied + 1, 'entries are applied one after the other', {
+      index: entry.Index,
+      applied: this.#applied,
+    });
     // D-6: after a received snapshot was installed, the backend may already contain the effect of
     // this entry.
     if (entry.Index > backend.consistentIndex) {
@@ -842,7 +882,10 @@ export class ReadyLoop {
       this.#options.logCutEntries ?? logCompactEntriesDefault,
       (this.#raft.lastIndex - this.#applied) / waitingPerCutEntry,
     );
-    const due = now || this.#applied - this.#compactedFrom >= every || this.#appliedBytes - this.#compactedAtBytes >= logCompactBytes;
+    const due =
+      now ||
+      this.#applied - this.#compactedFrom >= every ||
+      this.#appliedBytes - this.#compactedAtBytes >= logCompactBytes;
     if (!due) return;
     this.#compactedFrom = this.#applied;
     this.#compactedAtBytes = this.#appliedBytes;
@@ -852,8 +895,12 @@ export class ReadyLoop {
     const alone = this.#raft.isLone;
     // A member without peers keeps entries for a member that may be added. If the first ones are
     // already gone, that member needs a snapshot anyway.
-    let upTo = Math.min(neededAfter, this.#applied - (alone && this.#raft.firstIndex > 1 ? 0 : this.#options.snapshotCatchupEntries));
-    const kept = neededAfter < Infinity ? retainedLogBytesWhileSending : alone ? retainedLogBytesSingle : retainedLogBytes;
+    let upTo = Math.min(
+      neededAfter,
+      this.#applied - (alone && this.#raft.firstIndex > 1 ? 0 : this.#options.snapshotCatchupEntries),
+    );
+    const kept =
+      neededAfter < Infinity ? retainedLogBytesWhileSending : alone ? retainedLogBytesSingle : retainedLogBytes;
     let passed = 0;
     while (passed < cuts.length && this.#appliedBytes - (cuts[passed] as { bytes: number }).bytes >= kept) passed++;
     if (passed > 0) upTo = Math.max(upTo, (cuts[passed - 1] as { index: number }).index);

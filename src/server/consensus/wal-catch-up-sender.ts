@@ -56,7 +56,10 @@ export class WalCatchUpSender {
     try {
       // A leader of the past must not send its store either.
       const isDone = (await this.#sendAll(to, after, history)) || this.#match(to, term) === undefined;
-      logger.info(isDone ? 'sent entries from the write-ahead log' : 'the write-ahead log lacks entries that a member needs', fields);
+      logger.info(
+        isDone ? 'sent entries from the write-ahead log' : 'the write-ahead log lacks entries that a member needs',
+        fields,
+      );
       return isDone;
     } catch (error) {
       if (this.#match(to, term) === undefined) return true;
@@ -95,7 +98,8 @@ export class WalCatchUpSender {
     for (;;) {
       const acknowledged = match();
       if (acknowledged === undefined) return true;
-      while ((unacknowledged[0]?.last ?? Infinity) <= acknowledged) unacknowledgedBytes -= unacknowledged.shift()?.bytes ?? 0;
+      while ((unacknowledged[0]?.last ?? Infinity) <= acknowledged)
+        unacknowledgedBytes -= unacknowledged.shift()?.bytes ?? 0;
       // The member may have more than expected.
       while (read[0] !== undefined && read[0].Index <= acknowledged) last = read.shift() as Entry;
       if (unacknowledgedBytes >= windowBytes || last.Index >= raft.firstIndex - 1) {
@@ -130,7 +134,9 @@ export class WalCatchUpSender {
     const { raft, transport, memberId } = this.#options;
     const m = newRaftMessage(MessageType.MsgApp, to);
     const commit = entries.at(-1)?.Index ?? before.Index;
-    transport.send([{ ...m, from: memberId, term: raft.term, index: before.Index, logTerm: before.Term, entries, commit }]);
+    transport.send([
+      { ...m, from: memberId, term: raft.term, index: before.Index, logTerm: before.Term, entries, commit },
+    ]);
   }
 
   /** Resolves with false when `isThere` does not become true in time. */

@@ -8,7 +8,12 @@ import { acceptWebSocket, refuseUpgrade } from '../../wire/websocket.ts';
 import { JsonGateway } from './gateway.ts';
 
 /** Takes over the socket of an upgrade request for one of the gateway's paths. */
-export function upgradeGatewayWebSocket(gateway: JsonGateway, request: HttpRequest, socket: Duplex, head: Uint8Array): void {
+export function upgradeGatewayWebSocket(
+  gateway: JsonGateway,
+  request: HttpRequest,
+  socket: Duplex,
+  head: Uint8Array,
+): void {
   if (!JsonGateway.owns(request.path)) {
     refuseUpgrade(socket, '404 Not Found');
     return;

@@ -11,7 +11,13 @@ import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import { isLongLivedMethod } from '../../wire/call.ts';
 import type { CallOptions, ClientStream } from '../../wire/channel.ts';
-import { readRequestBody, percentDecodePath, type HttpHeaders, type HttpRequest, type HttpResponse } from '../../wire/http.ts';
+import {
+  readRequestBody,
+  percentDecodePath,
+  type HttpHeaders,
+  type HttpRequest,
+  type HttpResponse,
+} from '../../wire/http.ts';
 import { InProcessChannel, type InProcessCallOptions } from '../../wire/in-process.ts';
 import { forwardedForHeader } from '../../wire/metadata.ts';
 import type { GrpcServerOptions } from '../../wire/server-call.ts';
@@ -118,13 +124,17 @@ export class JsonGateway {
     if (method === undefined) return refuse(response, notFound);
     // Only an HTML form may override the method.
     const form = request.headers.get('content-type') === 'application/x-www-form-urlencoded';
-    const verb = request.method === 'POST' && form ? (request.headers.get('x-http-method-override') ?? 'POST') : request.method;
+    const verb =
+      request.method === 'POST' && form ? (request.headers.get('x-http-method-override') ?? 'POST') : request.method;
     if (verb.toUpperCase() !== 'POST') return refuse(response, wrongMethod);
     const asked = callOptionsFromHeaders(request.headers);
     if ('code' in asked) return refuse(response, asked);
     request.waits = isLongLivedMethod(method);
     // As in etcd, a certificate's name does not count as a user here.
-    const options = { ...asked, peer: { ...request.peer, commonName: undefined, holder: request.peer.commonName, viaGateway: true } };
+    const options = {
+      ...asked,
+      peer: { ...request.peer, commonName: undefined, holder: request.peer.commonName, viaGateway: true },
+    };
     if (method.responseStream) this.#stream(method, request, response, options);
     else this.#unary(method, request, response, options);
   }
@@ -191,7 +201,13 @@ export class JsonGateway {
           const bytes = heldBytes(reply);
           this.#held.bytes += bytes;
           const over = (): void => void (this.#held.bytes -= bytes);
-          const answer = new ChunkedJsonResponse(this.#options.clock, response, responseHeaders, messageToJsonChunks(method.response.typeName, reply), over);
+          const answer = new ChunkedJsonResponse(
+            this.#options.clock,
+            response,
+            responseHeaders,
+            messageToJsonChunks(method.response.typeName, reply),
+            over,
+          );
           request.onAbort = () => answer.cancel();
           answer.send();
         },
@@ -283,7 +299,8 @@ function decodeUtf8Body(body: Uint8Array): { readonly text: string; readonly bad
   }
 }
 
-const isSound = (body: Uint8Array, at: number): boolean => asBuffer(body).toString('latin1', at, at + 3) === '\xef\xbf\xbd';
+const isSound = (body: Uint8Array, at: number): boolean =>
+  asBuffer(body).toString('latin1', at, at + 3) === '\xef\xbf\xbd';
 
 function refuse(response: HttpResponse, status: Status): void {
   response.head(httpStatus[status.code], { 'Content-Type': jsonType });
@@ -345,6 +362,7 @@ export function callOptionsFromHeaders(headers: ReadonlyMap<string, string>): Ca
   if (timeout === undefined) return { metadata };
   const m = /^(\d{1,19})([HMSmun])$/.exec(timeout);
   const unit = timeoutUnits[m?.[2] ?? ''];
-  if (m === null || unit === undefined) return { code: Code.InvalidArgument, message: `invalid grpc-timeout: ${timeout}` };
+  if (m === null || unit === undefined)
+    return { code: Code.InvalidArgument, message: `invalid grpc-timeout: ${timeout}` };
   return { metadata, timeoutMs: Number(m[1]) * unit };
 }

@@ -4,7 +4,12 @@ import { alarmName } from '../alarm/alarm-store.ts';
 import type { Log } from '../../base/log.ts';
 import type { MetricFamily, Counter, Gauge } from '../../base/metrics.ts';
 import type { HttpRequest, HttpResponse } from '../../wire/http.ts';
-import { plainTextContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-responses.ts';
+import {
+  plainTextContentType,
+  rejectDisallowedMethod,
+  sendHttpResponse,
+  sendTextResponse,
+} from '../../wire/http-responses.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import { CompactedError, CorruptRowError, FutureRevisionError } from '../mvcc/types.ts';
 
@@ -40,7 +45,10 @@ export class HealthPages {
     const serializable: Check = (done) => this.#read(true, done);
     this.#live = new Map([['serializable_read', serializable]]);
     this.#ready = new Map<string, Check>([
-      ['data_corruption', (done) => done(member.alarms.list(0).some((a) => a.alarm === 2) ? 'alarm activated: CORRUPT' : undefined)],
+      [
+        'data_corruption',
+        (done) => done(member.alarms.list(0).some((a) => a.alarm === 2) ? 'alarm activated: CORRUPT' : undefined),
+      ],
       ['serializable_read', serializable],
       ['linearizable_read', (done) => this.#read(false, done)],
       ['non_learner', (done) => done(member.isLearner ? 'not supported for learner' : undefined)],
@@ -65,7 +73,8 @@ export class HealthPages {
       if (rejectDisallowedMethod(request, response)) return true;
       if (check === undefined) {
         // etcd has no such check, so it is listed only when it fails.
-        if (type === 'readyz' && !this.#servesClients()) sendTextResponse(response, 503, `[-]serving_clients failed: ${notServing}\n`);
+        if (type === 'readyz' && !this.#servesClients())
+          sendTextResponse(response, 503, `[-]serving_clients failed: ${notServing}\n`);
         else this.#run(type, checks, query, response);
         return true;
       }
@@ -134,7 +143,8 @@ export class HealthPages {
   #run(type: string, checks: ReadonlyMap<string, Check>, query: URLSearchParams, response: HttpResponse): void {
     const excluded = new Set(query.getAll('exclude'));
     for (const name of excluded) {
-      if (name !== '' && !checks.has(name)) this.#log.warn('some health checks cannot be excluded', { 'missing-health-checks': name });
+      if (name !== '' && !checks.has(name))
+        this.#log.warn('some health checks cannot be excluded', { 'missing-health-checks': name });
     }
     const wanted = [...checks].filter(([name]) => !excluded.has(name));
     const lines: string[] = [];

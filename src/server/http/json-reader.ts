@@ -67,7 +67,16 @@ const escapeLength = 6;
 const surrogate = /^d[89a-f]/i;
 const surrogatePair = /^\\ud[89ab]..\\u(d[c-f][0-9a-f]{2})$/i;
 const plainChars = /[^"\\\u0000-\u001f]*/y;
-const escapes: Readonly<Record<string, string>> = { '"': '"', '\\': '\\', '/': '/', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' };
+const escapes: Readonly<Record<string, string>> = {
+  '"': '"',
+  '\\': '\\',
+  '/': '/',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+};
 
 export class JsonReader {
   readonly #text: string;
@@ -115,7 +124,10 @@ export class JsonReader {
     // Go expects the second surrogate here, and its message quotes the text that it finds instead.
     const other = Buffer.from(this.#text.slice(behindHalf, Math.min(this.position, behindHalf + escapeLength)));
     if (other.length < escapeLength) return new JsonError('proto: unexpected EOF', at);
-    return new JsonError(`proto: syntax error ${place}: invalid escape code ${goQuote(other.subarray(0, escapeLength))} in string`, at);
+    return new JsonError(
+      `proto: syntax error ${place}: invalid escape code ${goQuote(other.subarray(0, escapeLength))} in string`,
+      at,
+    );
   }
 
   #skipWhitespace(): void {
@@ -135,7 +147,8 @@ export class JsonReader {
     this.#skipWhitespace();
     const at = this.position;
     const c = this.#text[at];
-    if (depth >= jsonDepthMax && (c === '{' || c === '[')) throw new JsonError(`invalid character '${c}' exceeded max depth`);
+    if (depth >= jsonDepthMax && (c === '{' || c === '['))
+      throw new JsonError(`invalid character '${c}' exceeded max depth`);
     switch (c) {
       case '{':
         return this.#object(at, depth);
@@ -256,7 +269,8 @@ export class JsonReader {
       const c = text[at];
       if (c === undefined) throw new IncompleteJsonError();
       if (c === '"') {
-        if (this.#badAt > this.position && this.#badAt < at) this.#broken ??= { at: this.position, behindHalf: undefined };
+        if (this.#badAt > this.position && this.#badAt < at)
+          this.#broken ??= { at: this.position, behindHalf: undefined };
         this.position = at + 1;
         return out;
       }
@@ -284,10 +298,12 @@ export class JsonReader {
           at += escapeLength;
           // If invalid UTF-8 follows directly, report that instead, since its bytes can no longer
           // be quoted.
-        } else if (this.#badAt > at || this.#badAt < this.position) this.#broken ??= { at: this.position, behindHalf: at };
+        } else if (this.#badAt > at || this.#badAt < this.position)
+          this.#broken ??= { at: this.position, behindHalf: at };
       } else {
         const char = escapes[escape];
-        if (char === undefined) throw new JsonError(`invalid character ${quoteGoChar(text, at + 1)} in string escape code`);
+        if (char === undefined)
+          throw new JsonError(`invalid character ${quoteGoChar(text, at + 1)} in string escape code`);
         out += char;
         at += 2;
       }

@@ -41,7 +41,13 @@ export class ChunkedJsonResponse {
   readonly #onDone: () => void;
   #isDone = false;
 
-  constructor(clock: Clock, response: HttpResponse, headers: HttpHeaders, pieces: Iterator<string, void>, over: () => void) {
+  constructor(
+    clock: Clock,
+    response: HttpResponse,
+    headers: HttpHeaders,
+    pieces: Iterator<string, void>,
+    over: () => void,
+  ) {
     this.#clock = clock;
     this.#response = response;
     this.#headers = headers;

@@ -4,7 +4,12 @@
  */
 import { Session } from 'node:inspector/promises';
 import type { HttpHandler, HttpRequest, HttpResponse } from '../../wire/http.ts';
-import { plainTextContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-responses.ts';
+import {
+  plainTextContentType,
+  rejectDisallowedMethod,
+  sendHttpResponse,
+  sendTextResponse,
+} from '../../wire/http-responses.ts';
 
 const root = '/debug/pprof/';
 /** Default duration of a profile, seconds. */
@@ -35,10 +40,17 @@ export interface PprofOptions {
 export function createPprofHandler({ argv, log }: PprofOptions): HttpHandler {
   let busy = false;
   /** Takes one profile at a time, since a second one would stop the first. */
-  const profile = (request: HttpRequest, response: HttpResponse, file: string, fallback: number, take: ProfileRecorder): void => {
+  const profile = (
+    request: HttpRequest,
+    response: HttpResponse,
+    file: string,
+    fallback: number,
+    take: ProfileRecorder,
+  ): void => {
     const asked = new URLSearchParams(request.path.split('?')[1] ?? '').get('seconds');
     const seconds = asked === null ? fallback : Number(asked);
-    if (!(seconds > 0 && seconds <= secondsMax)) return sendTextResponse(response, 400, `seconds must be above 0 and at most ${secondsMax}`);
+    if (!(seconds > 0 && seconds <= secondsMax))
+      return sendTextResponse(response, 400, `seconds must be above 0 and at most ${secondsMax}`);
     if (busy) return sendTextResponse(response, 503, 'another profile is being taken');
     busy = true;
     const session = new Session();
@@ -48,7 +60,10 @@ export function createPprofHandler({ argv, log }: PprofOptions): HttpHandler {
     take(session, () => pause(seconds, over.signal))
       .then(
         (json) => {
-          sendHttpResponse(response, 200, 'application/json', json, { 'content-disposition': `attachment; filename="${file}"`, ...noSniffing });
+          sendHttpResponse(response, 200, 'application/json', json, {
+            'content-disposition': `attachment; filename="${file}"`,
+            ...noSniffing,
+          });
         },
         (error: unknown) => sendTextResponse(response, 500, error instanceof Error ? error.message : String(error)),
       )
@@ -115,9 +130,11 @@ function pause(seconds: number, over: AbortSignal): Promise<void> {
  * GET returns the log level, PUT or POST `{"level":"debug"}` changes it, as with zap's own handler.
  */
 function serveLogLevel(log: PprofOptions['log'], request: HttpRequest, response: HttpResponse): void {
-  const answer = (status: number, value: object): void => sendHttpResponse(response, status, 'application/json', `${JSON.stringify(value)}\n`);
+  const answer = (status: number, value: object): void =>
+    sendHttpResponse(response, status, 'application/json', `${JSON.stringify(value)}\n`);
   if (request.method === 'GET') return answer(200, { level: log.level() });
-  if (request.method !== 'PUT' && request.method !== 'POST') return answer(405, { error: 'only GET, PUT and POST are supported' });
+  if (request.method !== 'PUT' && request.method !== 'POST')
+    return answer(405, { error: 'only GET, PUT and POST are supported' });
   let body = '';
   request.onData = (chunk) => {
     // Read no more than a log level can need.

@@ -37,7 +37,10 @@ const enumNames = new Map<string, ReadonlyMap<number, string>>();
 function enumNameOf(typeName: string, value: number): string | undefined {
   let names = enumNames.get(typeName);
   if (names === undefined)
-    enumNames.set(typeName, (names = new Map(Object.entries(enumValues[typeName] ?? {}).map(([name, n]) => [n, name]))));
+    enumNames.set(
+      typeName,
+      (names = new Map(Object.entries(enumValues[typeName] ?? {}).map(([name, n]) => [n, name]))),
+    );
   return names.get(value);
 }
 
@@ -49,7 +52,10 @@ export function messageToJson(typeName: string, message: object): string {
   for (const row of getMessageShape(typeName).rows) {
     const value = (message as Message)[row[2]];
     if (isOmitted(row, value)) continue;
-    const text = row[5] === 1 ? `[${(value as readonly unknown[]).map((v) => valueToJson(row, v)).join(',')}]` : valueToJson(row, value);
+    const text =
+      row[5] === 1
+        ? `[${(value as readonly unknown[]).map((v) => valueToJson(row, v)).join(',')}]`
+        : valueToJson(row, value);
     out += `${out.length === 1 ? '' : ','}"${row[1]}":${text}`;
   }
   return `${out}}`;
@@ -91,7 +97,9 @@ function hasRepeatedFields(typeName: string): boolean {
   if (known === undefined) {
     // Set first, since a recursive type asks for itself.
     listTypes.set(typeName, false);
-    known = getMessageShape(typeName).rows.some((row) => row[5] === 1 || (row[3] === 'message' && hasRepeatedFields(row[4])));
+    known = getMessageShape(typeName).rows.some(
+      (row) => row[5] === 1 || (row[3] === 'message' && hasRepeatedFields(row[4])),
+    );
     listTypes.set(typeName, known);
   }
   return known;
@@ -149,7 +157,8 @@ export function messageFromJson(typeName: string, node: JsonNode, text: string):
   for (const { name, at, value } of node.entries) {
     const row = byName.get(name);
     if (row === undefined) continue;
-    if (seen.has(row)) throw new JsonError(`proto: ${formatJsonPosition(text, at)}: duplicate field ${JSON.stringify(name)}`, at);
+    if (seen.has(row))
+      throw new JsonError(`proto: ${formatJsonPosition(text, at)}: duplicate field ${JSON.stringify(name)}`, at);
     seen.add(row);
     // null means that the field is absent.
     if (value.kind === 'null') continue;
@@ -196,13 +205,17 @@ function invalidValueError([, wireName, , kind]: FieldRow, node: JsonNode, text:
 }
 
 function unexpectedToken(node: JsonNode, text: string): JsonError {
-  return new JsonError(`proto: syntax error ${formatJsonPosition(text, node.at)}: unexpected token ${tokenOf(node, text)}`, node.at);
+  return new JsonError(
+    `proto: syntax error ${formatJsonPosition(text, node.at)}: unexpected token ${tokenOf(node, text)}`,
+    node.at,
+  );
 }
 
 /** Undefined for an enum name that the schema does not have. */
 function valueFromJson(row: FieldRow, node: JsonNode, text: string): unknown {
   const [, , , kind, typeName] = row;
-  if (node.kind === 'null') throw new JsonError(`proto: syntax error ${formatJsonPosition(text, node.at)}: unexpected token null`, node.at);
+  if (node.kind === 'null')
+    throw new JsonError(`proto: syntax error ${formatJsonPosition(text, node.at)}: unexpected token null`, node.at);
   switch (kind) {
     case 'message':
       return messageFromJson(typeName, node, text);
@@ -220,7 +233,8 @@ function valueFromJson(row: FieldRow, node: JsonNode, text: string): unknown {
     case 'enum': {
       if (node.kind === 'string') return enumValues[typeName]?.[node.value];
       const n = parseJsonInteger(node);
-      if (node.kind !== 'number' || n === undefined || n < -(2n ** 31n) || n >= 2n ** 31n) throw invalidValueError(row, node, text);
+      if (node.kind !== 'number' || n === undefined || n < -(2n ** 31n) || n >= 2n ** 31n)
+        throw invalidValueError(row, node, text);
       return Number(n);
     }
     default: {

@@ -4,7 +4,13 @@ import { errors, type Status } from '../../api/status.ts';
 import type { Log } from '../../base/log.ts';
 import { type HttpHandler, type HttpRequest, type HttpResponse, percentDecodePath } from '../../wire/http.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
-import { plainTextContentType, prometheusContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-responses.ts';
+import {
+  plainTextContentType,
+  prometheusContentType,
+  rejectDisallowedMethod,
+  sendHttpResponse,
+  sendTextResponse,
+} from '../../wire/http-responses.ts';
 import { formatVersionResponse } from '../membership/member-json.ts';
 import type { HealthPages } from './health.ts';
 
@@ -60,13 +66,15 @@ export function createClientHttpHandler(options: HttpRoutesOptions): HttpHandler
         serveMetrics(options, request, response);
         return;
       case '/version':
-        if (!rejectDisallowedMethod(request, response)) sendHttpResponse(response, 200, 'application/json', formatVersionResponse(options));
+        if (!rejectDisallowedMethod(request, response))
+          sendHttpResponse(response, 200, 'application/json', formatVersionResponse(options));
         return;
       case '/revision':
         if (!rejectDisallowedMethod(request, response)) serveRevision(options, query, response);
         return;
       case '/debug/vars':
-        if (!rejectDisallowedMethod(request, response)) sendHttpResponse(response, 200, 'application/json; charset=utf-8', debugVars(options));
+        if (!rejectDisallowedMethod(request, response))
+          sendHttpResponse(response, 200, 'application/json; charset=utf-8', debugVars(options));
         return;
     }
     if (options.gateway !== undefined && (path.startsWith('/v3/') || path.startsWith('/v3beta/'))) {
@@ -125,7 +133,12 @@ function cleanPath(path: string): string {
 }
 
 const escapeHtml = (text: string): string =>
-  text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('"', '&#34;').replaceAll("'", '&#39;');
+  text
+    .replaceAll('&', '&amp;')
+    .replaceAll('<', '&lt;')
+    .replaceAll('>', '&gt;')
+    .replaceAll('"', '&#34;')
+    .replaceAll("'", '&#39;');
 
 function serveMetrics(options: HttpRoutesOptions, request: HttpRequest, response: HttpResponse): void {
   const text = options.metrics();
@@ -146,7 +159,11 @@ function acceptsGzip(accepted: string): boolean {
  * A member that was paused or cut off does not know what the others have written since. So it answers
  * only after it has caught up with them.
  */
-function serveRevision({ member, revisionAt }: HttpRoutesOptions, query: URLSearchParams, response: HttpResponse): void {
+function serveRevision(
+  { member, revisionAt }: HttpRoutesOptions,
+  query: URLSearchParams,
+  response: HttpResponse,
+): void {
   const now = revisionAt?.(query);
   if (revisionAt === undefined || now === undefined) {
     sendHttpResponse(response, 400, plainTextContentType, 'ask for ?ago=SECONDS or ?at=SECONDS since 1970\n');
@@ -177,7 +194,10 @@ function debugVars({ member, argv, vars: more }: HttpRoutesOptions): string {
   const hex = (id: bigint): string => id.toString(16);
   const states = ['StateFollower', 'StateCandidate', 'StateLeader', 'StatePreCandidate'];
   const progress = Object.fromEntries(
-    [...status.progress].map(([id, p]) => [hex(id), { match: p.match, next: p.next, state: `StateProgress${p.state}` }]),
+    [...status.progress].map(([id, p]) => [
+      hex(id),
+      { match: p.match, next: p.next, state: `StateProgress${p.state}` },
+    ]),
   );
   const raft = {
     id: hex(status.id),
@@ -211,7 +231,10 @@ function parseRequestTarget(target: string): { readonly path: string; readonly q
  * Whether this request may become a WebSocket, by the same rules as for other requests that a
  * foreign page may have caused.
  */
-export function mayUpgradeToWebSocket(request: HttpRequest, options: Pick<HttpRoutesOptions, 'cors' | 'hostWhitelist' | 'log'>): boolean {
+export function mayUpgradeToWebSocket(
+  request: HttpRequest,
+  options: Pick<HttpRoutesOptions, 'cors' | 'hostWhitelist' | 'log'>,
+): boolean {
   const { cors, hostWhitelist, log } = options;
   const host = request.secure || hostWhitelist.includes('*') || hostAllowed(request.host, hostWhitelist);
   if (host && !isDisallowedOrigin(request, cors)) return true;
@@ -227,13 +250,22 @@ function isDisallowedOrigin(request: HttpRequest, cors: readonly string[]): bool
   const origin = request.headers.get('origin');
   if (origin === undefined || cors.includes('*')) return false;
   const from = withPort(origin);
-  return from !== withPort(`${request.secure ? 'https' : 'http'}://${request.host}`) && !cors.some((c) => withPort(c) === from);
+  return (
+    from !== withPort(`${request.secure ? 'https' : 'http'}://${request.host}`) &&
+    !cors.some((c) => withPort(c) === from)
+  );
 }
 
 /** Browsers omit the scheme's default port; a value of `--cors` may contain it. */
 function withPort(origin: string): string {
   const text = origin.toLowerCase();
-  return /:\d+$/.test(text) ? text : text.startsWith('https:') ? `${text}:443` : text.startsWith('http:') ? `${text}:80` : text;
+  return /:\d+$/.test(text)
+    ? text
+    : text.startsWith('https:')
+      ? `${text}:443`
+      : text.startsWith('http:')
+        ? `${text}:80`
+        : text;
 }
 
 /** Compares host names without port, in any case. */

@@ -44,7 +44,8 @@ export class LeaseExpiryScheduler<T extends { readonly owedTtl: number }> {
 
   /** Handles the next `count` leases. @returns true when all of them have an end */
   advance(count: number): boolean {
-    for (let n = 0; n < count; n++) if (!(this.#ttls === undefined ? this.#sortOne() : this.#scheduleOne(this.#ttls))) return true;
+    for (let n = 0; n < count; n++)
+      if (!(this.#ttls === undefined ? this.#sortOne() : this.#scheduleOne(this.#ttls))) return true;
     return false;
   }
 

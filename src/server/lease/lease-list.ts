@@ -80,7 +80,10 @@ export class SortedLeaseLister<T extends ListedLease> {
 }
 
 /** Sorts 0 … count − 1; equals stay in order. */
-function* mergeSort(count: number, isBehind: (a: number, b: number) => boolean): Generator<undefined, Uint32Array, undefined> {
+function* mergeSort(
+  count: number,
+  isBehind: (a: number, b: number) => boolean,
+): Generator<undefined, Uint32Array, undefined> {
   let from = new Uint32Array(count);
   let to = new Uint32Array(count);
   for (let i = 0; i < count; i++) {

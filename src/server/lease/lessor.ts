@@ -429,13 +429,18 @@ export class Lessor {
 
   #scheduleCheckpoint(lease: LeaseState, now?: number): void {
     const interval = this.#checkpointIntervalMs;
-    if (interval === undefined || lease.owedTtl * 1000 <= interval || this.#current(lease).checkpoint !== undefined) return;
+    if (interval === undefined || lease.owedTtl * 1000 <= interval || this.#current(lease).checkpoint !== undefined)
+      return;
     lease.checkpoint = { lease, wakeAt: 0, heapIndex: -1 };
     this.#checkpoints.set(lease.checkpoint, (now ?? this.#clock.mono()) + interval);
   }
 
   #persist(lease: LeaseState): void {
-    this.#backend.put('lease', leaseKey(lease.id), LeaseCodec.encode({ ID: lease.id, TTL: lease.ttl, RemainingTTL: lease.remainingTtl }));
+    this.#backend.put(
+      'lease',
+      leaseKey(lease.id),
+      LeaseCodec.encode({ ID: lease.id, TTL: lease.ttl, RemainingTTL: lease.remainingTtl }),
+    );
   }
 
   notifyRevokeWaiters(id: bigint): void {

@@ -96,14 +96,23 @@ function startRevision(member: MemberFacade, log: Log, retention: number): AutoC
         });
         lastRev = rev;
       } else {
-        log.warn('failed auto revision compaction', { revision: rev, 'revision-compaction-retention': retention, error: failure });
+        log.warn('failed auto revision compaction', {
+          revision: rev,
+          'revision-compaction-retention': retention,
+          error: failure,
+        });
       }
     });
   });
   return { allowedRevision: () => Math.max(0, member.kv.currentRev - retention), stop: () => timer.cancel() };
 }
 
-function compact(member: MemberFacade, clock: Clock, revision: number, done: (failure: string | undefined, tookMs: number) => void): void {
+function compact(
+  member: MemberFacade,
+  clock: Clock,
+  revision: number,
+  done: (failure: string | undefined, tookMs: number) => void,
+): void {
   const start = clock.mono();
   member.propose(
     { compaction: { revision } },

@@ -74,7 +74,9 @@ export class CorruptRowHandler {
    * rows.
    */
   get areServed(): boolean {
-    return !this.#options.hasPeers() && (this.#hasContinued || this.#options.backend().get('meta', markKey) !== undefined);
+    return (
+      !this.#options.hasPeers() && (this.#hasContinued || this.#options.backend().get('meta', markKey) !== undefined)
+    );
   }
 
   readonly met: ReportCorruptRow = (error, isNeeded) => {
@@ -143,7 +145,9 @@ export class CorruptRowHandler {
    */
   #inspect(done: () => void, endMs = Infinity): void {
     const { clock } = this.#options;
-    const rows = this.#options.backend().scan(0, Infinity, { onCorrupt: (error) => void this.met(error), pauses: true });
+    const rows = this.#options
+      .backend()
+      .scan(0, Infinity, { onCorrupt: (error) => void this.met(error), pauses: true });
     runInTimeSlices(clock, {
       slice: (until) => {
         const budget = new TimeSliceBudget(clock, until);

@@ -11,7 +11,13 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
-import { emptyKeyspaceCompactRev, type PeerAddress, toPeerKvHash, type PeerKvHash, type PeerTransport } from '../consensus/peer-transport.ts';
+import {
+  emptyKeyspaceCompactRev,
+  type PeerAddress,
+  toPeerKvHash,
+  type PeerKvHash,
+  type PeerTransport,
+} from '../consensus/peer-transport.ts';
 import { completionFromCallback } from '../consensus/proposals.ts';
 import type { HashResult } from '../mvcc/types.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
@@ -65,7 +71,9 @@ export class CorruptionMonitor {
     if (config.corruptCheckTimeMs > 0)
       this.#timers.push(this.#clock.every(config.corruptCheckTimeMs, () => void this.#run(() => this.checkNow())));
     if (config.compactHashCheckEnabled) {
-      this.#timers.push(this.#clock.every(config.compactHashCheckTimeMs, () => void this.#run(() => this.checkCompactions())));
+      this.#timers.push(
+        this.#clock.every(config.compactHashCheckTimeMs, () => void this.#run(() => this.checkCompactions())),
+      );
     }
   }
 
@@ -110,7 +118,8 @@ export class CorruptionMonitor {
     }
     const voters = members.filter((m) => !m.isLearner);
     const isConfirmed = agreeing.size > 1 && voters.filter((m) => agreeing.has(m.id)).length > voters.length / 2;
-    if (mismatches === 0) this.#log.info('initial corruption checking passed; no corruption', { 'local-member-id': memberId });
+    if (mismatches === 0)
+      this.#log.info('initial corruption checking passed; no corruption', { 'local-member-id': memberId });
     else if (isConfirmed)
       this.#log.error('a majority has the data of this member; replace the peers with different hash values', {
         'local-member-id': memberId,
@@ -133,13 +142,25 @@ export class CorruptionMonitor {
       alarmed = true;
       this.#alarm(id);
     };
-    if (second.hash !== first.hash && second.hashRevision === first.hashRevision && second.compactRevision === first.compactRevision) {
-      this.#log.warn('found hash mismatch', { 'revision-1': first.hashRevision, 'hash-1': first.hash, 'hash-2': second.hash });
+    if (
+      second.hash !== first.hash &&
+      second.hashRevision === first.hashRevision &&
+      second.compactRevision === first.compactRevision
+    ) {
+      this.#log.warn('found hash mismatch', {
+        'revision-1': first.hashRevision,
+        'hash-1': first.hash,
+        'hash-2': second.hash,
+      });
       mismatch(memberId);
     }
     for (const [id, peer] of peers) {
       if (peer === undefined) continue;
-      const fields = { 'leader-revision': second.hashRevision, 'follower-revision': peer.revision, 'follower-peer-id': id };
+      const fields = {
+        'leader-revision': second.hashRevision,
+        'follower-revision': peer.revision,
+        'follower-peer-id': id,
+      };
       if (peer.revision > second.hashRevision) {
         this.#log.warn('revision from follower must be less than or equal to leader', fields);
         mismatch(id);
@@ -166,7 +187,9 @@ export class CorruptionMonitor {
    */
   async checkCompactions(): Promise<void> {
     const hashes = [...this.#member.kv.compactionHashes()]
-      .filter((h) => h.hashRevision > this.#checkedRev && toPeerKvHash(h, 0).compactRevision !== emptyKeyspaceCompactRev)
+      .filter(
+        (h) => h.hashRevision > this.#checkedRev && toPeerKvHash(h, 0).compactRevision !== emptyKeyspaceCompactRev,
+      )
       .sort((a, b) => b.hashRevision - a.hashRevision);
     let checked = 0;
     for (const hash of hashes) {
@@ -208,7 +231,10 @@ export class CorruptionMonitor {
         return false;
       }
       this.#checkedRev = own.hashRevision;
-      this.#log.info('successfully checked hash on whole cluster', { 'number-of-peers-checked': answered, revision: own.hashRevision });
+      this.#log.info('successfully checked hash on whole cluster', {
+        'number-of-peers-checked': answered,
+        revision: own.hashRevision,
+      });
       return true;
     }
     const quorum = Math.floor((peers.size + 1) / 2) + 1;
@@ -226,7 +252,12 @@ export class CorruptionMonitor {
     for (const [hash, ids] of byHash) {
       if (majority === undefined || hash === majority) continue;
       for (const id of ids) {
-        this.#log.error('Detected compaction hash mismatch', { 'leader-id': memberId, 'member-id': id, hash, revision: own.hashRevision });
+        this.#log.error('Detected compaction hash mismatch', {
+          'leader-id': memberId,
+          'member-id': id,
+          hash,
+          revision: own.hashRevision,
+        });
         this.#alarm(id);
       }
     }

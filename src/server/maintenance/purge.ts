@@ -26,7 +26,8 @@ export function startWalAndSnapshotPurge(options: FilePurgeOptions): { stop(): v
     log.info('started to purge file', { dir: options.snapDir, suffix: 'snap.db', max: config.maxSnapshots, interval });
     log.info('started to purge file', { dir: options.snapDir, suffix: 'snap', max: config.maxSnapshots, interval });
   }
-  if (config.maxWals > 0) log.info('started to purge file', { dir: options.walDir, suffix: 'wal', max: config.maxWals, interval });
+  if (config.maxWals > 0)
+    log.info('started to purge file', { dir: options.walDir, suffix: 'wal', max: config.maxWals, interval });
   // Reading a directory takes a file descriptor, and there may be none just then.
   const attempt = (purge: () => void): void => {
     try {

@@ -114,7 +114,8 @@ export class PeerRowRepairer {
     row.store.repairRow(row.error, copy, (result) => {
       if (result === 'unfit') row.isRefused = true;
       if ((result !== 'repaired' && result !== 'gone') || !this.#rows.delete(place)) return;
-      if (result === 'repaired') this.#options.log.info('repaired a damaged row with the copy of another member', row.fields);
+      if (result === 'repaired')
+        this.#options.log.info('repaired a damaged row with the copy of another member', row.fields);
     });
   }
 }

@@ -134,7 +134,9 @@ export class AutoSpaceReclaimer {
   #disarmAlarm(): void {
     const { alarms, memberId } = this.#member;
     if (!alarms.list(AlarmType.NOSPACE).some((a) => a.memberId === memberId)) return;
-    this.#log.info('taking back the alarm NOSPACE: there is room again', { 'current-db-size-bytes': this.#member.backend.sizeBytes });
+    this.#log.info('taking back the alarm NOSPACE: there is room again', {
+      'current-db-size-bytes': this.#member.backend.sizeBytes,
+    });
     const alarm = { memberID: memberId, action: AlarmAction.DEACTIVATE, alarm: AlarmType.NOSPACE };
     this.#member.propose(
       { alarm },

@@ -11,7 +11,13 @@ import { type MemberId, ConfChangeType } from '../../raft/types.ts';
 import { emptyBytes, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { Backend } from '../../store/backend.ts';
 import { formatIdAsHex } from './ids.ts';
-import { decodeMember, decodeMemberContext, stringifyGoJson, formatMemberJson, type MemberChangeContext } from './member-json.ts';
+import {
+  decodeMember,
+  decodeMemberContext,
+  stringifyGoJson,
+  formatMemberJson,
+  type MemberChangeContext,
+} from './member-json.ts';
 import { encodeV2StoreSnapshot } from './v2-snapshot.ts';
 
 const versionKey = utf8Bytes('clusterVersion');
@@ -127,7 +133,11 @@ export class ClusterMembership {
 
   setDowngrade(enabled: boolean, targetVersion: string): void {
     this.#downgrade = { enabled, targetVersion };
-    this.#backend.put('cluster', downgradeKey, utf8Bytes(stringifyGoJson({ 'target-version': targetVersion, enabled })));
+    this.#backend.put(
+      'cluster',
+      downgradeKey,
+      utf8Bytes(stringifyGoJson({ 'target-version': targetVersion, enabled })),
+    );
     this.#changed();
   }
 
@@ -152,7 +162,8 @@ export class ClusterMembership {
         }
         if (existing !== undefined) return errors.memberExist;
         if (this.#urlInUse(context?.member.peerUrls ?? [], undefined)) return errors.peerURLExist;
-        if (change.type !== ConfChangeType.ConfChangeAddLearnerNode || context?.member.isLearner !== true) return undefined;
+        if (change.type !== ConfChangeType.ConfChangeAddLearnerNode || context?.member.isLearner !== true)
+          return undefined;
         return this.members().filter((m) => m.isLearner).length < maxLearners ? undefined : errors.tooManyLearners;
       }
       case ConfChangeType.ConfChangeRemoveNode:
@@ -205,7 +216,8 @@ export class ClusterMembership {
   }
 
   #urlInUse(urls: readonly string[], except: MemberId | undefined): boolean {
-    for (const m of this.#members.values()) if (m.id !== except && m.peerUrls.some((u) => urls.includes(u))) return true;
+    for (const m of this.#members.values())
+      if (m.id !== except && m.peerUrls.some((u) => urls.includes(u))) return true;
     return false;
   }
 
@@ -233,5 +245,8 @@ function readContext(bytes: Uint8Array): MemberChangeContext | undefined {
 function readDowngrade(bytes: Uint8Array): { enabled: boolean; targetVersion: string } {
   if (bytes.length === 0) return noDowngrade;
   const o = JSON.parse(utf8Text(bytes)) as Record<string, unknown>;
-  return { enabled: o.enabled === true, targetVersion: typeof o['target-version'] === 'string' ? o['target-version'] : '' };
+  return {
+    enabled: o.enabled === true,
+    targetVersion: typeof o['target-version'] === 'string' ? o['target-version'] : '',
+  };
 }

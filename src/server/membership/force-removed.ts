@@ -38,10 +38,17 @@ export function unappliedForcedRemovals(
   { entries, hardState, applied }: Pick<RaftConfig['initial'], 'entries' | 'hardState' | 'applied'>,
 ): readonly MemberId[] {
   if (forcedOut.size === 0) return [];
-  const ahead = entries.filter(({ Type, Index }) => Type === EntryType.EntryConfChange && Index > applied && Index <= hardState.commit);
-  const removed = ahead.map(({ Data }) => ConfChangeCodec.decode(Data)).filter(({ type }) => type === ConfChangeType.ConfChangeRemoveNode);
+  const ahead = entries.filter(
+    ({ Type, Index }) => Type === EntryType.EntryConfChange && Index > applied && Index <= hardState.commit,
+  );
+  const removed = ahead
+    .map(({ Data }) => ConfChangeCodec.decode(Data))
+    .filter(({ type }) => type === ConfChangeType.ConfChangeRemoveNode);
   return removed.map(({ nodeId }) => nodeId).filter((id) => forcedOut.has(id));
 }
 
-export const readForceRemovedMembers = (disk: Disk, memberDir: string, log: Pick<Log, 'warn'>): ReadonlyMap<MemberId, number> =>
-  readMemberTimestamps(disk, `${memberDir}/${forceRemovedFileName}`, log);
+export const readForceRemovedMembers = (
+  disk: Disk,
+  memberDir: string,
+  log: Pick<Log, 'warn'>,
+): ReadonlyMap<MemberId, number> => readMemberTimestamps(disk, `${memberDir}/${forceRemovedFileName}`, log);

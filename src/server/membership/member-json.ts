@@ -19,7 +19,10 @@ export interface MemberChangeContext {
 
 /** JSON as Go writes it: `<`, `>`, `&` and the two line separators escaped. */
 export function stringifyGoJson(value: unknown): string {
-  return JSON.stringify(value).replace(/[<>&\u2028\u2029]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  return JSON.stringify(value).replace(
+    /[<>&\u2028\u2029]/g,
+    (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
 }
 
 export function formatMemberJson(m: ClusterMember): string {
@@ -75,7 +78,8 @@ const quoteMemberIds = (text: string): string => text.replace(/"id"\s*:\s*(\d+)/
 
 function parse(text: string): Record<string, unknown> {
   const parsed: unknown = JSON.parse(quoteMemberIds(text));
-  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) throw new SyntaxError('a member is not a JSON object');
+  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
+    throw new SyntaxError('a member is not a JSON object');
   return parsed as Record<string, unknown>;
 }
 

@@ -15,7 +15,9 @@ const fileBytesMax = 16_384;
 /** Returns nothing if there is no such note, or if it cannot be read: the member must start all the same. */
 export function readMemberTimestamps(disk: Disk, path: string, log: Pick<Log, 'warn'>): Map<MemberId, number> {
   try {
-    return new Map(disk.stat(path) === undefined ? [] : parseLines(readFileHeadText(disk, path, fileBytesMax).split('\n')));
+    return new Map(
+      disk.stat(path) === undefined ? [] : parseLines(readFileHeadText(disk, path, fileBytesMax).split('\n')),
+    );
   } catch (error) {
     log.warn('failed to read a note about other members; going on without it', { path, error: String(error) });
     return new Map();
@@ -65,9 +67,11 @@ export function timestampsToAgeSeconds(nowMs: number, ids: MemberTimestamps): Me
 
 export const formatMemberAgesHeader = (ids: MemberTimestamps): string => formatLines(ids).join(',');
 
-export const parseMemberAgesHeader = (header: unknown): MemberTimestamps => new Map(typeof header === 'string' ? parseLines(header.split(',')) : []);
+export const parseMemberAgesHeader = (header: unknown): MemberTimestamps =>
+  new Map(typeof header === 'string' ? parseLines(header.split(',')) : []);
 
-const formatLines = (ids: MemberTimestamps): string[] => [...ids].map(([id, seconds]) => `${formatIdAsHex(id)} ${seconds}`);
+const formatLines = (ids: MemberTimestamps): string[] =>
+  [...ids].map(([id, seconds]) => `${formatIdAsHex(id)} ${seconds}`);
 
 function parseLines(lines: readonly string[]): [MemberId, number][] {
   const found = lines.map((line) => /^([0-9a-f]{1,16}) (\d{1,12})$/.exec(line));

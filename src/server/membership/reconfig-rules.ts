@@ -11,7 +11,12 @@ import type { ClusterMember } from './cluster.ts';
  * Counts the voters after a change. `left`: the removed one; `joins`: the number of new ones;
  * `joinsStarted`: how many of them count as started.
  */
-function enoughStarted(members: readonly ClusterMember[], left: MemberId | undefined, joins: number, joinsStarted: number): boolean {
+function enoughStarted(
+  members: readonly ClusterMember[],
+  left: MemberId | undefined,
+  joins: number,
+  joinsStarted: number,
+): boolean {
   let voters = joins;
   let started = joinsStarted;
   for (const m of members) {

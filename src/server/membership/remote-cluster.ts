@@ -36,7 +36,10 @@ export interface MemberIdentity {
 export interface RemoteClusterSource {
   /** @param isExpected  no answer is normal, so log no warning */
   members(urls: readonly string[], timeoutMs: number, isExpected?: boolean): Promise<RemoteClusterView | undefined>;
-  version(urls: readonly string[], timeoutMs: number): Promise<{ readonly server: string; readonly cluster: string } | undefined>;
+  version(
+    urls: readonly string[],
+    timeoutMs: number,
+  ): Promise<{ readonly server: string; readonly cluster: string } | undefined>;
   downgradeEnabled(urls: readonly string[], timeoutMs: number): Promise<boolean>;
   /**
    * Whether the cluster of the member at `url` has begun before: it has had a leader, or comes from
@@ -63,7 +66,11 @@ export interface RemoteClusterView {
  * @returns the reason why this release must not join a cluster of that version; undefined if it may
  */
 export function checkJoinableClusterVersion(clusterVersion: string): string | undefined {
-  if (compareMinorVersions(clusterVersion, oldestToJoin) >= 0 || compareMinorVersions(clusterVersion, initialClusterVersion) === 0) return undefined;
+  if (
+    compareMinorVersions(clusterVersion, oldestToJoin) >= 0 ||
+    compareMinorVersions(clusterVersion, initialClusterVersion) === 0
+  )
+    return undefined;
   return (
     `the cluster is at version ${majorMinorVersion(clusterVersion)}, and its members and those of ${majorMinorVersion(etcdServerVersion)} would stop each other: ` +
     `upgrade it to ${majorMinorVersion(oldestToJoin)} first, one minor version at a time`

@@ -54,7 +54,8 @@ export function encodeV2StoreSnapshot(state: {
     write('create', `${dir}/raftAttributes`, formatRaftAttributesJson(m));
     if (m.name !== '' || m.clientUrls.length !== 0) write('set', `${dir}/attributes`, formatMemberAttributesJson(m));
   }
-  for (const id of [...state.removed].sort((a, b) => (a < b ? -1 : 1))) write('create', `/0/removed_members/${formatIdAsHex(id)}`, '');
+  for (const id of [...state.removed].sort((a, b) => (a < b ? -1 : 1)))
+    write('create', `/0/removed_members/${formatIdAsHex(id)}`, '');
   if (state.version !== undefined) write('set', '/0/version', state.version);
 
   sortChildren(root);
@@ -66,7 +67,13 @@ export function encodeV2StoreSnapshot(state: {
       Root: root,
       WatcherHub: {
         EventHistory: {
-          Queue: { Events: ring, Size: kept.length, Front: 0, Back: kept.length % historyCapacity, Capacity: historyCapacity },
+          Queue: {
+            Events: ring,
+            Size: kept.length,
+            Front: 0,
+            Back: kept.length % historyCapacity,
+            Capacity: historyCapacity,
+          },
           StartIndex: index - kept.length + 1,
           LastIndex: index,
         },
@@ -100,7 +107,14 @@ function directory(path: string, index: number): Node {
 }
 
 function leaf(path: string, value: string, index: number): Node {
-  return { Path: path, CreatedIndex: index, ModifiedIndex: index, ExpireTime: neverExpires, Value: value, Children: null };
+  return {
+    Path: path,
+    CreatedIndex: index,
+    ModifiedIndex: index,
+    ExpireTime: neverExpires,
+    Value: value,
+    Children: null,
+  };
 }
 
 function put(root: Node, path: string, value: string, index: number): void {

@@ -150,7 +150,8 @@ export class UnsyncedWatcherCatchUp {
       if (w === undefined) break;
       const ahead = w.nextRev > currentRev || w.stream.blocked;
       if (!ahead && w.nextRev >= compactRev) {
-        if (members.length === 0) reach = end === 'oldest' ? 0 : w.nextRev - Math.max(watcherBucketRevisions, currentRev - w.nextRev);
+        if (members.length === 0)
+          reach = end === 'oldest' ? 0 : w.nextRev - Math.max(watcherBucketRevisions, currentRev - w.nextRev);
         if (w.nextRev < reach) break;
         members.push(w);
       }
@@ -241,7 +242,11 @@ export class WatcherCatchUpPass {
     let withPrevious: WatchEvent | undefined;
     for (const w of found) {
       if (row.main < w.nextRev || !w.wants(row.tombstone)) continue;
-      if (w.batch !== undefined && w.batchLastRev !== row.main && (w.batchRevs >= watchBatchRevisionsMax || w.batchBytes >= watchBatchBytesMax)) {
+      if (
+        w.batch !== undefined &&
+        w.batchLastRev !== row.main &&
+        (w.batchRevs >= watchBatchRevisionsMax || w.batchBytes >= watchBatchBytesMax)
+      ) {
         if (!this.#flush(w, row.main)) continue;
       }
       const event = w.prevKv ? (withPrevious ??= this.#event(row, true)) : (plain ??= this.#event(row, false));
@@ -261,7 +266,12 @@ export class WatcherCatchUpPass {
     const key = readRowKey(row.value);
     const modRev = row.main;
     if (row.tombstone) {
-      return { type: 'delete', kv: encodeDeleteEvent(key, modRev), modRev, prevKv: prevKv ? this.#hub.previous(key, modRev) : undefined };
+      return {
+        type: 'delete',
+        kv: encodeDeleteEvent(key, modRev),
+        modRev,
+        prevKv: prevKv ? this.#hub.previous(key, modRev) : undefined,
+      };
     }
     const hasPrevious = prevKv && readKeyValueFields(row.value).createRevision !== modRev;
     return { type: 'put', kv: row.value, modRev, prevKv: hasPrevious ? this.#hub.previous(key, modRev) : undefined };

@@ -24,7 +24,9 @@ export class SharedWatchEvents {
   after(news: PendingWatchEvents | undefined, prevKv: boolean): PendingWatchEvents {
     const event = this.list(prevKv)[0] as WatchEvent;
     if (news !== undefined) return news.with(event);
-    return prevKv ? (this.#firstWithPrevious ??= new PendingWatchEvents(undefined, event)) : (this.#first ??= new PendingWatchEvents(undefined, event));
+    return prevKv
+      ? (this.#firstWithPrevious ??= new PendingWatchEvents(undefined, event))
+      : (this.#first ??= new PendingWatchEvents(undefined, event));
   }
 
   list(prevKv: boolean): readonly WatchEvent[] {
@@ -39,6 +41,8 @@ export class SharedWatchEvents {
   #make(prevKv: Uint8Array | undefined): WatchEvent {
     const { tombstone, key, kv } = this.#change;
     const modRev = this.#rev;
-    return tombstone ? { type: 'delete', kv: encodeDeleteEvent(key, modRev), modRev, prevKv } : { type: 'put', kv, modRev, prevKv };
+    return tombstone
+      ? { type: 'delete', kv: encodeDeleteEvent(key, modRev), modRev, prevKv }
+      : { type: 'put', kv, modRev, prevKv };
   }
 }

@@ -309,7 +309,9 @@ export class Compaction {
   }
 
   #sweepIndex(budget: TimeSliceBudget): SliceEnd | undefined {
-    this.#sweep ??= new CompactionIndexSweep(this.#options.backend, this.rev, (key, revision) => this.#deleteRow(key, revision));
+    this.#sweep ??= new CompactionIndexSweep(this.#options.backend, this.rev, (key, revision) =>
+      this.#deleteRow(key, revision),
+    );
     if (!this.#sweep.step()) return 'all rows';
     this.#rows += indexSweepVersionsPerStep * passedRowShare;
     return budget.isSpent() ? 'out of time' : undefined;
@@ -327,7 +329,11 @@ export class Compaction {
     const mayHaveOlder = this.#hasher === undefined ? row.main > this.#singleUpTo : this.#hasSkippedCorruptRow;
     if (mayHaveOlder)
       // There are several only behind a damaged row, which the scan has passed over.
-      for (let older = backend.visible(key, row.main - 1); older !== undefined; older = backend.visible(key, older.main - 1))
+      for (
+        let older = backend.visible(key, row.main - 1);
+        older !== undefined;
+        older = backend.visible(key, older.main - 1)
+      )
         this.#deleteRow(key, older);
     const newest = row.tombstone ? undefined : backend.visible(key, this.rev);
     const keeps = row.tombstone ? row.main === this.rev : newest?.main === row.main && newest.sub === row.sub;

@@ -121,7 +121,13 @@ export class HashKvTask implements TimeSlicedTask {
   readonly #done: (hash: HashResult) => void;
   readonly #scan: RowScan;
 
-  constructor(options: { backend: Backend; clock: Clock; rev: number; compactRev: number; done: (hash: HashResult) => void }) {
+  constructor(options: {
+    backend: Backend;
+    clock: Clock;
+    rev: number;
+    compactRev: number;
+    done: (hash: HashResult) => void;
+  }) {
     this.#backend = options.backend;
     this.#clock = options.clock;
     this.#rev = options.rev;
@@ -149,7 +155,13 @@ export class HashKvTask implements TimeSlicedTask {
     const kept = hasher.needsKeep(row.main) && isRowVisibleAtRevision(this.#backend, row, this.#rev);
     // Leave out rows that the running compaction is about to delete. Otherwise the hash would
     // depend on the compaction's progress.
-    if (!kept && hasher.lax && row.main <= this.#compactRev && !isRowVisibleAtRevision(this.#backend, row, this.#compactRev)) return;
+    if (
+      !kept &&
+      hasher.lax &&
+      row.main <= this.#compactRev &&
+      !isRowVisibleAtRevision(this.#backend, row, this.#compactRev)
+    )
+      return;
     hasher.add(row, kept);
   }
 
@@ -194,7 +206,8 @@ export class BackendHashTask implements TimeSlicedTask {
       const bucket = this.#buckets.shift();
       if (bucket === undefined) break;
       this.#crc = crc32c(this.#crc, utf8Bytes(bucket));
-      if (bucket === 'key') this.#rows = this.#view.rows({ onCorrupt: (error) => void this.#reportCorruption(error), pauses: true });
+      if (bucket === 'key')
+        this.#rows = this.#view.rows({ onCorrupt: (error) => void this.#reportCorruption(error), pauses: true });
       else this.#entries = { bucket, from: emptyBytes };
     }
     this.#view.release();
@@ -205,7 +218,10 @@ export class BackendHashTask implements TimeSlicedTask {
   /** Hashes some entries at a time, since there may be millions of leases. */
   #hashEntries({ bucket, from }: { readonly bucket: BucketName; readonly from: Uint8Array }): void {
     const view = this.#view;
-    const { entries, next } = view.entriesFrom?.(bucket, from, entriesBytesMax) ?? { entries: view.entries(bucket), next: undefined };
+    const { entries, next } = view.entriesFrom?.(bucket, from, entriesBytesMax) ?? {
+      entries: view.entries(bucket),
+      next: undefined,
+    };
     for (const [key, value] of entries) {
       if (bucket === 'meta' && perMemberMetaKeys.has(Buffer.from(key).toString('latin1'))) continue;
       this.#crc = crc32c(crc32c(this.#crc, key), value);

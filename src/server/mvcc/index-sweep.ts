@@ -17,7 +17,11 @@ export class CompactionIndexSweep {
   /** The versions of the current key, the newest first. */
   readonly #keyVersions: KeyVersion[] = [];
 
-  constructor(backend: Pick<Backend, 'versionsUpTo'>, rev: number, kill: (key: Uint8Array, revision: Revision) => void) {
+  constructor(
+    backend: Pick<Backend, 'versionsUpTo'>,
+    rev: number,
+    kill: (key: Uint8Array, revision: Revision) => void,
+  ) {
     this.#backend = backend;
     this.#rev = rev;
     this.#deleteRow = kill;

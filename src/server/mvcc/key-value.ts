@@ -35,7 +35,8 @@ export function encodeKeyValue(
 ): Uint8Array {
   const keyLength = key.length;
   const valueLength = value.length;
-  let size = 4 + varintSize(keyLength) + keyLength + varintSize(createRevision) + varintSize(modRevision) + varintSize(version);
+  let size =
+    4 + varintSize(keyLength) + keyLength + varintSize(createRevision) + varintSize(modRevision) + varintSize(version);
   if (valueLength !== 0) size += 1 + varintSize(valueLength) + valueLength;
   if (lease !== 0n) size += 1 + bigVarintSize(lease);
   const out = Buffer.allocUnsafe(size);

@@ -98,7 +98,9 @@ export class LazyRangeRows {
       invariant(found, 'rows that were measured are there', { left: this.#rows - gather.count });
       if (clock.mono() >= until) break;
     }
-    invariant(!this.finished || gather.bytes === this.#bytes, 'rows are as long as they were measured', { bytes: gather.bytes });
+    invariant(!this.finished || gather.bytes === this.#bytes, 'rows are as long as they were measured', {
+      bytes: gather.bytes,
+    });
     return gather.take();
   }
 

@@ -38,7 +38,8 @@ export class PendingWatchEvents {
     if (this.#deliveries !== undefined) return this.#deliveries;
     const events = new Array<WatchEvent>(this.length);
     let at = this.length;
-    for (let news: PendingWatchEvents | undefined = this; news !== undefined; news = news.#before) events[--at] = news.#event;
+    for (let news: PendingWatchEvents | undefined = this; news !== undefined; news = news.#before)
+      events[--at] = news.#event;
     const deliveries: WatchEvent[][] = [];
     let bytes = Infinity;
     for (const revision of groupByRevision(events)) {

@@ -84,7 +84,8 @@ export class RangeScan {
     const known = total ?? this.#knownTotal();
     if (known !== undefined) {
       this.count = known;
-      if (counts !== undefined && known - this.#rows >= counts.keysMin) counts.put(rev, this.#after(), end, known - this.#rows);
+      if (counts !== undefined && known - this.#rows >= counts.keysMin)
+        counts.put(rev, this.#after(), end, known - this.#rows);
       return true;
     }
     return this.#countFrom(this.#after(), budget);
@@ -144,7 +145,8 @@ export class RangeScan {
   /** The first possible key after the last collected one. */
   #after(): Uint8Array {
     if (this.#rows === 0) return this.#options.key;
-    const key = this.encoded === undefined ? readRowKey(mustExist(this.kvs.at(-1), 'a row was read')) : this.#openCursor().key;
+    const key =
+      this.encoded === undefined ? readRowKey(mustExist(this.kvs.at(-1), 'a row was read')) : this.#openCursor().key;
     const after = Buffer.alloc(key.length + 1);
     after.set(key);
     return after;
@@ -165,7 +167,13 @@ export class RangeScan {
         sign = -1;
       } else range = { key: start, end: near.start };
     }
-    this.#counting = { start, cursor: backend.cursor(range, rev, { pauses: true }), base: near?.count ?? 0, sign, walked: 0 };
+    this.#counting = {
+      start,
+      cursor: backend.cursor(range, rev, { pauses: true }),
+      base: near?.count ?? 0,
+      sign,
+      walked: 0,
+    };
     return this.#walk(this.#counting, budget);
   }
 

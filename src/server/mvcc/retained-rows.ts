@@ -41,7 +41,11 @@ export class RetainedRowsChangedError extends Error {
  * @param store  read anew for each slice
  * @throws RetainedRowsChangedError
  */
-export async function* listRowsKeptByCompaction(store: CompactedStore, last: number, clock: Clock): AsyncGenerator<Uint8Array, void> {
+export async function* listRowsKeptByCompaction(
+  store: CompactedStore,
+  last: number,
+  clock: Clock,
+): AsyncGenerator<Uint8Array, void> {
   const { backend, compactRev } = store;
   const below = Math.min(compactRev, last + 1);
   if (below <= 1) return;
@@ -56,7 +60,11 @@ export async function* listRowsKeptByCompaction(store: CompactedStore, last: num
 }
 
 /** Later compactions do not change this list. */
-async function* listFromIndexFile(backend: Backend, rows: OldRevisionScan, below: number): AsyncGenerator<Uint8Array, void> {
+async function* listFromIndexFile(
+  backend: Backend,
+  rows: OldRevisionScan,
+  below: number,
+): AsyncGenerator<Uint8Array, void> {
   const full: Uint8Array[] = [];
   let bytes = Buffer.allocUnsafe(listBytes);
   let used = 0;
@@ -93,7 +101,8 @@ async function* listByIndexWalk(store: CompactedStore, below: number, clock: Clo
       }
       if (used > 0) yield bytes.subarray(0, used);
       await new Promise<void>((resolve) => clock.defer(resolve));
-      if (isMore && (store.compactRev !== compactRev || store.backend !== backend)) throw new RetainedRowsChangedError();
+      if (isMore && (store.compactRev !== compactRev || store.backend !== backend))
+        throw new RetainedRowsChangedError();
     }
   } finally {
     releaseVersionList(list);

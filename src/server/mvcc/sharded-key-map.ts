@@ -48,6 +48,7 @@ export class ShardedKeyMap<T> {
 
 function hashKeySuffix(key: string): number {
   let hash = key.length;
-  for (let i = Math.max(0, key.length - hashedChars); i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193);
+  for (let i = Math.max(0, key.length - hashedChars); i < key.length; i++)
+    hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193);
   return (hash ^ (hash >>> 15)) >>> 0;
 }

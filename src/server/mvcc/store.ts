@@ -84,7 +84,10 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
    * How long slices of compactions blocked the event loop, ms. etcd has one metric for rows and one
    * for the index; here both are compacted together, so both get the same times.
    */
-  readonly compactionPauses = { rows: new Histogram(exponentialBuckets(1, 2, 13)), index: new Histogram(exponentialBuckets(0.5, 2, 14)) };
+  readonly compactionPauses = {
+    rows: new Histogram(exponentialBuckets(1, 2, 13)),
+    index: new Histogram(exponentialBuckets(0.5, 2, 14)),
+  };
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #hub: WatchHub;
@@ -191,7 +194,10 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       signal,
       scan,
       () => {
-        done(undefined, signal.cancelled ? undefined : { ...rangeResult(scan, current), ...this.#unreadRows(scan, query, rev) });
+        done(
+          undefined,
+          signal.cancelled ? undefined : { ...rangeResult(scan, current), ...this.#unreadRows(scan, query, rev) },
+        );
       },
       () => {
         this.rangeSliced(query, signal, done);
@@ -390,7 +396,11 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
         if (!complete) this.#log.warn('previous compaction was interrupted, skip storing compaction hash value');
         if (hash === undefined) return;
         this.#hashes.store(hash);
-        this.#log.info('storing new hash', { hash: hash.hash, revision: hash.hashRevision, 'compact-revision': hash.compactRevision });
+        this.#log.info('storing new hash', {
+          hash: hash.hash,
+          revision: hash.hashRevision,
+          'compact-revision': hash.compactRevision,
+        });
         stored = hash;
       },
       durable: () => {
@@ -426,7 +436,8 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       return { kvs: countOnly ? [] : [backend.read(version)], count: 1, rev: current };
     }
     if (isEmptyRange(query)) return { kvs: [], count: 0, rev: current };
-    if (countOnly && this.#isNewest(rev, current)) return { kvs: [], count: backend.countLatest({ key, end }), rev: current };
+    if (countOnly && this.#isNewest(rev, current))
+      return { kvs: [], count: backend.countLatest({ key, end }), rev: current };
     return undefined;
   }
 

@@ -13,7 +13,13 @@ import { type Backend, StoreCorruptError } from '../../store/backend.ts';
 import { SyncedWatcherNotifier } from './watch-notifier.ts';
 import { UnsyncedWatcherCatchUp } from './catch-up.ts';
 import { WatchDeliveryTimeBudget } from './delivery-budget.ts';
-import { RowRepairPendingError, type MvccStats, type ReportCorruptRow, type WatchDelivery, type WatchEvent } from './types.ts';
+import {
+  RowRepairPendingError,
+  type MvccStats,
+  type ReportCorruptRow,
+  type WatchDelivery,
+  type WatchEvent,
+} from './types.ts';
 import { WatchMatcher } from './watch-matcher.ts';
 import { WatchStream } from './watch-stream.ts';
 import { watchDeliveryBytes, type Watcher } from './watcher.ts';
@@ -226,7 +232,8 @@ export class WatchHub {
     const isAnnouncing = this.owesEvents && this.#restores === 0;
     const isOwed = isAnnouncing && this.#notifier.mayHaveUndelivered(stream);
     // Watchers of other keys need not wait for the announcer.
-    if (isAnnouncing && !isOwed) for (const w of stream.watchers.values()) if (w.synced) w.nextRev = Math.max(w.nextRev, this.rev + 1);
+    if (isAnnouncing && !isOwed)
+      for (const w of stream.watchers.values()) if (w.synced) w.nextRev = Math.max(w.nextRev, this.rev + 1);
     const { progressRev } = stream;
     const waited = requests.revs.length;
     requests.revs = requests.revs.filter((rev) => rev > progressRev);

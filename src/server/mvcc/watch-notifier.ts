@@ -129,7 +129,13 @@ export class SyncedWatcherNotifier {
     this.#gathered = [];
     if (this.#joined !== undefined) this.#markUnsynced(this.#joined, rev);
     const only = changes[0];
-    if (this.#work === undefined && this.#pause === undefined && changes.length === 1 && gathered.length === 0 && only !== undefined) {
+    if (
+      this.#work === undefined &&
+      this.#pause === undefined &&
+      changes.length === 1 &&
+      gathered.length === 0 &&
+      only !== undefined
+    ) {
       this.#notifySingleChange(only, rev);
       return;
     }
@@ -230,7 +236,8 @@ export class SyncedWatcherNotifier {
       round = this.#round();
     } while (this.#pending.length > 0 && (tookMs <= longRoundMs || this.isFull));
     this.#work = undefined;
-    if (tookMs > longRoundMs) this.#pause = this.#clock.after(Math.min(3 * tookMs, watchNotifierPauseMsMax), this.#resume);
+    if (tookMs > longRoundMs)
+      this.#pause = this.#clock.after(Math.min(3 * tookMs, watchNotifierPauseMsMax), this.#resume);
   }
 
   /** Tells each watcher of all revisions that wait. */

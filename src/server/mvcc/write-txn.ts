@@ -106,7 +106,9 @@ export class WriteTxn {
     const exists = newest !== undefined && !newest.tombstone;
     if (exists && newest.version === 0) return undefined;
     this.#owner.stats.ranges++;
-    return exists ? { version: newest.version, createRevision: newest.createRevision, modRevision: newest.main } : missingKeyVersionInfo;
+    return exists
+      ? { version: newest.version, createRevision: newest.createRevision, modRevision: newest.main }
+      : missingKeyVersionInfo;
   }
 
   /** Writes a key. Returns its new revision. */

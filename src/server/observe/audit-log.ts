@@ -12,7 +12,13 @@ import { formatLogTimestamp } from '../../base/step-trace.ts';
 import type { CallMetadata, CallPeerInfo } from '../../wire/call.ts';
 import { forwardedForAddresses } from '../../wire/metadata.ts';
 import type { CompletedCallInfo, MethodObserver, GrpcCallObserver } from '../../wire/observer.ts';
-import { extractAuditFields, extractAuditedKeys, auditNeedsResponse, formatAuditedKeyRange, type AuditedKeyRange } from './audit-subject.ts';
+import {
+  extractAuditFields,
+  extractAuditedKeys,
+  auditNeedsResponse,
+  formatAuditedKeyRange,
+  type AuditedKeyRange,
+} from './audit-subject.ts';
 import { parseDeletedCount, parseTxnOutcome } from './audit-writes.ts';
 
 /**
@@ -40,7 +46,12 @@ export interface AuditLogOptions {
  * Streams are recorded when a request arrives rather than at the end. Keepalives are omitted, since
  * they say nothing about who did what.
  */
-const streams: ReadonlySet<string> = new Set([Lease.leaseKeepAlive.path, Watch.watch.path, KV.rangeStream.path, Election.observe.path]);
+const streams: ReadonlySet<string> = new Set([
+  Lease.leaseKeepAlive.path,
+  Watch.watch.path,
+  KV.rangeStream.path,
+  Election.observe.path,
+]);
 
 const noMetadata: CallMetadata = new Map();
 
@@ -84,7 +95,13 @@ export class AuditLog {
     const { createRequest } = message as { createRequest?: unknown };
     const touched = extractAuditedKeys({ method, request: createRequest ?? message });
     if (touched.length > 0 && this.#isWanted(touched))
-      this.#write(method, peer, user, { ...forwardedFields(metadata), keys: touched.map(formatAuditedKeyRange) }, refused ?? 'OK');
+      this.#write(
+        method,
+        peer,
+        user,
+        { ...forwardedFields(metadata), keys: touched.map(formatAuditedKeyRange) },
+        refused ?? 'OK',
+      );
   }
 
   #ended(call: CompletedCallInfo, code: Code): void {
@@ -122,7 +139,13 @@ export class AuditLog {
   /** Records a lease that this member, as the leader, has revoked because it expired. */
   expired(lease: bigint, revision: number): void {
     const about = { method: Lease.leaseRevoke as MethodDef, request: { ID: lease } };
-    this.#write(about.method, undefined, undefined, { ...extractAuditFields(about), 'asked-by': 'expiry', 'at-revision': revision }, 'OK');
+    this.#write(
+      about.method,
+      undefined,
+      undefined,
+      { ...extractAuditFields(about), 'asked-by': 'expiry', 'at-revision': revision },
+      'OK',
+    );
   }
 
   #write(
@@ -133,12 +156,22 @@ export class AuditLog {
     outcome: string,
   ): void {
     const ts = formatLogTimestamp(this.#options.clock.wall());
-    const entry = { ts, user, certificate: certificateName(peer, user), address: peer?.address, call: shortMethodName(method), ...fields, outcome };
+    const entry = {
+      ts,
+      user,
+      certificate: certificateName(peer, user),
+      address: peer?.address,
+      call: shortMethodName(method),
+      ...fields,
+      outcome,
+    };
     this.#options.write(`${JSON.stringify(entry)}\n`);
   }
 
   #isWanted(touched: readonly AuditedKeyRange[]): boolean {
-    return this.#prefixes.length === 0 || touched.some((range) => this.#prefixes.some((prefix) => overlaps(range, prefix)));
+    return (
+      this.#prefixes.length === 0 || touched.some((range) => this.#prefixes.some((prefix) => overlaps(range, prefix)))
+    );
   }
 }
 
@@ -179,7 +212,11 @@ function describeWrites({ method, request, response, answer }: CompletedCallInfo
   if (parts === undefined) return {};
   if (method.path === KV.deleteRange.path) return { deleted: parseDeletedCount(parts) };
   const { succeeded, writes } = parseTxnOutcome(request as TxnRequest, parts);
-  const written = writes.slice(0, writesMax).map((w) => (w.deleted === undefined ? formatAuditedKeyRange(w) : { ...formatAuditedKeyRange(w), deleted: w.deleted }));
+  const written = writes
+    .slice(0, writesMax)
+    .map((w) =>
+      w.deleted === undefined ? formatAuditedKeyRange(w) : { ...formatAuditedKeyRange(w), deleted: w.deleted },
+    );
   const more = writes.length > writesMax ? { 'more-written': writes.length - writesMax } : {};
   return { succeeded, written, ...more };
 }

@@ -53,10 +53,17 @@ const shownFields = [
   'version',
 ] as const;
 
-const pathsOf = (...methods: readonly { readonly path: string }[]): ReadonlySet<string> => new Set(methods.map((m) => m.path));
+const pathsOf = (...methods: readonly { readonly path: string }[]): ReadonlySet<string> =>
+  new Set(methods.map((m) => m.path));
 
 /** Calls that change a user. The line has that user as `for-user`, since `user` is the caller. */
-const userChangeMethods = pathsOf(Auth.userAdd, Auth.userDelete, Auth.userChangePassword, Auth.userGrantRole, Auth.userRevokeRole);
+const userChangeMethods = pathsOf(
+  Auth.userAdd,
+  Auth.userDelete,
+  Auth.userChangePassword,
+  Auth.userGrantRole,
+  Auth.userRevokeRole,
+);
 /** Calls that name a lock or an election, whose keys are below `name/`. */
 const lockAndElectionMethods = pathsOf(Lock.lock, Election.campaign, Election.leader, Election.observe);
 const withLeaderKey = pathsOf(Election.proclaim, Election.resign);
@@ -77,14 +84,18 @@ export function extractAuditedKeys({ method, request, response }: AuditedCall): 
     return perm === undefined ? [] : [{ key: perm.key, rangeEnd: perm.rangeEnd }];
   }
   if (lockAndElectionMethods.has(method.path)) return [queueKey(method, request as { name: Uint8Array }, response)];
-  const { key, rangeEnd } = (withLeaderKey.has(method.path) ? (leaderKeyOf(request) ?? {}) : request) as Partial<AuditedKeyRange>;
+  const { key, rangeEnd } = (
+    withLeaderKey.has(method.path) ? (leaderKeyOf(request) ?? {}) : request
+  ) as Partial<AuditedKeyRange>;
   return key instanceof Uint8Array ? [{ key, rangeEnd }] : [];
 }
 
 /** The caller's key in the queue of a lock or election; before it has one, the queue. */
 function queueKey(method: MethodDef, { name }: { readonly name: Uint8Array }, response: unknown): AuditedKeyRange {
   const own =
-    method.path === Lock.lock.path ? (response as LockResponse | undefined)?.key : (response as CampaignResponse | undefined)?.leader?.key;
+    method.path === Lock.lock.path
+      ? (response as LockResponse | undefined)?.key
+      : (response as CampaignResponse | undefined)?.leader?.key;
   if (own !== undefined) return { key: own };
   const queue = Buffer.concat([name, Buffer.from('/')]);
   return { key: queue, rangeEnd: prefixEnd(queue) };
@@ -97,9 +108,15 @@ function keysOfTxn({ compare, success, failure }: TxnRequest): readonly AuditedK
   return [...compared, ...success.flatMap(keysOfOperation), ...failure.flatMap(keysOfOperation)];
 }
 
-function keysOfOperation({ requestTxn, requestPut, requestRange, requestDeleteRange }: RequestOp): readonly AuditedKeyRange[] {
+function keysOfOperation({
+  requestTxn,
+  requestPut,
+  requestRange,
+  requestDeleteRange,
+}: RequestOp): readonly AuditedKeyRange[] {
   if (requestTxn !== undefined) return keysOfTxn(requestTxn);
-  if (requestPut !== undefined) return [{ key: requestPut.key, lease: requestPut.lease, ignoreLease: requestPut.ignoreLease }];
+  if (requestPut !== undefined)
+    return [{ key: requestPut.key, lease: requestPut.lease, ignoreLease: requestPut.ignoreLease }];
   const range = requestRange ?? requestDeleteRange;
   return range === undefined ? [] : [{ key: range.key, rangeEnd: range.rangeEnd }];
 }
@@ -117,7 +134,8 @@ export function extractAuditFields({ method, request, response }: AuditedCall): 
   if (userChangeMethods.has(method.path)) fields['for-user'] = asked['user'] ?? asked['name'];
   const { perm } = asked as { perm?: Permission };
   if (perm !== undefined) fields['permission'] = enumName(Permission_Type, perm.permType);
-  const chosen = method.path === Cluster.memberAdd.path ? (response as MemberAddResponse | undefined)?.member : response;
+  const chosen =
+    method.path === Cluster.memberAdd.path ? (response as MemberAddResponse | undefined)?.member : response;
   const { ID } = (chosen ?? {}) as { ID?: unknown };
   if (typeof ID === 'bigint') fields['ID'] = hexId(ID);
   const leader = leaderKeyOf(response) ?? leaderKeyOf(request);
@@ -137,7 +155,12 @@ export function extractAuditFields({ method, request, response }: AuditedCall): 
 /** Formats an id as etcdctl does. */
 const hexId = (id: bigint): string => BigInt.asUintN(64, id).toString(16);
 
-export function formatAuditedKeyRange({ key, rangeEnd, lease, ignoreLease }: AuditedKeyRange): Readonly<Record<string, string>> {
+export function formatAuditedKeyRange({
+  key,
+  rangeEnd,
+  lease,
+  ignoreLease,
+}: AuditedKeyRange): Readonly<Record<string, string>> {
   return {
     ...textOrBase64('key', key),
     ...(rangeEnd === undefined || rangeEnd.length === 0 ? {} : textOrBase64('range_end', rangeEnd)),
@@ -154,5 +177,8 @@ function textOrBase64(name: string, bytes: Uint8Array): Readonly<Record<string, 
   if (isText) while (((bytes[end] ?? 0) & 0xc0) === 0x80) end--;
   const some = asBuffer(bytes.subarray(0, end));
   const length = end < bytes.length ? { [`${name}_length`]: String(bytes.length) } : {};
-  return { ...(isText ? { [name]: some.toString('utf8') } : { [`${name}_base64`]: some.toString('base64') }), ...length };
+  return {
+    ...(isText ? { [name]: some.toString('utf8') } : { [`${name}_base64`]: some.toString('base64') }),
+    ...length,
+  };
 }

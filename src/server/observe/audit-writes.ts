@@ -56,7 +56,8 @@ function* listOperationWrites(
   { requestPut, requestDeleteRange, requestTxn }: RequestOp,
   answer: OperationSummary | undefined,
 ): Generator<AuditedWrite> {
-  if (requestPut !== undefined) yield { key: requestPut.key, lease: requestPut.lease, ignoreLease: requestPut.ignoreLease };
+  if (requestPut !== undefined)
+    yield { key: requestPut.key, lease: requestPut.lease, ignoreLease: requestPut.ignoreLease };
   if (answer === undefined) return;
   if (requestTxn !== undefined && 'txn' in answer) yield* listTxnWrites(requestTxn, answer.txn);
   if (requestDeleteRange !== undefined && 'deleted' in answer && answer.deleted > 0)

@@ -72,6 +72,8 @@ export function registerGoRuntimeMetrics(r: MetricsRegistry, f: JsRuntimeMetrics
     gauge(`go_memstats_${name}_bytes`, none, zero);
   gauge('go_memstats_heap_objects', none, zero);
   gauge('go_memstats_last_gc_time_seconds', none, zero);
-  counter('go_memstats_alloc_bytes_total', 'Put on the heap since the start, estimated from its collections.', () => f.allocated());
+  counter('go_memstats_alloc_bytes_total', 'Put on the heap since the start, estimated from its collections.', () =>
+    f.allocated(),
+  );
   for (const name of ['frees', 'mallocs']) counter(`go_memstats_${name}_total`, none, zero);
 }

@@ -19,7 +19,13 @@ import { Code } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
 import { formatDuration } from '../../base/duration.ts';
 import type { Log } from '../../base/log.ts';
-import { logTraceIfSlow, type TraceStep, slowTraceLogMessage, slowTraceThresholdMs, formatLogTimestamp } from '../../base/step-trace.ts';
+import {
+  logTraceIfSlow,
+  type TraceStep,
+  slowTraceLogMessage,
+  slowTraceThresholdMs,
+  formatLogTimestamp,
+} from '../../base/step-trace.ts';
 import type { CompletedCallInfo, MethodObserver, GrpcCallObserver } from '../../wire/observer.ts';
 import { isReadOnlyTxn } from '../txn/checks.ts';
 import { formatRequestKeys, formatPutForLog, formatRangeForLog, formatTxnForLog } from '../txn/request-text.ts';
@@ -108,7 +114,10 @@ export class SlowRequestLog implements GrpcCallObserver {
   }
 
   #keys({ request }: CompletedCallInfo): { readonly keys?: readonly string[] } {
-    const keys = this.#options.showsKeys === true && typeof request === 'object' && request !== null ? formatRequestKeys(request) : [];
+    const keys =
+      this.#options.showsKeys === true && typeof request === 'object' && request !== null
+        ? formatRequestKeys(request)
+        : [];
     return keys.length === 0 ? {} : { keys };
   }
 
@@ -121,7 +130,8 @@ export class SlowRequestLog implements GrpcCallObserver {
       const began = Math.min(endMs, Math.max(startMs, call.workedMs ?? applyBeganMs()));
       steps.push({ name: 'process raft request', endMs: began }, { name: trace.last, endMs });
     } else {
-      if (call.agreedMs !== undefined) steps.push({ name: 'agreement among raft nodes before linearized reading', endMs: call.agreedMs });
+      if (call.agreedMs !== undefined)
+        steps.push({ name: 'agreement among raft nodes before linearized reading', endMs: call.agreedMs });
       if (call.workedMs !== undefined) steps.push({ name: 'range keys from the store', endMs: call.workedMs });
       steps.push({ name: trace.last, endMs });
     }
@@ -272,8 +282,15 @@ function summarizeTxn(call: CompletedCallInfo, code: Code): CallSummary {
     ['response_revision', answer?.header?.revision ?? 0],
   ] as const;
   return {
-    stats: { requestCount: ops.length, requestBytes: bytes, responseCount: 0, content: answer === undefined ? '' : content },
-    read: readOnly ? { prefix: 'read-only txn ', request: content, response: `responses:<${ranges.join(' ')}>` } : undefined,
+    stats: {
+      requestCount: ops.length,
+      requestBytes: bytes,
+      responseCount: 0,
+      content: answer === undefined ? '' : content,
+    },
+    read: readOnly
+      ? { prefix: 'read-only txn ', request: content, response: `responses:<${ranges.join(' ')}>` }
+      : undefined,
     trace: readOnly
       ? { operation: 'transaction', detail, written: false, last: 'assemble the response' }
       : code === Code.OK
@@ -289,7 +306,11 @@ function summarizeCompaction(call: CompletedCallInfo, code: Code): CallSummary {
     ['response_revision', readHeaderRevision(call)],
   ] as const;
   const last = physical ? 'physically apply compaction' : 'schedule compaction';
-  return { stats: undefined, read: undefined, trace: code === Code.OK ? writeTraceSteps('compact', detail, last) : undefined };
+  return {
+    stats: undefined,
+    read: undefined,
+    trace: code === Code.OK ? writeTraceSteps('compact', detail, last) : undefined,
+  };
 }
 
 function writeTraceSteps(operation: string, detail: TraceSteps['detail'], last = 'apply to the store'): TraceSteps {

@@ -40,10 +40,16 @@ const requestSpanSpecs: ReadonlyMap<string, RequestSpanSpec> = new Map<string, R
   [KV.put.path, { name: 'put', attributes: (r: PutRequest) => ({ key: text(r.key) }) }],
   [
     KV.deleteRange.path,
-    { name: 'delete_range', attributes: (r: DeleteRangeRequest) => ({ range_begin: text(r.key), range_end: text(r.rangeEnd) }) },
+    {
+      name: 'delete_range',
+      attributes: (r: DeleteRangeRequest) => ({ range_begin: text(r.key), range_end: text(r.rangeEnd) }),
+    },
   ],
   [KV.txn.path, { name: 'txn', attributes: txnAttributes }],
-  [KV.compact.path, { name: 'compact', attributes: (r: CompactionRequest) => ({ is_physical: r.physical, rev: r.revision }) }],
+  [
+    KV.compact.path,
+    { name: 'compact', attributes: (r: CompactionRequest) => ({ is_physical: r.physical, rev: r.revision }) },
+  ],
   [Lease.leaseGrant.path, { name: 'lease_grant', attributes: (r: LeaseGrantRequest) => ({ id: r.ID, ttl: r.TTL }) }],
   [Lease.leaseRevoke.path, { name: 'lease_revoke', attributes: (r: LeaseRevokeRequest) => ({ id: r.ID }) }],
 ]);
@@ -52,7 +58,9 @@ const requestSpanSpecs: ReadonlyMap<string, RequestSpanSpec> = new Map<string, R
 export function beginRequestSpan(call: CallSpan, path: string, request: unknown): void {
   const work = requestSpanSpecs.get(path);
   call.work =
-    work === undefined ? call.child(path.slice(path.lastIndexOf('/') + 1)) : call.child(work.name, work.attributes(request as never));
+    work === undefined
+      ? call.child(path.slice(path.lastIndexOf('/') + 1))
+      : call.child(work.name, work.attributes(request as never));
 }
 
 /** Begins the span of a streamed range; it lasts as long as the stream. */

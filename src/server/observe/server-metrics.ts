@@ -7,7 +7,14 @@ import type { InternalRaftRequest, TxnRequest } from '../../api/gen/etcdserverpb
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { Clock } from '../../base/clock.ts';
 import { type Disk, DiskError } from '../../base/disk.ts';
-import { type Counter, exponentialBuckets, type MetricFamily, type Gauge, type Histogram, MetricsRegistry } from '../../base/metrics.ts';
+import {
+  type Counter,
+  exponentialBuckets,
+  type MetricFamily,
+  type Gauge,
+  type Histogram,
+  MetricsRegistry,
+} from '../../base/metrics.ts';
 import type { JsRuntimeMetrics } from '../../base/runtime-metrics.ts';
 import type { GrpcHandlerTable, CallMetadata } from '../../wire/call.ts';
 import type { CompletedCallInfo, MethodObserver, GrpcCallObserver } from '../../wire/observer.ts';
@@ -96,9 +103,18 @@ const timedMethods: Readonly<Record<string, string>> = {
 const internalRequests: ReadonlySet<string> = new Set(['ClusterVersionSet', 'ClusterMemberAttrSet', 'LeaseCheckpoint']);
 
 /** Streams whose failures are counted, by method. */
-const streamApis: Readonly<Record<string, string>> = { Watch: 'watch', LeaseKeepAlive: 'lease-keepalive', Snapshot: 'snapshot' };
+const streamApis: Readonly<Record<string, string>> = {
+  Watch: 'watch',
+  LeaseKeepAlive: 'lease-keepalive',
+  Snapshot: 'snapshot',
+};
 /** Codes of streams that failed because of the server, not the client. */
-const serverErrorCodes: ReadonlySet<Code> = new Set([Code.Unknown, Code.ResourceExhausted, Code.Internal, Code.DataLoss]);
+const serverErrorCodes: ReadonlySet<Code> = new Set([
+  Code.Unknown,
+  Code.ResourceExhausted,
+  Code.Internal,
+  Code.DataLoss,
+]);
 
 export interface ProcessMetricsSource extends RuntimeMetricsSource {
   cpuSeconds(): number;
@@ -176,8 +192,16 @@ export class ServerMetrics {
         walWrite.observe(ms / 1000);
       },
     };
-    this.snapshotSave = r.histogram('etcd_debugging_snap_save_total_duration_seconds', 'Time to save a raft snapshot.', diskBuckets);
-    this.snapshotFsync = r.histogram('etcd_snap_fsync_duration_seconds', 'Time of syncs of raft snapshots.', diskBuckets);
+    this.snapshotSave = r.histogram(
+      'etcd_debugging_snap_save_total_duration_seconds',
+      'Time to save a raft snapshot.',
+      diskBuckets,
+    );
+    this.snapshotFsync = r.histogram(
+      'etcd_snap_fsync_duration_seconds',
+      'Time of syncs of raft snapshots.',
+      diskBuckets,
+    );
     this.snapshotEncode = r.histogram(
       'etcd_debugging_snap_save_marshalling_duration_seconds',
       'Time to encode a raft snapshot.',
@@ -188,18 +212,43 @@ export class ServerMetrics {
       whole: r.histogram('etcd_disk_backend_commit_duration_seconds', 'Time of commits of the backend.', diskBuckets),
       write: r.histogram(`${commit}_write_duration_seconds`, 'Time of writing and syncing in commits.', diskBuckets),
       spill: r.histogram(`${commit}_spill_duration_seconds`, 'A log has no pages to spill: always 0.', diskBuckets),
-      rebalance: r.histogram(`${commit}_rebalance_duration_seconds`, 'A log has no tree to rebalance: always 0.', diskBuckets),
+      rebalance: r.histogram(
+        `${commit}_rebalance_duration_seconds`,
+        'A log has no tree to rebalance: always 0.',
+        diskBuckets,
+      ),
     };
     const loop = 'etcd_debugging_server_watch_send_loop';
     r.show(`${loop}_watch_stream_duration_seconds`, 'Time to send the events of one message.', this.watchTimes.events);
     r.show(`${loop}_watch_stream_duration_per_event_seconds`, 'The same for each event.', this.watchTimes.perEvent);
-    r.show(`${loop}_control_stream_duration_seconds`, 'Time to answer requests of watch streams.', this.watchTimes.control);
+    r.show(
+      `${loop}_control_stream_duration_seconds`,
+      'Time to answer requests of watch streams.',
+      this.watchTimes.control,
+    );
     r.show(`${loop}_progress_duration_seconds`, 'Time to send a progress notification.', this.watchTimes.progress);
-    this.#streamFailures = r.counters('etcd_network_server_stream_failures_total', 'Streams that failed.', ['API', 'Type']);
+    this.#streamFailures = r.counters('etcd_network_server_stream_failures_total', 'Streams that failed.', [
+      'API',
+      'Type',
+    ]);
     const hashBuckets = exponentialBuckets(0.01, 2, 15);
     this.#durations = new Map([
-      ['Defragment', r.histogram('etcd_disk_backend_defrag_duration_seconds', 'Time of defragmentations.', exponentialBuckets(0.1, 2, 13))],
-      ['Snapshot', r.histogram('etcd_disk_backend_snapshot_duration_seconds', 'Time of snapshots sent.', exponentialBuckets(0.01, 2, 17))],
+      [
+        'Defragment',
+        r.histogram(
+          'etcd_disk_backend_defrag_duration_seconds',
+          'Time of defragmentations.',
+          exponentialBuckets(0.1, 2, 13),
+        ),
+      ],
+      [
+        'Snapshot',
+        r.histogram(
+          'etcd_disk_backend_snapshot_duration_seconds',
+          'Time of snapshots sent.',
+          exponentialBuckets(0.01, 2, 17),
+        ),
+      ],
       ['Hash', r.histogram('etcd_mvcc_hash_duration_seconds', 'Time to hash the store.', hashBuckets)],
       ['HashKV', r.histogram('etcd_mvcc_hash_rev_duration_seconds', 'Time to hash a revision.', hashBuckets)],
     ]);
@@ -207,7 +256,11 @@ export class ServerMetrics {
     this.#lease = {
       granted: r.counter('etcd_debugging_lease_granted_total', 'Leases granted.'),
       revoked: r.counter('etcd_debugging_lease_revoked_total', 'Leases revoked.'),
-      ttl: r.histogram('etcd_debugging_lease_ttl_total', 'TTLs of granted leases, seconds.', exponentialBuckets(1, 2, 24)),
+      ttl: r.histogram(
+        'etcd_debugging_lease_ttl_total',
+        'TTLs of granted leases, seconds.',
+        exponentialBuckets(1, 2, 24),
+      ),
     };
     this.#compaction = {
       total: r.histogram(
@@ -218,23 +271,42 @@ export class ServerMetrics {
       last: r.gauge('etcd_debugging_mvcc_db_compaction_last', 'When the last compaction ended, Unix time.'),
     };
     this.walRepairs = r.counter('tsetcd_wal_repairs_total', 'Torn WAL tails that were cut off.');
-    this.#apply = r.histograms('etcd_server_apply_duration_seconds', 'Time to apply requests.', ['op', 'success', 'version'], applyBuckets);
+    this.#apply = r.histograms(
+      'etcd_server_apply_duration_seconds',
+      'Time to apply requests.',
+      ['op', 'success', 'version'],
+      applyBuckets,
+    );
     this.#request = r.histograms(
       'etcd_server_request_duration_seconds',
       'Time from a request to its answer.',
       ['success', 'type'],
       diskBuckets,
     );
-    this.#requests = r.counters('etcd_server_client_requests_total', 'Client requests by API version.', ['client_api_version', 'type']);
-    this.#rangeDuration = r.histograms('etcd_server_range_duration_seconds', 'Time of ranges.', ['success'], applyBuckets);
+    this.#requests = r.counters('etcd_server_client_requests_total', 'Client requests by API version.', [
+      'client_api_version',
+      'type',
+    ]);
+    this.#rangeDuration = r.histograms(
+      'etcd_server_range_duration_seconds',
+      'Time of ranges.',
+      ['success'],
+      applyBuckets,
+    );
     const grpcLabels = ['grpc_method', 'grpc_service', 'grpc_type'];
     this.#grpc = {
       started: r.counters('grpc_server_started_total', 'RPCs started.', grpcLabels),
       handled: r.counters('grpc_server_handled_total', 'RPCs completed, by code.', ['grpc_code', ...grpcLabels]),
       received: r.counters('grpc_server_msg_received_total', 'Messages received.', grpcLabels),
       sent: r.counters('grpc_server_msg_sent_total', 'Messages sent.', grpcLabels),
-      seconds: level === 'extensive' ? r.histograms('grpc_server_handling_seconds', 'Time of RPCs.', grpcLabels, grpcBuckets) : undefined,
-      receivedBytes: r.counter('etcd_network_client_grpc_received_bytes_total', 'Bytes of messages received from clients.'),
+      seconds:
+        level === 'extensive'
+          ? r.histograms('grpc_server_handling_seconds', 'Time of RPCs.', grpcLabels, grpcBuckets)
+          : undefined,
+      receivedBytes: r.counter(
+        'etcd_network_client_grpc_received_bytes_total',
+        'Bytes of messages received from clients.',
+      ),
       sentBytes: r.counter('etcd_network_client_grpc_sent_bytes_total', 'Bytes of messages sent to clients.'),
     };
     const readings = r.counters('promhttp_metric_handler_requests_total', 'Readings of these metrics.', ['code']);
@@ -338,7 +410,8 @@ export class ServerMetrics {
         seconds?.observe(durationMs / 1000);
         duration?.observe(durationMs / 1000);
         inFlight?.add(-1);
-        if (streamFailures !== undefined && serverErrorCodes.has(code)) streamFailures.with(streamApis[name] ?? '', 'send').inc();
+        if (streamFailures !== undefined && serverErrorCodes.has(code))
+          streamFailures.with(streamApis[name] ?? '', 'send').inc();
         if (timed === undefined) return;
         // A request that could not be decoded is undefined.
         if (timed === 'Txn' && call.request !== undefined && isReadOnlyTxn(call.request as TxnRequest))
@@ -411,24 +484,41 @@ export class ServerMetrics {
     gauge('etcd_server_is_leader', 'Whether this member leads.', () => (member.isLeader ? 1 : 0));
     gauge('etcd_server_is_learner', 'Whether this member is a learner.', () => (member.isLearner ? 1 : 0));
     counter('etcd_server_leader_changes_seen_total', 'Changes of the leader seen.', () => member.leadership.changes);
-    gauge('tsetcd_leader_changes_last_hour', 'Changes of the leader in the last hour, up to 100.', () => member.leadership.changesLastHour);
+    gauge(
+      'tsetcd_leader_changes_last_hour',
+      'Changes of the leader in the last hour, up to 100.',
+      () => member.leadership.changesLastHour,
+    );
     counter('etcd_server_heartbeat_send_failures_total', 'Heartbeats sent too late.', () => member.heartbeatFailures);
     gauge('etcd_server_proposals_committed_total', 'Raft index committed.', () => member.committedIndex);
     gauge('etcd_server_proposals_applied_total', 'Raft index applied.', () => member.appliedIndex);
     gauge('etcd_server_proposals_pending', 'Proposals waited for.', () => member.proposals.pending);
     counter('etcd_server_proposals_failed_total', 'Proposals that failed.', () => member.proposals.failed);
     counter('etcd_server_slow_apply_total', 'Applies that took too long.', () => member.slowApplies);
-    counter('etcd_server_slow_read_indexes_total', 'Answers to read-index questions that came too late.', () => member.reads.slow);
+    counter(
+      'etcd_server_slow_read_indexes_total',
+      'Answers to read-index questions that came too late.',
+      () => member.reads.slow,
+    );
     counter('etcd_server_read_indexes_failed_total', 'Read-index questions that failed.', () => member.reads.failed);
-    counter('etcd_server_learner_promote_successes', 'Learners promoted through this member.', () => member.changes.promoted);
-    gauge('etcd_server_snapshot_apply_in_progress_total', 'Received snapshots being installed.', () => member.loop.installing);
+    counter(
+      'etcd_server_learner_promote_successes',
+      'Learners promoted through this member.',
+      () => member.changes.promoted,
+    );
+    gauge(
+      'etcd_server_snapshot_apply_in_progress_total',
+      'Received snapshots being installed.',
+      () => member.loop.installing,
+    );
     gauge('etcd_server_quota_backend_bytes', 'Quota of the backend.', () => member.config.quotaBackendBytes);
     r.gauges('etcd_server_version', 'Version of this server.', ['server_version']).with(version.server).set(1);
     r.gauges('tsetcd_build_info', 'Release of tsetcd that this member runs.', ['version']).with(tsetcdVersion).set(1);
     r.gauges('etcd_server_go_version', 'Runtime of this server.', ['server_go_version']).with(version.runtime).set(1);
     r.gauges('etcd_server_id', 'Id of this member.', ['server_id']).with(id).set(1);
     const gates = r.gauges('etcd_server_feature_enabled', 'Feature gates.', ['name', 'stage']);
-    for (const g of featureGates) gates.with(g.name, g.stage).set(member.config.featureGates.get(g.name) === true ? 1 : 0);
+    for (const g of featureGates)
+      gates.with(g.name, g.stage).set(member.config.featureGates.get(g.name) === true ? 1 : 0);
     const clusterVersion = r.gauges('etcd_cluster_version', 'Version of the cluster.', ['cluster_version']);
     const promoteFailures = r.counters('etcd_server_learner_promote_failures', 'Promotions that failed.', ['Reason']);
     const known = r.gauges('etcd_network_known_peers', 'Members known.', ['Local', 'Remote']);
@@ -454,21 +544,39 @@ export class ServerMetrics {
       'The same of the index: rows and index are compacted in one pass.',
       kv.compactionPauses.index,
     );
-    gauge('etcd_mvcc_db_open_read_transactions', 'Scans and views of the store that are open.', () => member.backend.openReads);
+    gauge(
+      'etcd_mvcc_db_open_read_transactions',
+      'Scans and views of the store that are open.',
+      () => member.backend.openReads,
+    );
     counter('etcd_mvcc_put_total', 'Puts.', () => kv.stats.puts);
     counter('etcd_mvcc_delete_total', 'Deletes.', () => kv.stats.deletes);
     counter('etcd_mvcc_range_total', 'Ranges.', () => kv.stats.ranges);
     counter('etcd_mvcc_txn_total', 'Transactions.', () => kv.stats.txns);
-    gauge('etcd_mvcc_db_total_size_in_bytes', 'Size of the store, as bbolt would hold it.', () => member.backend.sizeBytes);
+    gauge(
+      'etcd_mvcc_db_total_size_in_bytes',
+      'Size of the store, as bbolt would hold it.',
+      () => member.backend.sizeBytes,
+    );
     gauge('etcd_mvcc_db_total_size_in_use_in_bytes', 'The part of it in use.', () => member.backend.sizeInUseBytes);
     gauge('tsetcd_disk_bytes', 'Bytes that the files of the store take.', () => member.backend.diskBytes);
     gauge('etcd_debugging_mvcc_current_revision', 'Current revision.', () => kv.currentRev);
     gauge('etcd_debugging_mvcc_compact_revision', 'Compacted revision.', () => kv.compactRev);
-    gauge('etcd_debugging_mvcc_keys_total', 'Keys.', () => member.backend.countLatest(openEndedKeyRange(new Uint8Array(0))));
+    gauge('etcd_debugging_mvcc_keys_total', 'Keys.', () =>
+      member.backend.countLatest(openEndedKeyRange(new Uint8Array(0))),
+    );
     gauge('etcd_debugging_mvcc_total_put_size_in_bytes', 'Bytes put.', () => kv.stats.putBytes);
     counter('etcd_debugging_mvcc_events_total', 'Events sent to watchers.', () => kv.stats.events);
-    counter('etcd_debugging_mvcc_db_compaction_keys_total', 'Rows removed by compactions.', () => kv.stats.compactedRows);
-    gauge('etcd_debugging_mvcc_pending_events_total', 'Events kept for slow watchers.', () => kv.watchers.pendingEvents);
+    counter(
+      'etcd_debugging_mvcc_db_compaction_keys_total',
+      'Rows removed by compactions.',
+      () => kv.stats.compactedRows,
+    );
+    gauge(
+      'etcd_debugging_mvcc_pending_events_total',
+      'Events kept for slow watchers.',
+      () => kv.watchers.pendingEvents,
+    );
     gauge('etcd_debugging_mvcc_slow_watcher_total', 'Watchers that are behind.', () => kv.watchers.slowWatcherCount);
     gauge('etcd_debugging_mvcc_watcher_total', 'Watchers.', () => kv.watchers.watcherCount);
     gauge('etcd_debugging_mvcc_watch_stream_total', 'Watch streams.', () => kv.watchers.streamCount);
@@ -478,7 +586,10 @@ export class ServerMetrics {
     gauge('tsetcd_leases', 'Leases.', () => lessor.count);
   }
 
-  bindPasswords(stats: { readonly served: number; readonly refused: number }, logins: { readonly refused: number }): void {
+  bindPasswords(
+    stats: { readonly served: number; readonly refused: number },
+    logins: { readonly refused: number },
+  ): void {
     const r = this.registry;
     r.read('tsetcd_auth_passwords_checked_total', 'counter', 'Passwords hashed or compared.', () => stats.served);
     r.read(
@@ -499,7 +610,12 @@ export class ServerMetrics {
         return NaN;
       }
     };
-    this.registry.read('tsetcd_disk_free_bytes', 'gauge', 'Free space on the disk of the store or of the log, whichever has less.', free);
+    this.registry.read(
+      'tsetcd_disk_free_bytes',
+      'gauge',
+      'Free space on the disk of the store or of the log, whichever has less.',
+      free,
+    );
   }
 
   bindProcess(p: ProcessMetricsSource): void {
@@ -507,12 +623,24 @@ export class ServerMetrics {
     r.read('process_cpu_seconds_total', 'counter', 'CPU time of the process.', () => p.cpuSeconds());
     r.read('process_resident_memory_bytes', 'gauge', 'Resident memory.', () => p.residentBytes());
     r.read('process_virtual_memory_bytes', 'gauge', 'Virtual memory.', () => p.virtualBytes());
-    r.read('process_virtual_memory_max_bytes', 'gauge', 'Most virtual memory that may be taken.', () => p.virtualBytesMax());
+    r.read('process_virtual_memory_max_bytes', 'gauge', 'Most virtual memory that may be taken.', () =>
+      p.virtualBytesMax(),
+    );
     r.read('process_open_fds', 'gauge', 'Open file descriptors.', () => p.openFds());
     r.read('process_max_fds', 'gauge', 'Most file descriptors that may be open.', () => p.maxFds());
     r.read('process_start_time_seconds', 'gauge', 'Start of the process, Unix time.', () => p.startSeconds());
-    r.read('process_network_receive_bytes_total', 'counter', 'Bytes received by all devices.', () => p.networkBytes().received);
-    r.read('process_network_transmit_bytes_total', 'counter', 'Bytes sent by all devices.', () => p.networkBytes().sent);
+    r.read(
+      'process_network_receive_bytes_total',
+      'counter',
+      'Bytes received by all devices.',
+      () => p.networkBytes().received,
+    );
+    r.read(
+      'process_network_transmit_bytes_total',
+      'counter',
+      'Bytes sent by all devices.',
+      () => p.networkBytes().sent,
+    );
     r.read('os_fd_used', 'gauge', 'Open file descriptors.', () => p.openFds());
     r.read('os_fd_limit', 'gauge', 'Most file descriptors that may be open.', () => p.maxFds());
   }
@@ -521,8 +649,12 @@ export class ServerMetrics {
     const r = this.registry;
     registerGoRuntimeMetrics(r, f, p);
     r.gauges('nodejs_version_info', 'Version of Node.', ['version']).with(f.version).set(1);
-    r.summary('nodejs_eventloop_delay_seconds', 'How late the event loop ran, since the last reading.', () => f.loopDelay());
-    r.read('nodejs_eventloop_utilization', 'gauge', 'Busy share of the event loop, since the last reading.', () => f.loopUtilization());
+    r.summary('nodejs_eventloop_delay_seconds', 'How late the event loop ran, since the last reading.', () =>
+      f.loopDelay(),
+    );
+    r.read('nodejs_eventloop_utilization', 'gauge', 'Busy share of the event loop, since the last reading.', () =>
+      f.loopUtilization(),
+    );
     const longest = r.gauges(
       'tsetcd_eventloop_longest_seconds',
       'Longest time that each kind of work blocked the event loop, since the last reading.',

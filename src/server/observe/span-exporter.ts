@@ -72,7 +72,10 @@ export class OtlpSpanExporter {
   constructor(options: OtlpSpanExporterOptions) {
     this.#options = options;
     const { serviceName, instanceId } = options;
-    this.#resource = [...(instanceId === '' ? [] : [keyValue('service.instance.id', instanceId)]), keyValue('service.name', serviceName)];
+    this.#resource = [
+      ...(instanceId === '' ? [] : [keyValue('service.instance.id', instanceId)]),
+      keyValue('service.name', serviceName),
+    ];
     this.#offsetMs = options.clock.wall() - options.clock.mono();
   }
 
@@ -165,7 +168,8 @@ export class OtlpSpanExporter {
     const { clock, version } = this.#options;
     const offset = clock.wall() - clock.mono();
     if (Math.abs(offset - this.#offsetMs) > clockStepMs) this.#offsetMs = offset;
-    const spans = (scope: FinishedSpan['scope']): SpanMessage[] => batch.filter((s) => s.scope === scope).map((s) => this.#span(s));
+    const spans = (scope: FinishedSpan['scope']): SpanMessage[] =>
+      batch.filter((s) => s.scope === scope).map((s) => this.#span(s));
     const scopes = [
       { scope: { name: 'go.etcd.io/etcd', version: '' }, spans: spans('work'), schemaUrl: '' },
       { scope: { name: 'tsetcd/wire', version }, spans: spans('call'), schemaUrl: '' },
@@ -189,7 +193,12 @@ export class OtlpSpanExporter {
       endTimeUnixNano: this.#nanos(s.endMs),
       attributes: s.attributes.map(([key, value]) => keyValue(key, value)),
       droppedAttributesCount: 0,
-      events: s.events.map((e) => ({ timeUnixNano: this.#nanos(e.atMs), name: e.name, attributes: [], droppedAttributesCount: 0 })),
+      events: s.events.map((e) => ({
+        timeUnixNano: this.#nanos(e.atMs),
+        name: e.name,
+        attributes: [],
+        droppedAttributesCount: 0,
+      })),
       droppedEventsCount: 0,
       status: { message: '', code: s.failed ? 2 : 0 },
       flags: s.remoteParent ? flagsRemote : flagsLocal,

@@ -19,13 +19,17 @@ const stateMax = 512;
 const form = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
 
 /** Undefined for an invalid header, which is treated as missing. */
-export function parseTraceparent(parent: string | Uint8Array, state: string | Uint8Array | undefined): TraceContext | undefined {
+export function parseTraceparent(
+  parent: string | Uint8Array,
+  state: string | Uint8Array | undefined,
+): TraceContext | undefined {
   if (typeof parent !== 'string') return undefined;
   const found = form.exec(parent);
   if (found === null) return undefined;
   const [, version = '', trace = '', span = '', flags = '', more] = found;
   // Version ff is forbidden, and 00 has exactly four fields.
-  if (version === 'ff' || (version === '00' && more !== undefined) || /^0+$/.test(trace) || /^0+$/.test(span)) return undefined;
+  if (version === 'ff' || (version === '00' && more !== undefined) || /^0+$/.test(trace) || /^0+$/.test(span))
+    return undefined;
   return {
     traceId: Buffer.from(trace, 'hex'),
     spanId: Buffer.from(span, 'hex'),

@@ -18,7 +18,8 @@ export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths
   try {
     release = await lockWal(tool, paths);
   } catch (error) {
-    if (error instanceof OfflineToolError) throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by an etcd`, { cause: error });
+    if (error instanceof OfflineToolError)
+      throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by an etcd`, { cause: error });
     throw error;
   }
   try {
@@ -49,8 +50,14 @@ async function adopt(tool: OfflineToolContext, paths: DataDirPaths): Promise<voi
     }
     if (!(error instanceof OfflineToolError || error instanceof BoltFormatError)) throw error;
     const store = `${paths.backendDir}.store`;
-    const remedy = disk.stat(store) === undefined ? '' : `; to go on with ${store}, which the last stop left beside it, remove the file`;
-    throw new UnusableDataError(`${paths.backendDir} is a bbolt file that cannot be taken over: ${error.message}${remedy}`, { cause: error });
+    const remedy =
+      disk.stat(store) === undefined
+        ? ''
+        : `; to go on with ${store}, which the last stop left beside it, remove the file`;
+    throw new UnusableDataError(
+      `${paths.backendDir} is a bbolt file that cannot be taken over: ${error.message}${remedy}`,
+      { cause: error },
+    );
   }
   installConvertedStore(disk, paths.snapDir, built);
 }

@@ -43,11 +43,15 @@ export function checkSnapshotRestorable(
       addEntry: (bucket, key, value) => see.addEntry(bucket, key, value),
       finish: () => Promise.resolve(),
     };
-    const { rows, last } = await importBolt(content(new BoltStore(new BoltReader(file, { bytes: parts.databaseBytes }))), builder, {
-      clock: tool.clock,
-      sliceMs,
-      progress: (bytes) => tool.progress?.({ what: 'verify', bytes, totalBytes: parts.databaseBytes }),
-    });
+    const { rows, last } = await importBolt(
+      content(new BoltStore(new BoltReader(file, { bytes: parts.databaseBytes }))),
+      builder,
+      {
+        clock: tool.clock,
+        sliceMs,
+        progress: (bytes) => tool.progress?.({ what: 'verify', bytes, totalBytes: parts.databaseBytes }),
+      },
+    );
     return { revision: last?.main ?? 0, rows };
   });
 }

@@ -10,7 +10,10 @@ export class OfflineToolError extends Error {
   /** An additional line for the user: what was found and what to try. */
   readonly hint: string | undefined;
 
-  constructor(message: string, options: { readonly exitCode?: number; readonly hint?: string; readonly cause?: unknown } = {}) {
+  constructor(
+    message: string,
+    options: { readonly exitCode?: number; readonly hint?: string; readonly cause?: unknown } = {},
+  ) {
     super(message, { cause: options.cause });
     this.exitCode = options.exitCode ?? 1;
     this.hint = options.hint;
@@ -37,7 +40,10 @@ export function toOfflineToolError(error: unknown): unknown {
   if (error instanceof DiskError) return new OfflineToolError(formatDiskError(error), { cause: error });
   if (error instanceof BoltFormatError) {
     if (error.page === undefined && error.message.endsWith('not a bbolt file'))
-      return new OfflineToolError('invalid database', { cause: error, hint: `${error.path} is not a database of etcd` });
+      return new OfflineToolError('invalid database', {
+        cause: error,
+        hint: `${error.path} is not a database of etcd`,
+      });
     return new OfflineToolError(`invalid database: ${error.message}`, {
       cause: error,
       hint: `${error.path} is damaged: use another copy of it, or ${salvageHint}`,
@@ -45,7 +51,9 @@ export function toOfflineToolError(error: unknown): unknown {
   }
   // The message includes the remedy, since the user may have no other copy.
   if (error instanceof StoreCorruptError)
-    return new OfflineToolError(`invalid database: ${error.message}; use another copy, or ${salvageHint}`, { cause: error });
+    return new OfflineToolError(`invalid database: ${error.message}; use another copy, or ${salvageHint}`, {
+      cause: error,
+    });
   return error;
 }
 

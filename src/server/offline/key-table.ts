@@ -38,7 +38,10 @@ export class KeyInternTable {
 
   #key(n: number): Uint8Array {
     const offset = this.#keys[4 * n + 2] as number;
-    return (this.#chunks[this.#keys[4 * n + 1] as number] as Buffer).subarray(offset, offset + (this.#keys[4 * n + 3] as number));
+    return (this.#chunks[this.#keys[4 * n + 1] as number] as Buffer).subarray(
+      offset,
+      offset + (this.#keys[4 * n + 3] as number),
+    );
   }
 
   #enter(key: Uint8Array, hash: number): number {

@@ -16,7 +16,11 @@ import {
   trailerRecordBytes,
 } from '../../store/revlog/format.ts';
 import type { LogBackend } from '../../store/revlog/log-backend.ts';
-import { identifyCorruptRow, isSingleCorruptRecord, inferCorruptRecordLength } from '../../store/revlog/repair/salvage.ts';
+import {
+  identifyCorruptRow,
+  isSingleCorruptRecord,
+  inferCorruptRecordLength,
+} from '../../store/revlog/repair/salvage.ts';
 import type { SkippedCorruptionReporter } from './salvage.ts';
 
 /** Length of an empty `kills` record: its header and a count of 0. */
@@ -35,7 +39,12 @@ const searchBytesMax = 16 * 1024 * 1024;
  * @param disk  receives the changes.
  * @throws StoreCorruptError when the damage is not in a record; DiskError
  */
-export function openStoreMaskingCorruption(disk: Disk, dir: string, open: () => LogBackend, salvage: SkippedCorruptionReporter | undefined): LogBackend {
+export function openStoreMaskingCorruption(
+  disk: Disk,
+  dir: string,
+  open: () => LogBackend,
+  salvage: SkippedCorruptionReporter | undefined,
+): LogBackend {
   if (salvage === undefined) return open();
   const durable = loadCheckpoint(disk, dir).loaded?.state.end;
   const store = retryMaskingCorruption(disk, open, salvage);
@@ -51,7 +60,11 @@ export function openStoreMaskingCorruption(disk: Disk, dir: string, open: () => 
 }
 
 /** Reads all rows once, and covers damaged ones. @throws like `openStoreMaskingCorruption` */
-export function maskCorruptRows(disk: Disk, store: Pick<Backend, 'scan' | 'lastMain'>, salvage: SkippedCorruptionReporter): void {
+export function maskCorruptRows(
+  disk: Disk,
+  store: Pick<Backend, 'scan' | 'lastMain'>,
+  salvage: SkippedCorruptionReporter,
+): void {
   let reached = 0;
   retryMaskingCorruption(
     disk,
@@ -128,7 +141,9 @@ function appendEmptyFooter(file: DiskFile): string {
   file.read(b, 0);
   let at = 0;
   for (;;) {
-    const length = isRecordIntact(b, at, b.length) ? b.readUInt32LE(at + 4) : findRecordLength(b.subarray(at), b.length - at);
+    const length = isRecordIntact(b, at, b.length)
+      ? b.readUInt32LE(at + 4)
+      : findRecordLength(b.subarray(at), b.length - at);
     if (length === undefined) break;
     at += length;
   }
@@ -146,7 +161,8 @@ function appendEmptyFooter(file: DiskFile): string {
 function findRecordLength(b: Buffer, end: number): number | undefined {
   if (end < emptyKillsBytes) return undefined;
   const said = b.readUInt32LE(4);
-  if (said >= emptyKillsBytes && (said === end || isRecordIntact(b, said, end))) return inferCorruptRecordLength(b.subarray(0, said));
+  if (said >= emptyKillsBytes && (said === end || isRecordIntact(b, said, end)))
+    return inferCorruptRecordLength(b.subarray(0, said));
   for (let at = emptyKillsBytes; at + recordHeaderBytes <= end; at++) {
     // Two bytes of each header are 0, which excludes nearly every position quickly.
     if (b[at + 10] === 0 && b[at + 11] === 0 && isRecordIntact(b, at, end)) return at;

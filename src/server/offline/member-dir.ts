@@ -33,11 +33,16 @@ export async function openMemberDir(
   const paths = resolveDataDirPaths({ dataDir, walDir });
   const stat = disk.stat(paths.backendDir);
   if (stat === undefined)
-    throw new OfflineToolError(`stat ${paths.backendDir}: no such file or directory`, { hint: dataDirHint(tool, paths.dataDir) });
+    throw new OfflineToolError(`stat ${paths.backendDir}: no such file or directory`, {
+      hint: dataDirHint(tool, paths.dataDir),
+    });
   const incomplete = detectIncompleteDataDir(disk, paths);
-  if (incomplete === 'being written') throw new OfflineToolError(`a restore or a conversion into ${paths.dataDir} is running`);
+  if (incomplete === 'being written')
+    throw new OfflineToolError(`a restore or a conversion into ${paths.dataDir} is running`);
   if (incomplete === 'left')
-    throw new OfflineToolError(`${paths.dataDir} is incomplete: a restore or a conversion into it did not come to its end`);
+    throw new OfflineToolError(
+      `${paths.dataDir} is incomplete: a restore or a conversion into it did not come to its end`,
+    );
   const take = (): Promise<() => void> => (stat.isDirectory ? lockMember(tool, paths) : lockWal(tool, paths));
   const release = options.reads === true ? await lockUnlessReadOnly(tool, paths.dataDir, take) : await take();
   return { paths, kind: stat.isDirectory ? 'tsetcd' : 'etcd', release: release ?? (() => undefined) };
@@ -69,7 +74,9 @@ export async function lockWal(tool: OfflineToolContext, paths: DataDirPaths): Pr
   while (!file.lock()) {
     if (lockTimeoutMs > 0 && clock.mono() - start >= lockTimeoutMs) {
       file.close();
-      throw new OfflineToolError(`failed to lock ${paths.backendDir}: timeout`, { hint: 'an etcd uses this data directory: stop it first' });
+      throw new OfflineToolError(`failed to lock ${paths.backendDir}: timeout`, {
+        hint: 'an etcd uses this data directory: stop it first',
+      });
     }
     await new Promise<void>((resolve) => clock.after(lockRetryMs, resolve));
   }

@@ -73,8 +73,13 @@ export interface DataDirMigrationResult {
 const importSliceMs = 50;
 
 /** @throws OfflineToolError */
-export function migrateFromEtcd(tool: OfflineToolContext, options: DataDirMigrationOptions): Promise<DataDirMigrationResult> {
-  return migrateDataDir(tool, options, 'etcd', (old, raft, paths) => buildStoreFromEtcdDb(tool, old, raft, paths.backendDir));
+export function migrateFromEtcd(
+  tool: OfflineToolContext,
+  options: DataDirMigrationOptions,
+): Promise<DataDirMigrationResult> {
+  return migrateDataDir(tool, options, 'etcd', (old, raft, paths) =>
+    buildStoreFromEtcdDb(tool, old, raft, paths.backendDir),
+  );
 }
 
 /**
@@ -88,7 +93,12 @@ function refuseOldCluster(tool: OfflineToolContext, database: string): void {
   try {
     const store = new BoltStore(new BoltReader(file, { onDamage: tool.salvage?.leftOut }));
     const version = [...store.entries('cluster')].find(([key]) => utf8Text(key) === 'clusterVersion')?.[1];
-    if (version === undefined || checkJoinableClusterVersion(utf8Text(version)) === undefined || readMembers(store).length < 2) return;
+    if (
+      version === undefined ||
+      checkJoinableClusterVersion(utf8Text(version)) === undefined ||
+      readMembers(store).length < 2
+    )
+      return;
   } finally {
     file.close();
   }
@@ -110,7 +120,13 @@ export async function buildStoreFromEtcdDb(
     const store = new BoltStore(new BoltReader(file, { onDamage: tool.salvage?.leftOut }));
     const position = readStorePosition(store, raft);
     const confState = confStateAt(raft, store, position.index);
-    const builder = buildBackend({ ...defaultBackendOptions, disk: tool.disk, clock: tool.clock, log: tool.storageLog, dir });
+    const builder = buildBackend({
+      ...defaultBackendOptions,
+      disk: tool.disk,
+      clock: tool.clock,
+      log: tool.storageLog,
+      dir,
+    });
     const { rows, last } = await importBolt(store, builder, {
       clock: tool.clock,
       sliceMs: importSliceMs,
@@ -129,13 +145,17 @@ export async function buildStoreFromEtcdDb(
 }
 
 /** @throws OfflineToolError */
-export function migrateToEtcd(tool: OfflineToolContext, options: DataDirMigrationOptions): Promise<DataDirMigrationResult> {
+export function migrateToEtcd(
+  tool: OfflineToolContext,
+  options: DataDirMigrationOptions,
+): Promise<DataDirMigrationResult> {
   return migrateDataDir(tool, options, 'tsetcd', async (old, raft, paths) => {
     const store = await openReadOnlyStore(tool, old.backendDir, { locked: true });
     try {
       const position = readStorePosition(store, raft);
       await writeStoreAsBoltFile(tool, store, paths.backendDir);
-      if (walHasV2Requests(raft.wal, position.index)) await writeTruncatedWal(tool, paths, { wal: raft.wal, store, position });
+      if (walHasV2Requests(raft.wal, position.index))
+        await writeTruncatedWal(tool, paths, { wal: raft.wal, store, position });
       let rows = 0;
       let revision = 1;
       const scan = store.rows();
@@ -159,9 +179,18 @@ export interface PersistedRaftState {
   readonly snapshotTerm: number;
 }
 
-type StoreMigration = (old: DataDirPaths, raft: PersistedRaftState, paths: DataDirPaths) => Promise<Omit<DataDirMigrationResult, 'memberId' | 'clusterId'>>;
+type StoreMigration = (
+  old: DataDirPaths,
+  raft: PersistedRaftState,
+  paths: DataDirPaths,
+) => Promise<Omit<DataDirMigrationResult, 'memberId' | 'clusterId'>>;
 
-function migrateDataDir(tool: OfflineToolContext, options: DataDirMigrationOptions, kind: 'etcd' | 'tsetcd', moveStore: StoreMigration): Promise<DataDirMigrationResult> {
+function migrateDataDir(
+  tool: OfflineToolContext,
+  options: DataDirMigrationOptions,
+  kind: 'etcd' | 'tsetcd',
+  moveStore: StoreMigration,
+): Promise<DataDirMigrationResult> {
   return withOfflineToolErrors(async () => {
     const { disk } = tool;
     const to = stripTrailingSlashes(options.to);
@@ -180,7 +209,8 @@ function migrateDataDir(tool: OfflineToolContext, options: DataDirMigrationOptio
       checkNewDataDir(disk, to, toWalDir);
       const raft = readRaftState(tool, old.paths);
       const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(raft.wal.metadata);
-      if (kind === 'etcd' && options.wholeCluster !== true) refuseOldCluster(tool, findEtcdDatabase(tool, old.paths, raft));
+      if (kind === 'etcd' && options.wholeCluster !== true)
+        refuseOldCluster(tool, findEtcdDatabase(tool, old.paths, raft));
       made = createIncompleteDataDir(disk, to, toWalDir);
       const { paths } = made;
       const moved = await moveStore(old.paths, raft, paths);
@@ -197,7 +227,10 @@ function migrateDataDir(tool: OfflineToolContext, options: DataDirMigrationOptio
 }
 
 /** @throws OfflineToolError */
-export function readRaftState(tool: Pick<OfflineToolContext, 'disk' | 'storageLog'>, paths: DataDirPaths): PersistedRaftState {
+export function readRaftState(
+  tool: Pick<OfflineToolContext, 'disk' | 'storageLog'>,
+  paths: DataDirPaths,
+): PersistedRaftState {
   const { disk, storageLog: log } = tool;
   if (disk.stat(paths.walDir) === undefined || listWalSegments(disk, paths.walDir).length === 0)
     throw new OfflineToolError(`stat ${paths.walDir}: no such file or directory`, {
@@ -207,11 +240,18 @@ export function readRaftState(tool: Pick<OfflineToolContext, 'disk' | 'storageLo
     const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log });
     for (const name of snapshotter.names()) {
       const wal = readWalAfterSnapshot(disk, paths.walDir, name);
-      if (wal !== undefined) return { wal, snapshot: snapshotter.read(name), snapshotIndex: name.index, snapshotTerm: name.term };
+      if (wal !== undefined)
+        return { wal, snapshot: snapshotter.read(name), snapshotIndex: name.index, snapshotTerm: name.term };
     }
-    return { wal: readWal(disk, paths.walDir, { index: 0, term: 0 }), snapshot: undefined, snapshotIndex: 0, snapshotTerm: 0 };
+    return {
+      wal: readWal(disk, paths.walDir, { index: 0, term: 0 }),
+      snapshot: undefined,
+      snapshotIndex: 0,
+      snapshotTerm: 0,
+    };
   } catch (error) {
-    if (error instanceof WalError || error instanceof SnapshotFileError) throw new OfflineToolError(error.message, { cause: error });
+    if (error instanceof WalError || error instanceof SnapshotFileError)
+      throw new OfflineToolError(error.message, { cause: error });
     throw error;
   }
 }
@@ -220,7 +260,11 @@ export function readRaftState(tool: Pick<OfflineToolContext, 'disk' | 'storageLo
  * Reads the log after a snapshot, which is all that a start needs; older segments may be missing or
  * damaged. Undefined when the log does not contain the snapshot's position.
  */
-function readWalAfterSnapshot(disk: Disk, walDir: string, { index, term }: { readonly index: number; readonly term: number }): WalReplayResult | undefined {
+function readWalAfterSnapshot(
+  disk: Disk,
+  walDir: string,
+  { index, term }: { readonly index: number; readonly term: number },
+): WalReplayResult | undefined {
   try {
     return readWal(disk, walDir, { index, term });
   } catch (error) {
@@ -230,7 +274,10 @@ function readWalAfterSnapshot(disk: Disk, walDir: string, { index, term }: { rea
 }
 
 /** The store's position in the raft log, verified with the log. @throws OfflineToolError */
-function readStorePosition(store: StoreContent, raft: PersistedRaftState): { readonly index: number; readonly term: number } {
+function readStorePosition(
+  store: StoreContent,
+  raft: PersistedRaftState,
+): { readonly index: number; readonly term: number } {
   let index = 0;
   let term = 0;
   for (const [key, value] of store.walk('meta')) {
@@ -242,11 +289,16 @@ function readStorePosition(store: StoreContent, raft: PersistedRaftState): { rea
       `failed to find database snapshot file (snap: snapshot file doesn't exist): ${store.path} reaches raft index ${index}, but the newest snapshot is at ${raft.snapshotIndex}`,
     );
   if (index > raft.wal.lastIndex)
-    throw new OfflineToolError(`the raft log ends at index ${raft.wal.lastIndex}, before what ${store.path} holds (${index})`);
-  const inLog = index === raft.snapshotIndex ? raft.snapshotTerm : raft.wal.entries[index - raft.snapshotIndex - 1]?.Term;
+    throw new OfflineToolError(
+      `the raft log ends at index ${raft.wal.lastIndex}, before what ${store.path} holds (${index})`,
+    );
+  const inLog =
+    index === raft.snapshotIndex ? raft.snapshotTerm : raft.wal.entries[index - raft.snapshotIndex - 1]?.Term;
   // etcd 3.4 and older stored no term.
   if (term !== 0 && inLog !== undefined && inLog !== term)
-    throw new OfflineToolError(`${store.path} and the raft log do not belong together: index ${index} has term ${term} and ${inLog}`);
+    throw new OfflineToolError(
+      `${store.path} and the raft log do not belong together: index ${index} has term ${term} and ${inLog}`,
+    );
   return { index, term: inLog ?? term };
 }
 
@@ -277,7 +329,9 @@ function readMembers(store: StoreContent): ClusterMember[] {
 /** A member's entry, with a promotion that etcd 3.5 did not record. */
 function withRole(entry: Uint8Array, confState: ConfState): Uint8Array {
   const member = decodeMember(entry);
-  return member.isLearner && confState.voters.includes(member.id) ? utf8Bytes(formatMemberJson({ ...member, isLearner: false })) : entry;
+  return member.isLearner && confState.voters.includes(member.id)
+    ? utf8Bytes(formatMemberJson({ ...member, isLearner: false }))
+    : entry;
 }
 
 /**
@@ -286,7 +340,8 @@ function withRole(entry: Uint8Array, confState: ConfState): Uint8Array {
  */
 function loggedConfState(raft: PersistedRaftState, index: number): ConfState {
   const start = configFromConfState(raft.snapshot?.metadata?.confState ?? emptyConfState());
-  if (start.config === undefined) throw new OfflineToolError(`the snapshot's configuration cannot be: ${start.refused}`);
+  if (start.config === undefined)
+    throw new OfflineToolError(`the snapshot's configuration cannot be: ${start.refused}`);
   let { config } = start;
   for (const entry of raft.wal.entries) {
     if (entry.Index > index) break;
@@ -317,13 +372,16 @@ function isPromotion(context: Uint8Array): boolean {
  * that came with it.
  */
 function findEtcdDatabase(tool: OfflineToolContext, old: DataDirPaths, raft: PersistedRaftState): string {
-  const received = new Snapshotter({ disk: tool.disk, dir: old.snapDir, log: tool.storageLog }).databasePath(raft.snapshotIndex);
+  const received = new Snapshotter({ disk: tool.disk, dir: old.snapDir, log: tool.storageLog }).databasePath(
+    raft.snapshotIndex,
+  );
   if (tool.disk.stat(received) === undefined) return old.backendDir;
   const file = tool.disk.open(old.backendDir, { write: false });
   try {
     const current = new BoltStore(new BoltReader(file));
     for (const [key, value] of current.walk('meta'))
-      if (utf8Text(key) === 'consistent_index' && value.length === 8 && decodeMetaIndex(value) >= raft.snapshotIndex) return old.backendDir;
+      if (utf8Text(key) === 'consistent_index' && value.length === 8 && decodeMetaIndex(value) >= raft.snapshotIndex)
+        return old.backendDir;
     return received;
   } finally {
     file.close();
@@ -336,7 +394,8 @@ function findEtcdDatabase(tool: OfflineToolContext, old: DataDirPaths, raft: Per
  */
 function copyRaft(disk: Disk, from: DataDirPaths, to: DataDirPaths, snapshotIndex: number): void {
   for (const name of disk.list(from.snapDir))
-    if (/^[0-9a-f]{16}-[0-9a-f]{16}\.snap$/.test(name)) copyFileDurably(disk, `${from.snapDir}/${name}`, `${to.snapDir}/${name}`);
+    if (/^[0-9a-f]{16}-[0-9a-f]{16}\.snap$/.test(name))
+      copyFileDurably(disk, `${from.snapDir}/${name}`, `${to.snapDir}/${name}`);
   copyWal(disk, from.walDir, to.walDir, snapshotIndex);
 }
 
@@ -345,7 +404,13 @@ function copyRaft(disk: Disk, from: DataDirPaths, to: DataDirPaths, snapshotInde
  * ignores them, but the directory may be converted back.
  */
 function copyStateFiles(disk: Disk, from: DataDirPaths, to: DataDirPaths): void {
-  for (const name of [forceRemovedFileName, forcedSingleMarkerFile, forceRefusedMarkerFile, divergedPeersFileName, absenceLogFileName])
+  for (const name of [
+    forceRemovedFileName,
+    forcedSingleMarkerFile,
+    forceRefusedMarkerFile,
+    divergedPeersFileName,
+    absenceLogFileName,
+  ])
     copyTreeDurably(disk, `${from.memberDir}/${name}`, `${to.memberDir}/${name}`);
   copyTreeDurably(disk, `${from.walDir}/${lostEntriesFileName}`, `${to.walDir}/${lostEntriesFileName}`);
   disk.syncDir(to.walDir);
@@ -356,7 +421,8 @@ function copyWal(disk: Disk, from: string, to: string, snapshotIndex: number): v
   const building = `${to}.tmp`;
   disk.removeTree(building);
   makeDirsDurably(disk, building, 0o700);
-  for (const { name } of walSegmentsFromIndex(disk, from, snapshotIndex)) copyFileDurably(disk, `${from}/${name}`, `${building}/${name}`);
+  for (const { name } of walSegmentsFromIndex(disk, from, snapshotIndex))
+    copyFileDurably(disk, `${from}/${name}`, `${building}/${name}`);
   disk.syncDir(building);
   disk.rename(building, to);
   disk.syncDir(parentDirPath(to));

@@ -5,7 +5,12 @@
  */
 import type { Disk } from '../../base/disk.ts';
 import { makeDirsDurably } from '../../store/files.ts';
-import { type DataDirPaths, resolveDataDirPaths, incompleteMarkerFile, detectIncompleteDataDir } from '../bootstrap/data-dir.ts';
+import {
+  type DataDirPaths,
+  resolveDataDirPaths,
+  incompleteMarkerFile,
+  detectIncompleteDataDir,
+} from '../bootstrap/data-dir.ts';
 import { OfflineToolError } from './errors.ts';
 
 const dirMode = 0o700;
@@ -15,7 +20,8 @@ export function checkNewDataDir(disk: Disk, dataDir: string, walDir: string): vo
   const existing = disk.stat(dataDir);
   if (existing !== undefined && (!existing.isDirectory || disk.list(dataDir).length > 0))
     throw notEmpty(dataDir, existing.isDirectory ? recoveryHint(disk, dataDir, walDir) : 'it is a file');
-  if (walDir !== '' && disk.stat(walDir) !== undefined) throw new OfflineToolError(`wal-dir ${JSON.stringify(walDir)} exists`);
+  if (walDir !== '' && disk.stat(walDir) !== undefined)
+    throw new OfflineToolError(`wal-dir ${JSON.stringify(walDir)} exists`);
 }
 
 const notEmpty = (dataDir: string, hint: string): OfflineToolError =>
@@ -27,7 +33,8 @@ function recoveryHint(disk: Disk, dataDir: string, walDir: string): string {
   const { memberDir } = resolveDataDirPaths({ dataDir, walDir });
   const incomplete = detectIncompleteDataDir(disk, { memberDir });
   if (incomplete === 'being written') return beingWritten;
-  if (incomplete === 'left') return 'an earlier restore or conversion into it did not come to its end: remove it, and do this again';
+  if (incomplete === 'left')
+    return 'an earlier restore or conversion into it did not come to its end: remove it, and do this again';
   return disk.stat(memberDir) === undefined
     ? 'a disk of its own has lost+found in it: name a new directory below'
     : 'it has the data of a member: move that away, and keep it until all is well';

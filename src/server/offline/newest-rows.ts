@@ -15,7 +15,11 @@ export interface NewestRowIndex {
   readonly at: readonly { readonly main: PerKeyNumberArray; readonly sub: PerKeyNumberArray }[];
 }
 
-export async function indexNewestRowsAt(tool: OfflineToolContext, store: Pick<StoreContent, 'rows'>, revisions: readonly number[]): Promise<NewestRowIndex> {
+export async function indexNewestRowsAt(
+  tool: OfflineToolContext,
+  store: Pick<StoreContent, 'rows'>,
+  revisions: readonly number[],
+): Promise<NewestRowIndex> {
   const keys = new KeyInternTable();
   const at = revisions.map(() => ({ main: new PerKeyNumberArray(), sub: new PerKeyNumberArray() }));
   const rows = store.rows();

@@ -3,7 +3,15 @@
  * the normal way, including recovery, without changing the data directory.
  */
 import type { Clock } from '../../base/clock.ts';
-import { DiskError, type Disk, type DiskFile, type DiskLock, type DiskStat, type DiskThread, type FileOpenOptions } from '../../base/disk.ts';
+import {
+  DiskError,
+  type Disk,
+  type DiskFile,
+  type DiskLock,
+  type DiskStat,
+  type DiskThread,
+  type FileOpenOptions,
+} from '../../base/disk.ts';
 import { MemoryFileNode, MemoryDiskThread, openMemoryFile } from '../../base/memory-disk.ts';
 import { SparseBytes } from '../../base/sparse-bytes.ts';
 import { parentDirPath } from '../../store/files.ts';

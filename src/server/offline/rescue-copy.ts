@@ -55,7 +55,12 @@ const isForeign = (name: string): boolean => name.startsWith(copySuffix) || name
  * @returns the name of the copy; a log in another directory is copied to `NAME.wal`
  * @throws OfflineToolError, DiskError
  */
-export function ensureRescueCopy(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: boolean, wanted: string): string {
+export function ensureRescueCopy(
+  tool: OfflineToolContext,
+  paths: DataDirPaths,
+  logIsElsewhere: boolean,
+  wanted: string,
+): string {
   const { disk } = tool;
   // The rescue will not change a log that it cannot read, so no copy is needed.
   const kept = findMatchingCopy(tool, paths.dataDir, { wanted, logIsElsewhere }, readRaftState(tool, paths));
@@ -86,13 +91,17 @@ export interface RescueCopySpace {
 }
 
 /** @throws OfflineToolError */
-export function measureRescueCopySpace({ disk }: OfflineToolContext, options: { readonly dataDir: string; readonly walDir: string }): Promise<RescueCopySpace> {
+export function measureRescueCopySpace(
+  { disk }: OfflineToolContext,
+  options: { readonly dataDir: string; readonly walDir: string },
+): Promise<RescueCopySpace> {
   const { dataDir, walDir } = options;
   const sizeOf = (path: string): number => {
     const stat = disk.stat(path);
     return stat?.isDirectory === true ? sumOf(path, disk.list(path)) : (stat?.bytes ?? 0);
   };
-  const sumOf = (path: string, names: readonly string[]): number => names.reduce((sum, name) => sum + sizeOf(`${path}/${name}`), 0);
+  const sumOf = (path: string, names: readonly string[]): number =>
+    names.reduce((sum, name) => sum + sizeOf(`${path}/${name}`), 0);
   return withOfflineToolErrors(() => ({
     bytes:
       sumOf(
@@ -106,10 +115,12 @@ export function measureRescueCopySpace({ disk }: OfflineToolContext, options: { 
 function copyTo(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: boolean, place: string): string {
   const { disk } = tool;
   const names = candidateNames(place);
-  const isTaken = (name: string): boolean => disk.stat(name) !== undefined || (logIsElsewhere && disk.stat(rescueCopyWalPath(name)) !== undefined);
+  const isTaken = (name: string): boolean =>
+    disk.stat(name) !== undefined || (logIsElsewhere && disk.stat(rescueCopyWalPath(name)) !== undefined);
   // Also when earlier ones were removed: the highest number is the newest copy.
   const copy = names[names.findLastIndex(isTaken) + 1];
-  if (copy === undefined) throw new OfflineToolError(`${copiesMax} copies lie at ${place}.*: remove those that nobody needs`);
+  if (copy === undefined)
+    throw new OfflineToolError(`${copiesMax} copies lie at ${place}.*: remove those that nobody needs`);
   // Copy the directory last: its presence shows that the copy is complete.
   if (logIsElsewhere) copyDirAtomically(tool, paths.walDir, rescueCopyWalPath(copy));
   try {
@@ -125,8 +136,18 @@ function copyTo(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: b
  * The copy from before a rescue, if nothing was written since; its log can still be compared with the
  * logs of others. Undefined without such a rescue, or when its copy is gone.
  */
-export function findPreRescueCopy(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: boolean, own: PersistedRaftState): RescueCopy | undefined {
-  const kept = findMatchingCopy(tool, paths.dataDir, { wanted: defaultRescueCopyPath(paths.dataDir), logIsElsewhere }, own);
+export function findPreRescueCopy(
+  tool: OfflineToolContext,
+  paths: DataDirPaths,
+  logIsElsewhere: boolean,
+  own: PersistedRaftState,
+): RescueCopy | undefined {
+  const kept = findMatchingCopy(
+    tool,
+    paths.dataDir,
+    { wanted: defaultRescueCopyPath(paths.dataDir), logIsElsewhere },
+    own,
+  );
   return kept === undefined || kept.raft.wal.lastIndex === own.wal.lastIndex ? undefined : kept;
 }
 
@@ -134,12 +155,22 @@ export function findPreRescueCopy(tool: OfflineToolContext, paths: DataDirPaths,
  * The copy that the member has run with instead of its rescued directory, in which nothing was written.
  * That is how it returns when the others have come back. The copy is then the newer one.
  */
-export function findRescueCopyInUse(tool: Reader, paths: DataDirPaths, logIsElsewhere: boolean, own: LocalRaftLog): string | undefined {
+export function findRescueCopyInUse(
+  tool: Reader,
+  paths: DataDirPaths,
+  logIsElsewhere: boolean,
+  own: LocalRaftLog,
+): string | undefined {
   if (findRejoinableMembers(own.wal.entries).length === 0) return undefined;
   const where = { wanted: defaultRescueCopyPath(paths.dataDir), logIsElsewhere };
   // Beside a copy of the latest rescue, the others are from earlier accidents.
   if (findMatchingCopy(tool, paths.dataDir, where, own) !== undefined) return undefined;
-  return findCopy(tool, paths.dataDir, where, (raft) => equalBytes(raft.wal.metadata, own.wal.metadata) && hasMore(raft, own))?.copy;
+  return findCopy(
+    tool,
+    paths.dataDir,
+    where,
+    (raft) => equalBytes(raft.wal.metadata, own.wal.metadata) && hasMore(raft, own),
+  )?.copy;
 }
 
 /** Whether a log ends with an entry that the other lacks, as far as that can still be told. */
@@ -151,9 +182,11 @@ function hasMore(kept: PersistedRaftState, own: LocalRaftLog): boolean {
   return last !== undefined && there !== undefined && (last.Term !== there.Term || !equalBytes(last.Data, there.Data));
 }
 
-const entryAt = ({ wal, snapshotIndex }: LocalRaftLog, index: number): Entry | undefined => wal.entries[index - snapshotIndex - 1];
+const entryAt = ({ wal, snapshotIndex }: LocalRaftLog, index: number): Entry | undefined =>
+  wal.entries[index - snapshotIndex - 1];
 
-const candidateNames = (wanted: string): string[] => Array.from({ length: copiesMax }, (_, i) => (i === 0 ? wanted : `${wanted}.${i + 1}`));
+const candidateNames = (wanted: string): string[] =>
+  Array.from({ length: copiesMax }, (_, i) => (i === 0 ? wanted : `${wanted}.${i + 1}`));
 /**
  * Whether the copy can have this name. The parent of a data directory often belongs to root; or the
  * directory is a mounted volume, and its parent belongs to another file system, which may be too
@@ -179,14 +212,27 @@ export const rescueCopyWalPath = (copy: string): string => `${copy}.wal`;
  * Finds the copy that shows the directory as it is now, or as it was before an interrupted or just
  * finished rescue.
  */
-function findMatchingCopy(tool: Reader, dataDir: string, where: CopyLocation, own: LocalRaftLog): RescueCopy | undefined {
+function findMatchingCopy(
+  tool: Reader,
+  dataDir: string,
+  where: CopyLocation,
+  own: LocalRaftLog,
+): RescueCopy | undefined {
   return findCopy(tool, dataDir, where, (raft) => isPreRescueState(raft, own));
 }
 
-function findCopy(tool: Reader, dataDir: string, { wanted, logIsElsewhere }: CopyLocation, fits: (raft: PersistedRaftState) => boolean): RescueCopy | undefined {
+function findCopy(
+  tool: Reader,
+  dataDir: string,
+  { wanted, logIsElsewhere }: CopyLocation,
+  fits: (raft: PersistedRaftState) => boolean,
+): RescueCopy | undefined {
   for (const copy of [...candidateNames(wanted), ...candidateNames(innerRescueCopyPath(dataDir))]) {
     if (tool.disk.stat(copy) === undefined) continue;
-    const raft = readCopy(tool, resolveDataDirPaths({ dataDir: copy, walDir: logIsElsewhere ? rescueCopyWalPath(copy) : '' }));
+    const raft = readCopy(
+      tool,
+      resolveDataDirPaths({ dataDir: copy, walDir: logIsElsewhere ? rescueCopyWalPath(copy) : '' }),
+    );
     if (raft !== undefined && fits(raft)) return { copy, raft };
   }
   return undefined;
@@ -208,7 +254,13 @@ function isPreRescueState(kept: PersistedRaftState, own: LocalRaftLog): boolean 
   const since = own.wal.entries.slice(Math.max(0, lastIndex - own.snapshotIndex));
   // A member that went on with this copy instead, beside the others, has other entries there.
   const isRescue = since[0] === undefined || since[0].Type === EntryType.EntryConfChange;
-  return term !== undefined && term === raftTermAtIndex(kept, lastIndex) && !hasMore(kept, own) && isRescue && since.every(isForcedStartEntry);
+  return (
+    term !== undefined &&
+    term === raftTermAtIndex(kept, lastIndex) &&
+    !hasMore(kept, own) &&
+    isRescue &&
+    since.every(isForcedStartEntry)
+  );
 }
 
 /** The term of the entry at an index; undefined when the log does not have it, or no longer. */
@@ -221,7 +273,8 @@ function copyDirAtomically({ disk }: OfflineToolContext, from: string, to: strin
   disk.removeTree(part);
   try {
     disk.mkdir(part, (disk.stat(from)?.mode ?? 0o700) & 0o777);
-    for (const name of disk.list(from)) if (!isForeign(name)) copyTreeDurably(disk, `${from}/${name}`, `${part}/${name}`);
+    for (const name of disk.list(from))
+      if (!isForeign(name)) copyTreeDurably(disk, `${from}/${name}`, `${part}/${name}`);
     disk.syncDir(part);
   } catch (error) {
     disk.removeTree(part);

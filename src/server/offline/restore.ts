@@ -13,13 +13,24 @@ import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import { ProtoDecodeError } from '../../api/proto-io.ts';
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { DiskError } from '../../base/disk.ts';
-import { type ConfState, ConfChangeType, type Entry, EntryType, type HardState, type MemberId } from '../../raft/types.ts';
+import {
+  type ConfState,
+  ConfChangeType,
+  type Entry,
+  EntryType,
+  type HardState,
+  type MemberId,
+} from '../../raft/types.ts';
 import { stripTrailingSlashes } from '../bootstrap/data-dir.ts';
 import { findInitialClusterProblem } from '../bootstrap/initial-cluster.ts';
 import { PeerUrlComparer } from '../bootstrap/url-comparer.ts';
 import { parseUrlListFlag, FlagValueError } from '../config/flag-values.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { computeClusterId as makeClusterId, formatIdAsHex, computeMemberId as makeMemberId } from '../membership/ids.ts';
+import {
+  computeClusterId as makeClusterId,
+  formatIdAsHex,
+  computeMemberId as makeMemberId,
+} from '../membership/ids.ts';
 import { formatMemberJson } from '../membership/member-json.ts';
 import { encodeV2StoreSnapshot } from '../membership/v2-snapshot.ts';
 import { type BucketName, corruptRowsMetaKey } from '../../store/backend.ts';
@@ -93,7 +104,10 @@ const importSliceMs = 50;
  * @throws OfflineToolError with etcdutl's messages and exit codes. An incomplete directory remains,
  * which no server accepts.
  */
-export function restoreSnapshot(tool: OfflineToolContext, options: SnapshotRestoreOptions): Promise<SnapshotRestoreResult> {
+export function restoreSnapshot(
+  tool: OfflineToolContext,
+  options: SnapshotRestoreOptions,
+): Promise<SnapshotRestoreResult> {
   return withOfflineToolErrors(async () => {
     const { disk, log } = tool;
     const { founding, dataDir, walDir } = await prepareRestore(tool, options);
@@ -169,7 +183,10 @@ interface BootstrapState {
 }
 
 /** Determines the members of the new cluster. @throws OfflineToolError */
-async function resolveBootstrapState(tool: OfflineToolContext, options: RestoredMemberOptions): Promise<BootstrapState> {
+async function resolveBootstrapState(
+  tool: OfflineToolContext,
+  options: RestoredMemberOptions,
+): Promise<BootstrapState> {
   const cluster = new Map<string, string[]>();
   let advertised: string[];
   try {
@@ -198,7 +215,13 @@ async function resolveBootstrapState(tool: OfflineToolContext, options: Restored
     memberId: own.id,
     clusterId: makeClusterId(members.map((m) => m.id)),
     members,
-    confState: { voters: members.map((m) => m.id), learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false },
+    confState: {
+      voters: members.map((m) => m.id),
+      learners: [],
+      votersOutgoing: [],
+      learnersNext: [],
+      autoLeave: false,
+    },
     commit: members.length,
   };
 }
@@ -293,7 +316,8 @@ async function buildStore(
       const replaced =
         replacedBuckets.includes(bucket) ||
         (wasDamaged && alarm === AlarmType.CORRUPT) ||
-        (bucket === 'meta' && (replacedMeta.includes(utf8Text(key)) || (bump > 0 && utf8Text(key) === 'scheduledCompactRev')));
+        (bucket === 'meta' &&
+          (replacedMeta.includes(utf8Text(key)) || (bump > 0 && utf8Text(key) === 'scheduledCompactRev')));
       if (!replaced && alarm !== AlarmType.NONE) alarms.add(alarm);
       return replaced ? undefined : value;
     },
@@ -307,7 +331,8 @@ async function buildStore(
     builder.addEntry('meta', utf8Bytes('scheduledCompactRev'), encodeRevisionKey(revision, 0));
     tool.log.info('bumped the revision and marked everything before it as compacted', { 'latest-revision': revision });
   }
-  for (const m of founding.members) builder.addEntry('members', utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m)));
+  for (const m of founding.members)
+    builder.addEntry('members', utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m)));
   builder.addEntry('meta', utf8Bytes('consistent_index'), encodeMetaIndex(founding.commit));
   builder.addEntry('meta', utf8Bytes('term'), encodeMetaIndex(1));
   builder.addEntry('meta', utf8Bytes('confState'), encodeConfStateJson(founding.confState));
@@ -315,7 +340,11 @@ async function buildStore(
   return { rows, sizeBytes: builder.sizeBytes(), revision, alarms: [...alarms] };
 }
 
-async function writeRaftState(tool: OfflineToolContext, paths: { readonly snapDir: string; readonly walDir: string }, founding: BootstrapState): Promise<void> {
+async function writeRaftState(
+  tool: OfflineToolContext,
+  paths: { readonly snapDir: string; readonly walDir: string },
+  founding: BootstrapState,
+): Promise<void> {
   const { disk, clock, storageLog: log } = tool;
   const { members, confState, commit } = founding;
   const metadata = { confState, index: commit, term: 1 };
@@ -332,7 +361,12 @@ async function writeRaftState(tool: OfflineToolContext, paths: { readonly snapDi
     Metadata.encode({ NodeID: founding.memberId, ClusterID: founding.clusterId }),
   );
   const entries = members.map((m, i): Entry => {
-    const change = { id: 0n, type: ConfChangeType.ConfChangeAddNode, nodeId: m.id, context: utf8Bytes(formatMemberJson(m)) };
+    const change = {
+      id: 0n,
+      type: ConfChangeType.ConfChangeAddNode,
+      nodeId: m.id,
+      context: utf8Bytes(formatMemberJson(m)),
+    };
     return { Type: EntryType.EntryConfChange, Term: 1, Index: i + 1, Data: ConfChangeCodec.encode(change) };
   });
   const state: HardState = { term: 1, vote: members[0]?.id ?? 0n, commit };

@@ -40,7 +40,9 @@ export function readSnapshotFileLayout(file: DiskFile): SnapshotFileLayout {
   refuseNonSnapshotBackup(file);
   const bytes = file.size();
   if (bytes < snapshotDigestBytes)
-    throw new OfflineToolError(`seek ${file.path}: invalid argument`, { hint: `${file.path} is too short for a snapshot` });
+    throw new OfflineToolError(`seek ${file.path}: invalid argument`, {
+      hint: `${file.path} is too short for a snapshot`,
+    });
   if (bytes % sectorBytes !== snapshotDigestBytes) return { databaseBytes: bytes, digest: undefined };
   const digest = Buffer.alloc(snapshotDigestBytes);
   file.read(digest, bytes - snapshotDigestBytes);
@@ -48,7 +50,11 @@ export function readSnapshotFileLayout(file: DiskFile): SnapshotFileLayout {
 }
 
 /** @throws OfflineToolError with etcdutl's message */
-export async function verifySnapshotDigest(tool: OfflineToolContext, file: DiskFile, parts: SnapshotFileLayout): Promise<void> {
+export async function verifySnapshotDigest(
+  tool: OfflineToolContext,
+  file: DiskFile,
+  parts: SnapshotFileLayout,
+): Promise<void> {
   const { databaseBytes, digest } = parts;
   if (digest === undefined) return;
   const hash = createHash('sha256');

@@ -53,7 +53,13 @@ export function readSnapshotStatus(tool: OfflineToolContext, path: string): Prom
         }
         rows.close();
       }
-      return { hash, revision, totalKey, totalSize: store.sizeBytes, version: readStorageVersion(store.entries('meta')) };
+      return {
+        hash,
+        revision,
+        totalKey,
+        totalSize: store.sizeBytes,
+        version: readStorageVersion(store.entries('meta')),
+      };
     } finally {
       store.close();
     }

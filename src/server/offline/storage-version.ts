@@ -44,12 +44,17 @@ export function parseTargetVersion(text: string): MinorVersion {
 }
 
 /** @param force  sets the version even if no conversion is known. @throws OfflineToolError */
-export function migrateStorageVersion(tool: OfflineToolContext, options: { dataDir: string; target: MinorVersion; force: boolean }): Promise<StorageMigrationResult> {
+export function migrateStorageVersion(
+  tool: OfflineToolContext,
+  options: { dataDir: string; target: MinorVersion; force: boolean },
+): Promise<StorageMigrationResult> {
   return withOfflineToolErrors(async () => {
     const dir = await openMemberDir(tool, options.dataDir, '');
     try {
       const path = dir.paths.backendDir;
-      return dir.kind === 'tsetcd' ? await migrateRevisionLog(tool, path, options) : await migrateBolt(tool, path, options);
+      return dir.kind === 'tsetcd'
+        ? await migrateRevisionLog(tool, path, options)
+        : await migrateBolt(tool, path, options);
     } finally {
       dir.release();
     }
@@ -71,7 +76,8 @@ function plan(
   const value = target.minor <= oldest.minor && target.major === oldest.major ? undefined : `${to}.0`;
   const stored = readStorageVersion(meta);
   const hasTerm = meta.some(([key]) => utf8Text(key) === 'term');
-  const problem = stored === '' && !hasTerm ? 'missing term information' : checkMigration(stored === '' ? '3.5.0' : stored, target);
+  const problem =
+    stored === '' && !hasTerm ? 'missing term information' : checkMigration(stored === '' ? '3.5.0' : stored, target);
   const from = stored === '' ? '3.5' : majorMinorVersion(stored);
   if (problem !== undefined) {
     if (!force) throw new OfflineToolError(problem);
@@ -85,12 +91,19 @@ function plan(
 }
 
 function checkMigration(from: string, target: MinorVersion): string | undefined {
-  if (Number(from.split('.')[0]) !== target.major) return 'cannot create migration plan: changing major storage version is not supported';
+  if (Number(from.split('.')[0]) !== target.major)
+    return 'cannot create migration plan: changing major storage version is not supported';
   const newest = Number(etcdServerVersion.split('.')[1]);
-  return target.minor > newest ? `cannot create migration plan: version "${target.major}.${target.minor}.0" is not supported` : undefined;
+  return target.minor > newest
+    ? `cannot create migration plan: version "${target.major}.${target.minor}.0" is not supported`
+    : undefined;
 }
 
-async function migrateRevisionLog(tool: OfflineToolContext, dir: string, wanted: MigrationTarget): Promise<StorageMigrationResult> {
+async function migrateRevisionLog(
+  tool: OfflineToolContext,
+  dir: string,
+  wanted: MigrationTarget,
+): Promise<StorageMigrationResult> {
   const { disk, clock, storageLog: log } = tool;
   const backend = openBackend({ ...defaultBackendOptions, disk, clock, log, dir });
   try {
@@ -103,7 +116,11 @@ async function migrateRevisionLog(tool: OfflineToolContext, dir: string, wanted:
   }
 }
 
-async function migrateBolt(tool: OfflineToolContext, path: string, wanted: MigrationTarget): Promise<StorageMigrationResult> {
+async function migrateBolt(
+  tool: OfflineToolContext,
+  path: string,
+  wanted: MigrationTarget,
+): Promise<StorageMigrationResult> {
   const file = tool.disk.open(path, { write: false });
   try {
     const store = new BoltStore(new BoltReader(file));

@@ -33,7 +33,11 @@ const lockRetryMs = 50;
  * @param options  `locked`: the caller already has the member's lock
  * @throws OfflineToolError, BoltError, CorruptError, DiskError
  */
-export async function openReadOnlyStore(tool: OfflineToolContext, path: string, options: { readonly locked?: boolean } = {}): Promise<ReadOnlyStore> {
+export async function openReadOnlyStore(
+  tool: OfflineToolContext,
+  path: string,
+  options: { readonly locked?: boolean } = {},
+): Promise<ReadOnlyStore> {
   const { disk } = tool;
   const stat = disk.stat(path);
   if (stat === undefined) throw new OfflineToolError(`stat ${path}: no such file or directory`);
@@ -117,7 +121,12 @@ function reportTornTail({ salvage, storageLog }: OfflineToolContext, { tornAtOpe
   const what = `the last ${bytes} bytes are an unfinished or corrupt commit; the store ends at revision ${lastMain}, without later writes`;
   if (salvage !== undefined) salvage.leftOut(new StoreCorruptError({ path, offset, what }));
   else
-    storageLog.warn('the last commit of the store is unfinished or corrupt, and was dropped', { path, offset, bytes, revision: lastMain });
+    storageLog.warn('the last commit of the store is unfinished or corrupt, and was dropped', {
+      path,
+      offset,
+      bytes,
+      revision: lastMain,
+    });
 }
 
 /**
@@ -134,7 +143,11 @@ async function lockMember(tool: OfflineToolContext, dir: string): Promise<DiskLo
  * For tools that only read: if the directory cannot be locked because it is read-only or belongs to
  * another user, continues without a lock.
  */
-export async function lockUnlessReadOnly<T>(tool: OfflineToolContext, dir: string, lock: () => Promise<T>): Promise<T | undefined> {
+export async function lockUnlessReadOnly<T>(
+  tool: OfflineToolContext,
+  dir: string,
+  lock: () => Promise<T>,
+): Promise<T | undefined> {
   try {
     return await lock();
   } catch (error) {
@@ -155,7 +168,9 @@ export async function acquireDataDirLock(tool: OfflineToolContext, path: string,
     const lock = disk.lock(path);
     if (lock !== undefined) return lock;
     if (lockTimeoutMs > 0 && clock.mono() - start >= lockTimeoutMs)
-      throw new OfflineToolError(`failed to lock ${dir}: timeout`, { hint: 'another process uses this data directory: stop the member first' });
+      throw new OfflineToolError(`failed to lock ${dir}: timeout`, {
+        hint: 'another process uses this data directory: stop the member first',
+      });
     await new Promise<void>((resolve) => clock.after(lockRetryMs, resolve));
   }
 }

@@ -27,7 +27,13 @@ import { Snapshotter } from '../snap/snapshotter.ts';
 import { WalError } from '../wal/errors.ts';
 import { clearLostEntriesMarker, readLostEntriesReason } from '../wal/lost-entries.ts';
 import { formatDiskError, withOfflineToolErrors, OfflineToolError } from './errors.ts';
-import { findPreRescueCopy, findRescueCopyInUse, ensureRescueCopy, rescueCopyWalPath, raftTermAtIndex } from './rescue-copy.ts';
+import {
+  findPreRescueCopy,
+  findRescueCopyInUse,
+  ensureRescueCopy,
+  rescueCopyWalPath,
+  raftTermAtIndex,
+} from './rescue-copy.ts';
 import { openMemberDir } from './member-dir.ts';
 import { type PersistedRaftState, readRaftState } from './migrate-data-dir.ts';
 import { openReadOnlyStore } from './store.ts';
@@ -65,7 +71,11 @@ export interface SurvivingMember {
  *
  * @throws OfflineToolError
  */
-export function readSurvivingMember(tool: OfflineToolContext, dataDir: string, walDir: string): Promise<SurvivingMember> {
+export function readSurvivingMember(
+  tool: OfflineToolContext,
+  dataDir: string,
+  walDir: string,
+): Promise<SurvivingMember> {
   return withOfflineToolErrors(async () => {
     const { paths, release } = await openMemberDir(tool, dataDir, walDir, { reads: true });
     try {
@@ -143,7 +153,8 @@ function isLogOf(store: Pick<BackendView, 'entries'>, raft: PersistedRaftState):
   const members = readStoredMembers(store);
   const isAdded = ({ Type, Index, Data }: Entry): boolean =>
     Index > index && Type === EntryType.EntryConfChange && ConfChangeCodec.decode(Data).nodeId === memberId;
-  const isKnown = members.some((m) => m.id === memberId) || readRemovedIds(store, []).has(memberId) || raft.wal.entries.some(isAdded);
+  const isKnown =
+    members.some((m) => m.id === memberId) || readRemovedIds(store, []).has(memberId) || raft.wal.entries.some(isAdded);
   return isKnown || members.length === 0;
 }
 
@@ -168,7 +179,11 @@ function readRemovedIds(store: Pick<BackendView, 'entries'>, entries: readonly E
  * a restored cluster do not contain the backup, so its log may seem to be as new as theirs.
  */
 export function compareByNewestLog(a: SurvivingMember, b: SurvivingMember): number {
-  return Number(wasRefusedAtFirstStart(a)) - Number(wasRefusedAtFirstStart(b)) || b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex;
+  return (
+    Number(wasRefusedAtFirstStart(a)) - Number(wasRefusedAtFirstStart(b)) ||
+    b.lastTerm - a.lastTerm ||
+    b.lastIndex - a.lastIndex
+  );
 }
 
 /** Whether a member was refused before it served for the first time. */
@@ -271,7 +286,11 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
 }
 
 /** Reads the members from the store. */
-async function readMembership(tool: OfflineToolContext, dataDir: string, snapshotIndex: number): Promise<Parameters<typeof planForceNewCluster>[0]['backend']> {
+async function readMembership(
+  tool: OfflineToolContext,
+  dataDir: string,
+  snapshotIndex: number,
+): Promise<Parameters<typeof planForceNewCluster>[0]['backend']> {
   const store = await openReadOnlyStore(tool, dataDir, { locked: true });
   try {
     const buckets = new Map(

@@ -19,14 +19,20 @@ import type { OfflineToolContext } from './tool-context.ts';
 
 /** Whether a log contains a v2 request at or below `index`. */
 export function walHasV2Requests(wal: Pick<WalReplayResult, 'entries'>, index: number): boolean {
-  return wal.entries.some((entry) => entry.Index <= index && entry.Type === EntryType.EntryNormal && isV2Request(entry.Data));
+  return wal.entries.some(
+    (entry) => entry.Index <= index && entry.Type === EntryType.EntryNormal && isV2Request(entry.Data),
+  );
 }
 
 /** Writes the log and the snapshot of a new directory. @throws DiskError */
 export async function writeTruncatedWal(
   tool: OfflineToolContext,
   paths: Pick<DataDirPaths, 'snapDir' | 'walDir'>,
-  from: { readonly wal: WalReplayResult; readonly store: StoreContent; readonly position: { readonly index: number; readonly term: number } },
+  from: {
+    readonly wal: WalReplayResult;
+    readonly store: StoreContent;
+    readonly position: { readonly index: number; readonly term: number };
+  },
 ): Promise<void> {
   const { disk, clock, storageLog: log } = tool;
   const { wal: old, store, position } = from;
@@ -35,7 +41,11 @@ export async function writeTruncatedWal(
   const metadata = { ...position, confState };
   const removed = store.entries('members_removed').map(([key]) => BigInt(`0x${utf8Text(key)}`));
   const version = store.entries('cluster').find(([key]) => utf8Text(key) === 'clusterVersion')?.[1];
-  const data = encodeV2StoreSnapshot({ members, removed, version: version === undefined ? undefined : utf8Text(version) });
+  const data = encodeV2StoreSnapshot({
+    members,
+    removed,
+    version: version === undefined ? undefined : utf8Text(version),
+  });
   new Snapshotter({ disk, dir: paths.snapDir, log }).saveSync({ metadata, data });
 
   let failed: (error: DiskError) => void = () => undefined;

@@ -5,7 +5,11 @@ import { parentDirPath } from '../../store/files.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 
 /** @throws DiskError, CorruptError, BoltError. An existing file under `path` is then unchanged. */
-export async function writeStoreAsBoltFile(tool: OfflineToolContext, content: Pick<StoreContent, 'rows' | 'entries'>, path: string): Promise<number> {
+export async function writeStoreAsBoltFile(
+  tool: OfflineToolContext,
+  content: Pick<StoreContent, 'rows' | 'entries'>,
+  path: string,
+): Promise<number> {
   const { disk, clock } = tool;
   const temporary = `${parentDirPath(path)}/db.tmp.new`;
   const snapshot = new BoltSnapshot({

@@ -32,10 +32,14 @@ export const incompatibleVersionMessage = 'incompatible version';
 export const clusterIdMismatchMessage = 'cluster ID mismatch';
 
 /** Why a request is refused with 412; undefined when it is accepted. */
-export function checkPeerCompatibility(own: LocalMemberIdentity, headers: ReadonlyMap<string, string>): string | undefined {
+export function checkPeerCompatibility(
+  own: LocalMemberIdentity,
+  headers: ReadonlyMap<string, string>,
+): string | undefined {
   const server = headers.get('x-server-version') ?? '2.0.0';
   const least = headers.get('x-min-cluster-version') ?? '2.0.0';
-  if (compareMajorMinorStrings(server, minClusterVersion) < 0 || compareMajorMinorStrings(least, own.serverVersion) > 0) return incompatibleVersionMessage;
+  if (compareMajorMinorStrings(server, minClusterVersion) < 0 || compareMajorMinorStrings(least, own.serverVersion) > 0)
+    return incompatibleVersionMessage;
   if (headers.get('x-etcd-cluster-id') !== formatIdAsHex(own.clusterId)) return clusterIdMismatchMessage;
   return undefined;
 }

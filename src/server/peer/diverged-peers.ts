@@ -10,7 +10,8 @@ import { parseMemberIdLines, formatIdAsHex } from '../membership/ids.ts';
 import { divergedPeersFileName } from '../membership/state-file-names.ts';
 import { readFileHeadText } from '../../store/files.ts';
 
-const title = 'forced to go on alone while the others had a leader, and not believed when they say that this member was removed:';
+const title =
+  'forced to go on alone while the others had a leader, and not believed when they say that this member was removed:';
 const textBytesMax = 4096;
 
 export interface DivergedPeersOptions {
@@ -63,10 +64,13 @@ export class DivergedPeers {
       }
       disk.rename(`${path}.tmp`, path);
     } catch (error) {
-      log.warn('failed to note which members have split off: after a restart, this one may judge wrongly whether it was removed', {
-        path,
-        error: String(error),
-      });
+      log.warn(
+        'failed to note which members have split off: after a restart, this one may judge wrongly whether it was removed',
+        {
+          path,
+          error: String(error),
+        },
+      );
     }
   }
 }

@@ -34,12 +34,18 @@ const leaderMessageTypes: ReadonlySet<MessageType> = new Set([
 ]);
 
 /** The rule, and how to ask, for a `PeerAdmission` that never ends. */
-export function createFormerClusterGuard({ memberId, members, ask }: FormerClusterGuardOptions): Pick<PeerAdmissionOptions, 'ask'> & { rule: PeerAdmissionRule } {
-  const servedIn = (list: readonly ClusterMember[] | undefined, id: MemberId): boolean => hasMemberEverServed(list?.find((m) => m.id === id));
+export function createFormerClusterGuard({
+  memberId,
+  members,
+  ask,
+}: FormerClusterGuardOptions): Pick<PeerAdmissionOptions, 'ask'> & { rule: PeerAdmissionRule } {
+  const servedIn = (list: readonly ClusterMember[] | undefined, id: MemberId): boolean =>
+    hasMemberEverServed(list?.find((m) => m.id === id));
   return {
     rule: {
       // This member may have missed how a leader joined: it is not in the list then.
-      requiresCheck: ({ type, from }) => leaderMessageTypes.has(type) && members().some((m) => m.id === from && !hasMemberEverServed(m)),
+      requiresCheck: ({ type, from }) =>
+        leaderMessageTypes.has(type) && members().some((m) => m.id === from && !hasMemberEverServed(m)),
       judge: (_own, _askedMs, _peer, suspicion) => (suspicion === undefined ? 'accept' : 'ask again'),
     },
     ask(peer, done) {

@@ -63,7 +63,10 @@ export function createPeerStreamEncoder(kind: 'message' | 'msgapp'): PeerStreamE
   return kind === 'message' ? new MessageEncoder() : new MsgAppEncoder();
 }
 
-export function createPeerStreamDecoder(kind: 'message' | 'msgapp', ends: { readonly local: MemberId; readonly remote: MemberId }): PeerStreamDecoder {
+export function createPeerStreamDecoder(
+  kind: 'message' | 'msgapp',
+  ends: { readonly local: MemberId; readonly remote: MemberId },
+): PeerStreamDecoder {
   return kind === 'message' ? new MessageDecoder() : new MsgAppDecoder(ends);
 }
 
@@ -203,7 +206,8 @@ class InputBuffer {
 }
 
 function checkedLength(length: number): number {
-  if (length > peerMessageBytesMax) throw new PeerStreamFrameError(`a record of ${length} bytes is above the limit of ${peerMessageBytesMax}`);
+  if (length > peerMessageBytesMax)
+    throw new PeerStreamFrameError(`a record of ${length} bytes is above the limit of ${peerMessageBytesMax}`);
   return length;
 }
 
@@ -293,7 +297,8 @@ class MsgAppDecoder implements PeerStreamDecoder {
     if (this.#entriesLeft === undefined) {
       const count = this.#in.u64();
       if (count === undefined) return undefined;
-      if (count > entriesMax) throw new PeerStreamFrameError(`a record of ${count} entries is above the limit of ${entriesMax}`);
+      if (count > entriesMax)
+        throw new PeerStreamFrameError(`a record of ${count} entries is above the limit of ${entriesMax}`);
       this.#entriesLeft = count;
     }
     while (this.#entriesLeft > 0) {

@@ -63,7 +63,8 @@ export const newMemberAdmissionRule: PeerAdmissionRule = {
  * them, a majority has lost its data and founded the cluster again: raft would mix both histories.
  */
 export const returningMemberAdmissionRule: PeerAdmissionRule = {
-  requiresCheck: ({ type }) => type === MessageType.MsgApp || type === MessageType.MsgHeartbeat || type === MessageType.MsgSnap,
+  requiresCheck: ({ type }) =>
+    type === MessageType.MsgApp || type === MessageType.MsgHeartbeat || type === MessageType.MsgSnap,
   judge(own, askedMs) {
     // A leader does not list a member that was removed, which learns that in another way.
     if (own === undefined || hasMemberEverServed(own)) return 'accept';
@@ -87,7 +88,8 @@ export const returningMemberAdmissionRule: PeerAdmissionRule = {
  * lacks.
  */
 export const returningCandidateVoteRule: PeerAdmissionRule = {
-  requiresCheck: ({ type, reject }) => !reject && (type === MessageType.MsgPreVoteResp || type === MessageType.MsgVoteResp),
+  requiresCheck: ({ type, reject }) =>
+    !reject && (type === MessageType.MsgPreVoteResp || type === MessageType.MsgVoteResp),
   judge(own, askedMs, peer, suspicion) {
     if (suspicion === 'lost its data') return 'ask again';
     if (!missedStart(own, peer)) return 'accept';
@@ -96,9 +98,11 @@ export const returningCandidateVoteRule: PeerAdmissionRule = {
 };
 
 /** Whether a peer has served, and does not know that this member has. */
-const missedStart = (own: ClusterMember | undefined, peer: ClusterMember | undefined): boolean => hasMemberEverServed(peer) && !hasMemberEverServed(own);
+const missedStart = (own: ClusterMember | undefined, peer: ClusterMember | undefined): boolean =>
+  hasMemberEverServed(peer) && !hasMemberEverServed(own);
 
-export const hasMemberEverServed = (m: ClusterMember | undefined): boolean => m !== undefined && m.clientUrls.length > 0;
+export const hasMemberEverServed = (m: ClusterMember | undefined): boolean =>
+  m !== undefined && m.clientUrls.length > 0;
 
 export interface PeerAdmissionOptions {
   readonly memberId: MemberId;
@@ -107,7 +111,10 @@ export interface PeerAdmissionOptions {
   /**
    * Asks a peer for the members that it knows; `done` gets undefined without an answer.
    */
-  readonly ask: (peer: MemberId, done: (members: readonly ClusterMember[] | undefined, suspicion?: PeerDistrustReason) => void) => void;
+  readonly ask: (
+    peer: MemberId,
+    done: (members: readonly ClusterMember[] | undefined, suspicion?: PeerDistrustReason) => void,
+  ) => void;
   /** Whether this member knows a leader. Those that made it leader have been asked then. */
   readonly hasLeader: () => boolean;
   readonly step: (m: Message) => void;
@@ -127,7 +134,12 @@ export interface PeerDistrustCheckOptions extends Pick<PeerAdmissionOptions, 'me
  * Returns an `ask` that also finds reasons to suspect a peer. One that missed this member's first start
  * is asked for its newest write.
  */
-export function withPeerDistrustChecks({ memberId, ask, lacksWriteOf, emptied }: PeerDistrustCheckOptions): PeerAdmissionOptions['ask'] {
+export function withPeerDistrustChecks({
+  memberId,
+  ask,
+  lacksWriteOf,
+  emptied,
+}: PeerDistrustCheckOptions): PeerAdmissionOptions['ask'] {
   return (peer, done) => {
     const missed = (members: readonly ClusterMember[] | undefined): boolean =>
       missedStart(
@@ -195,7 +207,8 @@ export class PeerAdmission {
         const entryOf = (member: MemberId): ClusterMember | undefined => members?.find((m) => m.id === member);
         // A peer that once gave reason for doubt must answer: it may have become busy, or be about to stop.
         const silentVerdict = askedMs >= queryTimeoutMs && !peer.isDoubted ? 'accept' : 'ask again';
-        const verdict = members === undefined ? silentVerdict : rule.judge(entryOf(memberId), askedMs, entryOf(id), suspicion);
+        const verdict =
+          members === undefined ? silentVerdict : rule.judge(entryOf(memberId), askedMs, entryOf(id), suspicion);
         if (verdict === 'ask again') {
           if (members !== undefined && !peer.isDoubted) onDoubt(id, suspicion);
           peer.isDoubted ||= members !== undefined;

@@ -96,7 +96,12 @@ interface DialTimeouts {
  * Connects, and returns the socket only after the server was verified, so that nothing is sent to
  * an untrusted one.
  */
-function dial(how: ConnectionOptions, tls: PeerDialTls, { dialMs, handshakeMs }: DialTimeouts, done: DialCallback): TLSSocket {
+function dial(
+  how: ConnectionOptions,
+  tls: PeerDialTls,
+  { dialMs, handshakeMs }: DialTimeouts,
+  done: DialCallback,
+): TLSSocket {
   const raw = connect(how as NetConnectOpts);
   const socket = connectTls({ ...how, ...tls.dialOptions(), rejectUnauthorized: false, socket: raw });
   let over = false;
@@ -236,7 +241,10 @@ export class PeerClient {
    * to be closed, repeats a GET. The peer may have received the request before, so a repeated POST
    * could carry out a forwarded write twice.
    */
-  ask(options: PeerRequestOptions, done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void): { cancel(): void } {
+  ask(
+    options: PeerRequestOptions,
+    done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void,
+  ): { cancel(): void } {
     const url = this.url;
     let over = false;
     let req: ClientRequest | undefined;
@@ -291,7 +299,11 @@ export class PeerClient {
         response.on('error', (error) => finish(error, undefined));
         response.on('aborted', () => finish(new Error('unexpected EOF'), undefined));
         response.on('end', () =>
-          finish(undefined, { status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(parts) }),
+          finish(undefined, {
+            status: response.statusCode ?? 0,
+            headers: response.headers,
+            body: Buffer.concat(parts),
+          }),
         );
       });
       current.end(body);
@@ -320,7 +332,8 @@ export class PeerClient {
   }
 
   close(): void {
-    for (const request of [...this.#forwarded.waiting]) request.fail(new Error('the connections to the peer were closed'));
+    for (const request of [...this.#forwarded.waiting])
+      request.fail(new Error('the connections to the peer were closed'));
     this.#plain.destroy();
     this.#secure.destroy();
     for (const socket of this.#dialling) socket.destroy();

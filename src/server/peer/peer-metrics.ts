@@ -22,13 +22,22 @@ export class PeerMetrics {
   constructor(registry: MetricsRegistry) {
     const r = registry;
     this.#received = r.counters('etcd_network_peer_received_bytes_total', 'Bytes received from members.', ['From']);
-    this.#receivedFailures = r.counters('etcd_network_peer_received_failures_total', 'Messages of members that could not be taken.', [
-      'From',
-    ]);
+    this.#receivedFailures = r.counters(
+      'etcd_network_peer_received_failures_total',
+      'Messages of members that could not be taken.',
+      ['From'],
+    );
     this.#sent = r.counters('etcd_network_peer_sent_bytes_total', 'Bytes sent to members.', ['To']);
-    this.#sentFailures = r.counters('etcd_network_peer_sent_failures_total', 'Messages to members that could not be sent.', ['To']);
+    this.#sentFailures = r.counters(
+      'etcd_network_peer_sent_failures_total',
+      'Messages to members that could not be sent.',
+      ['To'],
+    );
     this.#active = r.gauges('etcd_network_active_peers', 'Connections with members that are up.', ['Local', 'Remote']);
-    this.#disconnected = r.counters('etcd_network_disconnected_peers_total', 'Connections with members lost.', ['Local', 'Remote']);
+    this.#disconnected = r.counters('etcd_network_disconnected_peers_total', 'Connections with members lost.', [
+      'Local',
+      'Remote',
+    ]);
     this.#roundTrip = r.histograms(
       'etcd_network_peer_round_trip_time_seconds',
       'Round trips to members.',

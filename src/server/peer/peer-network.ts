@@ -18,7 +18,14 @@ import type { Member } from '../consensus/member.ts';
 import type { Revision } from '../../store/backend.ts';
 import type { RevisionTimesTable } from '../../store/times/times-table.ts';
 import { PeerDataLossDetector } from './data-loss-detector.ts';
-import { withPeerDistrustChecks, PeerAdmission, newMemberAdmissionRule, returningCandidateVoteRule, returningMemberAdmissionRule, type PeerDistrustReason } from './peer-admission.ts';
+import {
+  withPeerDistrustChecks,
+  PeerAdmission,
+  newMemberAdmissionRule,
+  returningCandidateVoteRule,
+  returningMemberAdmissionRule,
+  type PeerDistrustReason,
+} from './peer-admission.ts';
 import { createFormerClusterGuard } from './former-members.ts';
 import { AbsenceLog } from './absence-log.ts';
 import { lacksPeerNewestWrite } from './newest-write.ts';
@@ -44,8 +51,19 @@ const rejoinCheckIntervalMs = 5000;
  */
 const rejoinConnectedMs = 10_000;
 
-export function createRemoteClusterClient(config: ServerConfig, clock: Clock, log: Log, tls: PeerDialTls | undefined): RemoteClusterSource {
-  return new RemoteClusterClient({ clock, log, dialMs: dialBaseMs + config.electionMs, tls, localAddress: memberLocalAddress(config) });
+export function createRemoteClusterClient(
+  config: ServerConfig,
+  clock: Clock,
+  log: Log,
+  tls: PeerDialTls | undefined,
+): RemoteClusterSource {
+  return new RemoteClusterClient({
+    clock,
+    log,
+    dialMs: dialBaseMs + config.electionMs,
+    tls,
+    localAddress: memberLocalAddress(config),
+  });
 }
 
 /**
@@ -63,7 +81,9 @@ function memberLocalAddress(config: ServerConfig, log?: Log): string | undefined
     log?.info('setting member local address', { LocalAddr: host });
     return host;
   }
-  log?.warn('unable to set a member local address due to lack of suitable local addresses', { 'advertise-peer-urls': urls });
+  log?.warn('unable to set a member local address due to lack of suitable local addresses', {
+    'advertise-peer-urls': urls,
+  });
   return undefined;
 }
 
@@ -109,7 +129,20 @@ export interface PeerNetwork {
 }
 
 export function createPeerNetwork(options: PeerNetworkOptions): PeerNetwork {
-  const { config, clock, log, disk, memberId, clusterId, serverVersion, snapDir, databasePath, rowCopy, onRemoved, meeting } = options;
+  const {
+    config,
+    clock,
+    log,
+    disk,
+    memberId,
+    clusterId,
+    serverVersion,
+    snapDir,
+    databasePath,
+    rowCopy,
+    onRemoved,
+    meeting,
+  } = options;
   const metrics = new PeerMetrics(options.registry);
   const { buildIndex } = options;
   const inbox = new StoreTransferInbox({ disk, clock, dir: snapDir, databasePath, buildIndex });
@@ -148,17 +181,31 @@ export function createPeerNetwork(options: PeerNetworkOptions): PeerNetwork {
       const members = (): readonly ClusterMember[] => member.cluster.members();
       const isConnectedWith = (id: MemberId): boolean => transport.activeSince(id) !== undefined;
       // A learner never forgets its leader.
-      const leader = (): MemberId => (member.leader === memberId || isConnectedWith(member.leader) ? member.leader : noMemberId);
+      const leader = (): MemberId =>
+        member.leader === memberId || isConnectedWith(member.leader) ? member.leader : noMemberId;
       const isLed = (): boolean => {
         const voters = members().filter((m) => !m.isLearner);
         // A leader that was cut off notices that only after a while.
-        const isFollowed = (): boolean => voters.filter(({ id }) => id === memberId || isConnectedWith(id)).length > voters.length / 2;
+        const isFollowed = (): boolean =>
+          voters.filter(({ id }) => id === memberId || isConnectedWith(id)).length > voters.length / 2;
         return leader() !== noMemberId && (leader() !== memberId || isFollowed());
       };
       const hasMet = transport.hasEverConnected.bind(transport);
-      const gone = new AbsenceLog({ disk, log, memberDir: options.memberDir, clock, memberId, members, isConnectedWith, hasEverConnected: hasMet, isLed });
+      const gone = new AbsenceLog({
+        disk,
+        log,
+        memberDir: options.memberDir,
+        clock,
+        memberId,
+        members,
+        isConnectedWith,
+        hasEverConnected: hasMet,
+        isLed,
+      });
       goneOn = gone;
-      backTimer = clock.every(rejoinCheckIntervalMs, () => splitOff.forget((id) => clock.mono() - (transport.activeSince(id) ?? Infinity) >= rejoinConnectedMs));
+      backTimer = clock.every(rejoinCheckIntervalMs, () =>
+        splitOff.forget((id) => clock.mono() - (transport.activeSince(id) ?? Infinity) >= rejoinConnectedMs),
+      );
       const standing = (): PartitionReport => ({
         forcedOut: timestampsToAgeSeconds(clock.wall(), forcedOut),
         goneOnWithout: gone.secondsAgo,
@@ -182,7 +229,10 @@ export function createPeerNetwork(options: PeerNetworkOptions): PeerNetwork {
       const ask = transport.requestMembers.bind(transport);
       const lacksWriteOf = (peer: MemberId, done: (does: boolean) => void): void =>
         transport.newestWrite(peer, member.kv.currentRev + 1, (newest) =>
-          done(newest !== undefined && lacksPeerNewestWrite({ revision: member.kv.currentRev, rowCopy, times: options.times() }, newest)),
+          done(
+            newest !== undefined &&
+              lacksPeerNewestWrite({ revision: member.kv.currentRev, rowCopy, times: options.times() }, newest),
+          ),
         );
       const hasLeader = (): boolean => member.leader !== noMemberId;
       const onDoubt = (peer: MemberId, suspicion: PeerDistrustReason | undefined): void =>
@@ -190,7 +240,12 @@ export function createPeerNetwork(options: PeerNetworkOptions): PeerNetwork {
       let step = (m: Message): void => member.step(m);
       if (meeting !== undefined) {
         const { isNew, onRefused } = meeting;
-        const askMore = withPeerDistrustChecks({ memberId, ask, lacksWriteOf, emptied: new PeerDataLossDetector({ memberId, members }) });
+        const askMore = withPeerDistrustChecks({
+          memberId,
+          ask,
+          lacksWriteOf,
+          emptied: new PeerDataLossDetector({ memberId, members }),
+        });
         const rules = isNew
           ? [{ rule: newMemberAdmissionRule }]
           : [

@@ -14,7 +14,12 @@ import { type LocalMemberIdentity, peerIdentityHeaders } from './compatibility.t
 import { timesFileBytesMax } from '../../store/times/times-file.ts';
 import type { PeerHttpResponse, PeerRequestOptions, PeerClient } from './peer-client.ts';
 import type { PartitionReport } from './removal-notices.ts';
-import { type PeerStoreInventory, storeTransferJsonBytesMax, parsePeerStoreInventory, storeTransferUrlPath } from './snapshot/store-transfer-format.ts';
+import {
+  type PeerStoreInventory,
+  storeTransferJsonBytesMax,
+  parsePeerStoreInventory,
+  storeTransferUrlPath,
+} from './snapshot/store-transfer-format.ts';
 
 /** The path at which a member reports its own id. etcd does not have it. */
 export const memberIdUrlPath = '/members/own-id';
@@ -38,7 +43,11 @@ const notReady = 'can only promote a learner member which is in sync with leader
 const notLearner = 'can only promote a learner member';
 
 /** @param done  receives the error when there is no version */
-export function fetchPeerVersion(client: PeerClient, timeoutMs: number, done: (version: PeerVersion | undefined, error: string) => void): void {
+export function fetchPeerVersion(
+  client: PeerClient,
+  timeoutMs: number,
+  done: (version: PeerVersion | undefined, error: string) => void,
+): void {
   client.ask({ method: 'GET', path: '/version', timeoutMs, bytesMax: smallBytesMax }, (error, answer) => {
     const version = answer?.status === 200 ? parsePeerVersion(answer.body.toString('utf8')) : undefined;
     done(version, error?.message ?? `unexpected answer with status ${answer?.status ?? 0}`);
@@ -57,18 +66,30 @@ export function parsePeerVersion(text: string): PeerVersion | undefined {
 }
 
 /** Asks a member for the members that it knows. */
-export function fetchPeerMembers(client: PeerClient, timeoutMs: number, done: (members: readonly ClusterMember[] | undefined) => void): void {
+export function fetchPeerMembers(
+  client: PeerClient,
+  timeoutMs: number,
+  done: (members: readonly ClusterMember[] | undefined) => void,
+): void {
   client.ask({ method: 'GET', path: '/members', timeoutMs, bytesMax: smallBytesMax }, (_error, answer) =>
     done(answer?.status === 200 ? parseMembersResponse(answer.body.toString('utf8')) : undefined),
   );
 }
 
 /** Asks a member what it says about others. An etcd does not tell. */
-export function fetchPartitionReport(client: PeerClient, timeoutMs: number, done: (standing: PartitionReport | undefined) => void): void {
+export function fetchPartitionReport(
+  client: PeerClient,
+  timeoutMs: number,
+  done: (standing: PartitionReport | undefined) => void,
+): void {
   client.ask({ method: 'GET', path: memberIdUrlPath, timeoutMs, bytesMax: smallBytesMax }, (_error, answer) => {
     if (answer?.status !== 200) return done(undefined);
     const { date = '', [forceRemovedHeader]: forcedOut, [absenceLogHeader]: goneOnWithout } = answer.headers;
-    done({ forcedOut: parseMemberAgesHeader(forcedOut), goneOnWithout: parseMemberAgesHeader(goneOnWithout), nowSeconds: Date.parse(date) / 1000 });
+    done({
+      forcedOut: parseMemberAgesHeader(forcedOut),
+      goneOnWithout: parseMemberAgesHeader(goneOnWithout),
+      nowSeconds: Date.parse(date) / 1000,
+    });
   });
 }
 
@@ -78,8 +99,14 @@ interface PeerHashRequest {
   readonly timeoutMs: number;
 }
 
-export function fetchPeerHashKv(client: PeerClient, options: PeerHashRequest, done: (hash: PeerKvHash | undefined) => void): void {
-  requestHashKv(client, options, (answer) => done(answer?.status === 200 ? parsePeerHash(answer.body.toString('utf8')) : undefined));
+export function fetchPeerHashKv(
+  client: PeerClient,
+  options: PeerHashRequest,
+  done: (hash: PeerKvHash | undefined) => void,
+): void {
+  requestHashKv(client, options, (answer) =>
+    done(answer?.status === 200 ? parsePeerHash(answer.body.toString('utf8')) : undefined),
+  );
 }
 
 /**
@@ -90,25 +117,37 @@ export function fetchPeerHashKv(client: PeerClient, options: PeerHashRequest, do
  */
 export function fetchPeerRevision(
   client: PeerClient,
-  { from, readTimeoutMs, ...options }: Omit<PeerHashRequest, 'rev'> & { readonly from: number; readonly readTimeoutMs?: number },
+  {
+    from,
+    readTimeoutMs,
+    ...options
+  }: Omit<PeerHashRequest, 'rev'> & { readonly from: number; readonly readTimeoutMs?: number },
   done: (revision: number | undefined) => void,
 ): void {
   const reading = { ...options, timeoutMs: readTimeoutMs ?? options.timeoutMs };
-  const askNewest = (asked: typeof options): void => fetchPeerHashKv(client, { ...asked, rev: newestRevisionOnly }, (hash) => done(hash?.revision));
-  client.ask({ method: 'GET', path: memberIdUrlPath, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax }, (error, answer) => {
-    if (error !== undefined || answer === undefined) return done(undefined);
-    if (answer.status !== 404) return askNewest(options);
-    requestHashKv(client, { ...reading, rev: from }, (found) => {
-      const text = found?.body.toString('utf8') ?? '';
-      if (found?.status === 200) done(parsePeerHash(text)?.revision);
-      else if (text.includes('future revision')) done(from - 1);
-      else if (text.includes('compacted')) askNewest(reading);
-      else done(undefined);
-    });
-  });
+  const askNewest = (asked: typeof options): void =>
+    fetchPeerHashKv(client, { ...asked, rev: newestRevisionOnly }, (hash) => done(hash?.revision));
+  client.ask(
+    { method: 'GET', path: memberIdUrlPath, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax },
+    (error, answer) => {
+      if (error !== undefined || answer === undefined) return done(undefined);
+      if (answer.status !== 404) return askNewest(options);
+      requestHashKv(client, { ...reading, rev: from }, (found) => {
+        const text = found?.body.toString('utf8') ?? '';
+        if (found?.status === 200) done(parsePeerHash(text)?.revision);
+        else if (text.includes('future revision')) done(from - 1);
+        else if (text.includes('compacted')) askNewest(reading);
+        else done(undefined);
+      });
+    },
+  );
 }
 
-function requestHashKv(client: PeerClient, options: PeerHashRequest, done: (answer: PeerHttpResponse | undefined) => void): void {
+function requestHashKv(
+  client: PeerClient,
+  options: PeerHashRequest,
+  done: (answer: PeerHttpResponse | undefined) => void,
+): void {
   const ask: PeerRequestOptions = {
     method: 'GET',
     path: hashKvUrlPath,
@@ -122,7 +161,12 @@ function requestHashKv(client: PeerClient, options: PeerHashRequest, done: (answ
 
 function parsePeerHash(text: string): PeerKvHash | undefined {
   try {
-    const o = JSON.parse(text) as { header?: { revision?: number }; hash?: number; compact_revision?: number; hash_revision?: number };
+    const o = JSON.parse(text) as {
+      header?: { revision?: number };
+      hash?: number;
+      compact_revision?: number;
+      hash_revision?: number;
+    };
     return {
       hash: o.hash ?? 0,
       compactRevision: o.compact_revision ?? 0,
@@ -145,9 +189,12 @@ export function fetchPeerRow(
 ): void {
   const { own, revision, timeoutMs } = options;
   const path = `/members/row?main=${revision.main}&sub=${revision.sub}`;
-  client.ask({ method: 'GET', path, headers: peerIdentityHeaders(own), timeoutMs, bytesMax: rowBytesMax }, (_error, answer) => {
-    done(answer?.status === 200 ? answer.body : answer?.status === 404 ? false : undefined);
-  });
+  client.ask(
+    { method: 'GET', path, headers: peerIdentityHeaders(own), timeoutMs, bytesMax: rowBytesMax },
+    (_error, answer) => {
+      done(answer?.status === 200 ? answer.body : answer?.status === 404 ? false : undefined);
+    },
+  );
 }
 
 /** Asks when revisions were written. See `PeerTransport.revisionTimes`. */
@@ -163,7 +210,9 @@ export function fetchPeerRevisionTimes(
     timeoutMs: options.timeoutMs,
     bytesMax: timesFileBytesMax,
   };
-  client.ask(ask, (_error, answer) => done(answer?.status === 200 ? answer.body : answer?.status === 404 ? 'unknown' : undefined));
+  client.ask(ask, (_error, answer) =>
+    done(answer?.status === 200 ? answer.body : answer?.status === 404 ? 'unknown' : undefined),
+  );
 }
 
 /**
@@ -176,10 +225,20 @@ export function fetchPeerStoreInventory(
   done: (held: PeerStoreInventory | 'unknown' | undefined) => void,
 ): void {
   const { own, timeoutMs } = options;
-  client.ask({ method: 'GET', path: storeTransferUrlPath, headers: peerIdentityHeaders(own), timeoutMs, bytesMax: storeTransferJsonBytesMax }, (_error, answer) => {
-    if (answer === undefined) done(undefined);
-    else done((answer.status === 200 ? parsePeerStoreInventory(answer.body.toString('utf8')) : undefined) ?? 'unknown');
-  });
+  client.ask(
+    {
+      method: 'GET',
+      path: storeTransferUrlPath,
+      headers: peerIdentityHeaders(own),
+      timeoutMs,
+      bytesMax: storeTransferJsonBytesMax,
+    },
+    (_error, answer) => {
+      if (answer === undefined) done(undefined);
+      else
+        done((answer.status === 200 ? parsePeerStoreInventory(answer.body.toString('utf8')) : undefined) ?? 'unknown');
+    },
+  );
 }
 
 export function forwardLeaseRenew(
@@ -190,7 +249,15 @@ export function forwardLeaseRenew(
   const body = LeaseKeepAliveRequest.encode({ ID: options.id });
   const headers = { 'Content-Type': 'application/protobuf' };
   client.ask(
-    { method: 'POST', path: '/leases', headers, body, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax, isForwarded: true },
+    {
+      method: 'POST',
+      path: '/leases',
+      headers,
+      body,
+      timeoutMs: options.timeoutMs,
+      bytesMax: smallBytesMax,
+      isForwarded: true,
+    },
     (_error, answer) => {
       const bad = leaseError(answer);
       if (bad !== undefined) return done(bad, 0);
@@ -247,30 +314,37 @@ function leaseError(answer: { readonly status: number } | undefined): Status | u
   }
 }
 
-export function forwardMemberPromote(client: PeerClient, options: { readonly id: MemberId; readonly timeoutMs: number }, done: MemberChangeCallback): void {
+export function forwardMemberPromote(
+  client: PeerClient,
+  options: { readonly id: MemberId; readonly timeoutMs: number },
+  done: MemberChangeCallback,
+): void {
   const path = `/members/promote/${BigInt.asUintN(64, options.id)}`;
-  client.ask({ method: 'POST', path, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax, isForwarded: true }, (error, answer) => {
-    const text = answer?.body.toString('utf8').trim() ?? '';
-    switch (answer?.status) {
-      case 200: {
-        const members = parseMembersResponse(text);
-        if (members === undefined) return done(errors.timeout, undefined);
-        return done(undefined, { member: members.find((m) => m.id === options.id), members });
+  client.ask(
+    { method: 'POST', path, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax, isForwarded: true },
+    (error, answer) => {
+      const text = answer?.body.toString('utf8').trim() ?? '';
+      switch (answer?.status) {
+        case 200: {
+          const members = parseMembersResponse(text);
+          if (members === undefined) return done(errors.timeout, undefined);
+          return done(undefined, { member: members.find((m) => m.id === options.id), members });
+        }
+        case 404:
+          return done(errors.memberNotFound, undefined);
+        case 408:
+          return done(errors.timeout, undefined);
+        case 412:
+          if (text.includes(notReady)) return done(errors.learnerNotReady, undefined);
+          if (text.includes(notLearner)) return done(errors.memberNotLearner, undefined);
+          return done({ code: Code.Unknown, message: `member promote: unknown error(${text})` }, undefined);
+        case undefined:
+          return done(error?.message.includes('timed out') === true ? errors.timeout : errors.noLeader, undefined);
+        default:
+          return done({ code: Code.Unknown, message: `member promote: unknown error(${text})` }, undefined);
       }
-      case 404:
-        return done(errors.memberNotFound, undefined);
-      case 408:
-        return done(errors.timeout, undefined);
-      case 412:
-        if (text.includes(notReady)) return done(errors.learnerNotReady, undefined);
-        if (text.includes(notLearner)) return done(errors.memberNotLearner, undefined);
-        return done({ code: Code.Unknown, message: `member promote: unknown error(${text})` }, undefined);
-      case undefined:
-        return done(error?.message.includes('timed out') === true ? errors.timeout : errors.noLeader, undefined);
-      default:
-        return done({ code: Code.Unknown, message: `member promote: unknown error(${text})` }, undefined);
-    }
-  });
+    },
+  );
 }
 
 /** Parses the list from `/members`. */

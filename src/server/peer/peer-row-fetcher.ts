@@ -33,7 +33,10 @@ export class PeerRowFetcher {
   ask(revision: Revision): Promise<(Buffer | false | undefined)[]> {
     const { own, timeoutMs } = this.#options;
     return Promise.all(
-      this.#clients.map((client) => new Promise<Buffer | false | undefined>((done) => fetchPeerRow(client, { own, revision, timeoutMs }, done))),
+      this.#clients.map(
+        (client) =>
+          new Promise<Buffer | false | undefined>((done) => fetchPeerRow(client, { own, revision, timeoutMs }, done)),
+      ),
     );
   }
 

@@ -41,7 +41,10 @@ export class PeerStatus {
   down(what: string, error: string): void {
     if (this.#since === undefined) return;
     this.#since = undefined;
-    this.#log.warn('peer became inactive (message send to peer failed)', { 'peer-id': this.#id, error: `failed to ${what} (${error})` });
+    this.#log.warn('peer became inactive (message send to peer failed)', {
+      'peer-id': this.#id,
+      error: `failed to ${what} (${error})`,
+    });
     this.#metrics.active(this.#local, this.#id, false);
   }
 }

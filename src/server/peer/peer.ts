@@ -106,7 +106,10 @@ export class Peer implements RaftMessageTarget {
   }
 
   get link(): PeerReachability {
-    return { reaches: this.#readers.every((r) => r.isOpen), isReached: Object.values(this.#writers).every((w) => w.attached) };
+    return {
+      reaches: this.#readers.every((r) => r.isOpen),
+      isReached: Object.values(this.#writers).every((w) => w.attached),
+    };
   }
 
   start(): void {
@@ -161,7 +164,11 @@ export class Peer implements RaftMessageTarget {
   send(m: Message): void {
     const { msgapp, message } = this.#writers;
     const sent =
-      m.type === MessageType.MsgApp && msgapp.attached ? msgapp.send(m) : message.attached ? message.send(m) : this.#pipeline.send(m);
+      m.type === MessageType.MsgApp && msgapp.attached
+        ? msgapp.send(m)
+        : message.attached
+          ? message.send(m)
+          : this.#pipeline.send(m);
     if (sent) return;
     this.#options.metrics.sendFailed(this.id);
     this.#options.unreachable(this.id);
@@ -189,7 +196,10 @@ export class Peer implements RaftMessageTarget {
     this.client.close();
     const fields = { 'local-member-id': own.memberId, 'remote-peer-id': this.id };
     for (const kind of Object.values(peerStreamLogNames)) {
-      log.info('stopped TCP streaming connection with remote peer', { 'stream-writer-type': kind, 'remote-peer-id': this.id });
+      log.info('stopped TCP streaming connection with remote peer', {
+        'stream-writer-type': kind,
+        'remote-peer-id': this.id,
+      });
       log.info('stopped stream reader with remote peer', { 'stream-reader-type': kind, ...fields });
     }
     log.info('stopped HTTP pipelining with remote peer', fields);

@@ -55,18 +55,22 @@ export class PeerProber {
     const { clock, client } = this.#options;
     if (this.#request !== undefined) return;
     const start = clock.mono();
-    this.#request = client.ask({ method: 'GET', path: '/raft/probing', timeoutMs, bytesMax: responseBytesMax }, (error, answer) => {
-      this.#request = undefined;
-      const now = answer?.status === 200 ? parseProbeTime(answer.body.toString('utf8')) : undefined;
-      if (error !== undefined || now === undefined) {
-        this.#error = error?.message ?? `unexpected answer with status ${answer?.status ?? 0}`;
-        return;
-      }
-      const took = clock.mono() - start;
-      this.#error = '';
-      this.#driftMs = clock.wall() - took / 2 - now;
-      this.#roundTripMs = this.#roundTripMs === undefined ? took : this.#roundTripMs * (1 - smoothing) + took * smoothing;
-    });
+    this.#request = client.ask(
+      { method: 'GET', path: '/raft/probing', timeoutMs, bytesMax: responseBytesMax },
+      (error, answer) => {
+        this.#request = undefined;
+        const now = answer?.status === 200 ? parseProbeTime(answer.body.toString('utf8')) : undefined;
+        if (error !== undefined || now === undefined) {
+          this.#error = error?.message ?? `unexpected answer with status ${answer?.status ?? 0}`;
+          return;
+        }
+        const took = clock.mono() - start;
+        this.#error = '';
+        this.#driftMs = clock.wall() - took / 2 - now;
+        this.#roundTripMs =
+          this.#roundTripMs === undefined ? took : this.#roundTripMs * (1 - smoothing) + took * smoothing;
+      },
+    );
   }
 
   #logStatus(): void {

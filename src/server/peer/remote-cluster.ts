@@ -1,5 +1,10 @@
 /** Queries a running cluster on behalf of a member that is not part of it yet. */
-import { type MemberIdentity, type RemoteClusterSource, type RemoteClusterView, peerStartingMessage } from '../membership/remote-cluster.ts';
+import {
+  type MemberIdentity,
+  type RemoteClusterSource,
+  type RemoteClusterView,
+  peerStartingMessage,
+} from '../membership/remote-cluster.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import { parseHexMemberId } from './compatibility.ts';
@@ -28,7 +33,11 @@ export class RemoteClusterClient implements RemoteClusterSource {
   /**
    * Asks the URLs one after the other, and returns the first answer; undefined when none answers.
    */
-  async members(urls: readonly string[], timeoutMs: number, isExpected = false): Promise<RemoteClusterView | undefined> {
+  async members(
+    urls: readonly string[],
+    timeoutMs: number,
+    isExpected = false,
+  ): Promise<RemoteClusterView | undefined> {
     for (const url of urls) {
       const answer = await this.#get(url, '/members', timeoutMs, isExpected);
       if (answer === undefined) continue;
@@ -45,7 +54,10 @@ export class RemoteClusterClient implements RemoteClusterSource {
   }
 
   /** The server and cluster version at one of `urls`. */
-  async version(urls: readonly string[], timeoutMs: number): Promise<{ readonly server: string; readonly cluster: string } | undefined> {
+  async version(
+    urls: readonly string[],
+    timeoutMs: number,
+  ): Promise<{ readonly server: string; readonly cluster: string } | undefined> {
     for (const url of urls) {
       const answer = await this.#get(url, '/version', timeoutMs);
       const version = answer === undefined ? undefined : parsePeerVersion(answer.body.toString('utf8'));
@@ -67,11 +79,19 @@ export class RemoteClusterClient implements RemoteClusterSource {
     return (await this.version([url], timeoutMs))?.cluster !== 'not_decided';
   }
 
-  async findRunningUrl({ memberId, clusterId }: MemberIdentity, urls: readonly string[], timeoutMs: number): Promise<string | undefined> {
+  async findRunningUrl(
+    { memberId, clusterId }: MemberIdentity,
+    urls: readonly string[],
+    timeoutMs: number,
+  ): Promise<string | undefined> {
     const answers = await Promise.all(urls.map((url) => this.#get(url, memberIdUrlPath, timeoutMs, true)));
     return urls.find((_, i) => {
       const answer = answers[i];
-      return answer !== undefined && parseClusterIdHeader(answer) === clusterId && parseHexMemberId(answer.body.toString('utf8').trim()) === memberId;
+      return (
+        answer !== undefined &&
+        parseClusterIdHeader(answer) === clusterId &&
+        parseHexMemberId(answer.body.toString('utf8').trim()) === memberId
+      );
     });
   }
 
@@ -97,9 +117,19 @@ export class RemoteClusterClient implements RemoteClusterSource {
     return undefined;
   }
 
-  #request(url: string, path: string, timeoutMs: number): Promise<{ readonly error: Error | undefined; readonly answer: PeerHttpResponse | undefined }> {
+  #request(
+    url: string,
+    path: string,
+    timeoutMs: number,
+  ): Promise<{ readonly error: Error | undefined; readonly answer: PeerHttpResponse | undefined }> {
     const { clock, dialMs, tls, localAddress } = this.#options;
-    const client = new PeerClient({ urls: [url], dialMs, lookup: createPeerDnsLookup(() => clock.mono()), tls, localAddress });
+    const client = new PeerClient({
+      urls: [url],
+      dialMs,
+      lookup: createPeerDnsLookup(() => clock.mono()),
+      tls,
+      localAddress,
+    });
     return new Promise((resolve) => {
       client.ask({ method: 'GET', path, timeoutMs, bytesMax: responseBytesMax }, (error, answer) => {
         client.close();

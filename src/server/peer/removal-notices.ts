@@ -147,8 +147,11 @@ export class RemovalNoticeHandler {
     const asked = [from, ...others.map((m) => m.id)];
     const standings = new Map([[memberId, ownStanding()]]);
     const ledWithout = (id: MemberId): EventTime[] =>
-      [...standings.values()].flatMap((standing) => eventTimeFromReport(standing, standing.goneOnWithout.get(id)) ?? []);
-    const forcedAt = (id: MemberId): EventTime | undefined => eventTimeFromReport(standings.get(id), standings.get(id)?.forcedOut.get(memberId));
+      [...standings.values()].flatMap(
+        (standing) => eventTimeFromReport(standing, standing.goneOnWithout.get(id)) ?? [],
+      );
+    const forcedAt = (id: MemberId): EventTime | undefined =>
+      eventTimeFromReport(standings.get(id), standings.get(id)?.forcedOut.get(memberId));
     const isSplitOff = (id: MemberId): boolean => {
       const forced = forcedAt(id);
       return forced !== undefined && this.#hadLeaderSince(forced, ledWithout(id));

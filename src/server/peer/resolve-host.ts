@@ -6,6 +6,8 @@ export function createHostResolver(nowMs: () => number): (host: string) => Promi
   const lookup = createPeerDnsLookup(nowMs);
   return (host) =>
     new Promise((resolve) => {
-      lookup(host, {}, (error, address) => resolve(error === null && typeof address === 'string' ? address : undefined));
+      lookup(host, {}, (error, address) =>
+        resolve(error === null && typeof address === 'string' ? address : undefined),
+      );
     });
 }

@@ -46,7 +46,10 @@ export interface DnsConfigPaths {
  * A `lookup` function for `net.connect` and `http.request`. With `all`, returns addresses of both
  * families, IPv4 first.
  */
-export function createPeerDnsLookup(nowMs: () => number, { hosts = '/etc/hosts', resolv = '/etc/resolv.conf' }: DnsConfigPaths = {}): LookupFunction {
+export function createPeerDnsLookup(
+  nowMs: () => number,
+  { hosts = '/etc/hosts', resolv = '/etc/resolv.conf' }: DnsConfigPaths = {},
+): LookupFunction {
   const cache = new Map<string, { readonly addresses: readonly string[]; readonly untilMs: number }>();
   const asked = new Map<string, ((found: LookupResult) => void)[]>();
   const dns = new SystemDns(resolv);
@@ -75,7 +78,9 @@ export function createPeerDnsLookup(nowMs: () => number, { hosts = '/etc/hosts',
   };
   return (name, options, callback) => {
     find(name, ({ addresses, fault }) => {
-      const usable = addresses.filter((a) => (options.family !== 4 && options.family !== 6 ? true : isIP(a) === options.family));
+      const usable = addresses.filter((a) =>
+        options.family !== 4 && options.family !== 6 ? true : isIP(a) === options.family,
+      );
       const first = usable[0];
       if (first === undefined) {
         callback(Object.assign(new Error(`lookup ${name}: ${fault ?? 'no such host'}`), { code: 'ENOTFOUND' }), '', 0);
@@ -152,7 +157,8 @@ function resolveAddresses(resolver: Resolver, name: string, done: (found: Lookup
     done({ addresses: [...(four ?? []), ...(six ?? [])], fault });
   };
   const failed = (error: NodeJS.ErrnoException | null): void => {
-    if (error !== null && error.code !== 'ENOTFOUND' && error.code !== 'ENODATA') fault ??= dnsErrorTexts.get(error.code ?? '') ?? error.message;
+    if (error !== null && error.code !== 'ENOTFOUND' && error.code !== 'ENODATA')
+      fault ??= dnsErrorTexts.get(error.code ?? '') ?? error.message;
   };
   resolver.resolve4(name, (error, addresses) => {
     failed(error);

@@ -2,7 +2,12 @@
  * The routes of the peer port: raft's streams, messages and snapshots, and requests between
  * members.
  */
-import { raftNotRunningMessage, type RaftMessageRejection, removedSenderMessage, type HttpTransport } from './transport.ts';
+import {
+  raftNotRunningMessage,
+  type RaftMessageRejection,
+  removedSenderMessage,
+  type HttpTransport,
+} from './transport.ts';
 import { MessageCodec } from '../../api/gen/raftpb.ts';
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../api/gen/etcdserverpb.ts';
 import { LeaseInternalRequest, LeaseInternalResponse } from '../../api/gen/leasepb.ts';
@@ -22,7 +27,12 @@ import { StoreCorruptError, type Revision } from '../../store/backend.ts';
 import { stringifyGoJson, formatMemberJson, formatVersionResponse } from '../membership/member-json.ts';
 import type { CallPeerInfo } from '../../wire/call.ts';
 import { type HttpHandler, type HttpRequest, type HttpResponse, readRequestBody } from '../../wire/http.ts';
-import { plainTextContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-responses.ts';
+import {
+  plainTextContentType,
+  rejectDisallowedMethod,
+  sendHttpResponse,
+  sendTextResponse,
+} from '../../wire/http-responses.ts';
 import { clusterIdMismatchMessage, parseHexMemberId, checkPeerCompatibility } from './compatibility.ts';
 import { peerMessageBytesMax } from './framing.ts';
 import type { PeerMetrics } from './peer-metrics.ts';
@@ -151,7 +161,10 @@ class Routes {
       try {
         message = MessageCodec.decode(body);
       } catch (error) {
-        member.log.warn('failed to unmarshal Raft message', { 'local-member-id': member.memberId, error: (error as Error).message });
+        member.log.warn('failed to unmarshal Raft message', {
+          'local-member-id': member.memberId,
+          error: (error as Error).message,
+        });
         return sendTextResponse(response, 400, 'error unmarshalling raft message', headers);
       }
       metrics.received(message.from, body.length);
@@ -165,7 +178,12 @@ class Routes {
     // A follower forwards messages that another member sent before it was removed. If the follower
     // got "removed" as the answer, it would apply that to itself, and leave.
     const isPassedOn = parseHexMemberId(request.headers.get('x-server-from') ?? '') !== message.from;
-    respondToRaftMessage(response, refused === removedSenderMessage && isPassedOn ? undefined : refused, 'error processing raft message', headers);
+    respondToRaftMessage(
+      response,
+      refused === removedSenderMessage && isPassedOn ? undefined : refused,
+      'error processing raft message',
+      headers,
+    );
   }
 
   #stream(path: string, request: HttpRequest, response: HttpResponse): void {
@@ -220,7 +238,12 @@ class Routes {
     const headers = this.#clusterHeader;
     if (this.#receiving >= receivingMax) {
       request.onData = () => {};
-      return sendTextResponse(response, 500, 'failed to save KV snapshot (too many snapshots are being received)', headers);
+      return sendTextResponse(
+        response,
+        500,
+        'failed to save KV snapshot (too many snapshots are being received)',
+        headers,
+      );
     }
     const from = parseHexMemberId(request.headers.get('x-server-from') ?? '') ?? 0n;
     const start = member.clock.mono();
@@ -290,16 +313,28 @@ class Routes {
   }
 
   #probing(response: HttpResponse): void {
-    sendHttpResponse(response, 200, plainTextContentType, `${JSON.stringify({ OK: true, Now: new Date(this.#options.member.clock.wall()).toISOString() })}\n`);
+    sendHttpResponse(
+      response,
+      200,
+      plainTextContentType,
+      `${JSON.stringify({ OK: true, Now: new Date(this.#options.member.clock.wall()).toISOString() })}\n`,
+    );
   }
 
   #version(request: HttpRequest, response: HttpResponse): void {
-    if (!rejectDisallowedMethod(request, response)) sendHttpResponse(response, 200, json, formatVersionResponse(this.#options));
+    if (!rejectDisallowedMethod(request, response))
+      sendHttpResponse(response, 200, json, formatVersionResponse(this.#options));
   }
 
   #members(request: HttpRequest, response: HttpResponse): void {
     if (rejectDisallowedMethod(request, response)) return;
-    sendHttpResponse(response, 200, json, `[${this.#options.member.cluster.members().map(formatMemberJson).join(',')}]\n`, this.#clusterHeader);
+    sendHttpResponse(
+      response,
+      200,
+      json,
+      `[${this.#options.member.cluster.members().map(formatMemberJson).join(',')}]\n`,
+      this.#clusterHeader,
+    );
   }
 
   /** Tells a start with a copy of this member's data that this member runs. */
@@ -308,7 +343,8 @@ class Routes {
     const { forcedOut, goneOnWithout } = this.#options.standing?.() ?? {};
     const headers = { ...this.#clusterHeader };
     if (forcedOut !== undefined && forcedOut.size > 0) headers[forceRemovedHeader] = formatMemberAgesHeader(forcedOut);
-    if (goneOnWithout !== undefined && goneOnWithout.size > 0) headers[absenceLogHeader] = formatMemberAgesHeader(goneOnWithout);
+    if (goneOnWithout !== undefined && goneOnWithout.size > 0)
+      headers[absenceLogHeader] = formatMemberAgesHeader(goneOnWithout);
     sendTextResponse(response, 200, formatIdAsHex(this.#options.member.memberId), headers);
   }
 
@@ -388,7 +424,12 @@ class Routes {
         case errors.memberNotLearner:
           return sendTextResponse(response, 412, 'membership: can only promote a learner member', headers);
         case errors.learnerNotReady:
-          return sendTextResponse(response, 412, 'etcdserver: can only promote a learner member which is in sync with leader', headers);
+          return sendTextResponse(
+            response,
+            412,
+            'etcdserver: can only promote a learner member which is in sync with leader',
+            headers,
+          );
         case errors.timeout:
         case errors.timeoutDueToConnectionLost:
         case errors.timeoutDueToLeaderFail:
@@ -447,7 +488,8 @@ class Routes {
     if (rejectDisallowedMethod(request, response)) return;
     const { member } = this.#options;
     member.linearizableRead((error) => {
-      if (error !== undefined) return sendTextResponse(response, 500, `failed linearized read: ${error.message}`, this.#clusterHeader);
+      if (error !== undefined)
+        return sendTextResponse(response, 500, `failed linearized read: ${error.message}`, this.#clusterHeader);
       sendHttpResponse(response, 200, 'text/plain', String(member.cluster.downgrade.enabled), this.#clusterHeader);
     });
   }
@@ -501,7 +543,12 @@ function parseRevision(body: Uint8Array | undefined): number | undefined {
 }
 
 /** @param failure  the text when raft does not run */
-function respondToRaftMessage(response: HttpResponse, refused: RaftMessageRejection | undefined, failure: string, headers: Record<string, string>): void {
+function respondToRaftMessage(
+  response: HttpResponse,
+  refused: RaftMessageRejection | undefined,
+  failure: string,
+  headers: Record<string, string>,
+): void {
   if (refused === undefined) {
     response.head(204, headers);
     response.end();

@@ -11,7 +11,10 @@ import { createPeerStreamEncoder, type PeerStreamEncoder } from './framing.ts';
 export type PeerStreamKind = 'message' | 'msgapp';
 
 /** etcd's names of the streams in logs. */
-export const peerStreamLogNames: Readonly<Record<PeerStreamKind, string>> = { message: 'stream Message', msgapp: 'stream MsgApp v2' };
+export const peerStreamLogNames: Readonly<Record<PeerStreamKind, string>> = {
+  message: 'stream Message',
+  msgapp: 'stream MsgApp v2',
+};
 
 /**
  * Maximum number of unsent bytes per peer; above this, messages are dropped as if the network had

@@ -9,7 +9,14 @@ import type { Log } from '../../base/log.ts';
 import { errors, type Status } from '../../api/status.ts';
 import { type MemberId, type Message, MessageType } from '../../raft/types.ts';
 import type { LeaseInfo, MemberChangeCallback } from '../consensus/facade.ts';
-import type { PeerAddress, PeerKvHash, PeerReachability, PeerTransport, PeerVersion, SnapshotTransferSource } from '../consensus/peer-transport.ts';
+import type {
+  PeerAddress,
+  PeerKvHash,
+  PeerReachability,
+  PeerTransport,
+  PeerVersion,
+  SnapshotTransferSource,
+} from '../consensus/peer-transport.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
 import type { BackendView, StoreCorruptError, Revision, StoreFiles } from '../../store/backend.ts';
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
@@ -129,7 +136,10 @@ export class HttpTransport implements PeerTransport {
       const target = this.#peers.get(m.to) ?? this.#remotes.get(m.to);
       if (target === undefined) {
         if (this.#log.debugEnabled)
-          this.#log.debug('ignored message send request; unknown remote peer target', { type: m.type, 'unknown-target-peer-id': m.to });
+          this.#log.debug('ignored message send request; unknown remote peer target', {
+            type: m.type,
+            'unknown-target-peer-id': m.to,
+          });
         continue;
       }
       if (this.#events?.isRemoved(m.to) === true) continue;
@@ -151,7 +161,9 @@ export class HttpTransport implements PeerTransport {
     }
     const snapshot = new BoltSnapshot({ view, clock, damaged: (error) => this.#events?.damaged(error) });
     const { client } = peer;
-    this.#track(peer, message, (done) => sendSnapshot({ own, client, clock, rate: this.#rate, message, snapshot }, done));
+    this.#track(peer, message, (done) =>
+      sendSnapshot({ own, client, clock, rate: this.#rate, message, snapshot }, done),
+    );
   }
 
   /**
@@ -191,7 +203,11 @@ export class HttpTransport implements PeerTransport {
         // If the member cannot use the files, or a file has a place that cannot be read here, the
         // member gets rows the next time. One without room, or with another transfer, does not want
         // those either.
-        if (error instanceof DiskError || (answer !== undefined && !isSnapshotAccepted(answer) && !isRetryLater(answer))) this.#getRows.add(to);
+        if (
+          error instanceof DiskError ||
+          (answer !== undefined && !isSnapshotAccepted(answer) && !isRetryLater(answer))
+        )
+          this.#getRows.add(to);
         done(error, bytes, answer);
       }),
     );
@@ -250,7 +266,11 @@ export class HttpTransport implements PeerTransport {
     this.#peers.set(id, peer);
     peer.start();
     this.#log.info('started remote peer', { 'remote-peer-id': id });
-    this.#log.info('added remote peer', { 'local-member-id': this.own.memberId, 'remote-peer-id': id, 'remote-peer-urls': peerUrls });
+    this.#log.info('added remote peer', {
+      'local-member-id': this.own.memberId,
+      'remote-peer-id': id,
+      'remote-peer-urls': peerUrls,
+    });
   }
 
   /** Adds a member that this one has not learned of yet, so that it can be answered. */
@@ -264,7 +284,11 @@ export class HttpTransport implements PeerTransport {
       }
     }
     this.#remotes.set(id, new SendOnlyPeer(this.#peerOptions(id, peerUrls)));
-    this.#log.info('added new remote peer', { 'local-member-id': this.own.memberId, 'remote-peer-id': id, 'remote-peer-urls': peerUrls });
+    this.#log.info('added new remote peer', {
+      'local-member-id': this.own.memberId,
+      'remote-peer-id': id,
+      'remote-peer-urls': peerUrls,
+    });
   }
 
   removePeer(id: MemberId): void {
@@ -328,8 +352,13 @@ export class HttpTransport implements PeerTransport {
     this.#queryEach(this.#peers, ask, done);
   }
 
-  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerKvHash | undefined>) => void, members?: readonly PeerAddress[]): void {
-    if (members === undefined) return this.#queryEach(this.#peers, (peer, answer) => this.#requestHash(peer, rev, answer), done);
+  hashes(
+    rev: number,
+    done: (hashes: ReadonlyMap<MemberId, PeerKvHash | undefined>) => void,
+    members?: readonly PeerAddress[],
+  ): void {
+    if (members === undefined)
+      return this.#queryEach(this.#peers, (peer, answer) => this.#requestHash(peer, rev, answer), done);
     const ask = (urls: readonly string[], answer: (hash: PeerKvHash | undefined) => void): void => {
       const client = this.#clientFor(urls);
       this.#requestHash({ client }, rev, (hash) => {
@@ -383,7 +412,12 @@ export class HttpTransport implements PeerTransport {
   revisionTimes(id: MemberId, from: number, done: (times: Buffer | 'unknown' | undefined) => void): void {
     const client = this.#peers.get(id)?.client;
     if (client === undefined) this.#clock.defer(() => done(undefined));
-    else fetchPeerRevisionTimes(client, { from, clusterId: this.own.clusterId, timeoutMs: this.#options.requestTimeoutMs }, done);
+    else
+      fetchPeerRevisionTimes(
+        client,
+        { from, clusterId: this.own.clusterId, timeoutMs: this.#options.requestTimeoutMs },
+        done,
+      );
   }
 
   /**
@@ -397,10 +431,13 @@ export class HttpTransport implements PeerTransport {
     const options = { clusterId: this.own.clusterId, timeoutMs: this.#options.requestTimeoutMs };
     fetchPeerRevision(client, { ...options, from }, (revision) => {
       if (revision === undefined) return done(undefined);
-      fetchPeerRow(client, { own: this.own, revision: { main: revision, sub: 0 }, timeoutMs: options.timeoutMs }, (row) =>
-        this.revisionTimes(id, Number.MAX_SAFE_INTEGER, (times) =>
-          done({ revision, row: row || undefined, times: times === 'unknown' ? undefined : times }),
-        ),
+      fetchPeerRow(
+        client,
+        { own: this.own, revision: { main: revision, sub: 0 }, timeoutMs: options.timeoutMs },
+        (row) =>
+          this.revisionTimes(id, Number.MAX_SAFE_INTEGER, (times) =>
+            done({ revision, row: row || undefined, times: times === 'unknown' ? undefined : times }),
+          ),
       );
     });
   }
@@ -473,12 +510,18 @@ export class HttpTransport implements PeerTransport {
     if (events === undefined || this.#stopped) return raftNotRunningMessage;
     if (events.isRemoved(m.from)) {
       if (!this.#refusedSenders.has(m.from))
-        this.#log.warn('rejected Raft message from removed member', { 'local-member-id': this.own.memberId, 'removed-member-id': m.from });
+        this.#log.warn('rejected Raft message from removed member', {
+          'local-member-id': this.own.memberId,
+          'removed-member-id': m.from,
+        });
       this.#refusedSenders.add(m.from);
       return removedSenderMessage;
     }
     if (m.to !== this.own.memberId) {
-      this.#log.warn('rejected Raft message to mismatch member', { 'local-member-id': this.own.memberId, 'mismatch-member-id': m.to });
+      this.#log.warn('rejected Raft message to mismatch member', {
+        'local-member-id': this.own.memberId,
+        'mismatch-member-id': m.to,
+      });
       return wrongReceiverMessage;
     }
     events.step(m);
@@ -532,7 +575,8 @@ export const raftNotRunningMessage = 'raft is not running';
 export const removedSenderMessage = 'cannot process message from removed member';
 export const wrongReceiverMessage = 'cannot process message to mismatch member';
 /** Why a message was refused. */
-export type RaftMessageRejection = typeof raftNotRunningMessage | typeof removedSenderMessage | typeof wrongReceiverMessage;
+export type RaftMessageRejection =
+  typeof raftNotRunningMessage | typeof removedSenderMessage | typeof wrongReceiverMessage;
 
 /**
  * Whether a later message of the same turn makes this one unnecessary: if there are several

@@ -62,8 +62,15 @@ export class ClusterProxy {
 
   #list(): MemberListResponse {
     const { hostname, advertiseClientUrl } = this.#options;
-    const known = this.#members.size > 0 ? [...this.#members.values()] : [{ name: hostname, address: advertiseClientUrl }];
-    const members = known.map(({ name, address }) => ({ ID: 0n, name, peerURLs: [], clientURLs: [address], isLearner: false }));
+    const known =
+      this.#members.size > 0 ? [...this.#members.values()] : [{ name: hostname, address: advertiseClientUrl }];
+    const members = known.map(({ name, address }) => ({
+      ID: 0n,
+      name,
+      peerURLs: [],
+      clientURLs: [address],
+      isLearner: false,
+    }));
     return { header: undefined, members };
   }
 
@@ -97,7 +104,10 @@ export class ClusterProxy {
         const found = await client.get(resolverPrefix, { prefix: true });
         this.#members.clear();
         for (const kv of found.kvs) this.#set(utf8Text(kv.key), utf8Text(kv.value));
-        const watcher = client.watch(resolverPrefix, { prefix: true, startRevision: (found.header?.revision ?? 0) + 1 });
+        const watcher = client.watch(resolverPrefix, {
+          prefix: true,
+          startRevision: (found.header?.revision ?? 0) + 1,
+        });
         this.#watcher = watcher;
         for await (const { events } of watcher) {
           for (const { type, kv } of events) {

@@ -47,7 +47,8 @@ export class GrpcProxy {
     this.#connection = connection;
     this.metrics = new ProxyMetrics(options.figures);
     let layer: CallLayer = ordering ?? connection;
-    if (options.namespace !== '') layer = new NamespaceLayer(layer, new NamespaceTranslator(utf8Bytes(options.namespace)));
+    if (options.namespace !== '')
+      layer = new NamespaceLayer(layer, new NamespaceTranslator(utf8Bytes(options.namespace)));
     if (options.leasingPrefix !== '') layer = this.#leasing = new LeasingLayer(layer, options.leasingPrefix);
     const upstream = new ProxyUpstream(layer, clock, layer === connection);
     this.client = new Client(layer);

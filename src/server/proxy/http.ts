@@ -5,7 +5,13 @@ import type { Log } from '../../base/log.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
 import type { HttpHandler, HttpRequest, HttpResponse } from '../../wire/http.ts';
-import { plainTextContentType, prometheusContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-responses.ts';
+import {
+  plainTextContentType,
+  prometheusContentType,
+  rejectDisallowedMethod,
+  sendHttpResponse,
+  sendTextResponse,
+} from '../../wire/http-responses.ts';
 
 /** How long to wait for a read, and for a watch to be confirmed, ms, as in etcd's proxy. */
 const readTimeoutMs = 1000;
@@ -47,7 +53,12 @@ export function createProxyHttpHandler(pages: ProxyRoutesOptions): HttpHandler {
 }
 
 /** Answers a health check. `check` resolves with the problem; empty when healthy. */
-async function serveHealth(pages: ProxyRoutesOptions, request: HttpRequest, response: HttpResponse, check: () => Promise<string>): Promise<void> {
+async function serveHealth(
+  pages: ProxyRoutesOptions,
+  request: HttpRequest,
+  response: HttpResponse,
+  check: () => Promise<string>,
+): Promise<void> {
   if (rejectDisallowedMethod(request, response)) return;
   const reason = await check();
   if (reason === '') return sendHttpResponse(response, 200, plainTextContentType, '{"health":"true","reason":""}');

@@ -2,7 +2,14 @@
  * KV calls through the proxy: serializable ranges are answered from the cache, everything else by
  * the members.
  */
-import { RangeRequest, RangeResponse, TxnResponse, type TxnRequest, type RequestOp, type ResponseOp } from '../../api/gen/etcdserverpb.ts';
+import {
+  RangeRequest,
+  RangeResponse,
+  TxnResponse,
+  type TxnRequest,
+  type RequestOp,
+  type ResponseOp,
+} from '../../api/gen/etcdserverpb.ts';
 import { Auth, KV, type MethodDef } from '../../api/gen/methods.ts';
 import { History } from '../../api/gen/tsetcdpb.ts';
 import { errors } from '../../api/status.ts';
@@ -13,7 +20,12 @@ import type { ProxyMetrics } from './metrics.ts';
 import { RangeCache, type PendingRange } from './range-cache.ts';
 import { upstreamErrorStatus, type ProxyUpstream } from './upstream.ts';
 
-export function registerKvProxy(table: GrpcHandlerTable, upstream: ProxyUpstream, cache: RangeCache, metrics: ProxyMetrics): void {
+export function registerKvProxy(
+  table: GrpcHandlerTable,
+  upstream: ProxyUpstream,
+  cache: RangeCache,
+  metrics: ProxyMetrics,
+): void {
   const proxy = new KvProxy(upstream, cache, metrics);
   table.addUnary(KV.range, (call) => proxy.range(call));
   table.addUnary(KV.put, (call) => proxy.write(call, [[call.request.key, emptyBytes]]));
@@ -50,7 +62,10 @@ class KvProxy {
   range(call: UnaryCall<RangeRequest, RangeResponse>): void {
     const { request } = call;
     const identity = identityFromMetadata(call.metadata);
-    const id = RangeCache.cacheKey(RangeRequest.encode({ ...request, serializable: true }), credentialsCacheKey(identity));
+    const id = RangeCache.cacheKey(
+      RangeRequest.encode({ ...request, serializable: true }),
+      credentialsCacheKey(identity),
+    );
     if (request.serializable) {
       if (this.#cache.isCompacted(request.revision)) {
         this.#metrics.cacheHits.add(1);
@@ -85,16 +100,18 @@ class KvProxy {
       for (const [key, end] of spans) this.#cache.invalidate(key, end);
     };
     forget();
-    this.#upstream.bytes(call, call.request as Parameters<ProxyUpstream['bytes']>[1] as never, identityFromMetadata(call.metadata)).then(
-      (body) => {
-        forget();
-        call.replyEncoded([body]);
-      },
-      (error: unknown) => {
-        forget();
-        call.fail(upstreamErrorStatus(error));
-      },
-    );
+    this.#upstream
+      .bytes(call, call.request as Parameters<ProxyUpstream['bytes']>[1] as never, identityFromMetadata(call.metadata))
+      .then(
+        (body) => {
+          forget();
+          call.replyEncoded([body]);
+        },
+        (error: unknown) => {
+          forget();
+          call.fail(upstreamErrorStatus(error));
+        },
+      );
   }
 
   txn(call: UnaryCall<TxnRequest, TxnResponse>): void {
@@ -112,7 +129,10 @@ class KvProxy {
     const reads = new Map<RequestOp, PendingRange>();
     for (const o of [...request.success, ...request.failure]) {
       if (o.requestRange !== undefined)
-        reads.set(o, this.#cache.begin(copyBytes(o.requestRange.key), copyBytes(o.requestRange.rangeEnd), o.requestRange.revision));
+        reads.set(
+          o,
+          this.#cache.begin(copyBytes(o.requestRange.key), copyBytes(o.requestRange.rangeEnd), o.requestRange.revision),
+        );
     }
     const identity = identityFromMetadata(call.metadata);
     this.#upstream.bytes(call, request, identity).then(
@@ -120,7 +140,9 @@ class KvProxy {
         forget();
         const answer = TxnResponse.decode(body);
         const branch = answer.succeeded ? request.success : request.failure;
-        branch.forEach((o, i) => this.#cacheTxnRead(o, answer.responses[i], reads.get(o), credentialsCacheKey(identity)));
+        branch.forEach((o, i) =>
+          this.#cacheTxnRead(o, answer.responses[i], reads.get(o), credentialsCacheKey(identity)),
+        );
         for (const pending of reads.values()) this.#cache.abandon(pending);
         call.replyEncoded([body]);
       },
@@ -151,7 +173,12 @@ function collectWrittenSpans(txn: TxnRequest, out: KeySpan[]): void {
 }
 
 /** Forwards a method that changes unnamed keys or permissions, and clears the cache. */
-export function forwardAndClearCache(table: GrpcHandlerTable, method: MethodDef, upstream: ProxyUpstream, cache: RangeCache): void {
+export function forwardAndClearCache(
+  table: GrpcHandlerTable,
+  method: MethodDef,
+  upstream: ProxyUpstream,
+  cache: RangeCache,
+): void {
   table.addUnary(method, (call) => {
     cache.clear();
     upstream.bytes(call, call.request as never, identityFromMetadata(call.metadata)).then(

@@ -26,17 +26,24 @@ export class ProxyMetrics {
 
   constructor(process: ProxyProcessMetrics) {
     const r = this.registry;
-    this.watchersCoalescing = r.gauge('etcd_grpc_proxy_watchers_coalescing_total', 'Total number of current watchers coalescing');
+    this.watchersCoalescing = r.gauge(
+      'etcd_grpc_proxy_watchers_coalescing_total',
+      'Total number of current watchers coalescing',
+    );
     this.eventsCoalescing = r.counter('etcd_grpc_proxy_events_coalescing_total', 'Total number of events coalescing');
     this.cacheKeys = r.gauge('etcd_grpc_proxy_cache_keys_total', 'Total number of keys/ranges cached');
     this.cacheHits = r.gauge('etcd_grpc_proxy_cache_hits_total', 'Total number of cache hits');
     this.cacheMisses = r.gauge('etcd_grpc_proxy_cache_misses_total', 'Total number of cache misses');
-    r.read('process_cpu_seconds_total', 'counter', 'Processor time of this process, in seconds.', () => process.cpuSeconds());
+    r.read('process_cpu_seconds_total', 'counter', 'Processor time of this process, in seconds.', () =>
+      process.cpuSeconds(),
+    );
     r.read('process_resident_memory_bytes', 'gauge', 'Resident memory in bytes.', () => process.residentBytes());
     r.read('process_virtual_memory_bytes', 'gauge', 'Virtual memory in bytes.', () => process.virtualBytes());
     r.read('process_open_fds', 'gauge', 'Open file descriptors.', () => process.openFds());
     r.read('process_max_fds', 'gauge', 'File descriptors that may be open.', () => process.maxFds());
-    r.read('process_start_time_seconds', 'gauge', 'Start of the process, in seconds since the epoch.', () => process.startSeconds());
+    r.read('process_start_time_seconds', 'gauge', 'Start of the process, in seconds since the epoch.', () =>
+      process.startSeconds(),
+    );
   }
 
   /** Returns an observer that counts calls as a member does. */

@@ -111,7 +111,14 @@ export class RangeCache {
     // A single answer must not displace all others.
     if (body.length > bytesMax / 16) return;
     this.#drop(id);
-    const entry: CacheEntry = { id, key: pending.key, end: pending.end, pinned: revision > 0, body, addedMs: this.#clock.mono() };
+    const entry: CacheEntry = {
+      id,
+      key: pending.key,
+      end: pending.end,
+      pinned: revision > 0,
+      body,
+      addedMs: this.#clock.mono(),
+    };
     this.#entries.set(id, entry);
     this.#bytes += body.length;
     if (!entry.pinned) this.#index(entry);
@@ -124,7 +131,8 @@ export class RangeCache {
 
   /** Removes all entries that overlap `[key, end)`, or that contain `key` when `end` is empty. */
   invalidate(key: Uint8Array, end: Uint8Array): void {
-    for (const pending of this.#pending) if (!pending.pinned && rangesOverlap(pending.key, pending.end, key, end)) pending.touched = true;
+    for (const pending of this.#pending)
+      if (!pending.pinned && rangesOverlap(pending.key, pending.end, key, end)) pending.touched = true;
     if (end.length === 0) for (const entry of [...(this.#points.get(bytesToLatin1(key)) ?? [])]) this.#drop(entry.id);
     else
       for (const same of [...this.#points.values()])

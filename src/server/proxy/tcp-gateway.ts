@@ -64,8 +64,16 @@ export class TcpGateway {
     this.#log = options.log;
     this.#random = options.random;
     this.#retryMs = options.retryMs;
-    this.#remotes = options.targets.map((target) => ({ target, address: formatAddress(target), active: true, checking: false }));
-    this.#server = createServer({ allowHalfOpen: true, pauseOnConnect: true, noDelay: true, ...tcpKeepAliveOptions }, (socket) => this.#serve(socket));
+    this.#remotes = options.targets.map((target) => ({
+      target,
+      address: formatAddress(target),
+      active: true,
+      checking: false,
+    }));
+    this.#server = createServer(
+      { allowHalfOpen: true, pauseOnConnect: true, noDelay: true, ...tcpKeepAliveOptions },
+      (socket) => this.#serve(socket),
+    );
     this.#monitor = options.clock.every(options.retryMs, () => {
       for (const remote of this.#remotes) if (!remote.active && !remote.checking) this.#reactivate(remote);
     });

@@ -22,7 +22,11 @@ export class ProxyUpstream {
   }
 
   /** Sends the call and returns the encoded answer. @throws RpcError */
-  async bytes<Req, Res>(call: UnaryCall<Req, Res>, request: MessageInit<Req>, identity: CallerIdentity): Promise<Uint8Array> {
+  async bytes<Req, Res>(
+    call: UnaryCall<Req, Res>,
+    request: MessageInit<Req>,
+    identity: CallerIdentity,
+  ): Promise<Uint8Array> {
     const options = this.#options(call, identity);
     if (this.raw) return this.layer.call(this.#rawMethod(call.method as MethodDef<Req, Res>), request, options);
     const method = call.method as MethodDef<Req, Res>;
@@ -57,8 +61,14 @@ export class ProxyUpstream {
       cancelled = true;
     };
     try {
-      const options = { metadata: forwardedMetadata(call, identityFromMetadata(call.metadata)), timeoutMs: this.#remainingMs(call.deadline) };
-      const { stream } = await this.layer.stream(this.raw ? (this.#rawMethod(method) as unknown as MethodDef<Req, Res>) : method, options);
+      const options = {
+        metadata: forwardedMetadata(call, identityFromMetadata(call.metadata)),
+        timeoutMs: this.#remainingMs(call.deadline),
+      };
+      const { stream } = await this.layer.stream(
+        this.raw ? (this.#rawMethod(method) as unknown as MethodDef<Req, Res>) : method,
+        options,
+      );
       if (cancelled) return stream.cancel();
       call.onCancel = () => stream.cancel();
       call.onDrain = () => stream.resume();
@@ -77,7 +87,11 @@ export class ProxyUpstream {
   #options(call: UnaryCall<never, never> | UnaryCall, identity: CallerIdentity): Parameters<CallLayer['call']>[2] {
     const abort = new AbortController();
     call.onCancel = () => abort.abort();
-    return { metadata: forwardedMetadata(call, identity), signal: abort.signal, timeoutMs: this.#remainingMs(call.deadline) };
+    return {
+      metadata: forwardedMetadata(call, identity),
+      signal: abort.signal,
+      timeoutMs: this.#remainingMs(call.deadline),
+    };
   }
 
   #remainingMs(deadline: number): number | undefined {

@@ -173,7 +173,8 @@ export class ProxyWatchGroup {
     if (this.#broadcasts.length < 2) return;
     const into = this.#broadcasts.find((b) => b !== moved && b.nextRevision === moved.nextRevision);
     if (into === undefined) return;
-    const [stays, goes] = this.#broadcasts.indexOf(into) < this.#broadcasts.indexOf(moved) ? [into, moved] : [moved, into];
+    const [stays, goes] =
+      this.#broadcasts.indexOf(into) < this.#broadcasts.indexOf(moved) ? [into, moved] : [moved, into];
     goes.moveTo(stays);
   }
 

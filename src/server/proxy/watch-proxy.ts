@@ -24,7 +24,13 @@ import { identityFromMetadata, type CallerIdentity } from './identity.ts';
 import type { ProxyMetrics } from './metrics.ts';
 import type { RangeCache } from './range-cache.ts';
 import type { ProxyUpstream } from './upstream.ts';
-import { broadcastForReceiver, type EncodedEventBatch, encodeWatchHeader, type WatchReceiver, ProxyWatchHub } from './watch-group.ts';
+import {
+  broadcastForReceiver,
+  type EncodedEventBatch,
+  encodeWatchHeader,
+  type WatchReceiver,
+  ProxyWatchHub,
+} from './watch-group.ts';
 
 /** Maximum number of unsent bytes per client; above this, its watchers leave the shared watches. */
 const bufferedBytesMax = 4 * 1024 * 1024;
@@ -56,11 +62,22 @@ export class WatchProxy {
   readonly upstream: ProxyUpstream;
   readonly #metrics: ProxyMetrics;
   readonly #cache: RangeCache;
-  readonly #hubs = new Map<string, { readonly hub: ProxyWatchHub; readonly waiting: Set<WatchSession>; timer: boolean }>();
+  readonly #hubs = new Map<
+    string,
+    { readonly hub: ProxyWatchHub; readonly waiting: Set<WatchSession>; timer: boolean }
+  >();
   /** Permission checks that are pending, and requests that came after they were sent. */
-  readonly #permissionChecks = new Map<string, { next: Promise<PermissionCheck> | undefined; readonly running: Promise<PermissionCheck> }>();
+  readonly #permissionChecks = new Map<
+    string,
+    { next: Promise<PermissionCheck> | undefined; readonly running: Promise<PermissionCheck> }
+  >();
 
-  constructor(options: { readonly upstream: ProxyUpstream; readonly metrics: ProxyMetrics; readonly cache: RangeCache; readonly log: Log }) {
+  constructor(options: {
+    readonly upstream: ProxyUpstream;
+    readonly metrics: ProxyMetrics;
+    readonly cache: RangeCache;
+    readonly log: Log;
+  }) {
     this.upstream = options.upstream;
     this.#metrics = options.metrics;
     this.#cache = options.cache;
@@ -132,7 +149,10 @@ export class WatchProxy {
 
   #start(id: string, identity: CallerIdentity, key: Uint8Array, end: Uint8Array): Promise<PermissionCheck> {
     const running = this.#checkPermission(identity, key, end);
-    const entry: { next: Promise<PermissionCheck> | undefined; readonly running: Promise<PermissionCheck> } = { next: undefined, running };
+    const entry: { next: Promise<PermissionCheck> | undefined; readonly running: Promise<PermissionCheck> } = {
+      next: undefined,
+      running,
+    };
     this.#permissionChecks.set(id, entry);
     void running.then(() => {
       if (this.#permissionChecks.get(id) === entry && entry.next === undefined) this.#permissionChecks.delete(id);
@@ -153,7 +173,8 @@ export class WatchProxy {
       } catch (error) {
         if (!(error instanceof RpcError)) return { error: { code: Code.Unknown, message: String(error) } };
         // While members are away, the client waits, as it would for a single member.
-        if (error.code !== Code.Unavailable || etcdErrorName(error.status) === 'noLeader' || layer.closed) return { error: error.status };
+        if (error.code !== Code.Unavailable || etcdErrorName(error.status) === 'noLeader' || layer.closed)
+          return { error: error.status };
         await sleep(retryMs);
       }
     }
@@ -237,7 +258,8 @@ class WatchSession {
       const request = (this.#requestQueue.shift() as QueuedRequest).request;
       if (request.createRequest !== undefined) this.#create(request.createRequest, admission);
       else if (request.cancelRequest !== undefined) this.#cancel(toWireWatchId(request.cancelRequest.watchId));
-      else if (request.progressRequest !== undefined && this.#watchers.size > 0) this.#proxy.requestProgressNotify(this.#identity, this);
+      else if (request.progressRequest !== undefined && this.#watchers.size > 0)
+        this.#proxy.requestProgressNotify(this.#identity, this);
     }
     if (!this.over) this.#applyBackpressure();
   }
@@ -271,12 +293,19 @@ class WatchSession {
     if (!this.#lagging) watcher.join(fromNow, revision);
     const told = fromNow ? watcher.nextRevision - 1 : revision;
     this.send(encodeWatchControlMessage(encodeWatchHeader(admission.header, told), id, { created: true }));
-    this.#proxy.log.debug('create watcher', { key: Buffer.from(request.key).toString(), end: Buffer.from(request.rangeEnd).toString() });
+    this.#proxy.log.debug('create watcher', {
+      key: Buffer.from(request.key).toString(),
+      end: Buffer.from(request.rangeEnd).toString(),
+    });
   }
 
   #refuse(reason: string): void {
     this.send(
-      encodeWatchControlMessage(encodeWatchHeader(this.#lastHeader ?? {}), invalidWatchId, { created: true, canceled: true, cancelReason: reason }),
+      encodeWatchControlMessage(encodeWatchHeader(this.#lastHeader ?? {}), invalidWatchId, {
+        created: true,
+        canceled: true,
+        cancelReason: reason,
+      }),
     );
   }
 
@@ -299,7 +328,8 @@ class WatchSession {
   marked(revision: number, header: ResponseHeader | undefined): boolean {
     if (this.over) return true;
     if (this.#lagging) return false;
-    for (const w of this.#watchers.values()) if ((broadcastForReceiver(w)?.nextRevision ?? 0) <= revision || w.lastRevision > revision) return false;
+    for (const w of this.#watchers.values())
+      if ((broadcastForReceiver(w)?.nextRevision ?? 0) <= revision || w.lastRevision > revision) return false;
     this.send(encodeWatchControlMessage(encodeWatchHeader(header, revision), invalidWatchId, {}));
     return true;
   }
@@ -349,7 +379,13 @@ class ProxyWatcher implements WatchReceiver {
   readonly #progress: boolean;
   readonly #fragment: boolean;
 
-  constructor(session: WatchSession, hub: ProxyWatchHub, id: WireWatchId, request: WatchCreateRequest, nextRevision: number) {
+  constructor(
+    session: WatchSession,
+    hub: ProxyWatchHub,
+    id: WireWatchId,
+    request: WatchCreateRequest,
+    nextRevision: number,
+  ) {
     this.#session = session;
     this.#hub = hub;
     this.#id = id;
@@ -407,7 +443,9 @@ class ProxyWatcher implements WatchReceiver {
 
   canceled(header: Uint8Array, compactRevision: number, reason: string): void {
     this.#session.forget(this.#id);
-    this.#session.send(encodeWatchControlMessage(header, this.#id, { canceled: true, compactRevision, cancelReason: reason }));
+    this.#session.send(
+      encodeWatchControlMessage(header, this.#id, { canceled: true, compactRevision, cancelReason: reason }),
+    );
   }
 
   failed(status: Status): void {

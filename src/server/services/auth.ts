@@ -2,7 +2,11 @@
  * The Auth service. Each method sends a request through raft; hashes and tokens are created before,
  * by the auth store's `prepare`.
  */
-import { InternalRaftRequest, type AuthenticateRequest, type AuthenticateResponse } from '../../api/gen/etcdserverpb.ts';
+import {
+  InternalRaftRequest,
+  type AuthenticateRequest,
+  type AuthenticateResponse,
+} from '../../api/gen/etcdserverpb.ts';
 import { Auth, type MethodDef } from '../../api/gen/methods.ts';
 import { errors, type Status } from '../../api/status.ts';
 import type { UnaryCall } from '../../wire/call.ts';
@@ -25,7 +29,10 @@ type AuthField = {
 }[keyof InternalRaftRequest];
 
 export function registerAuthService(context: ServiceContext): void {
-  const forward = <F extends AuthField, Res>(method: MethodDef<NonNullable<InternalRaftRequest[F]>, Res>, field: F): void =>
+  const forward = <F extends AuthField, Res>(
+    method: MethodDef<NonNullable<InternalRaftRequest[F]>, Res>,
+    field: F,
+  ): void =>
     context.unary(method, (call, info) => {
       const request = InternalRaftRequest.create();
       request[field] = call.request as InternalRaftRequest[F];

@@ -41,7 +41,9 @@ export function registerBackupService(context: ServiceContext): void {
                 await send({ compacted, kept, blob: emptyBytes, remainingBytes: 0 });
               }
             } catch (error) {
-              throw error instanceof RetainedRowsChangedError ? new RpcError({ code: Code.Aborted, message: error.message }) : error;
+              throw error instanceof RetainedRowsChangedError
+                ? new RpcError({ code: Code.Aborted, message: error.message })
+                : error;
             }
           },
           message: (blob, remainingBytes) => ({ compacted, kept: emptyBytes, blob, remainingBytes }),

@@ -13,7 +13,8 @@ const memberChangeInvariant = 'a change that was made tells the members';
 export function registerClusterService(context: ServiceContext): void {
   const { member } = context;
   context.unary(Cluster.memberList, (call) => {
-    const reply = (): void => call.reply({ header: context.headerMessage(0), members: member.cluster.members().map(toWireMember) });
+    const reply = (): void =>
+      call.reply({ header: context.headerMessage(0), members: member.cluster.members().map(toWireMember) });
     if (!call.request.linearizable) return reply();
     member.linearizableRead((error) => {
       if (error !== undefined) call.fail(error);
@@ -26,14 +27,26 @@ export function registerClusterService(context: ServiceContext): void {
       member.addMember(normalizePeerUrls(call.request.peerURLs) ?? [], call.request.isLearner, (error, result) => {
         if (error !== undefined) return call.fail(memberErrorStatus(error));
         const { member: added, members } = mustExist(result, memberChangeInvariant);
-        call.reply({ header: context.headerMessage(0), member: added && toWireMember(added), members: members.map(toWireMember) });
+        call.reply({
+          header: context.headerMessage(0),
+          member: added && toWireMember(added),
+          members: members.map(toWireMember),
+        });
       });
     },
     // Check the URLs before the permissions, as etcd does.
-    { check: (call) => failCallOnError(call, normalizePeerUrls(call.request.peerURLs) === undefined ? errors.memberBadURLs : undefined) },
+    {
+      check: (call) =>
+        failCallOnError(
+          call,
+          normalizePeerUrls(call.request.peerURLs) === undefined ? errors.memberBadURLs : undefined,
+        ),
+    },
   );
   context.unary(Cluster.memberRemove, (call) => member.removeMember(call.request.ID, listReply(context, call)));
-  context.unary(Cluster.memberUpdate, (call) => member.updateMember(call.request.ID, call.request.peerURLs, listReply(context, call)));
+  context.unary(Cluster.memberUpdate, (call) =>
+    member.updateMember(call.request.ID, call.request.peerURLs, listReply(context, call)),
+  );
   context.unary(Cluster.memberPromote, (call) => member.promoteMember(call.request.ID, listReply(context, call)));
 }
 
@@ -42,7 +55,10 @@ type ListCall = Pick<UnaryCall<never, MemberListResponse>, 'reply' | 'fail'>;
 function listReply(context: ServiceContext, call: ListCall): MemberChangeCallback {
   return (error, result) => {
     if (error !== undefined) return call.fail(memberErrorStatus(error));
-    call.reply({ header: context.headerMessage(0), members: mustExist(result, memberChangeInvariant).members.map(toWireMember) });
+    call.reply({
+      header: context.headerMessage(0),
+      members: mustExist(result, memberChangeInvariant).members.map(toWireMember),
+    });
   };
 }
 

@@ -11,7 +11,12 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import { HandleList } from '../../base/handle-list.ts';
 import type { BalancerEndpoint } from '../../client/balancer.ts';
 import { Client, compare, op } from '../../client/client.ts';
-import { deleteWaiterKey, joinLockQueue, lockWaiterKey, findPrecedingWaiter } from '../../client/concurrency/wait-queue.ts';
+import {
+  deleteWaiterKey,
+  joinLockQueue,
+  lockWaiterKey,
+  findPrecedingWaiter,
+} from '../../client/concurrency/wait-queue.ts';
 import type { UnaryCall } from '../../wire/call.ts';
 import { InProcessChannel } from '../../wire/in-process.ts';
 import { noopCallObserver } from '../../wire/observer.ts';
@@ -47,7 +52,12 @@ export class LockElectionContext {
   constructor(context: ServiceContext, onHandlerError: ((error: unknown) => void) | undefined) {
     const { table, member, audit } = context;
     this.context = context;
-    this.#channel = new InProcessChannel({ table, clock: member.clock, observer: audit?.over(noopCallObserver), onHandlerError });
+    this.#channel = new InProcessChannel({
+      table,
+      clock: member.clock,
+      observer: audit?.over(noopCallObserver),
+      onHandlerError,
+    });
   }
 
   /**
@@ -63,7 +73,10 @@ export class LockElectionContext {
       closed: false,
       call: (method, request, options) => channel.unary(method, request, { ...options, ...caller }),
       stream: (method) =>
-        Promise.resolve({ stream: channel.stream(method, caller), slot: { endpoint: { text: channel.endpoint } } as BalancerEndpoint }),
+        Promise.resolve({
+          stream: channel.stream(method, caller),
+          slot: { endpoint: { text: channel.endpoint } } as BalancerEndpoint,
+        }),
       streamFailed() {},
       login: () => Promise.resolve(),
       forgetToken: () => false,
@@ -75,7 +88,10 @@ export class LockElectionContext {
    * Registers a method that may take long. `gone` is aborted when the caller leaves or the member
    * stops.
    */
-  unary<Req, Res>(method: MethodDef<Req, Res>, answer: (client: Client, request: Req, gone: AbortController) => Promise<Res>): void {
+  unary<Req, Res>(
+    method: MethodDef<Req, Res>,
+    answer: (client: Client, request: Req, gone: AbortController) => Promise<Res>,
+  ): void {
     this.context.unary(method, (call) => {
       const gone = new AbortController();
       const stop = (): void => gone.abort(new RpcError(errors.stopped));
@@ -134,9 +150,14 @@ export class LockElectionContext {
       return result;
     } catch (error) {
       // Only the caller of this call knows a lease that was created for it.
-      const leaves = wanted.lease === 0n ? deleteWaiterKey(client, key, entered.revision, {}) : leaveQueue(client, { prefix, key, ...entered });
+      const leaves =
+        wanted.lease === 0n
+          ? deleteWaiterKey(client, key, entered.revision, {})
+          : leaveQueue(client, { prefix, key, ...entered });
       await leaves.catch((failure: unknown) =>
-        this.context.member.log.warn('failed to withdraw an abandoned lock or candidate', { error: toUnknownStatus(failure).message }),
+        this.context.member.log.warn('failed to withdraw an abandoned lock or candidate', {
+          error: toUnknownStatus(failure).message,
+        }),
       );
       throw error;
     }
@@ -148,7 +169,10 @@ export class LockElectionContext {
  * caller may have repeated the call, on another member too, and that one found the key and took the
  * lock or won the election.
  */
-async function leaveQueue(client: Client, { prefix, key, revision }: Pick<WaitQueueEntry, 'prefix' | 'key' | 'revision'>): Promise<void> {
+async function leaveQueue(
+  client: Client,
+  { prefix, key, revision }: Pick<WaitQueueEntry, 'prefix' | 'key' | 'revision'>,
+): Promise<void> {
   for (;;) {
     const { place } = await findPrecedingWaiter(client, prefix, revision, {});
     if (place === undefined) return;

@@ -76,7 +76,10 @@ const largeResponseMethods: ReadonlySet<string> = new Set(
 export type RpcCaller = Pick<UnaryCall, 'metadata' | 'peer' | 'fail' | 'user'>;
 
 /** The parts of a unary call that a proposal needs, whatever its message types. */
-export type EncodedUnaryCall = Pick<UnaryCall, 'method' | 'request' | 'requestBytes' | 'metadata' | 'peer' | 'fail' | 'replyEncoded' | 'span'>;
+export type EncodedUnaryCall = Pick<
+  UnaryCall,
+  'method' | 'request' | 'requestBytes' | 'metadata' | 'peer' | 'fail' | 'replyEncoded' | 'span'
+>;
 
 export class ServiceContext {
   readonly member: MemberFacade;
@@ -163,7 +166,11 @@ export class ServiceContext {
    * Registers a unary method. Its handler runs only after all common checks, including the
    * permission rules.
    */
-  unary<Req, Res>(method: MethodDef<Req, Res>, handler: AuthorizedHandler<Req, Res>, rule?: MethodAdmissionRule<Req, Res>): void {
+  unary<Req, Res>(
+    method: MethodDef<Req, Res>,
+    handler: AuthorizedHandler<Req, Res>,
+    rule?: MethodAdmissionRule<Req, Res>,
+  ): void {
     assertHasAuthRule(method as unknown as MethodDef);
     const { learner, check, read, short } = rule ?? {};
     const admissions = new UnaryCallAdmission<Req, Res>(this, method, handler);
@@ -257,7 +264,9 @@ export class ServiceContext {
 
   /** Checks the caller again after a wait, since roles may have changed. */
   recheckAuth(info: AuthInfo | undefined): Status | undefined {
-    return info !== undefined && info.revision !== 0 && info.revision !== this.member.auth.revision ? errors.authOldRevision : undefined;
+    return info !== undefined && info.revision !== 0 && info.revision !== this.member.auth.revision
+      ? errors.authOldRevision
+      : undefined;
   }
 
   /** Sends the request through raft, and answers with the result of applying it. */

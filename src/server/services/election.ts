@@ -18,7 +18,8 @@ export function registerElectionService(calls: LockElectionContext): void {
     calls.enqueueAndWait(client, request, gone, async ({ prefix, key, revision, lease, owner, response }) => {
       const leader = { name: request.name, key, rev: revision, lease };
       const former = response.succeeded ? undefined : response.responses[0]?.responseRange?.kvs[0];
-      if (former !== undefined && !equalBytes(former.value, request.value)) await proclaim(client, leader, request.value);
+      if (former !== undefined && !equalBytes(former.value, request.value))
+        await proclaim(client, leader, request.value);
       await waitForEarlierWaiters(client, prefix, revision, gone);
       if (owner?.createRevision !== revision) {
         // The key ends with its lease. etcd then elects the candidate beside the real leader.
@@ -71,7 +72,11 @@ async function proclaim(client: Client, leader: LeaderKey, value: Uint8Array): P
 }
 
 /** Sends each leader and each value it proclaims, in order of revision. */
-async function observe(calls: LockElectionContext, scope: StreamCallScope<LeaderRequest, LeaderResponse>, { name }: LeaderRequest): Promise<void> {
+async function observe(
+  calls: LockElectionContext,
+  scope: StreamCallScope<LeaderRequest, LeaderResponse>,
+  { name }: LeaderRequest,
+): Promise<void> {
   const abort = new AbortController();
   let drained = (): void => {};
   scope.call.onDrain = () => drained();
@@ -80,7 +85,9 @@ async function observe(calls: LockElectionContext, scope: StreamCallScope<Leader
     drained();
   });
   try {
-    for await (const response of observeLeaderWithHeaders(calls.client(scope.call), waitQueuePrefix(name), { signal: abort.signal }))
+    for await (const response of observeLeaderWithHeaders(calls.client(scope.call), waitQueuePrefix(name), {
+      signal: abort.signal,
+    }))
       if (!scope.call.send(response) && !scope.over) await new Promise<void>((resolve) => (drained = resolve));
   } catch (error) {
     if (toUnknownStatus(error) === errors.stopped) scope.fail(errors.stopped);

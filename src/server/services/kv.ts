@@ -12,7 +12,15 @@ import type { TraceSpan } from '../../base/trace.ts';
 import type { UnaryCall } from '../../wire/call.ts';
 import { putQuotaCost, txnQuotaCost } from '../apply/quota.ts';
 import type { ApplyResult, ProposalCallback } from '../../api/proposal.ts';
-import { checkDeleteRangeRequest, checkPutRequest, checkRangeRequest, checkTxnRequest, isReadOnlyTxn, isSerializableTxn, txnReturnsNoKeys } from '../txn/checks.ts';
+import {
+  checkDeleteRangeRequest,
+  checkPutRequest,
+  checkRangeRequest,
+  checkTxnRequest,
+  isReadOnlyTxn,
+  isSerializableTxn,
+  txnReturnsNoKeys,
+} from '../txn/checks.ts';
 import { failCallOnError, type ServiceContext } from './context.ts';
 import type { QuotaGuard } from './quota-guard.ts';
 import { registerRangeStream } from './range/stream.ts';
@@ -26,11 +34,16 @@ export function registerKVService(context: ServiceContext, quota: QuotaGuard): v
     read: (r) => !r.serializable,
   });
   context.unary(KV.put, (call, info) => context.proposeEncoded(call, info, raftRequestFieldNumber.put), {
-    check: (call) => quota.admits(call, putQuotaCost(call.request)) && failCallOnError(call, checkPutRequest(call.request)),
+    check: (call) =>
+      quota.admits(call, putQuotaCost(call.request)) && failCallOnError(call, checkPutRequest(call.request)),
   });
-  context.unary(KV.deleteRange, (call, info) => context.proposeEncoded(call, info, raftRequestFieldNumber.deleteRange), {
-    check: (call) => failCallOnError(call, checkDeleteRangeRequest(call.request)),
-  });
+  context.unary(
+    KV.deleteRange,
+    (call, info) => context.proposeEncoded(call, info, raftRequestFieldNumber.deleteRange),
+    {
+      check: (call) => failCallOnError(call, checkDeleteRangeRequest(call.request)),
+    },
+  );
   context.unary(
     KV.txn,
     (call, info) => {
@@ -38,12 +51,16 @@ export function registerKVService(context: ServiceContext, quota: QuotaGuard): v
       else context.proposeEncoded(call, info, raftRequestFieldNumber.txn);
     },
     {
-      check: (call) => quota.admits(call, txnQuotaCost(call.request)) && failCallOnError(call, checkTxnRequest(call.request, member.config.maxTxnOps)),
+      check: (call) =>
+        quota.admits(call, txnQuotaCost(call.request)) &&
+        failCallOnError(call, checkTxnRequest(call.request, member.config.maxTxnOps)),
       read: (r) => isReadOnlyTxn(r) && !isSerializableTxn(r),
       short: txnReturnsNoKeys,
     },
   );
-  context.unary(KV.compact, (call, info) => member.propose({ compaction: call.request }, info, new CompactionCall(context, call)));
+  context.unary(KV.compact, (call, info) =>
+    member.propose({ compaction: call.request }, info, new CompactionCall(context, call)),
+  );
   registerRangeStream(context, ranges.work);
 }
 

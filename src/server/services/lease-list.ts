@@ -85,7 +85,11 @@ export class LeaseListResponder {
   }
 }
 
-function* encodeLeaseList(header: Uint8Array, leases: readonly Lease[], done: (parts: readonly Uint8Array[]) => void): CooperativeTask {
+function* encodeLeaseList(
+  header: Uint8Array,
+  leases: readonly Lease[],
+  done: (parts: readonly Uint8Array[]) => void,
+): CooperativeTask {
   const parts = [header];
   for (let from = 0; from < leases.length; from += leasesPerPart) {
     const to = Math.min(from + leasesPerPart, leases.length);

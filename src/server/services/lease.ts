@@ -1,5 +1,10 @@
 /** The Lease service: grants, revokes, renews and lists leases, and tells their remaining time. */
-import type { LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../api/gen/etcdserverpb.ts';
+import type {
+  LeaseGrantRequest,
+  LeaseGrantResponse,
+  LeaseKeepAliveRequest,
+  LeaseKeepAliveResponse,
+} from '../../api/gen/etcdserverpb.ts';
 import { Lease } from '../../api/gen/methods.ts';
 import { errors } from '../../api/status.ts';
 import type { UnaryCall } from '../../wire/call.ts';
@@ -22,8 +27,10 @@ export function registerLeaseService(context: ServiceContext, quota: QuotaGuard)
   const { member } = context;
   context.unary(Lease.leaseGrant, (call, info) => grant(context, call, info), {
     check: (call) =>
-      failCallOnError(call, member.lessor.count >= context.limits.leasesMax ? errors.requestTooManyRequests : undefined) &&
-      quota.admits(call, leaseGrantCostBytes),
+      failCallOnError(
+        call,
+        member.lessor.count >= context.limits.leasesMax ? errors.requestTooManyRequests : undefined,
+      ) && quota.admits(call, leaseGrantCostBytes),
   });
   context.unary(Lease.leaseRevoke, (call, info) => context.propose(call, info, { leaseRevoke: call.request }));
   context.stream(Lease.leaseKeepAlive, (scope) => {
@@ -37,16 +44,28 @@ export function registerLeaseService(context: ServiceContext, quota: QuotaGuard)
       const denied = keys ? (context.recheckAuth(info) ?? member.auth.checkLease(info, ID, false)) : undefined;
       if (denied !== undefined) call.fail(denied);
       else if (lease !== undefined)
-        call.reply({ header: context.currentHeader(), ID, TTL: lease.ttl, grantedTTL: lease.grantedTtl, keys: [...lease.keys] });
+        call.reply({
+          header: context.currentHeader(),
+          ID,
+          TTL: lease.ttl,
+          grantedTTL: lease.grantedTtl,
+          keys: [...lease.keys],
+        });
     });
   });
   const lists = new LeaseListResponder(context);
   context.unary(Lease.leaseLeases, (call, info) => lists.answer(call, info));
 }
 
-function grant(context: ServiceContext, call: UnaryCall<LeaseGrantRequest, LeaseGrantResponse>, info: AuthInfo | undefined): void {
+function grant(
+  context: ServiceContext,
+  call: UnaryCall<LeaseGrantRequest, LeaseGrantResponse>,
+  info: AuthInfo | undefined,
+): void {
   const { request } = call;
-  context.propose(call, info, { leaseGrant: { TTL: request.TTL, ID: request.ID === 0n ? pickUnusedLeaseId(context.member) : request.ID } });
+  context.propose(call, info, {
+    leaseGrant: { TTL: request.TTL, ID: request.ID === 0n ? pickUnusedLeaseId(context.member) : request.ID },
+  });
 }
 
 /** Chooses a positive id that no lease has. */

@@ -12,4 +12,8 @@ export interface ServiceLimits {
   readonly leasesMax: number;
 }
 
-export const defaultServiceLimits: ServiceLimits = { watchersPerStreamMax: 250_000, watchersMax: 1_000_000, leasesMax: 2_000_000 };
+export const defaultServiceLimits: ServiceLimits = {
+  watchersPerStreamMax: 250_000,
+  watchersMax: 1_000_000,
+  leasesMax: 2_000_000,
+};

@@ -13,13 +13,18 @@ import type { LockElectionContext } from './concurrency-calls.ts';
 
 export function registerLockService(calls: LockElectionContext): void {
   calls.unary(Lock.lock, (client, request, gone) =>
-    calls.enqueueAndWait(client, { ...request, value: emptyBytes }, gone, async ({ prefix, key, revision, owner, response }) => {
-      if (owner?.createRevision === revision) return { header: response.header, key };
-      await waitForEarlierWaiters(client, prefix, revision, gone);
-      const { kvs, header } = await client.get(key);
-      if (kvs[0]?.createRevision !== revision) throw new RpcError(errors.sessionExpired);
-      return { header, key };
-    }),
+    calls.enqueueAndWait(
+      client,
+      { ...request, value: emptyBytes },
+      gone,
+      async ({ prefix, key, revision, owner, response }) => {
+        if (owner?.createRevision === revision) return { header: response.header, key };
+        await waitForEarlierWaiters(client, prefix, revision, gone);
+        const { kvs, header } = await client.get(key);
+        if (kvs[0]?.createRevision !== revision) throw new RpcError(errors.sessionExpired);
+        return { header, key };
+      },
+    ),
   );
   calls.unary(Lock.unlock, async (client, { key }) => ({ header: (await client.delete(key)).header }));
 }

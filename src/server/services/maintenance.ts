@@ -39,7 +39,8 @@ export function registerMaintenanceService(context: ServiceContext): void {
   context.unary(Maintenance.hashKV, (call) => {
     const { revision } = call.request;
     member.kv.hashByRev(revision, (error, result) => {
-      if (error !== undefined || result === undefined) return call.fail(error === undefined ? errors.compacted : revisionErrorStatus(error));
+      if (error !== undefined || result === undefined)
+        return call.fail(error === undefined ? errors.compacted : revisionErrorStatus(error));
       call.reply({
         header: context.currentHeader(),
         hash: result.hash,
@@ -153,7 +154,8 @@ function downgrade(context: ServiceContext, call: UnaryCall<DowngradeRequest, Do
     const refused = checkDowngrade(current, target, member.cluster.downgrade.enabled);
     if (refused !== undefined || target === undefined) {
       const why = refused ?? errors.wrongDowngradeVersionFormat;
-      if (action === DowngradeRequest_DowngradeAction.ENABLE) log.warn('reject downgrade request', { error: why.message });
+      if (action === DowngradeRequest_DowngradeAction.ENABLE)
+        log.warn('reject downgrade request', { error: why.message });
       return call.fail(why);
     }
     if (action === DowngradeRequest_DowngradeAction.VALIDATE) return reply(undefined);
@@ -161,7 +163,11 @@ function downgrade(context: ServiceContext, call: UnaryCall<DowngradeRequest, Do
   });
 }
 
-function checkDowngrade(current: string, target: ReturnType<typeof parseClusterVersion>, underWay: boolean): Status | undefined {
+function checkDowngrade(
+  current: string,
+  target: ReturnType<typeof parseClusterVersion>,
+  underWay: boolean,
+): Status | undefined {
   if (target === undefined) return errors.wrongDowngradeVersionFormat;
   if (!isPreviousMinorVersion(`${target.major}.${target.minor}`, current)) return errors.invalidDowngradeTargetVersion;
   return underWay ? errors.downgradeInProcess : undefined;

@@ -28,7 +28,9 @@ export class QuotaGuard {
   admits(call: { fail(status: Status): void }, costBytes: number): boolean {
     if (this.#quota.available(costBytes)) return true;
     this.#member.propose(
-      { alarm: { memberID: this.#member.memberId, action: AlarmRequest_AlarmAction.ACTIVATE, alarm: AlarmType.NOSPACE } },
+      {
+        alarm: { memberID: this.#member.memberId, action: AlarmRequest_AlarmAction.ACTIVATE, alarm: AlarmType.NOSPACE },
+      },
       undefined,
       { complete: () => call.fail(errors.noSpace) },
     );

@@ -3,7 +3,11 @@
  * Answers and errors are grpc-go's.
  */
 import { fileDescriptors } from '../../api/gen/descriptors.ts';
-import { ServerReflection, type ServerReflectionRequest, type ServerReflectionResponse } from '../../api/gen/grpc-reflection.ts';
+import {
+  ServerReflection,
+  type ServerReflectionRequest,
+  type ServerReflectionResponse,
+} from '../../api/gen/grpc-reflection.ts';
 import type { MethodDef } from '../../api/gen/methods.ts';
 import { ProtoReader, type MessageInit } from '../../api/proto-io.ts';
 import { Code } from '../../api/status.ts';
@@ -13,7 +17,11 @@ type ReflectionCall = StreamCall<ServerReflectionRequest, ServerReflectionRespon
 type ReflectionResult = MessageInit<ServerReflectionResponse>;
 
 const v1 = ServerReflection.serverReflectionInfo;
-const v1alpha: typeof v1 = { ...v1, path: v1.path.replace('.v1.', '.v1alpha.'), service: v1.service.replace('.v1.', '.v1alpha.') };
+const v1alpha: typeof v1 = {
+  ...v1,
+  path: v1.path.replace('.v1.', '.v1alpha.'),
+  service: v1.service.replace('.v1.', '.v1alpha.'),
+};
 
 export function registerReflectionService(table: GrpcHandlerTable): void {
   let schema: DescriptorIndex | undefined;
@@ -36,7 +44,12 @@ function serve(call: ReflectionCall, schema: DescriptorIndex): void {
       call.fail({ code: Code.InvalidArgument, message: 'invalid MessageRequest: <nil>' });
       return;
     }
-    const full: ServerReflectionResponse = { ...emptyResult, validHost: request.host, originalRequest: request, ...(answer as object) };
+    const full: ServerReflectionResponse = {
+      ...emptyResult,
+      validHost: request.host,
+      originalRequest: request,
+      ...(answer as object),
+    };
     // Stop reading requests while the client does not read the answers.
     if (!call.send(full)) call.pause();
   };
@@ -52,7 +65,11 @@ const emptyResult: ServerReflectionResponse = {
 };
 const notFound: ReflectionResult = { errorResponse: { errorCode: Code.NotFound, errorMessage: 'proto: not found' } };
 
-function handleReflectionRequest(r: ServerReflectionRequest, schema: DescriptorIndex, sent: Set<string>): ReflectionResult | undefined {
+function handleReflectionRequest(
+  r: ServerReflectionRequest,
+  schema: DescriptorIndex,
+  sent: Set<string>,
+): ReflectionResult | undefined {
   if (r.fileByFilename !== undefined) return fileWithImports(r.fileByFilename, schema, sent);
   if (r.fileContainingSymbol !== undefined) return fileWithImports(schema.fileOf(r.fileContainingSymbol), schema, sent);
   // The schema has no extensions.
@@ -61,7 +78,8 @@ function handleReflectionRequest(r: ServerReflectionRequest, schema: DescriptorI
     return schema.isMessage(r.allExtensionNumbersOfType)
       ? { allExtensionNumbersResponse: { baseTypeName: r.allExtensionNumbersOfType, extensionNumber: [] } }
       : notFound;
-  if (r.listServices !== undefined) return { listServicesResponse: { service: schema.services.map((name) => ({ name })) } };
+  if (r.listServices !== undefined)
+    return { listServicesResponse: { service: schema.services.map((name) => ({ name })) } };
   return undefined;
 }
 
@@ -137,7 +155,8 @@ class DescriptorIndex {
     const fields = parseFields(bytes);
     const full = this.#symbol(scope, readStringField(fields, 1), file);
     this.#messages.add(full);
-    for (const part of [...(fields.get(2) ?? []), ...(fields.get(8) ?? [])]) this.#symbol(full, readStringField(parseFields(part), 1), file);
+    for (const part of [...(fields.get(2) ?? []), ...(fields.get(8) ?? [])])
+      this.#symbol(full, readStringField(parseFields(part), 1), file);
     for (const nested of fields.get(3) ?? []) this.#message(nested, full, file);
     for (const type of fields.get(4) ?? []) this.#enum(type, full, file);
   }

@@ -63,7 +63,8 @@ export async function streamSnapshotToClient<Req, Res>(
     for (let piece = await reader.next(); piece !== undefined && !scope.over; piece = await reader.next()) {
       const bytes: Uint8Array = rest.length === 0 ? piece : Buffer.concat([rest, piece]);
       let at = 0;
-      for (; bytes.length - at >= chunkBytes && !scope.over; at += chunkBytes) await send(bytes.subarray(at, at + chunkBytes));
+      for (; bytes.length - at >= chunkBytes && !scope.over; at += chunkBytes)
+        await send(bytes.subarray(at, at + chunkBytes));
       rest = bytes.subarray(at);
     }
     if (!scope.over && rest.length > 0) await send(rest);

@@ -59,7 +59,8 @@ export class StreamCallScope<Req, Res> {
     call.onMessage = (message) => this.onRequest?.(new GuardedStreamRequest(this, message));
     call.onCancel = () => this.#close();
     this.onStreamEnd(member.onStop(() => this.fail(errors.stopped)));
-    if (call.metadata.get('hasleader')?.[0] === 'true') this.onStreamEnd(member.onLeaderLost(() => this.fail(errors.noLeader)));
+    if (call.metadata.get('hasleader')?.[0] === 'true')
+      this.onStreamEnd(member.onLeaderLost(() => this.fail(errors.noLeader)));
   }
 
   /** Like ServiceContext.authorize, for one message of this stream. */

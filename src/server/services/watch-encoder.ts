@@ -113,7 +113,8 @@ export class WatchEventEncoder {
   }
 
   encode(event: WatchEvent): Uint8Array {
-    if (event.kv.length + (event.prevKv?.length ?? 0) > WatchEventEncoder.rememberBytesMax) return this.#encodeOther(event);
+    if (event.kv.length + (event.prevKv?.length ?? 0) > WatchEventEncoder.rememberBytesMax)
+      return this.#encodeOther(event);
     // Search the newest first: the next watcher nearly always needs the same event.
     for (let i = 1; i <= WatchEventEncoder.slots; i++) {
       const slot = (this.#next - i) & (WatchEventEncoder.slots - 1);
@@ -137,7 +138,12 @@ export class WatchEventEncoder {
    * size is split between events, and all parts but the last are marked as fragments. A larger
    * single event gets a message of its own.
    */
-  messages(header: Uint8Array, id: WireWatchId, events: readonly WatchEvent[], fragmentBytes: number): (readonly Uint8Array[])[] {
+  messages(
+    header: Uint8Array,
+    id: WireWatchId,
+    events: readonly WatchEvent[],
+    fragmentBytes: number,
+  ): (readonly Uint8Array[])[] {
     const idBytes = encodeWatchIdField(id);
     if (events.length === 1) return [[header, idBytes, this.encode(events[0] as WatchEvent)]];
     if (fragmentBytes === 0) return [[header, idBytes, ...this.#encodeAll(events)]];
@@ -202,7 +208,11 @@ function messageHead(header: Uint8Array, idBytes: Uint8Array, isFragment: boolea
 /**
  * Divides the events among messages: [from, to). `fixed`: bytes of each message besides its events.
  */
-function* fragmentBoundaries(encoded: readonly Uint8Array[], fixed: number, fragmentBytes: number): Generator<[number, number]> {
+function* fragmentBoundaries(
+  encoded: readonly Uint8Array[],
+  fixed: number,
+  fragmentBytes: number,
+): Generator<[number, number]> {
   let total = fixed;
   if (fragmentBytes > 0) for (const e of encoded) total += e.length;
   if (total < fragmentBytes || fragmentBytes === 0) return yield [0, encoded.length];

@@ -7,7 +7,12 @@
  * the events or reads them again later) and reads no requests until the buffer has drained. The
  * same applies while a delivery of very many events is encoded, which takes several turns.
  */
-import { type WatchCancelRequest, type WatchCreateRequest, WatchRequest, type WatchResponse } from '../../api/gen/etcdserverpb.ts';
+import {
+  type WatchCancelRequest,
+  type WatchCreateRequest,
+  WatchRequest,
+  type WatchResponse,
+} from '../../api/gen/etcdserverpb.ts';
 import { Watch, type MethodDef } from '../../api/gen/methods.ts';
 import { createProtoCodec, ProtoReader, type ProtoCodec } from '../../api/proto-io.ts';
 import { errors, formatGrpcStatus } from '../../api/status.ts';
@@ -21,7 +26,13 @@ import { toWatchKeyRange } from '../../store/key-ranges.ts';
 import type { ServiceContext } from './context.ts';
 import { WatchEventBatcher, batchingWatchStreamsMax, parseWatchBatchDelayMs } from './watch-event-batcher.ts';
 import type { GuardedStreamRequest, StreamCallScope } from './stream-scope.ts';
-import { encodeWatchControlMessage, WatchEventEncoder, largeDeliveryEventsMin, encodeLargeDelivery, type WireWatchId } from './watch-encoder.ts';
+import {
+  encodeWatchControlMessage,
+  WatchEventEncoder,
+  largeDeliveryEventsMin,
+  encodeLargeDelivery,
+  type WireWatchId,
+} from './watch-encoder.ts';
 import { beginWatchSpan } from '../observe/request-spans.ts';
 
 /**
@@ -37,7 +48,12 @@ const filterNoPut = 0;
 const filterNoDelete = 1;
 
 export function registerWatchService(context: ServiceContext): void {
-  const shared = { encoder: new WatchEventEncoder(), turns: new CooperativeScheduler(context.member.clock), gathering: 0, compacted: 0 };
+  const shared = {
+    encoder: new WatchEventEncoder(),
+    turns: new CooperativeScheduler(context.member.clock),
+    gathering: 0,
+    compacted: 0,
+  };
   context.stream(exactWatch, (scope) => {
     new WatchSession(context, scope, shared);
   });
@@ -94,7 +110,11 @@ class WatchSession {
     const { call } = scope;
     const gatherMs = parseWatchBatchDelayMs(call.metadata);
     if (gatherMs > 0 && shared.gathering < batchingWatchStreamsMax) {
-      const gathered = new WatchEventBatcher({ clock: context.member.clock, gatherMs, send: (delivery) => this.#writeTimed(delivery) });
+      const gathered = new WatchEventBatcher({
+        clock: context.member.clock,
+        gatherMs,
+        send: (delivery) => this.#writeTimed(delivery),
+      });
       this.#batcher = gathered;
       shared.gathering++;
       scope.onStreamEnd(() => {
@@ -121,19 +141,22 @@ class WatchSession {
   }
 
   #serve(asked: GuardedStreamRequest<WatchRequest>): void {
-    if (asked.shape(({ createRequest: r }) => r !== undefined && r.startRevision < 0)) return this.#refuse(errors.compacted.message);
+    if (asked.shape(({ createRequest: r }) => r !== undefined && r.startRevision < 0))
+      return this.#refuse(errors.compacted.message);
     const request = asked.open((denied) => this.#refuse(formatGrpcStatus(denied)));
     if (request === undefined) return;
     if (request.createRequest !== undefined) this.#create(request.createRequest);
     else if (request.cancelRequest !== undefined) this.#cancel(request.cancelRequest);
-    else if (request.progressRequest !== undefined) this.#stream.hub.requestStreamProgress(this.#stream, this.#progress);
+    else if (request.progressRequest !== undefined)
+      this.#stream.hub.requestStreamProgress(this.#stream, this.#progress);
   }
 
   #create(request: WatchCreateRequest): void {
     const { member } = this.#context;
     // Interpret the range exactly as the permission check did.
     const { key, end } = toWatchKeyRange(request.key, request.rangeEnd);
-    if (end !== undefined && end.length > 0 && compareBytes(key, end) >= 0) return this.#refuse('mvcc: watcher range is empty');
+    if (end !== undefined && end.length > 0 && compareBytes(key, end) >= 0)
+      return this.#refuse('mvcc: watcher range is empty');
 
     if (this.#hasTooMany) return this.#refuse(tooManyWatchersReason);
     const wanted = exactWatchId(request);
@@ -164,9 +187,16 @@ class WatchSession {
       (this.#aliases ??= new Map()).set(BigInt(wanted), hubId);
     }
     if (request.progressNotify || request.fragment || wireId !== undefined)
-      this.#watcherExtras.set(watcher.id, { progressNotify: request.progressNotify, idle: true, fragment: request.fragment, wireId });
+      this.#watcherExtras.set(watcher.id, {
+        progressNotify: request.progressNotify,
+        idle: true,
+        fragment: request.fragment,
+        wireId,
+      });
     if (request.progressNotify) this.#startProgressTimer();
-    this.#send(encodeWatchControlMessage(this.#context.header(member.kv.currentRev), wireId ?? watcher.id, { created: true }));
+    this.#send(
+      encodeWatchControlMessage(this.#context.header(member.kv.currentRev), wireId ?? watcher.id, { created: true }),
+    );
   }
 
   /** Watchers that a compaction ended count too, since their ids take memory until they are cancelled. */
@@ -185,7 +215,9 @@ class WatchSession {
 
   #refuse(reason: string): void {
     const header = this.#context.header(this.#context.member.kv.currentRev);
-    this.#send(encodeWatchControlMessage(header, invalidWatchId, { created: true, canceled: true, cancelReason: reason }));
+    this.#send(
+      encodeWatchControlMessage(header, invalidWatchId, { created: true, canceled: true, cancelReason: reason }),
+    );
   }
 
   #cancel(request: WatchCancelRequest): void {
@@ -198,7 +230,9 @@ class WatchSession {
     if (!this.#stream.cancel(hubId)) return;
     this.#watcherExtras.delete(hubId);
     this.#aliases?.delete(BigInt(wireId));
-    this.#send(encodeWatchControlMessage(this.#context.header(this.#context.member.kv.currentRev), wireId, { canceled: true }));
+    this.#send(
+      encodeWatchControlMessage(this.#context.header(this.#context.member.kv.currentRev), wireId, { canceled: true }),
+    );
   }
 
   /** Answers a progress request, possibly in a later turn than the request. */
@@ -249,11 +283,14 @@ class WatchSession {
       this.#watcherExtras.delete(id);
       this.#countCompacted(1);
       // As in etcd, this header has no revision.
-      this.#send(encodeWatchControlMessage(this.#context.header(0), wireId, { canceled: true, compactRevision: d.compactRev }));
+      this.#send(
+        encodeWatchControlMessage(this.#context.header(0), wireId, { canceled: true, compactRevision: d.compactRev }),
+      );
     } else if (d.events.length === 0) this.#send(encodeWatchControlMessage(this.#context.header(d.rev), wireId, {}));
     else {
       if (special !== undefined) special.idle = false;
-      const fragmentBytes = special?.fragment === true ? this.#context.member.config.maxRequestBytes + requestOverheadBytes : 0;
+      const fragmentBytes =
+        special?.fragment === true ? this.#context.member.config.maxRequestBytes + requestOverheadBytes : 0;
       const header = this.#context.header(d.rev);
       if (d.events.length >= largeDeliveryEventsMin) return this.#writeLong(header, wireId, d.events, fragmentBytes);
       for (const parts of this.#shared.encoder.messages(header, wireId, d.events, fragmentBytes)) this.#send(parts);

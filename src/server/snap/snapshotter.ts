@@ -146,7 +146,8 @@ export class Snapshotter {
       const bytes = new Uint8Array(file.size());
       file.read(bytes, 0);
       const snapshot = decodeSnapshotFile(bytes, path);
-      if (snapshot.metadata?.index !== name.index || snapshot.metadata.term !== name.term) throw new SnapshotFileError('corrupt', path);
+      if (snapshot.metadata?.index !== name.index || snapshot.metadata.term !== name.term)
+        throw new SnapshotFileError('corrupt', path);
       return snapshot;
     } finally {
       file.close();
@@ -181,13 +182,17 @@ export class Snapshotter {
     const all = this.#disk.list(this.#dir);
     // Stores that raft did not need take the most room, and no start will use them.
     const isUnused = (n: string): boolean =>
-      databaseName.test(n) && parseFileIndex(n) < this.#recorded && this.#disk.stat(`${this.#dir}/${n}`)?.isDirectory === true;
+      databaseName.test(n) &&
+      parseFileIndex(n) < this.#recorded &&
+      this.#disk.stat(`${this.#dir}/${n}`)?.isDirectory === true;
     this.#remove(all.filter(isUnused), 'failed to remove a store that was received and not used');
     if (keep === 0) return [];
     const removed: string[] = [];
     for (const kind of [/^[0-9a-f]{16}-[0-9a-f]{16}\.snap$/, databaseName]) {
       const files = all.filter((n) => kind.test(n));
-      removed.push(...files.slice(0, Math.max(0, files.length - keep)).filter((n) => parseFileIndex(n) < this.#recorded));
+      removed.push(
+        ...files.slice(0, Math.max(0, files.length - keep)).filter((n) => parseFileIndex(n) < this.#recorded),
+      );
     }
     this.#remove(removed, 'failed to purge snap files');
     return removed;
@@ -223,8 +228,11 @@ export class Snapshotter {
 
   /** Removes incomplete snapshots and defragmentation files at a start. Returns their names. */
   removeOrphans(): string[] {
-    const isKept = (name: string): boolean => name === partialStoreDirName && this.#disk.freeBytes(this.#dir) >= resumeFreeBytesMin;
-    const orphans = this.#disk.list(this.#dir).filter((n) => (n.startsWith('tmp') || n.startsWith('db.tmp')) && !isKept(n));
+    const isKept = (name: string): boolean =>
+      name === partialStoreDirName && this.#disk.freeBytes(this.#dir) >= resumeFreeBytesMin;
+    const orphans = this.#disk
+      .list(this.#dir)
+      .filter((n) => (n.startsWith('tmp') || n.startsWith('db.tmp')) && !isKept(n));
     for (const name of orphans) {
       this.#disk.removeTree(`${this.#dir}/${name}`);
       this.#log.info('found orphaned file; deleting', { path: `${this.#dir}/${name}` });
@@ -255,7 +263,13 @@ export class Snapshotter {
       const path = `${this.#dir}/${name}`;
       // A store that was received and never used.
       if (this.#disk.stat(path)?.isDirectory === true)
-        removeDirInBackground({ disk: this.#disk, dir: path, aside: `${this.#dir}/tmp-removed-${name}`, submit, done: removed });
+        removeDirInBackground({
+          disk: this.#disk,
+          dir: path,
+          aside: `${this.#dir}/tmp-removed-${name}`,
+          submit,
+          done: removed,
+        });
       else thread.submit([{ kind: 'unlink', path }], removed);
     }
   }

@@ -64,7 +64,9 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   const raft = createRaftNode(server, state);
   const replicated = openReplicatedState({ server, store, backend, memberId, clusterId }, undo);
   const { cluster, lessor, auth, kv, alarms, applier, damagedRows } = replicated;
-  cluster.forceOut(unappliedForcedRemovals(readForceRemovedMembers(server.disk, parts.paths.memberDir, log), state.raftInitial));
+  cluster.forceOut(
+    unappliedForcedRemovals(readForceRemovedMembers(server.disk, parts.paths.memberDir, log), state.raftInitial),
+  );
   const { entries, snapshotIndex, snapshotTerm } = state.raftInitial;
   const lastIndex = entries.at(-1)?.Index ?? 0;
   // The file of times may be left from data that was replaced. No leader has written to a new or
@@ -79,7 +81,8 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   undo.push(() => side?.close());
   const transport = server.transport ?? side?.transport ?? nullPeerTransport;
   // A member that joins gets everything from the others.
-  const isCompared = transport.revisions !== undefined && entries.length + snapshotIndex > 0 && !hasServedBefore(store, memberId);
+  const isCompared =
+    transport.revisions !== undefined && entries.length + snapshotIndex > 0 && !hasServedBefore(store, memberId);
   // A restored member begins with a snapshot, and may have taken further ones while it was refused.
   const restoredRev = snapshotIndex > 0 ? kv.currentRev : 0;
   const member: Member = new Member({
@@ -100,7 +103,10 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
     logCutEntries: server.sizes?.logCutEntries,
     prefersLog: server.sizes?.prefersLog,
     // After a rescue, later starts read in the log where the others were, and that nothing was written.
-    keepsLog: findRejoinableMembers(entries).length > 0 ? (entry) => entry.Index <= lastIndex || isForcedStartEntry(entry) : undefined,
+    keepsLog:
+      findRejoinableMembers(entries).length > 0
+        ? (entry) => entry.Index <= lastIndex || isForcedStartEntry(entry)
+        : undefined,
     newestIdMs: times.newestIdMs,
     backend,
     kv,
@@ -192,7 +198,10 @@ function makePeerSide({
  * term 1; those of leaders have later ones. With `--pre-vote=false`, such a member raises its own term
  * while it is alone, and has voted for nobody but itself.
  */
-export function hasNeverSeenLeader({ hardState, entries, snapshotTerm }: BootstrapResult['raftInitial'], memberId: MemberId): boolean {
+export function hasNeverSeenLeader(
+  { hardState, entries, snapshotTerm }: BootstrapResult['raftInitial'],
+  memberId: MemberId,
+): boolean {
   const lastTerm = entries.at(-1)?.Term ?? snapshotTerm;
   return hardState.term === 1 || (lastTerm === 1 && hardState.vote === memberId);
 }
@@ -210,7 +219,10 @@ function rebootstrappedError({ dataDir }: DataDirPaths): UnusableDataError {
   );
 }
 
-function createRaftNode({ config, random, log, sizes }: ServerOptions, { memberId, raftInitial }: BootstrapResult): RawNode {
+function createRaftNode(
+  { config, random, log, sizes }: ServerOptions,
+  { memberId, raftInitial }: BootstrapResult,
+): RawNode {
   return new RawNode({
     id: memberId,
     electionTicks: Math.floor(config.electionMs / config.heartbeatMs),

@@ -36,14 +36,17 @@ const noUsersMessage =
 type Credentials = Pick<ClientOptions, 'username' | 'password' | 'tokens'>;
 
 export function openMemberConsole({ config, clock, log, channel, metrics }: MemberConsoleOptions): WebConsole {
-  const open = (credentials: Credentials, from?: string): ClusterAccess => createMemberClusterAccess(config, () => channel(from), metrics, credentials);
+  const open = (credentials: Credentials, from?: string): ClusterAccess =>
+    createMemberClusterAccess(config, () => channel(from), metrics, credentials);
   const guest = open({});
   const guests = new Map<string, ClusterAccess>();
   const guestFrom = (from: string): ClusterAccess => {
     if (!guests.has(from) && guests.size < anonymousAddressesMax) guests.set(from, open({}, from));
     return guests.get(from) ?? guest;
   };
-  const names = [...config.listenConsoleUrls, ...config.advertiseClientUrls].map((url) => parseHostHeader(url.replace(/^[a-z]+:\/\//, '')));
+  const names = [...config.listenConsoleUrls, ...config.advertiseClientUrls].map((url) =>
+    parseHostHeader(url.replace(/^[a-z]+:\/\//, '')),
+  );
   return new WebConsole({
     page,
     clock,
@@ -76,7 +79,12 @@ function isTrusted({ peer, secure }: HttpRequest, config: ServerConfig): boolean
 /**
  * The cluster as the console sees it: this member inside the process, the others over the network.
  */
-export function createMemberClusterAccess(config: ServerConfig, channel: () => Channel, metrics: () => string, credentials: Credentials): ClusterAccess {
+export function createMemberClusterAccess(
+  config: ServerConfig,
+  channel: () => Channel,
+  metrics: () => string,
+  credentials: Credentials,
+): ClusterAccess {
   const own = new Client({ endpoints: config.advertiseClientUrls, connect: channel, ...credentials });
   const isOwn = (urls: readonly string[]): boolean => urls.some((url) => config.advertiseClientUrls.includes(url));
   let others: NetworkClusterAccess | undefined;

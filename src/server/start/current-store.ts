@@ -160,7 +160,8 @@ export class CurrentStore {
 
   /** Resolves when the watchers have the events of the last change, which they read from this store. */
   async #waitForWatchersNotified({ watchers }: StoreConsumers['kv']): Promise<void> {
-    while (watchers.owesEvents) await new Promise<void>((resolve) => void this.#options.server.clock.after(watcherPollMs, resolve));
+    while (watchers.owesEvents)
+      await new Promise<void>((resolve) => void this.#options.server.clock.after(watcherPollMs, resolve));
   }
 
   /** Applies `--bootstrap-defrag-threshold-megabytes`. */
@@ -184,7 +185,8 @@ export class CurrentStore {
   async close(): Promise<void> {
     this.#isClosing = true;
     const { databaseFile, disk, clock, log } = this.#options.server;
-    if (databaseFile === true) await closeAndExportStore({ disk, clock, log, snapDir: this.#options.paths.snapDir, backend: this.#store });
+    if (databaseFile === true)
+      await closeAndExportStore({ disk, clock, log, snapDir: this.#options.paths.snapDir, backend: this.#store });
     else await this.#store.close();
   }
 }

@@ -28,7 +28,9 @@ export function buildEmbeddedConfig(options: {
     '--listen-peer-urls=http://127.0.0.1:0',
     ...Object.entries(options.flags ?? {}).map(([flag, value]) => `--${flag}=${String(value)}`),
   ];
-  const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: refuseConfigFile, parseYaml: refuseConfigFile }));
+  const { config } = buildServerConfig(
+    readServerOptions({ argv, env: {}, readFile: refuseConfigFile, parseYaml: refuseConfigFile }),
+  );
   if (options.dataDir === undefined && (config.clientTls.auto || config.peerTls.auto))
     throw new Error('auto-tls keeps its certificate in a data directory: give one');
   return config;
@@ -50,7 +52,13 @@ export function embeddedServerOptions(
       simpleTtlMs: config.authTokenTtlSeconds * 1000,
       readFile: refuseConfigFile,
     }),
-    runtime: { name: `node${process.versions.node}`, os: process.platform, arch: process.arch, cpus: 1, argv: process.argv },
+    runtime: {
+      name: `node${process.versions.node}`,
+      os: process.platform,
+      arch: process.arch,
+      cpus: 1,
+      argv: process.argv,
+    },
     figures: processMetricReaders,
   };
 }

@@ -31,12 +31,16 @@ export function clientConnectionLimit(descriptors: number): number {
 /** The reserve covers the own connections of one peer port. Those of further ones are taken from the clients. */
 export function clientLimitWithPeerPorts(peerPorts: number, descriptors: number): number {
   const all = clientConnectionLimit(descriptors);
-  return hasAmpleFileDescriptors(descriptors) ? all : all - Math.min(all >> 1, Math.max(0, peerPorts - 1) * reservedPeerConnections);
+  return hasAmpleFileDescriptors(descriptors)
+    ? all
+    : all - Math.min(all >> 1, Math.max(0, peerPorts - 1) * reservedPeerConnections);
 }
 
 /** Whether clients and peers can each have their full number of connections, beside all open segments. */
 export function hasAmpleFileDescriptors(descriptors: number): boolean {
-  return descriptors <= 0 || descriptors >= 2 * defaultWireLimits.connectionsMax + openSegmentsMax + reservedDescriptors;
+  return (
+    descriptors <= 0 || descriptors >= 2 * defaultWireLimits.connectionsMax + openSegmentsMax + reservedDescriptors
+  );
 }
 
 /** The number of segments that may be open. Reading a row from another one takes twice as long. */

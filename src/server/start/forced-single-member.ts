@@ -43,7 +43,9 @@ export class ForcedSingleMember {
     // Only a restore makes a snapshot of term 1: the first leader of a cluster has a later term.
     this.#isRestored = raft.snapshotTerm === 1;
     this.#isPersisted = disk.stat(this.#path) !== undefined;
-    this.#formerMemberIds = new Set(this.#isPersisted ? parseMemberIdLines(readFileHeadText(disk, this.#path, textBytesMax)) : []);
+    this.#formerMemberIds = new Set(
+      this.#isPersisted ? parseMemberIdLines(readFileHeadText(disk, this.#path, textBytesMax)) : [],
+    );
     // At its first start, a restored member has nothing to lose yet, and stops if others run.
     this.#isActive = this.#isPersisted || isForced || (this.#isRestored && raft.hardState.term > 1);
   }
@@ -81,7 +83,10 @@ export class ForcedSingleMember {
       writeForcedSingleMarker(disk, memberDir, this.#formerMemberIds);
       this.#isPersisted = true;
     } catch (error) {
-      log.warn('failed to note that this member is the only one of its cluster by choice', { path: this.#path, error: String(error) });
+      log.warn('failed to note that this member is the only one of its cluster by choice', {
+        path: this.#path,
+        error: String(error),
+      });
     }
   }
 }

@@ -14,7 +14,12 @@ import { StoreCorruptError } from '../../store/backend.ts';
 
 export function createHandlerErrorCallback(log: Log, onFatal: (error: Error) => void): (error: unknown) => void {
   return (error) => {
-    if (error instanceof InvariantError || error instanceof DiskError || error instanceof StoreCorruptError) onFatal(error);
-    else log.error('a request failed for a mistake in this program', { error, stack: error instanceof Error ? error.stack : undefined });
+    if (error instanceof InvariantError || error instanceof DiskError || error instanceof StoreCorruptError)
+      onFatal(error);
+    else
+      log.error('a request failed for a mistake in this program', {
+        error,
+        stack: error instanceof Error ? error.stack : undefined,
+      });
   };
 }

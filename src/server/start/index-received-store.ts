@@ -19,7 +19,10 @@ export interface IndexReceivedStoreOptions {
 }
 
 /** @throws StoreCorruptError, DiskError, StoreBuildError */
-export async function indexReceivedStore(dir: string, { disk, clock, log, buildIndex }: IndexReceivedStoreOptions): Promise<void> {
+export async function indexReceivedStore(
+  dir: string,
+  { disk, clock, log, buildIndex }: IndexReceivedStoreOptions,
+): Promise<void> {
   // Omit warnings, since it is normal that there is no index yet.
   const told: Log = { ...silentLog, info: (message, fields) => log.info(message, fields) };
   if (buildIndex !== undefined) await buildIndex(dir, told);
@@ -29,5 +32,9 @@ export async function indexReceivedStore(dir: string, { disk, clock, log, buildI
   }
   // An index is written only for a store without damage, and when the disk has room for it.
   if (!hasCheckpoint(disk, dir))
-    throw new StoreCorruptError({ path: dir, offset: 0, what: 'the received store is damaged, or has no room for its index' });
+    throw new StoreCorruptError({
+      path: dir,
+      offset: 0,
+      what: 'the received store is damaged, or has no room for its index',
+    });
 }

@@ -2,7 +2,12 @@
  * The ports of a member. They are bound before any data is changed, then served according to their
  * URLs and certificates.
  */
-import { clientLimitWithPeerPorts, fdsPerExtraMember, hasAmpleFileDescriptors, reservedPeerConnections } from './file-descriptors.ts';
+import {
+  clientLimitWithPeerPorts,
+  fdsPerExtraMember,
+  hasAmpleFileDescriptors,
+  reservedPeerConnections,
+} from './file-descriptors.ts';
 import type { CleanupStack } from './cleanup-stack.ts';
 import type { Log } from '../../base/log.ts';
 import { GrpcHandlerTable } from '../../wire/call.ts';
@@ -25,7 +30,12 @@ import { JsonGateway } from '../http/gateway.ts';
 import { upgradeGatewayWebSocket } from '../http/gateway-websocket.ts';
 import { createHandlerErrorCallback } from './handler-errors.ts';
 import { HealthPages } from '../http/health.ts';
-import { createClientHttpHandler, createMetricsHttpHandler, type HttpRoutesOptions, mayUpgradeToWebSocket } from '../http/routes.ts';
+import {
+  createClientHttpHandler,
+  createMetricsHttpHandler,
+  type HttpRoutesOptions,
+  mayUpgradeToWebSocket,
+} from '../http/routes.ts';
 import { SlowRequestLog } from '../observe/request-log.ts';
 import { type ServerMetrics, type ProcessMetricsSource } from '../observe/server-metrics.ts';
 import type { RevisionTimes } from '../times/revision-times.ts';
@@ -81,7 +91,12 @@ export interface MemberPorts {
 export const emptyMemberPorts: MemberPorts = { client: [], http: [], peer: [], metrics: [], console: [] };
 
 /** Binds the ports before any data is changed: if one is in use, no data directory is created. */
-export async function reservePorts(config: ServerConfig, log: Log, undo: CleanupStack, figures?: ProcessMetricsSource): Promise<MemberPorts> {
+export async function reservePorts(
+  config: ServerConfig,
+  log: Log,
+  undo: CleanupStack,
+  figures?: ProcessMetricsSource,
+): Promise<MemberPorts> {
   const shared = processConnections(config, figures);
   if (figures !== undefined) addMember(shared, undo);
   // Clients that wait for the member to be ready must leave it the descriptors to reach its peers.
@@ -125,7 +140,10 @@ export interface ClientServer {
   serveClients(port: ReservedPort): () => Promise<void>;
   serveHttp(port: ReservedPort): () => Promise<void>;
   serveMetrics(port: ReservedPort): () => Promise<void>;
-  serveConsole(port: ReservedPort, served: { readonly handle: HttpHandler; readonly upgrade: UpgradeHandler }): () => Promise<void>;
+  serveConsole(
+    port: ReservedPort,
+    served: { readonly handle: HttpHandler; readonly upgrade: UpgradeHandler },
+  ): () => Promise<void>;
 }
 
 /** Opens the certificates for clients; undefined when no URL uses TLS. */
@@ -133,9 +151,12 @@ export async function openClientTls(config: ServerConfig, log: Log): Promise<Tls
   const { auto } = config.clientTls;
   if (
     !auto &&
-    ![...config.listenClientUrls, ...config.listenClientHttpUrls, ...config.listenMetricsUrls, ...config.listenConsoleUrls].some(
-      isSecureUrl,
-    )
+    ![
+      ...config.listenClientUrls,
+      ...config.listenClientHttpUrls,
+      ...config.listenMetricsUrls,
+      ...config.listenConsoleUrls,
+    ].some(isSecureUrl)
   )
     return undefined;
   const { loadClientTlsFiles } = await import('./tls-setup.ts');
@@ -168,7 +189,10 @@ export async function openClientServer(parts: ClientServerOptions): Promise<Clie
   const { config, clock, log } = options;
   // Loaded only by members that listen.
   const onHandlerError = createHandlerErrorCallback(log, options.onFatal);
-  const [{ GrpcServer }, { ClientListener }] = await Promise.all([import('../../wire/server-call.ts'), import('../../wire/listener.ts')]);
+  const [{ GrpcServer }, { ClientListener }] = await Promise.all([
+    import('../../wire/server-call.ts'),
+    import('../../wire/listener.ts'),
+  ]);
   const requestLog = new SlowRequestLog(metrics.observer(), {
     log,
     clock,
@@ -192,7 +216,17 @@ export async function openClientServer(parts: ClientServerOptions): Promise<Clie
   const noGrpc = new GrpcServer({ table: new GrpcHandlerTable(), limits, clock, onHandlerError });
   let state: 'starting' | 'serving' | 'draining' = 'starting';
   const servesClients = (): boolean => state === 'serving' && !member.stopped;
-  const { routes, upgrade } = await createHttpRoutes({ options, member, table, metrics, observer, tracing, onHandlerError, times, servesClients });
+  const { routes, upgrade } = await createHttpRoutes({
+    options,
+    member,
+    table,
+    metrics,
+    observer,
+    tracing,
+    onHandlerError,
+    times,
+    servesClients,
+  });
   // Metrics ports check that a client's certificate matches its address, as in etcd; client ports
   // do not.
   const nameLookup =
@@ -224,10 +258,21 @@ export async function openClientServer(parts: ClientServerOptions): Promise<Clie
     dropConnections() {
       for (const listener of listeners) listener.dropConnections();
     },
-    serveClients: (port) => serveFront(port, new ClientListener({ ...common, grpc, http, upgrade, grpcOnly, ...secured(port) })),
+    serveClients: (port) =>
+      serveFront(port, new ClientListener({ ...common, grpc, http, upgrade, grpcOnly, ...secured(port) })),
     // With TLS, a client may use HTTP/2, as in etcd.
     serveHttp: (port) =>
-      serveFront(port, new ClientListener({ ...common, grpc: noGrpc, http, upgrade, http1Only: !isSecureUrl(port.url), ...secured(port) })),
+      serveFront(
+        port,
+        new ClientListener({
+          ...common,
+          grpc: noGrpc,
+          http,
+          upgrade,
+          http1Only: !isSecureUrl(port.url),
+          ...secured(port),
+        }),
+      ),
     serveMetrics: (port) =>
       serve(
         port,
@@ -246,7 +291,14 @@ export async function openClientServer(parts: ClientServerOptions): Promise<Clie
     serveConsole: (port, { handle, upgrade: toSocket }) =>
       serve(
         port,
-        new ClientListener({ ...common, grpc: noGrpc, http: handle, upgrade: toSocket, http1Only: !isSecureUrl(port.url), ...secured(port) }),
+        new ClientListener({
+          ...common,
+          grpc: noGrpc,
+          http: handle,
+          upgrade: toSocket,
+          http1Only: !isSecureUrl(port.url),
+          ...secured(port),
+        }),
         0,
       ),
   };
@@ -265,7 +317,9 @@ interface PageParts extends Omit<ClientServerOptions, 'tls' | 'audit'> {
  * The parts that are served by HTTP: health, metrics, profiles, and gRPC as JSON, also over
  * WebSocket.
  */
-async function createHttpRoutes(parts: PageParts): Promise<{ readonly routes: HttpRoutesOptions; readonly upgrade: UpgradeHandler | undefined }> {
+async function createHttpRoutes(
+  parts: PageParts,
+): Promise<{ readonly routes: HttpRoutesOptions; readonly upgrade: UpgradeHandler | undefined }> {
   const { options, member, table, metrics, observer, tracing, onHandlerError, times } = parts;
   const { config, clock, log, runtime } = options;
   const gateway = config.enableGrpcGateway
@@ -317,12 +371,20 @@ function serve(port: ReservedPort, listener: ClientListener, grace: number): () 
 /** Opens the client ports. */
 export function serveClients(front: ClientServer, ports: MemberPorts, log: Log, undo: CleanupStack): void {
   const insecurely = 'serving client traffic insecurely; this is strongly discouraged!';
-  const serving = (port: ReservedPort): string => (isSecureUrl(port.url) ? 'serving client traffic securely' : insecurely);
+  const serving = (port: ReservedPort): string =>
+    isSecureUrl(port.url) ? 'serving client traffic securely' : insecurely;
   for (const port of ports.client) {
     log.info('ready to serve client requests');
     undo.push(withCloseLogging(log, port, front.serveClients(port)));
-    if (port.plainToo) log.info(insecurely, { traffic: ports.http.length > 0 ? 'grpc' : 'grpc+http', address: formatListenAddress(port.url) });
-    log.info(serving(port), { traffic: ports.http.length > 0 ? 'grpc' : 'grpc+http', address: formatListenAddress(port.url) });
+    if (port.plainToo)
+      log.info(insecurely, {
+        traffic: ports.http.length > 0 ? 'grpc' : 'grpc+http',
+        address: formatListenAddress(port.url),
+      });
+    log.info(serving(port), {
+      traffic: ports.http.length > 0 ? 'grpc' : 'grpc+http',
+      address: formatListenAddress(port.url),
+    });
   }
   for (const port of ports.http) {
     log.info('ready to serve client requests');
@@ -348,10 +410,19 @@ export async function openPeerServer(
   handler: HttpHandler,
 ): Promise<(port: ReservedPort) => () => Promise<void>> {
   const { config, clock, log } = options;
-  const [{ GrpcServer }, { ClientListener }] = await Promise.all([import('../../wire/server-call.ts'), import('../../wire/listener.ts')]);
-  const grpc = new GrpcServer({ table: new GrpcHandlerTable(), limits: wireLimitsFromConfig(config, options.figures), clock });
+  const [{ GrpcServer }, { ClientListener }] = await Promise.all([
+    import('../../wire/server-call.ts'),
+    import('../../wire/listener.ts'),
+  ]);
+  const grpc = new GrpcServer({
+    table: new GrpcHandlerTable(),
+    limits: wireLimitsFromConfig(config, options.figures),
+    clock,
+  });
   // With few descriptors, peers and clients count together, so that the log can still open its files.
-  const shared = hasAmpleFileDescriptors(options.figures?.maxFds() ?? 0) ? { open: 0 } : processConnections(config, options.figures);
+  const shared = hasAmpleFileDescriptors(options.figures?.maxFds() ?? 0)
+    ? { open: 0 }
+    : processConnections(config, options.figures);
   const common = { grpc, log, shared, ownConnections: reservedPeerConnections, idleMs: peerIdleMs };
   const lookup =
     tls === undefined || config.peerTls.skipClientSanVerification
@@ -361,7 +432,14 @@ export async function openPeerServer(
     const secured = isSecureUrl(port.url) ? tls?.listenerTls(lookup) : undefined;
     return serve(
       port,
-      new ClientListener({ ...common, http: handler, http1Only: true, endpoint: 'peer', tls: secured, plainToo: port.plainToo }),
+      new ClientListener({
+        ...common,
+        http: handler,
+        http1Only: true,
+        endpoint: 'peer',
+        tls: secured,
+        plainToo: port.plainToo,
+      }),
       0,
     );
   };
@@ -370,7 +448,8 @@ export async function openPeerServer(
 /** Answers other members until this one has read its data. */
 export function startupPeerHandler(backend: Pick<Backend, 'entries'>): HttpHandler {
   const hasServed = readStoredMembers(backend).some((m) => m.clientUrls.length > 0);
-  return (_request, response) => sendHttpResponse(response, 503, plainTextContentType, hasServed ? peerStartingMessage : peerStartingEmptyMessage);
+  return (_request, response) =>
+    sendHttpResponse(response, 503, plainTextContentType, hasServed ? peerStartingMessage : peerStartingEmptyMessage);
 }
 
 /** The limits for clients, according to the member's flags. */

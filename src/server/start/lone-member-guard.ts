@@ -96,7 +96,8 @@ export class LoneMemberGuard {
     const [from = '', urls = ''] = caller.split(' ');
     const list = urls.split(',').filter((url) => /^(https?|unixs?):\/\/\S+$/.test(url));
     const found = await this.#remote.members(list, callerProbeTimeoutMs, true);
-    const hasServed = found?.clusterId === own.clusterId && found.members.some((m) => m.id === own.memberId && m.clientUrls.length > 0);
+    const hasServed =
+      found?.clusterId === own.clusterId && found.members.some((m) => m.id === own.memberId && m.clientUrls.length > 0);
     // Ask again at the next call: the other member may have just started.
     if (!hasServed) this.#callers.delete(caller);
     else if (!this.#hasOtherMembers(own)) own.onForgetful(from, urls);

@@ -21,7 +21,14 @@ export interface MissingIndexOptions extends IndexReceivedStoreOptions {
   readonly onLongStart?: (() => void) | undefined;
 }
 
-export async function buildMissingIndex({ disk, clock, log, dir, buildIndex, onLongStart }: MissingIndexOptions): Promise<void> {
+export async function buildMissingIndex({
+  disk,
+  clock,
+  log,
+  dir,
+  buildIndex,
+  onLongStart,
+}: MissingIndexOptions): Promise<void> {
   if (buildIndex === undefined || !isLargeWithoutIndex(disk, dir)) return;
   let timer: Timer | undefined;
   const tell = (): void => {

@@ -18,7 +18,11 @@ export interface PreparedDataDir {
 }
 
 /** @throws BootstrapError, DataRefused */
-export async function prepareDataDir(options: ServerOptions, peerUrls: PeerUrlComparer, undo: CleanupStack): Promise<PreparedDataDir> {
+export async function prepareDataDir(
+  options: ServerOptions,
+  peerUrls: PeerUrlComparer,
+  undo: CleanupStack,
+): Promise<PreparedDataDir> {
   const { config, disk, log } = options;
   const paths = resolveDataDirPaths(config);
   const initialized = isDataDirInitialized(disk, paths);
@@ -46,5 +50,8 @@ async function convertBoltDatabase({ disk, clock, log }: ServerOptions, paths: D
   log.info('taking over the bbolt file of an etcd', { path: paths.backendDir });
   const { convertEtcdDatabaseInPlace } = await import('../offline/adopt.ts');
   await convertEtcdDatabaseInPlace({ disk, clock, log, storageLog: log, lockTimeoutMs: 1 }, paths);
-  log.info('took over the bbolt file of an etcd', { path: paths.backendDir, took: formatDuration(clock.mono() - start) });
+  log.info('took over the bbolt file of an etcd', {
+    path: paths.backendDir,
+    took: formatDuration(clock.mono() - start),
+  });
 }

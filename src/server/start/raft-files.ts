@@ -6,11 +6,18 @@ import type { ServerMetrics } from '../observe/server-metrics.ts';
 import type { Snapshotter } from '../snap/snapshotter.ts';
 import type { WAL } from '../wal/wal.ts';
 
-export function durableLogFromWal(wal: WAL, raft: Pick<RaftMachine, 'isLone'>, onFatal: (error: Error) => void): DurableRaftLog {
+export function durableLogFromWal(
+  wal: WAL,
+  raft: Pick<RaftMachine, 'isLone'>,
+  onFatal: (error: Error) => void,
+): DurableRaftLog {
   return {
     save: (entries, hardState, sync, done) => wal.save(entries, hardState, sync, done, raft.isLone),
     saveSnapshot: ({ metadata }, done) =>
-      wal.saveSnapshot({ index: metadata?.index ?? 0, term: metadata?.term ?? 0, confState: metadata?.confState }, done),
+      wal.saveSnapshot(
+        { index: metadata?.index ?? 0, term: metadata?.term ?? 0, confState: metadata?.confState },
+        done,
+      ),
     history: (from) => wal.history(from),
     freeBytes: () => wal.freeBytes,
     release: (index) => wal.releaseTo(index),

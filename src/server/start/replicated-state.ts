@@ -39,7 +39,10 @@ export interface ReplicatedStateOptions {
   readonly clusterId: bigint;
 }
 
-export function openReplicatedState({ server, store, backend, memberId, clusterId }: ReplicatedStateOptions, undo: CleanupStack): ReplicatedState {
+export function openReplicatedState(
+  { server, store, backend, memberId, clusterId }: ReplicatedStateOptions,
+  undo: CleanupStack,
+): ReplicatedState {
   const { config, clock, leaseClock, log } = server;
   const { slot } = store;
   const cluster = new ClusterMembership(slot, clusterId);
@@ -48,7 +51,8 @@ export function openReplicatedState({ server, store, backend, memberId, clusterI
     backend: slot,
     minTtl: minLeaseTtl(config.electionMs, config.heartbeatMs),
     checkpointIntervalMs: config.leaseCheckpoint ? checkpointIntervalMs : undefined,
-    persistCheckpoints: () => config.leaseCheckpointPersist || (cluster.version !== undefined && cluster.version >= '3.6.0'),
+    persistCheckpoints: () =>
+      config.leaseCheckpointPersist || (cluster.version !== undefined && cluster.version >= '3.6.0'),
   });
   undo.push(() => lessor.close());
   const auth = new BucketAuthStore({

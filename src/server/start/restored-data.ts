@@ -60,7 +60,8 @@ async function compareRevisions(compared: RestoredDataCheckOptions): Promise<voi
   let start = clock.mono();
   let lackingSince: number | undefined;
   const pause = (): Promise<void> => new Promise((resolve) => void clock.after(retryDelayMs, resolve));
-  const hasRead = async (): Promise<boolean> => (await new Promise((resolve) => member.linearizableRead(resolve))) === undefined;
+  const hasRead = async (): Promise<boolean> =>
+    (await new Promise((resolve) => member.linearizableRead(resolve))) === undefined;
   for (; !member.stopped; await pause()) {
     const { leader } = member;
     const leads = leader === member.memberId;
@@ -111,7 +112,8 @@ async function compareRevisions(compared: RestoredDataCheckOptions): Promise<voi
     const lacking = [...revisions].filter(([, revision]) => revision !== undefined && revision < restoredRev);
     const { progress } = member.raftStatus();
     if (!lacking.some(([id]) => progress.get(id)?.state === 'replicate')) lackingSince = undefined;
-    else if (clock.mono() - (lackingSince ??= clock.mono()) >= leaderMismatchGraceMs) throw peersMissingDataError(member.memberId);
+    else if (clock.mono() - (lackingSince ??= clock.mono()) >= leaderMismatchGraceMs)
+      throw peersMissingDataError(member.memberId);
     if (lacking.length === 0 && isOver) return;
   }
 }
@@ -136,7 +138,10 @@ async function compareContent(compared: RestoredDataCheckOptions): Promise<void>
 }
 
 /** Judges the hashes of the backup's revision, here and at the leader; false without both. */
-async function compareHashesWithLeader({ member, transport, restoredRev }: RestoredDataCheckOptions, judge: typeof hashesDiffer): Promise<boolean> {
+async function compareHashesWithLeader(
+  { member, transport, restoredRev }: RestoredDataCheckOptions,
+  judge: typeof hashesDiffer,
+): Promise<boolean> {
   const { leader, kv } = member;
   const [own, theirs] = await Promise.all([
     new Promise<HashResult | undefined>((resolve) => kv.hashByRev(restoredRev, (_error, hash) => resolve(hash))),

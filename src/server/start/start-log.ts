@@ -14,7 +14,11 @@ export function logBackendQuota(config: ServerConfig, log: Log): void {
   const name = { 'quota-name': 'v3-applier' };
   if (bytes < 0) log.info('disabled backend quota', { ...name, 'quota-size-bytes': bytes });
   else if (bytes === 2147483648)
-    log.info('enabled backend quota with default value', { ...name, 'quota-size-bytes': bytes, 'quota-size': humanBytes(bytes) });
+    log.info('enabled backend quota with default value', {
+      ...name,
+      'quota-size-bytes': bytes,
+      'quota-size': humanBytes(bytes),
+    });
   else log.info('enabled backend quota', { ...name, 'quota-size-bytes': bytes, 'quota-size': humanBytes(bytes) });
 }
 
@@ -86,10 +90,14 @@ export function logServerStart(options: ServerOptions, initialized: boolean): vo
     'compact-check-time-interval': formatDuration(config.compactHashCheckTimeMs),
     'auto-compaction-mode': config.autoCompactionMode === '' ? 'periodic' : config.autoCompactionMode,
     'auto-compaction-retention': formatDuration(
-      config.autoCompactionMode === 'periodic' ? config.autoCompactionRetentionValue : config.autoCompactionRetentionValue / 1e6,
+      config.autoCompactionMode === 'periodic'
+        ? config.autoCompactionRetentionValue
+        : config.autoCompactionRetentionValue / 1e6,
     ),
     'auto-compaction-interval': formatDuration(
-      config.autoCompactionMode === 'periodic' ? config.autoCompactionRetentionValue : config.autoCompactionRetentionValue / 1e6,
+      config.autoCompactionMode === 'periodic'
+        ? config.autoCompactionRetentionValue
+        : config.autoCompactionRetentionValue / 1e6,
     ),
     ...discoveryFields(config),
     'downgrade-check-interval': formatDuration(config.downgradeCheckMs),
@@ -99,7 +107,10 @@ export function logServerStart(options: ServerOptions, initialized: boolean): vo
 }
 
 /** Logs the size of an existing member's store. */
-export function logRecoveredBackend(log: Log, { sizeBytes, sizeInUseBytes }: Pick<Backend, 'sizeBytes' | 'sizeInUseBytes'>): void {
+export function logRecoveredBackend(
+  log: Log,
+  { sizeBytes, sizeInUseBytes }: Pick<Backend, 'sizeBytes' | 'sizeInUseBytes'>,
+): void {
   log.info('recovered v3 backend', {
     'backend-size-bytes': sizeBytes,
     'backend-size': humanBytes(sizeBytes),

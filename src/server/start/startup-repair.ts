@@ -60,14 +60,22 @@ export interface StartupRepairOptions {
 }
 
 /** Returns false if no member has the rows. The store must not be open. */
-export async function repairStartupRowsFromPeers({ server, paths, tls }: StartupRepairOptions, { rows, members }: StartupRepairError): Promise<boolean> {
+export async function repairStartupRowsFromPeers(
+  { server, paths, tls }: StartupRepairOptions,
+  { rows, members }: StartupRepairError,
+): Promise<boolean> {
   const { disk, clock, config, log } = server;
   const own = readWalIdentity(disk, paths.walDir);
   if (own === undefined || rows.some((row) => row.revision === undefined)) return false;
   const { PeerRowFetcher } = await import('../peer/peer-row-fetcher.ts');
   const source = new PeerRowFetcher({
     clock,
-    own: { ...own, memberId: own.memberId as MemberId, serverVersion: etcdServerVersion, peerUrls: () => config.initialAdvertisePeerUrls },
+    own: {
+      ...own,
+      memberId: own.memberId as MemberId,
+      serverVersion: etcdServerVersion,
+      peerUrls: () => config.initialAdvertisePeerUrls,
+    },
     members: members.filter((m) => m.id !== own.memberId),
     dialMs: 1000 + config.electionMs,
     timeoutMs: requestBaseMs + 2 * config.electionMs,

@@ -21,19 +21,32 @@ export async function loadPeerTlsFiles(config: ServerConfig, log: Log): Promise<
     return await loadOrCreateTlsFiles(config, config.peerTls, 'peer', config.listenPeerUrls, log);
   } catch (error) {
     // As in etcd, which opens its peer listeners first.
-    if (error instanceof TlsFilesError && error.summary === 'listener failed') throw new TlsFilesError(error.message, 'discovery failed');
+    if (error instanceof TlsFilesError && error.summary === 'listener failed')
+      throw new TlsFilesError(error.message, 'discovery failed');
     throw error;
   }
 }
 
-async function loadOrCreateTlsFiles(config: ServerConfig, tls: TlsConfig, side: 'client' | 'peer', urls: readonly string[], log: Log): Promise<TlsFiles> {
+async function loadOrCreateTlsFiles(
+  config: ServerConfig,
+  tls: TlsConfig,
+  side: 'client' | 'peer',
+  urls: readonly string[],
+  log: Log,
+): Promise<TlsFiles> {
   let paths = tls;
   const made = tls.auto && tls.certFile === '' && tls.keyFile === '';
   if (made) {
     try {
       const { ensureSelfSignedCert } = await import('../../host/tls/self-signed.ts');
       const hosts = urls.map(formatListenAddress);
-      const files = await ensureSelfSignedCert(`${config.dataDir}/fixtures/${side}`, hosts, config.selfSignedCertValidityYears, log, Date.now());
+      const files = await ensureSelfSignedCert(
+        `${config.dataDir}/fixtures/${side}`,
+        hosts,
+        config.selfSignedCertValidityYears,
+        log,
+        Date.now(),
+      );
       paths = { ...tls, ...files, clientCertFile: files.certFile, clientKeyFile: files.keyFile };
     } catch (error) {
       throw new TlsFilesError((error as Error).message, `failed to get ${side} self-signed certs`);

@@ -150,7 +150,11 @@ export class PeerClockComparison {
   }
 
   /** What is remembered here and there of the last revisions, from the newest on. */
-  *#pairedTimestamps(others: RevisionTimesTable, last: number, first: number): Generator<TimestampComparison, void, void> {
+  *#pairedTimestamps(
+    others: RevisionTimesTable,
+    last: number,
+    first: number,
+  ): Generator<TimestampComparison, void, void> {
     let revision = last;
     // Where one has a run, the other may have two.
     for (let i = 0; i < 2 * timestampRunsToCompare && revision >= first; i++) {
@@ -170,14 +174,18 @@ export class PeerClockComparison {
   }
 
   /** Whether another member remembers the same times; undefined if it does not remember them. */
-  #compare({ stretch, last }: UncertainTimeRange, others: RevisionTimesTable): { readonly certain?: boolean; readonly shown?: boolean } {
+  #compare(
+    { stretch, last }: UncertainTimeRange,
+    others: RevisionTimesTable,
+  ): { readonly certain?: boolean; readonly shown?: boolean } {
     // One of these times tells nothing about another.
     const isEach = isSameClock(stretch, mixedClocksId);
     const isSame: { certain?: boolean; shown?: boolean } = {};
     let isWhole = false;
     for (const { first, time, otherTime, isCertain } of this.#pairedTimestamps(others, last, stretch.first)) {
       const kind = isCertain ? 'certain' : 'shown';
-      if (time > 0 && (otherTime > 0 || isEach)) isSame[kind] = isSame[kind] !== false && Math.abs(time - otherTime) * 1000 <= clockSkewToleranceMs;
+      if (time > 0 && (otherTime > 0 || isEach))
+        isSame[kind] = isSame[kind] !== false && Math.abs(time - otherTime) * 1000 <= clockSkewToleranceMs;
       isWhole = first === stretch.first;
     }
     if (!isEach) return isSame;

@@ -50,7 +50,10 @@ export class ClockEpochsFile {
       this.#written = content.stretches.filter(isClockEpoch);
     } catch (error) {
       if (!(error instanceof DiskError || error instanceof SyntaxError)) throw error;
-      log.warn('it is unknown when the clock was set; times of earlier revisions may be wrong', { path: this.#path, error: error.message });
+      log.warn('it is unknown when the clock was set; times of earlier revisions may be wrong', {
+        path: this.#path,
+        error: error.message,
+      });
     }
     return this.#written;
   }
@@ -73,10 +76,13 @@ export class ClockEpochsFile {
     const draft = `${this.#path}.tmp`;
     const failed = (error: DiskError): void => {
       this.#hasFailed = true;
-      this.#options.log.warn('cannot save when the clock was set; times of earlier revisions may be wrong after a restart', {
-        path: this.#path,
-        error: error.message,
-      });
+      this.#options.log.warn(
+        'cannot save when the clock was set; times of earlier revisions may be wrong after a restart',
+        {
+          path: this.#path,
+          error: error.message,
+        },
+      );
     };
     try {
       const file = disk.open(draft, { write: true, create: true, truncate: true });

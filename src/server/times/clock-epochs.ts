@@ -35,10 +35,12 @@ export const farFutureMs = 8.64e15;
  */
 export const mixedClocksId: ClockId = { boot: 'many', offsetMs: 0 };
 
-export const isSameClock = (a: ClockId, b: ClockId): boolean => a.boot === b.boot && Math.abs(a.offsetMs - b.offsetMs) < sameClockToleranceMs;
+export const isSameClock = (a: ClockId, b: ClockId): boolean =>
+  a.boot === b.boot && Math.abs(a.offsetMs - b.offsetMs) < sameClockToleranceMs;
 
 /** Whether a clock was ahead of what it shows now. If it was behind instead, the machine may only have been paused. */
-export const wasClockAhead = ({ boot, offsetMs }: ClockId, now: ClockId): boolean => boot === now.boot && offsetMs > now.offsetMs + clockSkewToleranceMs;
+export const wasClockAhead = ({ boot, offsetMs }: ClockId, now: ClockId): boolean =>
+  boot === now.boot && offsetMs > now.offsetMs + clockSkewToleranceMs;
 
 /**
  * Whether a stretch only continues the one before. It does not if it is the first to tell since when a
@@ -55,7 +57,8 @@ export const clockEpochsUpTo = (list: readonly ClockEpoch[], revision: number): 
 export function withClockEpoch(list: readonly ClockEpoch[], stretch: ClockEpoch): readonly ClockEpoch[] {
   const before = clockEpochsUpTo(list, stretch.first - 1);
   const last = before.at(-1);
-  if (last === undefined || !continuesClockEpoch(last, stretch, stretch.sinceMs)) return withUnmergedClockEpoch(before, stretch);
+  if (last === undefined || !continuesClockEpoch(last, stretch, stretch.sinceMs))
+    return withUnmergedClockEpoch(before, stretch);
   return before.length === list.length ? list : before;
 }
 
@@ -74,7 +77,12 @@ export const withClockIdReplaced = (list: readonly ClockEpoch[], was: ClockId, i
   mergeEpochs(list.map((one) => (isSameClock(one, was) ? { ...one, ...is } : one)));
 
 /** The times of a stretch up to `last` turned out to be those that this clock would have shown. */
-export function withClockEpochTrusted(list: readonly ClockEpoch[], stretch: ClockEpoch, last: number, clock: ClockId): readonly ClockEpoch[] {
+export function withClockEpochTrusted(
+  list: readonly ClockEpoch[],
+  stretch: ClockEpoch,
+  last: number,
+  clock: ClockId,
+): readonly ClockEpoch[] {
   const i = list.findIndex(({ first }) => first === stretch.first);
   const next = list[i + 1]?.first ?? Infinity;
   // More may have been written since the times were compared.
@@ -83,8 +91,11 @@ export function withClockEpochTrusted(list: readonly ClockEpoch[], stretch: Cloc
 }
 
 /** All times from this revision on turned out to be by this clock. */
-export const withClockEpochsTrustedFrom = (list: readonly ClockEpoch[], first: number, clock: ClockId): readonly ClockEpoch[] =>
-  mergeEpochs(list.map((one) => (one.first >= first ? { ...one, ...clock } : one)));
+export const withClockEpochsTrustedFrom = (
+  list: readonly ClockEpoch[],
+  first: number,
+  clock: ClockId,
+): readonly ClockEpoch[] => mergeEpochs(list.map((one) => (one.first >= first ? { ...one, ...clock } : one)));
 
 const mergeEpochs = (list: readonly ClockEpoch[]): readonly ClockEpoch[] =>
   list.filter((one, i) => i === 0 || !continuesClockEpoch(list[i - 1] as ClockEpoch, one, one.sinceMs));

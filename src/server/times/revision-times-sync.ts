@@ -127,7 +127,8 @@ export class RevisionTimesSync {
     transport.revisionTimes(next, from, (body) => {
       const nowMs = body instanceof Buffer ? readSenderClockMs(body) : 0;
       // Earlier versions do not tell their time.
-      if (!(body instanceof Buffer) || (nowMs > 0 && !this.#comparison.isNear({ nowMs, askedMs }))) this.#isBusy = false;
+      if (!(body instanceof Buffer) || (nowMs > 0 && !this.#comparison.isNear({ nowMs, askedMs })))
+        this.#isBusy = false;
       else this.#fill(body);
     });
   }
@@ -148,7 +149,10 @@ export class RevisionTimesSync {
   }
 
   /** The other members that were not asked, the leader first. */
-  #remainingPeers(asked: ReadonlySet<MemberId>): { readonly up: readonly MemberId[]; readonly down: readonly MemberId[] } {
+  #remainingPeers(asked: ReadonlySet<MemberId>): {
+    readonly up: readonly MemberId[];
+    readonly down: readonly MemberId[];
+  } {
     const { member, transport } = this.#options;
     const all = new Set([member.leader, ...member.cluster.members().map((m) => m.id)]);
     const left = [...all].filter((id) => id !== 0n && id !== member.memberId && !asked.has(id));
@@ -193,11 +197,19 @@ export class RevisionTimesSync {
   #trim(compacted: number): void {
     const { member, times } = this.#options;
     this.#trimmedRev = compacted;
-    this.#run(trimCompactedTimes(times.table, member.backend, compacted), times.table, (table) => (this.#trimmedBytes = table.bytes));
+    this.#run(
+      trimCompactedTimes(times.table, member.backend, compacted),
+      times.table,
+      (table) => (this.#trimmedBytes = table.bytes),
+    );
   }
 
   /** Runs `steps`, and replaces `table` by the result, unless it was replaced meanwhile. */
-  #run(steps: Generator<void, RevisionTimesTable, void>, table: RevisionTimesTable, done?: (result: RevisionTimesTable) => void): void {
+  #run(
+    steps: Generator<void, RevisionTimesTable, void>,
+    table: RevisionTimesTable,
+    done?: (result: RevisionTimesTable) => void,
+  ): void {
     this.#isBusy = true;
     const { times } = this.#options;
     const slice = (): void => {

@@ -136,7 +136,13 @@ export class RevisionTimes {
     // Use the same thread as the store's commits. So whatever is written here before a commit is
     // durable when the commit is.
     this.#thread = disk.thread('revlog');
-    this.#file = new RevisionTimesFile({ disk, clock, log, path: `${dir}/${revisionTimesFileName}`, thread: this.#thread });
+    this.#file = new RevisionTimesFile({
+      disk,
+      clock,
+      log,
+      path: `${dir}/${revisionTimesFileName}`,
+      thread: this.#thread,
+    });
     this.table = this.#file.read();
     this.#clocks = new ClockEpochsFile({ disk, log, dir, thread: this.#thread });
     this.#epochs = clockEpochsUpTo(this.#clocks.read(), this.table.last);
@@ -188,7 +194,8 @@ export class RevisionTimes {
     const time = entry.isLate ? this.#timeOfLate(entry, header?.ID ?? 0n) : Math.floor(wallMs / 1000);
     if (!entry.isLate && !this.isApart) {
       // If the revision before has no time, only a new stretch tells since when it existed.
-      if (this.table.isLatestTimeUnknown) this.#epochs = withUnmergedClockEpoch(this.#epochs, { ...id, first: revision, sinceMs });
+      if (this.table.isLatestTimeUnknown)
+        this.#epochs = withUnmergedClockEpoch(this.#epochs, { ...id, first: revision, sinceMs });
       else this.#recordClock(id, revision, sinceMs);
     } else if (!entry.isLate || !this.#isNext(time)) this.#recordClock(mixedClocksId, revision, farFutureMs);
     if (time === 0) this.#markMissing(revision);
@@ -226,7 +233,9 @@ export class RevisionTimes {
     const ms = this.#isInStep ? entry.proposedAt(id) : undefined;
     if (ms === undefined) return 0;
     const time = Math.floor(ms / 1000);
-    return time >= this.table.newestTime - skewSeconds && time <= this.#clock.read().wallMs / 1000 + skewSeconds ? time : 0;
+    return time >= this.table.newestTime - skewSeconds && time <= this.#clock.read().wallMs / 1000 + skewSeconds
+      ? time
+      : 0;
   }
 
   /** Whether the clock that showed this time can only be that of the revision before: otherwise, it would be far from it. */
@@ -275,7 +284,8 @@ export class RevisionTimes {
    */
   isNear(revision: number, wasRight: boolean): void {
     if (this.isApart) {
-      if (wasRight && this.#verifiedUpTo !== undefined) this.#epochs = withClockEpochsTrustedFrom(this.#epochs, this.#verifiedUpTo + 1, this.clock);
+      if (wasRight && this.#verifiedUpTo !== undefined)
+        this.#epochs = withClockEpochsTrustedFrom(this.#epochs, this.#verifiedUpTo + 1, this.clock);
       // The others can tell now what is missing.
       this.gaps++;
       // If the clock was corrected slowly, the machine did not know either when the newest revision was written.
@@ -398,7 +408,10 @@ export class RevisionTimes {
   }
 
   /** Copies a table. `mark` is told whether the times of a run are certain here. */
-  #marked(table: RevisionTimesTable, mark: (run: RevisionTimeRun, isCertain: boolean) => RevisionTimeRun): Generator<void, RevisionTimesTable, void> {
+  #marked(
+    table: RevisionTimesTable,
+    mark: (run: RevisionTimeRun, isCertain: boolean) => RevisionTimeRun,
+  ): Generator<void, RevisionTimesTable, void> {
     const now = this.clock;
     const stretches = this.#epochs;
     return mapTimesTableRuns(table, (run) => {

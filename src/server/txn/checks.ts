@@ -51,7 +51,8 @@ export function checkTxnRequest(r: TxnRequest, maxTxnOps: number): Status | unde
  */
 export function checkAlarmRequest({ action, alarm }: AlarmRequest): Status | undefined {
   if (action < 0 || action > AlarmRequest_AlarmAction.DEACTIVATE) return errors.unknownAlarmAction;
-  if (action === AlarmRequest_AlarmAction.ACTIVATE && (alarm < 0 || alarm > AlarmType.CORRUPT)) return errors.unknownAlarmType;
+  if (action === AlarmRequest_AlarmAction.ACTIVATE && (alarm < 0 || alarm > AlarmType.CORRUPT))
+    return errors.unknownAlarmType;
   return undefined;
 }
 

@@ -1,5 +1,10 @@
 /** Evaluates the compares of a txn. */
-import { Compare_CompareResult, Compare_CompareTarget, type Compare, type TxnRequest } from '../../api/gen/etcdserverpb.ts';
+import {
+  Compare_CompareResult,
+  Compare_CompareTarget,
+  type Compare,
+  type TxnRequest,
+} from '../../api/gen/etcdserverpb.ts';
 import { compareBytes, emptyBytes, keyAfter } from '../../base/bytes.ts';
 import { type KeyVersionInfo, latestKeyQuery, type RangeQuery, type RangeResult } from '../mvcc/types.ts';
 import { toStoreRangeEnd } from '../../store/key-ranges.ts';
@@ -98,7 +103,11 @@ function matchesCompareResult(c: Compare, order: number): boolean {
 }
 
 function isCounterTarget(target: number): boolean {
-  return target === Compare_CompareTarget.VERSION || target === Compare_CompareTarget.CREATE || target === Compare_CompareTarget.MOD;
+  return (
+    target === Compare_CompareTarget.VERSION ||
+    target === Compare_CompareTarget.CREATE ||
+    target === Compare_CompareTarget.MOD
+  );
 }
 
 function compareCount(c: Compare, key: KeyVersionInfo): number {

@@ -3,7 +3,13 @@
  * against the state before the transaction. Then it runs the operations of the chosen branches in
  * order. So a transaction that fails has no effect (G-KV-5, G-KV-8).
  */
-import type { DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } from '../../api/gen/etcdserverpb.ts';
+import type {
+  DeleteRangeRequest,
+  PutRequest,
+  RangeRequest,
+  RequestOp,
+  TxnRequest,
+} from '../../api/gen/etcdserverpb.ts';
 import { ProtoWriter } from '../../api/proto-io.ts';
 import { errors, type Status } from '../../api/status.ts';
 import { emptyBytes, keyAfter } from '../../base/bytes.ts';
@@ -14,7 +20,14 @@ import { chooseTxnBranches, type TxnReadView, type StoreReadCounter } from './co
 import { singleKeyRange, toStoreKeyRange } from '../../store/key-ranges.ts';
 import { buildRangeResponse, buildRangeResponseSteps, toRangeQuery, writeRangeResponse } from './range.ts';
 import { decodeRowFields } from './row-fields.ts';
-import { keysPerStep, unlimitedTimeSlice, txnOpsPerStep, runStepsToCompletion, type TimeSliceBudget, type PausableSteps } from './steps.ts';
+import {
+  keysPerStep,
+  unlimitedTimeSlice,
+  txnOpsPerStep,
+  runStepsToCompletion,
+  type TimeSliceBudget,
+  type PausableSteps,
+} from './steps.ts';
 import { TxnDeletedKeys } from './txn-deletes.ts';
 
 /** The state against which a transaction is checked. */
@@ -49,21 +62,45 @@ export function executeReadTxn(view: TxnReadView, txn: TxnRequest, scope: TxnChe
 }
 
 /** Like `executeReadTxn`, over several turns. `view` must show the same revision in each of them. */
-export function executeReadTxnSteps(view: TxnReadView, txn: TxnRequest, scope: TxnCheckContext, pace: TimeSliceBudget): PausableSteps<TxnOutcome> {
+export function executeReadTxnSteps(
+  view: TxnReadView,
+  txn: TxnRequest,
+  scope: TxnCheckContext,
+  pace: TimeSliceBudget,
+): PausableSteps<TxnOutcome> {
   return txnSteps(view, undefined, txn, scope, pace);
 }
 
 /** Runs a transaction within `write`. If it returns an error, it has written nothing. */
-export function executeWriteTxn(write: WriteTxn, txn: TxnRequest, scope: TxnCheckContext, pace: TimeSliceBudget): PausableSteps<TxnOutcome> {
+export function executeWriteTxn(
+  write: WriteTxn,
+  txn: TxnRequest,
+  scope: TxnCheckContext,
+  pace: TimeSliceBudget,
+): PausableSteps<TxnOutcome> {
   return txnSteps(write, write, txn, scope, pace);
 }
 
-function* txnSteps(view: TxnReadView, write: WriteTxn | undefined, txn: TxnRequest, scope: TxnCheckContext, pace: TimeSliceBudget): PausableSteps<TxnOutcome> {
+function* txnSteps(
+  view: TxnReadView,
+  write: WriteTxn | undefined,
+  txn: TxnRequest,
+  scope: TxnCheckContext,
+  pace: TimeSliceBudget,
+): PausableSteps<TxnOutcome> {
   // As in etcd's metrics, the comparisons and checks of a writing transaction count as another
   // transaction.
   const tally = { reads: 0 };
   const branches = yield* chooseTxnBranches(view, txn, pace, [], tally);
-  const checks: TxnCheckState = { view, scope, branches: new BranchIterator(branches), pace, tally, deletes: undefined, done: 0 };
+  const checks: TxnCheckState = {
+    view,
+    scope,
+    branches: new BranchIterator(branches),
+    pace,
+    tally,
+    deletes: undefined,
+    done: 0,
+  };
   const error = yield* checkOps(checks, txn);
   const { reads } = tally;
   if (error !== undefined) {
@@ -120,7 +157,11 @@ export interface DeleteOutcome {
   readonly prev: readonly Uint8Array[];
 }
 
-export function* executeDeleteRange(write: WriteTxn, r: DeleteRangeRequest, pace: TimeSliceBudget): PausableSteps<DeleteOutcome> {
+export function* executeDeleteRange(
+  write: WriteTxn,
+  r: DeleteRangeRequest,
+  pace: TimeSliceBudget,
+): PausableSteps<DeleteOutcome> {
   const range = toStoreKeyRange(r.key, r.rangeEnd);
   const prev = r.prevKv ? (yield* rangeRows(write, { ...range, rev: 0, limit: 0, countOnly: false }, pace)).kvs : [];
   let sum = 0;
@@ -140,7 +181,11 @@ function* rangeRows(view: TxnReadView, query: RangeQuery, pace: TimeSliceBudget)
   if (query.end === undefined || query.countOnly || (limit > 0 && limit <= keysPerStep)) return view.range(query);
   const first = view.range({ ...query, limit: keysPerStep });
   const kvs = first.kvs;
-  for (let last = kvs.at(-1); last !== undefined && kvs.length < first.count && kvs.length !== limit; last = kvs.at(-1)) {
+  for (
+    let last = kvs.at(-1);
+    last !== undefined && kvs.length < first.count && kvs.length !== limit;
+    last = kvs.at(-1)
+  ) {
     if (pace.isOver()) yield;
     const left = limit > 0 ? Math.min(limit - kvs.length, keysPerStep) : keysPerStep;
     const page = view.range({ ...query, key: keyAfter(decodeRowFields(last).key), limit: left }).kvs;
@@ -151,7 +196,11 @@ function* rangeRows(view: TxnReadView, query: RangeQuery, pace: TimeSliceBudget)
 }
 
 /** Appends `deleted` 2 and `prev_kvs` 3 of a DeleteRangeResponse. */
-export function* writeDeleteRangeResponse(outcome: DeleteOutcome, w: ProtoWriter, pace: TimeSliceBudget): PausableSteps<void> {
+export function* writeDeleteRangeResponse(
+  outcome: DeleteOutcome,
+  w: ProtoWriter,
+  pace: TimeSliceBudget,
+): PausableSteps<void> {
   if (outcome.deleted !== 0) {
     w.varint32(16);
     w.int64(outcome.deleted);
@@ -160,7 +209,12 @@ export function* writeDeleteRangeResponse(outcome: DeleteOutcome, w: ProtoWriter
 }
 
 /** Appends rows, each with the given tag. */
-function* writeRows(tag: number, kvs: readonly Uint8Array[], w: ProtoWriter, pace: TimeSliceBudget): PausableSteps<void> {
+function* writeRows(
+  tag: number,
+  kvs: readonly Uint8Array[],
+  w: ProtoWriter,
+  pace: TimeSliceBudget,
+): PausableSteps<void> {
   let n = 0;
   for (const kv of kvs) {
     w.varint32(tag);

@@ -41,14 +41,20 @@ export function toRangeQuery(r: RangeRequest): RangeQuery {
 /** Filters, sorts and limits the rows. Decodes them only if a filter or the order needs that. */
 export function buildRangeResponse(r: RangeRequest, result: RangeResult): RangeResponseBody {
   // The fast path for nearly every read.
-  return returnsRowsAsStored(r) ? applyLimit(r, result.kvs, result.count) : runStepsToCompletion(buildRangeResponseSteps(r, result, unlimitedTimeSlice));
+  return returnsRowsAsStored(r)
+    ? applyLimit(r, result.kvs, result.count)
+    : runStepsToCompletion(buildRangeResponseSteps(r, result, unlimitedTimeSlice));
 }
 
 /**
  * Like `buildRangeResponse`, over several turns: half a million rows take a second to sort, and 0.1 s to
  * filter.
  */
-export function* buildRangeResponseSteps(r: RangeRequest, result: RangeResult, pace: TimeSliceBudget): PausableSteps<RangeResponseBody> {
+export function* buildRangeResponseSteps(
+  r: RangeRequest,
+  result: RangeResult,
+  pace: TimeSliceBudget,
+): PausableSteps<RangeResponseBody> {
   let kvs: readonly Uint8Array[] = result.kvs;
   if (kvs.length !== 0) {
     if (hasFilter(r)) kvs = yield* mapRows(kvs, (kv) => (passesFilter(r, kv) ? kv : undefined), pace);
@@ -69,7 +75,11 @@ function applyLimit(r: RangeRequest, kvs: readonly Uint8Array[], count: number):
 const rowsPerStep = 1024;
 
 /** Yields the result of `change` for each row, unless it is undefined. */
-function* mapRows<T>(kvs: readonly Uint8Array[], change: (kv: Uint8Array) => T | undefined, pace: TimeSliceBudget): PausableSteps<T[]> {
+function* mapRows<T>(
+  kvs: readonly Uint8Array[],
+  change: (kv: Uint8Array) => T | undefined,
+  pace: TimeSliceBudget,
+): PausableSteps<T[]> {
   const changed: T[] = [];
   let looked = 0;
   for (const kv of kvs) {
@@ -98,7 +108,11 @@ function passesFilter(r: RangeRequest, kv: Uint8Array): boolean {
  * Puts equal rows in the same order as etcd's sort. Without an order, a target other than the key
  * is sorted in ascending order.
  */
-function* sortRows(r: RangeRequest, kvs: readonly Uint8Array[], pace: TimeSliceBudget): PausableSteps<readonly Uint8Array[]> {
+function* sortRows(
+  r: RangeRequest,
+  kvs: readonly Uint8Array[],
+  pace: TimeSliceBudget,
+): PausableSteps<readonly Uint8Array[]> {
   const descend = r.sortOrder === RangeRequest_SortOrder.DESCEND;
   switch (r.sortTarget) {
     case RangeRequest_SortTarget.KEY:
@@ -156,7 +170,12 @@ function* sortBy<T>(
  * keys.
  */
 export function returnsRowsAsStored(r: RangeRequest): boolean {
-  return !r.keysOnly && r.sortTarget === RangeRequest_SortTarget.KEY && r.sortOrder !== RangeRequest_SortOrder.DESCEND && !hasFilter(r);
+  return (
+    !r.keysOnly &&
+    r.sortTarget === RangeRequest_SortTarget.KEY &&
+    r.sortOrder !== RangeRequest_SortOrder.DESCEND &&
+    !hasFilter(r)
+  );
 }
 
 /** Encodes the fields behind the rows of an answer. */

@@ -18,10 +18,13 @@ export function formatRequestForLog(r: InternalRaftRequest): string {
 function formatOtherRequest(r: InternalRaftRequest): string {
   if (r.deleteRange !== undefined) return `delete_range:{${formatRangeForLog(r.deleteRange)}}`;
   if (r.range !== undefined) return `range:{${formatRangeForLog(r.range)}}`;
-  if (r.compaction !== undefined) return `compaction:{revision:${r.compaction.revision}${r.compaction.physical ? ' physical:true' : ''}}`;
+  if (r.compaction !== undefined)
+    return `compaction:{revision:${r.compaction.revision}${r.compaction.physical ? ' physical:true' : ''}}`;
   if (r.leaseGrant !== undefined) return `lease_grant:{TTL:${r.leaseGrant.TTL} ID:${r.leaseGrant.ID}}`;
   if (r.leaseRevoke !== undefined) return `lease_revoke:{ID:${r.leaseRevoke.ID}}`;
-  const kind = Object.entries(r).find(([name, value]) => name !== 'ID' && name !== 'header' && value !== undefined)?.[0] ?? 'empty';
+  const kind =
+    Object.entries(r).find(([name, value]) => name !== 'ID' && name !== 'header' && value !== undefined)?.[0] ??
+    'empty';
   return `${kind.replace(/[A-Z]/g, (c) => `_${c.toLowerCase()}`)}:{}`;
 }
 
@@ -29,7 +32,8 @@ function formatOperations(ops: readonly RequestOp[]): string {
   const shown = ops.slice(0, operationsMax).map((op) => {
     if (op.requestPut !== undefined) return `request_put:<${formatPutForLog(op.requestPut)}>`;
     if (op.requestRange !== undefined) return `request_range:{${formatRangeForLog(op.requestRange)}}`;
-    if (op.requestDeleteRange !== undefined) return `request_delete_range:{${formatRangeForLog(op.requestDeleteRange)}}`;
+    if (op.requestDeleteRange !== undefined)
+      return `request_delete_range:{${formatRangeForLog(op.requestDeleteRange)}}`;
     return 'request_txn:{}';
   });
   if (ops.length > operationsMax) shown.push(`and ${ops.length - operationsMax} more`);
@@ -40,7 +44,11 @@ export function formatTxnForLog(txn: Pick<TxnRequest, 'compare' | 'success' | 'f
   return `compare:${txn.compare.length} success:<${formatOperations(txn.success)}> failure:<${formatOperations(txn.failure)}>`;
 }
 
-export function formatPutForLog(put: { readonly key: Uint8Array; readonly value: Uint8Array; readonly lease: bigint }): string {
+export function formatPutForLog(put: {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly lease: bigint;
+}): string {
   return `key_size:${put.key.length} value_size:${put.value.length} ${put.lease === 0n ? '' : `lease:${put.lease} `}`;
 }
 
@@ -70,11 +78,14 @@ export function formatRequestKeys(request: object): string[] {
     return [`[${formatKey(key)}, ${isUnboundedRangeEnd(rangeEnd) ? '∞' : formatKey(rangeEnd)})`];
   }
   const named = [...(success ?? []), ...(failure ?? [])].slice(0, keysMax);
-  const keys = named.flatMap((op) => formatRequestKeys(op.requestPut ?? op.requestRange ?? op.requestDeleteRange ?? op.requestTxn ?? {}));
+  const keys = named.flatMap((op) =>
+    formatRequestKeys(op.requestPut ?? op.requestRange ?? op.requestDeleteRange ?? op.requestTxn ?? {}),
+  );
   return [...new Set(keys)].slice(0, keysMax);
 }
 
-const formatKey = (key: Uint8Array): string => `${utf8Text(key.subarray(0, keyBytesMax))}${key.length > keyBytesMax ? '…' : ''}`;
+const formatKey = (key: Uint8Array): string =>
+  `${utf8Text(key.subarray(0, keyBytesMax))}${key.length > keyBytesMax ? '…' : ''}`;
 
 interface RangeLike {
   readonly key: Uint8Array;

@@ -27,7 +27,14 @@ export interface DecodedRowFields {
 }
 
 /** The fields that a compare uses for a missing key. */
-export const missingKeyFields: DecodedRowFields = { key: emptyBytes, value: emptyBytes, createRevision: 0, modRevision: 0, version: 0, lease: 0n };
+export const missingKeyFields: DecodedRowFields = {
+  key: emptyBytes,
+  value: emptyBytes,
+  createRevision: 0,
+  modRevision: 0,
+  version: 0,
+  lease: 0n,
+};
 
 /** All fields of a row; key and value are views of it. */
 export function decodeRowFields(row: Uint8Array): DecodedRowFields {
@@ -73,7 +80,8 @@ export function stripValueAndLease(row: Uint8Array): Uint8Array {
   while (r.pos < row.length) {
     const start = r.pos;
     const tag = r.varint32();
-    if (tag === tagValue || tag === tagLease) return onlyValueAndLeaseFollow(row, start) ? row.subarray(0, start) : copyWithoutValue(row, true);
+    if (tag === tagValue || tag === tagLease)
+      return onlyValueAndLeaseFollow(row, start) ? row.subarray(0, start) : copyWithoutValue(row, true);
     if (tag < last) return copyWithoutValue(row, true);
     last = tag;
     r.skip(tag);

@@ -98,7 +98,9 @@ export class WalHistoryReader {
     const { disk, dir, end } = this.#options;
     const names = listWalSegments(disk, dir);
     const name =
-      former === undefined ? names.findLast((s) => s.index <= this.#first) : names.find((s) => s.sequence === former.name.sequence + 1);
+      former === undefined
+        ? names.findLast((s) => s.index <= this.#first)
+        : names.find((s) => s.sequence === former.name.sequence + 1);
     const last = end();
     if (name === undefined || name.sequence > last.sequence) return undefined;
     const file = disk.open(`${dir}/${name.name}`, { write: false });
@@ -114,18 +116,22 @@ export class WalHistoryReader {
   async #readAhead(segment: OpenSegment): Promise<void> {
     const { file, bytes, reader } = segment;
     const { thread, clock } = this.#options;
-    if (segment.readTo >= Math.min(bytes, reader.offset + bytesPerTurn)) return new Promise((resolve) => void clock.defer(resolve));
+    if (segment.readTo >= Math.min(bytes, reader.offset + bytesPerTurn))
+      return new Promise((resolve) => void clock.defer(resolve));
     const into = this.#scratch.subarray(0, Math.min(readAheadBytes, bytes - segment.readTo));
     const position = segment.readTo;
     segment.readTo += into.length;
     await new Promise<void>((resolve, reject) =>
-      thread.submit([{ kind: 'read', file, into, position }], (error) => (error === undefined ? resolve() : reject(error))),
+      thread.submit([{ kind: 'read', file, into, position }], (error) =>
+        error === undefined ? resolve() : reject(error),
+      ),
     );
   }
 
   #consumeRecord(record: WalSegmentReader): void {
     if (record.type === WalRecordType.entry) this.#entry(decodeWalEntry(record));
-    else if (record.type === WalRecordType.state) this.#commit = Math.max(this.#commit, decodeWalHardState(record).commit);
+    else if (record.type === WalRecordType.state)
+      this.#commit = Math.max(this.#commit, decodeWalHardState(record).commit);
     else if (record.type === WalRecordType.snapshot) {
       const { index, term } = decodeWalSnapshot(record);
       // A snapshot that this member received replaced the whole log: nothing continues from here.

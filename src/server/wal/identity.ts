@@ -6,7 +6,10 @@ import { listWalSegments } from './replay.ts';
 import { WalSegmentReader } from './segment-reader.ts';
 
 /** Undefined when there is no log. @throws WalError, DiskError */
-export function readWalIdentity(disk: Disk, dir: string): { readonly memberId: bigint; readonly clusterId: bigint } | undefined {
+export function readWalIdentity(
+  disk: Disk,
+  dir: string,
+): { readonly memberId: bigint; readonly clusterId: bigint } | undefined {
   // Each segment begins with the ids, so read the newest one.
   const newest = disk.stat(dir) === undefined ? undefined : listWalSegments(disk, dir).at(-1);
   if (newest === undefined) return undefined;

@@ -16,7 +16,11 @@ interface TornWalTail {
  * is enough space. The change is durable when this returns. Returns the number of removed bytes, up
  * to the last one that was not zero.
  */
-export function zeroTornWalTail(place: { readonly disk: Disk; readonly log: Log }, segment: WalSegmentHandle, to: TornWalTail): number {
+export function zeroTornWalTail(
+  place: { readonly disk: Disk; readonly log: Log },
+  segment: WalSegmentHandle,
+  to: TornWalTail,
+): number {
   const end = lengthWithoutTrailingZeros(segment.file);
   const kept = `${segment.path}.broken`;
   try {
@@ -37,7 +41,11 @@ export function zeroTornWalTail(place: { readonly disk: Disk; readonly log: Log 
 }
 
 /** Restores the length fields of valid records whose sector was lost. The caller syncs the file. */
-export function restoreWalLengthFields(file: DiskFile, lost: readonly { readonly offset: number; readonly bodyBytes: number }[], log: Log): void {
+export function restoreWalLengthFields(
+  file: DiskFile,
+  lost: readonly { readonly offset: number; readonly bodyBytes: number }[],
+  log: Log,
+): void {
   for (const { offset, bodyBytes } of lost) {
     const field = new Uint8Array(walFrameHeaderBytes);
     const padding = walRecordPadding(bodyBytes);

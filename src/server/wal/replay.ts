@@ -71,7 +71,10 @@ export function walSegmentsFromIndex(disk: Disk, dir: string, index: number): Wa
  * Reads opened segments, up to a torn tail of the last one. Also returns the reader of the last
  * segment, whose position is where to append.
  */
-export function replayWal(segments: readonly WalSegmentHandle[], start: WalSnapshot): { result: WalReplayResult; tail: WalSegmentReader } {
+export function replayWal(
+  segments: readonly WalSegmentHandle[],
+  start: WalSnapshot,
+): { result: WalReplayResult; tail: WalSegmentReader } {
   const log = new WalContentCollector(start);
   let crc = 0;
   let tail: WalSegmentReader | undefined;
@@ -90,7 +93,8 @@ export function replayWal(segments: readonly WalSegmentHandle[], start: WalSnaps
     if (reader.count < 2) throw reader.corrupt('a segment has no header');
     crc = reader.crc;
   }
-  if (tail === undefined || log.metadata === undefined) throw new WalError('segment-not-found', 'no segment', { path: '' });
+  if (tail === undefined || log.metadata === undefined)
+    throw new WalError('segment-not-found', 'no segment', { path: '' });
   return { result: { ...log.result(), torn }, tail };
 }
 
@@ -104,7 +108,8 @@ function consumeRecord(log: WalContentCollector, reader: WalSegmentReader, path:
   } catch (error) {
     const place = { path, offset, record: reader.count - 1 };
     if (error instanceof MisplacedRecordError) throw new WalError(error.code, error.message, place, error);
-    if (error instanceof ProtoDecodeError) throw new WalError('corrupt', `a record does not decode: ${error.message}`, place, error);
+    if (error instanceof ProtoDecodeError)
+      throw new WalError('corrupt', `a record does not decode: ${error.message}`, place, error);
     throw error;
   }
 }
@@ -153,7 +158,8 @@ class WalContentCollector {
       case WalRecordType.metadata: {
         const data = record.buffer.subarray(record.from, record.to);
         if (this.metadata === undefined) this.metadata = data.slice();
-        else if (!equalBytes(this.metadata, data)) throw new MisplacedRecordError('segments have different metadata', 'metadata-conflict');
+        else if (!equalBytes(this.metadata, data))
+          throw new MisplacedRecordError('segments have different metadata', 'metadata-conflict');
         return;
       }
     }
@@ -164,7 +170,8 @@ class WalContentCollector {
     const at = entry.Index - this.#start.index - 1;
     if (at < 0) return;
     const entries = this.#entries;
-    if (at > entries.length) throw new MisplacedRecordError(`entry ${entry.Index} follows entry ${this.#start.index + entries.length}`, 'gap');
+    if (at > entries.length)
+      throw new MisplacedRecordError(`entry ${entry.Index} follows entry ${this.#start.index + entries.length}`, 'gap');
     if (at !== 0 && entry.Term < (entries[at - 1] as Entry).Term)
       throw new MisplacedRecordError(`entry ${entry.Index} has an older term than the one before it`);
     if (at < entries.length) {
@@ -197,13 +204,17 @@ class WalContentCollector {
   #state(state: HardState): void {
     // A batch ends with its hard state, and none of its entries has a later term than that.
     const last = this.#entries[this.#entries.length - 1];
-    if (last !== undefined && last.Term > state.term) throw new MisplacedRecordError(`the term falls below that of entry ${last.Index}`);
+    if (last !== undefined && last.Term > state.term)
+      throw new MisplacedRecordError(`the term falls below that of entry ${last.Index}`);
     this.#hardState = state;
   }
 
   #snapshot(snapshot: WalSnapshot): void {
     if (snapshot.index === this.#start.index && snapshot.term !== this.#start.term)
-      throw new MisplacedRecordError(`the log knows snapshot ${snapshot.index} with term ${snapshot.term}`, 'snapshot-mismatch');
+      throw new MisplacedRecordError(
+        `the log knows snapshot ${snapshot.index} with term ${snapshot.term}`,
+        'snapshot-mismatch',
+      );
     this.#snapshots.push(snapshot);
     if (snapshot.index !== 0 && this.#termAt(snapshot.index) === snapshot.term)
       this.#committedBySnapshot = Math.max(this.#committedBySnapshot, snapshot.index);
@@ -265,7 +276,8 @@ export function decodeWalEntry(record: RecordData): Entry {
     bytes = r.bytes();
   }
   expectRecordEnd(r, record);
-  if (type > 2 || !isValidTermOrIndex(term) || !isValidTermOrIndex(index)) throw new MisplacedRecordError('an entry has impossible values');
+  if (type > 2 || !isValidTermOrIndex(term) || !isValidTermOrIndex(index))
+    throw new MisplacedRecordError('an entry has impossible values');
   // A ConfChange always has content. A ConfChangeV2 may be empty, to leave a joint configuration.
   if (type === 1 && bytes.length === 0) throw new MisplacedRecordError('a configuration change is empty');
   return { Type: type, Term: term, Index: index, Data: bytes };
@@ -280,7 +292,8 @@ export function decodeWalHardState(record: RecordData): HardState {
   const vote = r.bigUint64();
   const commit = readRequiredField(r, 0x18);
   expectRecordEnd(r, record);
-  if (term === Number.MAX_SAFE_INTEGER || commit === Number.MAX_SAFE_INTEGER) throw new MisplacedRecordError('a hard state has impossible values');
+  if (term === Number.MAX_SAFE_INTEGER || commit === Number.MAX_SAFE_INTEGER)
+    throw new MisplacedRecordError('a hard state has impossible values');
   return { term, vote, commit };
 }
 
@@ -354,11 +367,17 @@ export function openWalSegmentsReadOnly(disk: Disk, dir: string, names: readonly
  */
 export function checkWalStartSnapshot(result: WalReplayResult, start: WalSnapshot, dir: string): void {
   if (!result.snapshots.some((s) => s.index === start.index && s.term === start.term))
-    throw new WalError('snapshot-not-found', `no record of snapshot ${start.index} at term ${start.term}`, { path: dir });
+    throw new WalError('snapshot-not-found', `no record of snapshot ${start.index} at term ${start.term}`, {
+      path: dir,
+    });
   // The record was written, but the member crashed before it saved the commit index that makes it
   // valid (rule D-8).
   if (result.hardState.commit < start.index)
-    throw new WalError('snapshot-not-found', `snapshot ${start.index} is above the commit index ${result.hardState.commit}`, { path: dir });
+    throw new WalError(
+      'snapshot-not-found',
+      `snapshot ${start.index} is above the commit index ${result.hardState.commit}`,
+      { path: dir },
+    );
 }
 
 /**

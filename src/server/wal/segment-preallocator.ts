@@ -32,7 +32,12 @@ export class WalSegmentPreallocator {
   #gaveUp = false;
   #closed = false;
 
-  constructor(options: { readonly disk: Disk; readonly dir: string; readonly log: Log; readonly segmentBytes: number }) {
+  constructor(options: {
+    readonly disk: Disk;
+    readonly dir: string;
+    readonly log: Log;
+    readonly segmentBytes: number;
+  }) {
     this.#disk = options.disk;
     this.#dir = options.dir;
     this.#log = options.log;

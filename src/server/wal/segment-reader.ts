@@ -84,7 +84,9 @@ export class WalSegmentReader {
     }
     const w = this.#load(at, walFrameHeaderBytes);
     const p = at - this.#windowFrom;
-    const low = ((w[p] as number) | ((w[p + 1] as number) << 8) | ((w[p + 2] as number) << 16) | ((w[p + 3] as number) << 24)) >>> 0;
+    const low =
+      ((w[p] as number) | ((w[p + 1] as number) << 8) | ((w[p + 2] as number) << 16) | ((w[p + 3] as number) << 24)) >>>
+      0;
     const high = (w[p + 4] as number) | ((w[p + 5] as number) << 8) | ((w[p + 6] as number) << 16);
     const top = w[p + 7] as number;
     if (low === 0 && high === 0 && top === 0) return this.#zeroLength(at);
@@ -138,7 +140,12 @@ export class WalSegmentReader {
 
   /** Finds out what happened to a record whose length or checksum is wrong. */
   #classifyBadRecord(at: number, bodyBytes: number, what: string): WalReadOutcome {
-    if (this.#isLast && !this.#validBodyBytes(at) && this.#hasZeroSector(at + walFrameHeaderBytes, at + walFrameHeaderBytes + bodyBytes)) return 'torn';
+    if (
+      this.#isLast &&
+      !this.#validBodyBytes(at) &&
+      this.#hasZeroSector(at + walFrameHeaderBytes, at + walFrameHeaderBytes + bodyBytes)
+    )
+      return 'torn';
     throw this.#corrupt(what);
   }
 

@@ -12,7 +12,12 @@ import { failpointWithCallback } from '../../base/failpoint.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
 import type { Entry, HardState } from '../../raft/types.ts';
-import { clearFailedSyncMarker, hasFailedSyncMarker, writeFailedSyncMarker, rewriteFileDurably } from '../../store/failed-sync.ts';
+import {
+  clearFailedSyncMarker,
+  hasFailedSyncMarker,
+  writeFailedSyncMarker,
+  rewriteFileDurably,
+} from '../../store/failed-sync.ts';
 import { makeDirsDurably, parentDirPath, tryUnlink } from '../../store/files.ts';
 import { WalError } from './errors.ts';
 import { WalRecordType, walSegmentBytesDefault, formatWalSegmentName } from './format.ts';
@@ -154,9 +159,19 @@ export class WAL {
     this.#lastIndex = from.lastIndex;
     this.#filling.writer.crc = from.crc;
     const { file } = from.segments.at(-1) as WalSegmentHandle;
-    this.#zeros = new WalZeroFiller({ file, position: from.position, segmentBytes: this.#segmentBytes, freeBytes: () => this.freeBytes });
+    this.#zeros = new WalZeroFiller({
+      file,
+      position: from.position,
+      segmentBytes: this.#segmentBytes,
+      freeBytes: () => this.freeBytes,
+    });
     this.#thread = options.disk.thread('wal', true);
-    this.#spares = new WalSegmentPreallocator({ disk: options.disk, dir: options.dir, log: options.log, segmentBytes: this.#segmentBytes });
+    this.#spares = new WalSegmentPreallocator({
+      disk: options.disk,
+      dir: options.dir,
+      log: options.log,
+      segmentBytes: this.#segmentBytes,
+    });
   }
 
   /**
@@ -238,17 +253,28 @@ export class WAL {
       const last = segments[segments.length - 1] as WalSegmentHandle;
       checkWalStartSnapshot(result, start, dir);
       if (result.hardState.commit > result.lastIndex)
-        throw new WalError('ends-early', `the log ends at index ${result.lastIndex}, below its commit index ${result.hardState.commit}`, {
-          path: last.path,
-          offset: tail.offset,
-          record: tail.count,
-        });
+        throw new WalError(
+          'ends-early',
+          `the log ends at index ${result.lastIndex}, below its commit index ${result.hardState.commit}`,
+          {
+            path: last.path,
+            offset: tail.offset,
+            record: tail.count,
+          },
+        );
       const segmentBytes = options.segmentBytes ?? walSegmentBytesDefault;
       restoreWalLengthFields(last.file, tail.lostLengths, log);
       let repair: OpenedWal['repair'];
       if (result.torn !== undefined) {
-        repair = { path: last.path, bytesRemoved: zeroTornWalTail({ disk, log }, last, { offset: tail.offset, segmentBytes }) };
-        log.warn('repaired WAL: cut off a torn tail', { path: last.path, offset: tail.offset, 'bytes-removed': repair.bytesRemoved });
+        repair = {
+          path: last.path,
+          bytesRemoved: zeroTornWalTail({ disk, log }, last, { offset: tail.offset, segmentBytes }),
+        };
+        log.warn('repaired WAL: cut off a torn tail', {
+          path: last.path,
+          offset: tail.offset,
+          'bytes-removed': repair.bytesRemoved,
+        });
       } else if (last.file.size() < segmentBytes) {
         // Another program has closed the log and cut the segment to its content: make it sparse
         // again.
@@ -260,9 +286,17 @@ export class WAL {
       // a failed sync that would not be enough: see `failed-sync.ts`. Only the last segment can be
       // affected, since each one is synced completely before the next one gets its name.
       if (hasFailedSyncMarker(disk, dir)) {
-        log.warn('a sync of the WAL failed in an earlier run; writing its last segment anew', { path: last.path, bytes: tail.offset });
+        log.warn('a sync of the WAL failed in an earlier run; writing its last segment anew', {
+          path: last.path,
+          bytes: tail.offset,
+        });
         const length = Math.max(segmentBytes, tail.offset);
-        const file = rewriteFileDurably({ disk, log }, last.file, { path: last.path, temporary: `${dir}/0.tmp`, bytes: tail.offset, length });
+        const file = rewriteFileDurably({ disk, log }, last.file, {
+          path: last.path,
+          temporary: `${dir}/0.tmp`,
+          bytes: tail.offset,
+          length,
+        });
         segments[segments.length - 1] = { ...last, file };
         clearFailedSyncMarker(disk, dir);
       } else last.file.sync();
@@ -330,7 +364,9 @@ export class WAL {
    * is required unless the index is 0.
    */
   saveSnapshot(snapshot: WalSnapshot, done: Done): void {
-    invariant(snapshot.index === 0 || snapshot.confState !== undefined, 'a snapshot record has a configuration', { index: snapshot.index });
+    invariant(snapshot.index === 0 || snapshot.confState !== undefined, 'a snapshot record has a configuration', {
+      index: snapshot.index,
+    });
     if (this.#failed || this.#closed) return;
     this.#filling.writer.record(WalRecordType.snapshot, encodeWalSnapshot(snapshot));
     this.#lastIndex = Math.max(this.#lastIndex, snapshot.index);
@@ -354,7 +390,10 @@ export class WAL {
   }
 
   #currentEnd(): WalEndPosition {
-    return { sequence: (this.#segments[this.#segments.length - 1] as WalSegmentHandle).sequence, bytes: this.#position };
+    return {
+      sequence: (this.#segments[this.#segments.length - 1] as WalSegmentHandle).sequence,
+      bytes: this.#position,
+    };
   }
 
   /**
@@ -445,7 +484,10 @@ export class WAL {
 
   #encodeEntries(writer: WalRecordWriter, entries: readonly Entry[]): void {
     let index = (entries[0] as Entry).Index;
-    invariant(index >= 1 && index <= this.#lastIndex + 1, 'entries follow the log', { first: index, last: this.#lastIndex });
+    invariant(index >= 1 && index <= this.#lastIndex + 1, 'entries follow the log', {
+      first: index,
+      last: this.#lastIndex,
+    });
     for (const entry of entries) {
       invariant(entry.Index === index, 'entries are contiguous', { index: entry.Index, wanted: index });
       writer.entry(entry);
@@ -551,7 +593,8 @@ export class WAL {
       observer.wrote(batch.writer.length, Math.max(0, this.#options.clock.mono() - this.#submittedAtMs - syncMs));
       if (batch.mustSync) observer.synced(syncMs);
     }
-    if (syncMs > slowSyncMs) this.#log.warn('slow fdatasync', { took: `${syncMs / 1000}s`, 'expected-duration': `${slowSyncMs / 1000}s` });
+    if (syncMs > slowSyncMs)
+      this.#log.warn('slow fdatasync', { took: `${syncMs / 1000}s`, 'expected-duration': `${slowSyncMs / 1000}s` });
     if (batch.mustSync) failpointWithCallback('walAfterSync', () => this.#finish(batch));
     else this.#finish(batch);
   };
@@ -586,7 +629,8 @@ export class WAL {
     this.#failed = true;
     // The error has the temporary name under which the segment was created.
     const segment = this.#segments.find((s) => s.file.path === cause.path);
-    const error = segment === undefined ? cause : new DiskError({ code: cause.code, op: cause.op, path: segment.path, cause });
+    const error =
+      segment === undefined ? cause : new DiskError({ code: cause.code, op: cause.op, path: segment.path, cause });
     this.#log.error('failed to write WAL', { error: error.message });
     writeFailedSyncMarker(this.#options, cause);
     this.#options.onFatal(error);

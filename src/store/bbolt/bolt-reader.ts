@@ -96,7 +96,8 @@ export class BoltReader {
     const cursor = new TreeCursor(this, { page: this.meta.root }, true);
     while (cursor.next()) {
       const { page, value } = cursor;
-      if (value.length < boltBucketHeaderBytes) throw new BoltFormatError({ path: this.path, page, what: 'a bucket without a header' });
+      if (value.length < boltBucketHeaderBytes)
+        throw new BoltFormatError({ path: this.path, page, what: 'a bucket without a header' });
       const b = Buffer.from(value.buffer, value.byteOffset, value.length);
       const root = readU64(b, 0);
       this.#buckets.set(
@@ -127,13 +128,19 @@ export class BoltReader {
    */
   run(id: number): Buffer {
     const { pageBytes, pages } = this.meta;
-    if (id < 2 || id >= pages) throw new BoltFormatError({ path: this.path, page: id, what: `outside the file's ${pages} pages` });
+    if (id < 2 || id >= pages)
+      throw new BoltFormatError({ path: this.path, page: id, what: `outside the file's ${pages} pages` });
     const page = this.#read(id * pageBytes, pageBytes);
-    if (readU64(page, 0) !== id) throw new BoltFormatError({ path: this.path, page: id, what: `says that it is page ${readU64(page, 0)}` });
+    if (readU64(page, 0) !== id)
+      throw new BoltFormatError({ path: this.path, page: id, what: `says that it is page ${readU64(page, 0)}` });
     const overflow = page.readUInt32LE(12);
     if (overflow === 0) return page;
     if (id + overflow >= pages || (overflow + 1) * pageBytes > runBytesMax)
-      throw new BoltFormatError({ path: this.path, page: id, what: `runs over ${overflow} more pages, beyond the file's ${pages}` });
+      throw new BoltFormatError({
+        path: this.path,
+        page: id,
+        what: `runs over ${overflow} more pages, beyond the file's ${pages}`,
+      });
     return this.#read(id * pageBytes, (overflow + 1) * pageBytes);
   }
 
@@ -147,7 +154,8 @@ export class BoltReader {
     const end = Math.min(at + Math.max(bytes, this.#ahead), this.sizeBytes);
     const window = Buffer.allocUnsafeSlow(end - at);
     const n = this.#file.read(window, at);
-    if (n !== window.length) throw new BoltFormatError({ path: this.path, what: `the file ends at ${at + n}, within its pages` });
+    if (n !== window.length)
+      throw new BoltFormatError({ path: this.path, what: `the file ends at ${at + n}, within its pages` });
     this.#window = window;
     this.#windowAt = at;
     return window.subarray(0, bytes);
@@ -184,7 +192,10 @@ function readMeta(file: DiskFile, bytes: number): BoltMeta {
   if (!Number.isSafeInteger(meta.pages) || meta.pages < 3 || meta.root < 2 || meta.root >= meta.pages)
     throw new BoltFormatError({ path, what: `a meta page with root ${meta.root} among ${meta.pages} pages` });
   if (meta.pages * meta.pageBytes > bytes)
-    throw new BoltFormatError({ path, what: `the file is cut short: ${bytes} bytes for ${meta.pages} pages of ${meta.pageBytes}` });
+    throw new BoltFormatError({
+      path,
+      what: `the file is cut short: ${bytes} bytes for ${meta.pages} pages of ${meta.pageBytes}`,
+    });
   return meta;
 }
 
@@ -279,10 +290,16 @@ class TreeCursor implements BoltCursor {
     const start = at + run.readUInt32LE(at + 4);
     const keyBytes = run.readUInt32LE(at + 8);
     const valueBytes = run.readUInt32LE(at + 12);
-    if (start < boltPageHeaderBytes + boltElementHeaderBytes * frame.count || start + keyBytes + valueBytes > run.length)
+    if (
+      start < boltPageHeaderBytes + boltElementHeaderBytes * frame.count ||
+      start + keyBytes + valueBytes > run.length
+    )
       this.#fail(id, 'an entry that reaches beyond its page');
     if (flags !== (this.#ofBuckets ? boltBucketLeafFlag : 0)) this.#fail(id, `an entry of kind ${flags} out of place`);
-    if (!this.#isBelow(run, start, keyBytes) || (this.#reader.onDamage !== undefined && this.#isOutOfOrder(frame, start, keyBytes)))
+    if (
+      !this.#isBelow(run, start, keyBytes) ||
+      (this.#reader.onDamage !== undefined && this.#isOutOfOrder(frame, start, keyBytes))
+    )
       this.#fail(id, 'keys out of order');
     this.bytes = run;
     this.keyAt = start;
@@ -348,7 +365,8 @@ class TreeCursor implements BoltCursor {
     const count = run.readUInt16LE(10);
     const leaf = flags === BoltPageFlag.leaf;
     if (!leaf && (flags !== BoltPageFlag.branch || inline)) this.#fail(id, `neither leaf nor branch (flags ${flags})`);
-    if (boltPageHeaderBytes + boltElementHeaderBytes * count > run.length) this.#fail(id, `${count} entries, more than fit`);
+    if (boltPageHeaderBytes + boltElementHeaderBytes * count > run.length)
+      this.#fail(id, `${count} entries, more than fit`);
     if (!leaf && count === 0) this.#fail(id, 'a branch without children');
     if (this.#stack.length >= depthMax) this.#fail(id, 'the tree is too deep');
     this.#stack.push({ id, run, leaf, count, index: 0 });

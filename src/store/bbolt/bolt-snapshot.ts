@@ -6,7 +6,14 @@
 import { emptyBytes, utf8Bytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { invariant } from '../../base/invariant.ts';
-import { bucketNames, type BackendView, type BucketName, StoreCorruptError, type RowScan, type RowSize } from '../backend.ts';
+import {
+  bucketNames,
+  type BackendView,
+  type BucketName,
+  StoreCorruptError,
+  type RowScan,
+  type RowSize,
+} from '../backend.ts';
 import { boltBucketLeafFlag, encodeBoltMetaPage, boltPageBytes, writeU64 } from './format.ts';
 import { revisionKeyBytes, tombstoneKeyBytes, writeRevisionKey } from './revision-key.ts';
 import { BoltTreeWriter, type BoltBucketRoot, type BoltPageSink } from './tree-writer.ts';
@@ -65,7 +72,9 @@ export class RowCountMismatchError extends Error {
 }
 
 /** The part of a store's view that a snapshot reads. With `rowCount`, it must get that many rows. */
-export type BoltSnapshotView = Pick<BackendView, 'rows' | 'entries' | 'entriesFrom' | 'release'> & { readonly rowCount?: number };
+export type BoltSnapshotView = Pick<BackendView, 'rows' | 'entries' | 'entriesFrom' | 'release'> & {
+  readonly rowCount?: number;
+};
 
 /** The same view without the rows up to a revision. */
 export function viewAfterRevision(view: BoltSnapshotView, after: number): BoltSnapshotView {
@@ -132,7 +141,12 @@ export class BoltSnapshot {
       const out = new ChunkedPageSink();
       for (const [id, txid] of txids.entries()) {
         out.take(1);
-        encodeBoltMetaPage(id, { pageBytes: boltPageBytes, root: layout.root, pages: layout.pages, txid: this.#transaction + txid }).copy(out.memory(1));
+        encodeBoltMetaPage(id, {
+          pageBytes: boltPageBytes,
+          root: layout.root,
+          pages: layout.pages,
+          txid: this.#transaction + txid,
+        }).copy(out.memory(1));
       }
       this.#out = out;
       this.#writing = this.#write(out, true);
@@ -143,10 +157,14 @@ export class BoltSnapshot {
       await this.#nextTurn();
       const step = this.#step(writing, () => out.readyBytes >= readyBytesMax);
       if (step === undefined) continue;
-      invariant(step.root === layout.root && step.pages === layout.pages, 'both readings of the store give the same file', {
-        ...step,
-        planned: layout.pages,
-      });
+      invariant(
+        step.root === layout.root && step.pages === layout.pages,
+        'both readings of the store give the same file',
+        {
+          ...step,
+          planned: layout.pages,
+        },
+      );
       this.#ended = true;
       out.end();
     }
@@ -231,7 +249,11 @@ export class BoltSnapshot {
     const view = this.#view;
     let from: Uint8Array | undefined = emptyBytes;
     while (from !== undefined) {
-      const part: ReturnType<NonNullable<BoltSnapshotView['entriesFrom']>> = view.entriesFrom?.(bucket, from, entriesBytesMax) ?? {
+      const part: ReturnType<NonNullable<BoltSnapshotView['entriesFrom']>> = view.entriesFrom?.(
+        bucket,
+        from,
+        entriesBytesMax,
+      ) ?? {
         entries: view.entries(bucket),
         next: undefined,
       };
@@ -362,7 +384,8 @@ class ChunkedPageSink implements BoltPageSink {
 
   giveBack(piece: Uint8Array): void {
     const { buffer } = piece;
-    if (buffer instanceof ArrayBuffer && buffer.byteLength === chunkBytes && this.#pool.length < pooledChunksMax) this.#pool.push(buffer);
+    if (buffer instanceof ArrayBuffer && buffer.byteLength === chunkBytes && this.#pool.length < pooledChunksMax)
+      this.#pool.push(buffer);
   }
 
   shift(): Buffer | undefined {

@@ -81,7 +81,8 @@ class BoltRows implements RowScan {
   /** The row at the cursor, or the reason why the entry is not one. */
   #read(cursor: BoltCursor): RevisionRow | BoltFormatError {
     const { bytes, keyAt, keyBytes, value } = cursor;
-    if (!isRevisionKey(bytes, keyAt, keyBytes)) return this.#error(`${Buffer.from(cursor.key).toString('hex')} is no revision`);
+    if (!isRevisionKey(bytes, keyAt, keyBytes))
+      return this.#error(`${Buffer.from(cursor.key).toString('hex')} is no revision`);
     const main = readRevisionKeyMain(bytes, keyAt);
     const sub = readRevisionKeySub(bytes, keyAt);
     const tombstone = keyBytes === tombstoneKeyBytes;

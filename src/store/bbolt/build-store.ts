@@ -24,11 +24,24 @@ export interface BuildStoreFromBoltOptions {
   readonly sliceMs?: number;
 }
 
-export async function buildStoreFromBolt({ disk, clock, log, from, to, sliceMs }: BuildStoreFromBoltOptions): Promise<void> {
+export async function buildStoreFromBolt({
+  disk,
+  clock,
+  log,
+  from,
+  to,
+  sliceMs,
+}: BuildStoreFromBoltOptions): Promise<void> {
   const file = disk.open(from, { write: false });
   try {
-    const builder = buildBackend({ ...defaultBackendOptions, disk, clock, log, dir: to }, { inSlices: sliceMs === undefined });
-    await importBolt(new BoltStore(new BoltReader(file)), builder, { clock, ...(sliceMs === undefined ? {} : { sliceMs }) });
+    const builder = buildBackend(
+      { ...defaultBackendOptions, disk, clock, log, dir: to },
+      { inSlices: sliceMs === undefined },
+    );
+    await importBolt(new BoltStore(new BoltReader(file)), builder, {
+      clock,
+      ...(sliceMs === undefined ? {} : { sliceMs }),
+    });
     await builder.finish();
   } finally {
     file.close();

@@ -79,7 +79,12 @@ export function decodeBoltMeta(b: Buffer, at: number): BoltMeta | BoltMetaProble
   if (at + boltMetaBytes > b.length || b.readUInt32LE(at) !== magic) return 'not a bbolt file';
   if (b.readUInt32LE(at + 4) !== version) return 'unknown version';
   if (b.readBigUInt64LE(at + checksumAt) !== fnv1a64(b, at, at + checksumAt)) return 'wrong checksum';
-  return { pageBytes: b.readUInt32LE(at + 8), root: readU64(b, at + 16), pages: readU64(b, at + 40), txid: b.readBigUInt64LE(at + 48) };
+  return {
+    pageBytes: b.readUInt32LE(at + 8),
+    root: readU64(b, at + 16),
+    pages: readU64(b, at + 40),
+    txid: b.readBigUInt64LE(at + 48),
+  };
 }
 
 export function writeU64(b: Buffer, at: number, value: number): void {

@@ -43,7 +43,11 @@ export class ImportCancelledError extends Error {
  * Copies everything, but does not call the builder's `finish`: the caller may add more. @throws
  * BoltError, ImportCancelled, DiskError
  */
-export async function importBolt(store: StoreContent, builder: BackendBuilder, options: BoltImportOptions): Promise<BoltImportResult> {
+export async function importBolt(
+  store: StoreContent,
+  builder: BackendBuilder,
+  options: BoltImportOptions,
+): Promise<BoltImportResult> {
   const { clock } = options;
   const result = { rows: 0, bytes: 0, last: undefined as BoltImportResult['last'] };
   const work = copyStoreContent(store, builder, options, result);
@@ -91,6 +95,8 @@ function* copyStoreContent(
 /** Checks the meta entries that the backend itself reads. */
 function checkMeta(store: StoreContent, key: Uint8Array, value: Uint8Array): void {
   const name = Buffer.from(key).toString('latin1');
-  const wrong = (name === 'consistent_index' || name === 'term') && (value.length !== 8 || value[0] !== 0 || (value[1] as number) > 0x1f);
+  const wrong =
+    (name === 'consistent_index' || name === 'term') &&
+    (value.length !== 8 || value[0] !== 0 || (value[1] as number) > 0x1f);
   if (wrong) throw new BoltFormatError({ path: store.path, what: `bucket meta: ${name} is no raft index or term` });
 }

@@ -7,7 +7,15 @@
  * page except the root gets at least two.
  */
 import { invariant } from '../../base/invariant.ts';
-import { boltBucketHeaderBytes, boltElementHeaderBytes, boltPageBytes, BoltPageFlag, boltPageHeaderBytes, writeBoltPageHeader, writeU64 } from './format.ts';
+import {
+  boltBucketHeaderBytes,
+  boltElementHeaderBytes,
+  boltPageBytes,
+  BoltPageFlag,
+  boltPageHeaderBytes,
+  writeBoltPageHeader,
+  writeU64,
+} from './format.ts';
 
 /**
  * Minimum number of children of a branch page, even if their keys are so long that the page needs
@@ -195,7 +203,9 @@ export class BoltTreeWriter {
   }
 
   #grow(bytes: number): void {
-    const larger = Buffer.allocUnsafeSlow(Math.ceil((bytes + boltPageHeaderBytes + boltElementHeaderBytes) / boltPageBytes) * boltPageBytes);
+    const larger = Buffer.allocUnsafeSlow(
+      Math.ceil((bytes + boltPageHeaderBytes + boltElementHeaderBytes) / boltPageBytes) * boltPageBytes,
+    );
     this.#data.copy(larger, 0, 0, this.#used);
     this.#data = larger;
   }

@@ -1,5 +1,13 @@
 /** The fields of a leaf cell; `page-format.ts` describes them. */
-import { indexCellFlag, inlineKeyLengthOffset, leafCellHeaderBytes, mainRevHighOffset, mainRevLowOffset, payloadLengthOffset, subRevOffset } from './page-format.ts';
+import {
+  indexCellFlag,
+  inlineKeyLengthOffset,
+  leafCellHeaderBytes,
+  mainRevHighOffset,
+  mainRevLowOffset,
+  payloadLengthOffset,
+  subRevOffset,
+} from './page-format.ts';
 
 const emptyMemory = Buffer.alloc(0);
 
@@ -14,7 +22,10 @@ export abstract class LeafCellView {
     return this.bytes[this.cell] as number;
   }
   get main(): number {
-    return this.view.getUint16(this.cell + mainRevHighOffset, true) * 4294967296 + this.view.getUint32(this.cell + mainRevLowOffset, true);
+    return (
+      this.view.getUint16(this.cell + mainRevHighOffset, true) * 4294967296 +
+      this.view.getUint32(this.cell + mainRevLowOffset, true)
+    );
   }
   get sub(): number {
     return this.view.getUint32(this.cell + subRevOffset, true);
@@ -22,7 +33,12 @@ export abstract class LeafCellView {
   /** Offset of the payload in `bytes`. */
   get payload(): number {
     const c = this.cell;
-    return c + leafCellHeaderBytes + this.view.getUint16(c + inlineKeyLengthOffset, true) + ((this.bytes[c] as number) & indexCellFlag.longKey ? 8 : 0);
+    return (
+      c +
+      leafCellHeaderBytes +
+      this.view.getUint16(c + inlineKeyLengthOffset, true) +
+      ((this.bytes[c] as number) & indexCellFlag.longKey ? 8 : 0)
+    );
   }
   get payloadBytes(): number {
     return this.view.getUint16(this.cell + payloadLengthOffset, true);
@@ -30,10 +46,14 @@ export abstract class LeafCellView {
   /** The first overflow page of the key; 0 if the key is short. */
   get keyPages(): number {
     const inline = this.view.getUint16(this.cell + inlineKeyLengthOffset, true);
-    return this.flags & indexCellFlag.longKey ? this.view.getUint32(this.cell + leafCellHeaderBytes + inline + 4, true) : 0;
+    return this.flags & indexCellFlag.longKey
+      ? this.view.getUint32(this.cell + leafCellHeaderBytes + inline + 4, true)
+      : 0;
   }
   get keyBytes(): number {
     const inline = this.view.getUint16(this.cell + inlineKeyLengthOffset, true);
-    return this.flags & indexCellFlag.longKey ? this.view.getUint32(this.cell + leafCellHeaderBytes + inline, true) : inline;
+    return this.flags & indexCellFlag.longKey
+      ? this.view.getUint32(this.cell + leafCellHeaderBytes + inline, true)
+      : inline;
   }
 }

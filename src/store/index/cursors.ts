@@ -158,7 +158,9 @@ export class KeyRangeCursor implements VersionCursor {
 
   #enterMerged(): MergedCellCursor {
     const at = this.pausedAt;
-    return at === undefined ? this.#index.enterMerged(this, this.key, this.#from) : this.#index.enterMerged(this, at, mainRevisionSentinel);
+    return at === undefined
+      ? this.#index.enterMerged(this, this.key, this.#from)
+      : this.#index.enterMerged(this, at, mainRevisionSentinel);
   }
 
   #nextMerged(): boolean {
@@ -205,7 +207,9 @@ export class KeyRangeCursor implements VersionCursor {
     }
     this.#tree = t;
     this.#mutations = -1;
-    return this.pausedAt === undefined ? t.seek(this.key, this.#from, subRevisionSentinel) : t.seek(this.pausedAt, mainRevisionSentinel, subRevisionSentinel);
+    return this.pausedAt === undefined
+      ? t.seek(this.key, this.#from, subRevisionSentinel)
+      : t.seek(this.pausedAt, mainRevisionSentinel, subRevisionSentinel);
   }
 
   /**

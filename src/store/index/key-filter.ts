@@ -235,7 +235,8 @@ export function murmurHashKey(b: Uint8Array, from = 0, to = b.length): number {
   let h = 0;
   let i = from;
   for (; i + 4 <= to; i += 4) {
-    const word = (b[i] as number) | ((b[i + 1] as number) << 8) | ((b[i + 2] as number) << 16) | ((b[i + 3] as number) << 24);
+    const word =
+      (b[i] as number) | ((b[i + 1] as number) << 8) | ((b[i + 2] as number) << 16) | ((b[i + 3] as number) << 24);
     h ^= scramble(word);
     h = (Math.imul((h << 13) | (h >>> 19), 5) + 0xe6546b64) | 0;
   }

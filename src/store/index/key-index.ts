@@ -23,7 +23,13 @@ import { bucketNameToNumber } from '../bucket-numbers.ts';
 import { KeyRangeCursor, SingleKeyCursor } from './cursors.ts';
 import { KeyIndexLevels } from './levels.ts';
 import { MergedCellCursor } from './merged-cells.ts';
-import { indexCellFlag, inlineKeyLengthOffset, leafCellHeaderBytes, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
+import {
+  indexCellFlag,
+  inlineKeyLengthOffset,
+  leafCellHeaderBytes,
+  mainRevisionSentinel,
+  subRevisionSentinel,
+} from './page-format.ts';
 import type { IndexPageStore } from './page-store.ts';
 import type { IndexRunState } from './run.ts';
 import { IndexBTree, liveKeyDelta } from './tree.ts';
@@ -51,7 +57,11 @@ interface VersionCell {
   readonly isNewest: boolean;
 }
 
-export const firstKeyIndexPosition: KeyIndexPosition = { key: emptyBytes, main: mainRevisionSentinel, sub: subRevisionSentinel };
+export const firstKeyIndexPosition: KeyIndexPosition = {
+  key: emptyBytes,
+  main: mainRevisionSentinel,
+  sub: subRevisionSentinel,
+};
 
 /** Root pages of the trees; 0 to create an empty tree. */
 export interface IndexRoots {
@@ -199,7 +209,9 @@ export class KeyIndex {
 
   cursor(range: KeyRange, rev: number, { pauses = false }: VersionCursorOptions = {}): VersionCursor {
     const at = Math.min(rev, mainRevisionSentinel);
-    return range.end === undefined ? new SingleKeyCursor(this, range.key, at) : new KeyRangeCursor(this, range, at, pauses);
+    return range.end === undefined
+      ? new SingleKeyCursor(this, range.key, at)
+      : new KeyRangeCursor(this, range, at, pauses);
   }
 
   /**
@@ -263,7 +275,17 @@ export class KeyIndex {
 
     const now = tombstone ? 0n : lease;
     const flags = indexCellFlag.newest | olderLive | versionCellFlags(tombstone, now, version);
-    const payloadBytes = writeVersionPayload(this.#payloadView, 0, main, segment, offset, size, now, version, createRevision);
+    const payloadBytes = writeVersionPayload(
+      this.#payloadView,
+      0,
+      main,
+      segment,
+      offset,
+      size,
+      now,
+      version,
+      createRevision,
+    );
     t.insertHere(key, main, sub, flags, this.#payload, payloadBytes, liveKeyDelta(flags) - counted);
     if (isNew) this.#levels.keyAdded(key);
     if (formerLease !== now) {
@@ -322,7 +344,17 @@ export class KeyIndex {
     const now = tombstone ? 0n : lease;
     const count = newest ? version : 0;
     const flags = (newest ? indexCellFlag.newest : 0) | versionCellFlags(tombstone, now, count);
-    const payloadBytes = writeVersionPayload(this.#payloadView, 0, main, segment, offset, size, now, count, createRevision);
+    const payloadBytes = writeVersionPayload(
+      this.#payloadView,
+      0,
+      main,
+      segment,
+      offset,
+      size,
+      now,
+      count,
+      createRevision,
+    );
     this.#keys.insertLast(key, main, sub, flags, this.#payload, payloadBytes);
     if (newest) this.#levels.keyAdded(key);
     if (newest && now !== 0n) this.#leases.insert(leaseKey(now, key), 0, 0, indexCellFlag.newest, emptyBytes);
@@ -336,7 +368,8 @@ export class KeyIndex {
   loadCells(cells: Buffer, sizes: ArrayLike<number>, count: number): void {
     this.#changes++;
     const newest: number[] = [];
-    for (let i = 0, at = 0; i < count; at += sizes[i++] as number) if ((cells[at] as number) & indexCellFlag.newest) newest.push(at);
+    for (let i = 0, at = 0; i < count; at += sizes[i++] as number)
+      if ((cells[at] as number) & indexCellFlag.newest) newest.push(at);
     // Versions of a key stay in one tree.
     if (newest[0] === 0) {
       for (const at of newest) this.#levels.maintainLevels(cells.readUInt16LE(at + inlineKeyLengthOffset));
@@ -349,7 +382,8 @@ export class KeyIndex {
       const payload = at + leafCellHeaderBytes + cells.readUInt16LE(at + inlineKeyLengthOffset);
       const key = cells.subarray(at + leafCellHeaderBytes, payload);
       this.#levels.keyAdded(key);
-      if (hasLease) this.#leases.insert(leaseKey(cells.readBigInt64BE(payload + 12), key), 0, 0, indexCellFlag.newest, emptyBytes);
+      if (hasLease)
+        this.#leases.insert(leaseKey(cells.readBigInt64BE(payload + 12), key), 0, 0, indexCellFlag.newest, emptyBytes);
     }
   }
 
@@ -362,7 +396,10 @@ export class KeyIndex {
     const place = this.#locate(key, revision);
     if (place === undefined) return [];
     const { version, isNewest } = place;
-    invariant(!isNewest || version.tombstone, 'the newest version of a key stays', { main: revision.main, sub: revision.sub });
+    invariant(!isNewest || version.tombstone, 'the newest version of a key stays', {
+      main: revision.main,
+      sub: revision.sub,
+    });
     const killed = [version];
     if (!isNewest) this.#remove(place, key);
     else {
@@ -513,7 +550,10 @@ export class KeyIndex {
    * size reaches `bytesMax`.
    * @returns where the next call continues; undefined at the end
    */
-  bucketSlice(from: Uint8Array, bytesMax: number): { entries: [Uint8Array, Uint8Array][]; next: Uint8Array | undefined } {
+  bucketSlice(
+    from: Uint8Array,
+    bytesMax: number,
+  ): { entries: [Uint8Array, Uint8Array][]; next: Uint8Array | undefined } {
     const entries: [Uint8Array, Uint8Array][] = [];
     const t = this.#buckets;
     let bytes = 0;
@@ -573,7 +613,11 @@ export class KeyIndex {
     invariant(entries === leased, 'leased keys are entered once', { entries, leased });
     for (const [lease, key] of leases) {
       const k = leaseKey(lease, key);
-      invariant(this.#leases.seek(k, 0, 0) && this.#leases.compareKey(k) === 0, 'a leased key is entered under its lease', { lease });
+      invariant(
+        this.#leases.seek(k, 0, 0) && this.#leases.compareKey(k) === 0,
+        'a leased key is entered under its lease',
+        { lease },
+      );
     }
     this.#buckets.verify();
   }

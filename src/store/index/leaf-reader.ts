@@ -152,7 +152,9 @@ export class IndexLeafReader extends LeafCellView {
 
   /** Goes to the first cell after this revision of the current key. */
   #seekAfter(main: number, sub: number): boolean {
-    return sub > 0 ? this.seek(this.#currentTree, this.key(), main, sub - 1) : this.seek(this.#currentTree, this.key(), main - 1, subRevisionSentinel);
+    return sub > 0
+      ? this.seek(this.#currentTree, this.key(), main, sub - 1)
+      : this.seek(this.#currentTree, this.key(), main - 1, subRevisionSentinel);
   }
 
   /** `isThere`: whether the tree is at a cell. */

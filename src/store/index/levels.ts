@@ -6,7 +6,13 @@
  */
 import { PreviousVersionCache } from './previous-version-cache.ts';
 import { BloomFilterBatchLookup, murmurHashKey, KeyBloomFilter } from './key-filter.ts';
-import { inlineKeyBytesMax, leafCellHeaderBytes, indexPageBytes, indexPageLayout, cellSlotBytes } from './page-format.ts';
+import {
+  inlineKeyBytesMax,
+  leafCellHeaderBytes,
+  indexPageBytes,
+  indexPageLayout,
+  cellSlotBytes,
+} from './page-format.ts';
 import type { IndexPageStore } from './page-store.ts';
 import { updateVersionFlags, type IndexRun, type IndexRunState } from './run.ts';
 import { IndexRunMerger } from './run-merge.ts';
@@ -59,7 +65,12 @@ export class KeyIndexLevels {
    * @param runBytes  size at which the youngest tree becomes a run, even if the index fits the
    * cache; for tests
    */
-  constructor(store: IndexPageStore, root: number, states: readonly IndexRunState[] | undefined, runBytes: number | undefined) {
+  constructor(
+    store: IndexPageStore,
+    root: number,
+    states: readonly IndexRunState[] | undefined,
+    runBytes: number | undefined,
+  ) {
     this.#store = store;
     this.#filters = new BloomFilterBatchLookup(store);
     this.#isEager = runBytes !== undefined;
@@ -88,7 +99,12 @@ export class KeyIndexLevels {
   /** Undefined for a single tree, whose root is enough. */
   get states(): readonly IndexRunState[] | undefined {
     if (this.isSingle) return undefined;
-    return this.runs.map(({ tree, filter, bytes, inputs }) => ({ root: tree.root, filter: filter?.state, bytes, inputs }));
+    return this.runs.map(({ tree, filter, bytes, inputs }) => ({
+      root: tree.root,
+      filter: filter?.state,
+      bytes,
+      inputs,
+    }));
   }
 
   /**
@@ -150,7 +166,9 @@ export class KeyIndexLevels {
     const changed = changedPages - this.#changedPages;
     this.#writes = 0;
     this.#changedPages = changedPages;
-    return changed * writesPerPage >= writeSampleSize && livePages * indexPageBytes >= singleTreeCacheRatio * cacheBytes;
+    return (
+      changed * writesPerPage >= writeSampleSize && livePages * indexPageBytes >= singleTreeCacheRatio * cacheBytes
+    );
   }
 
   /** Makes the youngest tree a run, and begins a new one. */
@@ -160,7 +178,12 @@ export class KeyIndexLevels {
     // What was added before the store was opened is not counted.
     if (this.isSingle && !this.#isEager) this.#top.bytes = store.livePages * indexPageBytes;
     this.former.forget();
-    this.runs.unshift({ tree: new IndexBTree(store, 0), filter: KeyBloomFilter.create(store, this.#runKeys), bytes: 0, inputs: 0 });
+    this.runs.unshift({
+      tree: new IndexBTree(store, 0),
+      filter: KeyBloomFilter.create(store, this.#runKeys),
+      bytes: 0,
+      inputs: 0,
+    });
     this.dropEmpty();
     this.#beginMerge();
   }

@@ -97,7 +97,15 @@ export const liveCountOffset = 17;
 
 export const indexPageType = { leaf: 1, branch: 2, overflow: 3, bitmap: 4 } as const;
 
-export const indexCellFlag = { tombstone: 1, newest: 2, longKey: 4, longPayload: 8, lease: 16, counted: 32, olderLive: 64 } as const;
+export const indexCellFlag = {
+  tombstone: 1,
+  newest: 2,
+  longKey: 4,
+  longPayload: 8,
+  lease: 16,
+  counted: 32,
+  olderLive: 64,
+} as const;
 export const leafCellHeaderBytes = 15;
 export const branchCellHeaderBytes = 21;
 /** Longer keys use overflow pages, so that at least eight cells fit in a page. */

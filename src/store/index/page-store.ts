@@ -10,7 +10,13 @@
 import { crc32 } from 'node:zlib';
 import { type Disk, DiskError, type DiskFile, type DiskOp } from '../../base/disk.ts';
 import { invariant } from '../../base/invariant.ts';
-import { IndexRebuildNeededError, IndexPageError, indexPageBytes, indexPageLayout, indexPageType } from './page-format.ts';
+import {
+  IndexRebuildNeededError,
+  IndexPageError,
+  indexPageBytes,
+  indexPageLayout,
+  indexPageType,
+} from './page-format.ts';
 
 /** Frames per allocation: 1 MiB. Memory is allocated when it is needed. */
 const chunkFrames = 256;
@@ -186,7 +192,11 @@ export class IndexPageStore {
       else {
         if (slot > slotCount || store.#slotUsed[slot - 1] !== 0) {
           file.close();
-          throw new IndexPageError({ path, offset: (slot - 1) * indexPageBytes, what: `page ${id} lies where another one does` });
+          throw new IndexPageError({
+            path,
+            offset: (slot - 1) * indexPageBytes,
+            what: `page ${id} lies where another one does`,
+          });
         }
         store.#slotUsed[slot - 1] = 1;
         used++;
@@ -335,7 +345,12 @@ export class IndexPageStore {
       frames,
       next: 0,
       written: 0,
-      table: { pageCount, slots: this.#slotOf.slice(0, pageCount), crcs: this.#crcOf.slice(0, pageCount), layout: this.layout },
+      table: {
+        pageCount,
+        slots: this.#slotOf.slice(0, pageCount),
+        crcs: this.#crcOf.slice(0, pageCount),
+        layout: this.layout,
+      },
       released: this.#releaseNext,
       ops: [],
       opsBytes: 0,
@@ -532,7 +547,12 @@ export class IndexPageStore {
       }
       const kept = this.#growFrames();
       const from = cacheFrameOffset(f);
-      (chunks[cacheFrameChunk(f)] as Buffer).copy(this.chunks[cacheFrameChunk(kept)] as Buffer, cacheFrameOffset(kept), from, from + indexPageBytes);
+      (chunks[cacheFrameChunk(f)] as Buffer).copy(
+        this.chunks[cacheFrameChunk(kept)] as Buffer,
+        cacheFrameOffset(kept),
+        from,
+        from + indexPageBytes,
+      );
       this.#bind(kept, id);
       this.#state[kept] = state[f] as number;
     }

@@ -7,7 +7,15 @@
  * for runs demands.
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import { indexCellFlag, inlineKeyLengthOffset, inlineKeyBytesMax, leafCellHeaderBytes, payloadLengthOffset, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
+import {
+  indexCellFlag,
+  inlineKeyLengthOffset,
+  inlineKeyBytesMax,
+  leafCellHeaderBytes,
+  payloadLengthOffset,
+  mainRevisionSentinel,
+  subRevisionSentinel,
+} from './page-format.ts';
 import { murmurHashKey } from './key-filter.ts';
 import type { IndexLeafReader } from './leaf-reader.ts';
 import { MergedCellCursor } from './merged-cells.ts';
@@ -77,7 +85,10 @@ export class IndexRunMerger {
       const { keyPages } = cell;
       if (isNewest) shared = keyPages;
       else if (keyPages !== shared) {
-        this.#staged.writeUInt32LE(shared, bytes + leafCellHeaderBytes + cell.view.getUint16(cell.cell + inlineKeyLengthOffset, true) + 4);
+        this.#staged.writeUInt32LE(
+          shared,
+          bytes + leafCellHeaderBytes + cell.view.getUint16(cell.cell + inlineKeyLengthOffset, true) + 4,
+        );
         exchanged.push({ former: keyPages, shared });
       }
       this.#sizes[count++] = size;
@@ -99,7 +110,8 @@ export class IndexRunMerger {
 
   #stageNewest(cell: IndexLeafReader, at: number, live: boolean): number {
     const size = this.#copy(cell, at);
-    this.#staged[at] = (cell.flags & ~indexCellFlag.olderLive) | indexCellFlag.newest | (live ? indexCellFlag.olderLive : 0);
+    this.#staged[at] =
+      (cell.flags & ~indexCellFlag.olderLive) | indexCellFlag.newest | (live ? indexCellFlag.olderLive : 0);
     return size;
   }
 

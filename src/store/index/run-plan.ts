@@ -42,6 +42,11 @@ export function planRunMerge(runs: readonly Pick<IndexRun, 'bytes' | 'filter' | 
 function countSimilarRuns(runs: readonly Pick<IndexRun, 'bytes' | 'inputs'>[], from: number, bytes: number): number {
   let sum = bytes;
   let to = from;
-  for (let next = runs[to]; next !== undefined && next.inputs === 0 && next.bytes <= sum * sizeRatioMax; next = runs[++to]) sum += next.bytes;
+  for (
+    let next = runs[to];
+    next !== undefined && next.inputs === 0 && next.bytes <= sum * sizeRatioMax;
+    next = runs[++to]
+  )
+    sum += next.bytes;
   return to - from;
 }

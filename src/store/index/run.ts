@@ -30,7 +30,11 @@ export interface IndexRunState {
 
 /** Whether a run has versions of a key; its tree is then at the newest one. */
 export function seekKeyInRun({ tree, filter }: IndexRun, key: Uint8Array, hash: number): boolean {
-  return filter?.has(key, hash) !== false && tree.seek(key, mainRevisionSentinel, subRevisionSentinel) && tree.compareKey(key) === 0;
+  return (
+    filter?.has(key, hash) !== false &&
+    tree.seek(key, mainRevisionSentinel, subRevisionSentinel) &&
+    tree.compareKey(key) === 0
+  );
 }
 
 /**

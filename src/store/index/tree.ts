@@ -224,7 +224,8 @@ export class IndexBTree extends LeafCellView {
   /** Returns a copy of the payload, short or long. */
   value(): Buffer {
     const at = this.payload;
-    if (this.flags & indexCellFlag.longPayload) return this.#readOverflow(this.view.getUint32(at + 4, true), this.view.getUint32(at, true));
+    if (this.flags & indexCellFlag.longPayload)
+      return this.#readOverflow(this.view.getUint32(at + 4, true), this.view.getUint32(at, true));
     const out = Buffer.allocUnsafe(this.payloadBytes);
     if (out.length <= shortCompare) for (let i = 0; i < out.length; i++) out[i] = this.bytes[at + i] as number;
     else this.bytes.copy(out, 0, at, at + out.length);
@@ -290,7 +291,12 @@ export class IndexBTree extends LeafCellView {
    * the current position is a different one
    */
   reuseSeekForInsert(key: Uint8Array, main: number, sub: number): boolean {
-    if (this.#positionMutations !== this.mutations || this.index >= this.#count || (this.index === 0 && !this.#fromNewest)) return false;
+    if (
+      this.#positionMutations !== this.mutations ||
+      this.index >= this.#count ||
+      (this.index === 0 && !this.#fromNewest)
+    )
+      return false;
     const store = this.#store;
     store.beginOp();
     for (let i = 0; i < this.#depth; i++) store.fetch(this.#pathPage[i] as number);
@@ -314,17 +320,33 @@ export class IndexBTree extends LeafCellView {
    * the resulting change in the page's number of live keys, including changed flags of a neighbour
    * that were not counted yet. A payload longer than 512 bytes goes to overflow pages.
    */
-  insertHere(key: Uint8Array, main: number, sub: number, flags: number, payload: Uint8Array, payloadLength: number, delta: number): void {
+  insertHere(
+    key: Uint8Array,
+    main: number,
+    sub: number,
+    flags: number,
+    payload: Uint8Array,
+    payloadLength: number,
+    delta: number,
+  ): void {
     this.mutations++;
     const chain = key.length > inlineKeyBytesMax ? this.#neighboursChain(key) : 0;
     const size = this.#leafCell(key, main, sub, flags, payload, payloadLength, chain);
     this.#touchLeaf();
     if (delta !== 0) this.#addCount(delta);
-    if (!this.#tryInsertCell(this.bytes, this.view, this.#base, this.index, this.#scratch, size)) this.#splitLeaf(size, key);
+    if (!this.#tryInsertCell(this.bytes, this.view, this.#base, this.index, this.#scratch, size))
+      this.#splitLeaf(size, key);
   }
 
   /** Inserts a cell after all others; its key must be the greatest. Pages are filled completely. */
-  insertLast(key: Uint8Array, main: number, sub: number, flags: number, payload: Uint8Array, payloadLength: number): void {
+  insertLast(
+    key: Uint8Array,
+    main: number,
+    sub: number,
+    flags: number,
+    payload: Uint8Array,
+    payloadLength: number,
+  ): void {
     this.seekLast();
     if (this.index > 0) {
       this.cell = cellAt(this.view, this.#base, this.index - 1);
@@ -465,7 +487,9 @@ export class IndexBTree extends LeafCellView {
     this.#store.beginOp();
     const f = this.#store.fetch(this.#root);
     // A branch has children, and only the root can be an empty leaf.
-    return (this.#store.views[cacheFrameChunk(f)] as DataView).getUint16(cacheFrameOffset(f) + cellCountOffset, true) === 0;
+    return (
+      (this.#store.views[cacheFrameChunk(f)] as DataView).getUint16(cacheFrameOffset(f) + cellCountOffset, true) === 0
+    );
   }
 
   /** Frees the last page of an empty tree, which must not be used any more. */
@@ -482,7 +506,8 @@ export class IndexBTree extends LeafCellView {
       const f = this.#store.fetch(this.#pathPage[level] as number);
       const v = this.#store.views[cacheFrameChunk(f)] as DataView;
       const base = cacheFrameOffset(f);
-      for (let i = this.#pathIndex[level] as number; i-- > 0;) sum += v.getUint32(cellAt(v, base, i) + liveCountOffset, true);
+      for (let i = this.#pathIndex[level] as number; i-- > 0;)
+        sum += v.getUint32(cellAt(v, base, i) + liveCountOffset, true);
     }
     const f = this.#store.fetch(this.leaf);
     const b = this.#store.chunks[cacheFrameChunk(f)] as Buffer;
@@ -542,7 +567,8 @@ export class IndexBTree extends LeafCellView {
             { id, i },
           );
           invariant(
-            v.getUint32(base + indexPageHeaderBytes + cellSlotBytes * i + 2, true) === headAt(b, c + header, prefix, inline),
+            v.getUint32(base + indexPageHeaderBytes + cellSlotBytes * i + 2, true) ===
+              headAt(b, c + header, prefix, inline),
             'slots have the heads of their keys',
             { id, i },
           );
@@ -550,7 +576,11 @@ export class IndexBTree extends LeafCellView {
         if (!leaf) {
           const main = v.getUint16(c + mainRevHighOffset, true) * 4294967296 + v.getUint32(c + mainRevLowOffset, true);
           const from = { key: this.#cellKey(b, v, c, header), main, sub: v.getUint32(c + subRevOffset, true) };
-          children.push({ child: v.getUint32(c + childPageOffset, true), count: v.getUint32(c + liveCountOffset, true), from });
+          children.push({
+            child: v.getUint32(c + childPageOffset, true),
+            count: v.getUint32(c + liveCountOffset, true),
+            from,
+          });
         }
       }
       invariant(
@@ -560,13 +590,21 @@ export class IndexBTree extends LeafCellView {
           id,
         },
       );
-      invariant(indexPageHeaderBytes + cellSlotBytes * n <= v.getUint16(base + cellAreaOffset, true), 'slots and cells do not meet', { id });
+      invariant(
+        indexPageHeaderBytes + cellSlotBytes * n <= v.getUint16(base + cellAreaOffset, true),
+        'slots and cells do not meet',
+        { id },
+      );
       if (!leaf) {
         invariant(n > 0, 'a branch has children', { id });
         let sum = 0;
         for (const [i, { child, count, from }] of children.entries()) {
           if (i > 0) {
-            invariant(before === undefined || compareCellPositions(before, from) < 0, 'cells come before where the next page begins', { id, i });
+            invariant(
+              before === undefined || compareCellPositions(before, from) < 0,
+              'cells come before where the next page begins',
+              { id, i },
+            );
             bound = from;
           }
           const real = walk(child);
@@ -580,7 +618,11 @@ export class IndexBTree extends LeafCellView {
         this.resume(id, i);
         const now = { key: this.key(), main: this.main, sub: this.sub };
         if (before !== undefined) invariant(compareCellPositions(before, now) < 0, 'cells are in order', { id, i });
-        if (bound !== undefined) invariant(compareCellPositions(bound, now) <= 0, 'cells do not come before where their page begins', { id, i });
+        if (bound !== undefined)
+          invariant(compareCellPositions(bound, now) <= 0, 'cells do not come before where their page begins', {
+            id,
+            i,
+          });
         bound = undefined;
         before = now;
         sum += liveKeyDelta(this.flags);
@@ -598,7 +640,11 @@ export class IndexBTree extends LeafCellView {
     for (const [chain, cells] of owners) {
       this.#store.beginOp();
       const f = this.#store.fetch(chain);
-      const counted = (this.#store.views[cacheFrameChunk(f)] as DataView).getUint32(cacheFrameOffset(f) + overflowRefCountOffset, true) + 1;
+      const counted =
+        (this.#store.views[cacheFrameChunk(f)] as DataView).getUint32(
+          cacheFrameOffset(f) + overflowRefCountOffset,
+          true,
+        ) + 1;
       invariant(counted === cells, 'the cells that share a long key are counted', { chain, counted, cells });
     }
   }
@@ -684,12 +730,24 @@ export class IndexBTree extends LeafCellView {
       this.#pathPage[depth] = id;
       this.#pathIndex[depth] = lo - 1;
       depth++;
-      id = v.getUint32(base + v.getUint16(base + indexPageHeaderBytes + cellSlotBytes * (lo - 1), true) + childPageOffset, true);
+      id = v.getUint32(
+        base + v.getUint16(base + indexPageHeaderBytes + cellSlotBytes * (lo - 1), true) + childPageOffset,
+        true,
+      );
     }
   }
 
   /** Compares in cell order; key and cell are known to share the first `from` bytes. */
-  #compareFrom(b: Buffer, v: DataView, c: number, header: number, from: number, key: Uint8Array, main: number, sub: number): number {
+  #compareFrom(
+    b: Buffer,
+    v: DataView,
+    c: number,
+    header: number,
+    from: number,
+    key: Uint8Array,
+    main: number,
+    sub: number,
+  ): number {
     const n = key.length;
     const inline = v.getUint16(c + inlineKeyLengthOffset, true);
     const k = c + header;
@@ -718,7 +776,15 @@ export class IndexBTree extends LeafCellView {
   }
 
   /** Number of leading bytes that a cell's key and another one share; at least `from`. */
-  #sharedFrom(b: Buffer, v: DataView, base: number, index: number, header: number, key: Uint8Array, from: number): number {
+  #sharedFrom(
+    b: Buffer,
+    v: DataView,
+    base: number,
+    index: number,
+    header: number,
+    key: Uint8Array,
+    from: number,
+  ): number {
     const c = cellAt(v, base, index);
     const inline = v.getUint16(c + inlineKeyLengthOffset, true);
     const m = inline < key.length ? inline : key.length;
@@ -788,7 +854,9 @@ export class IndexBTree extends LeafCellView {
       if (level + 1 < this.#depth) {
         const f = this.#store.fetch(child);
         this.#pathPage[level + 1] = child;
-        this.#pathIndex[level + 1] = (this.#store.views[cacheFrameChunk(f)] as DataView).getUint16(cacheFrameOffset(f) + cellCountOffset, true) - 1;
+        this.#pathIndex[level + 1] =
+          (this.#store.views[cacheFrameChunk(f)] as DataView).getUint16(cacheFrameOffset(f) + cellCountOffset, true) -
+          1;
       } else this.#enterLeaf(child);
     }
     if (this.#count === 0) return this.#previousLeaf();
@@ -842,7 +910,8 @@ export class IndexBTree extends LeafCellView {
     for (const i of [this.index, this.index - 1]) {
       if (i < 0 || i >= this.#count) continue;
       const c = cellAt(this.view, this.#base, i);
-      if (this.#compareKey(this.bytes, this.view, c, leafCellHeaderBytes, key) === 0) return keyOverflowPage(this.bytes, this.view, c, leafCellHeaderBytes);
+      if (this.#compareKey(this.bytes, this.view, c, leafCellHeaderBytes, key) === 0)
+        return keyOverflowPage(this.bytes, this.view, c, leafCellHeaderBytes);
     }
     return 0;
   }
@@ -852,7 +921,15 @@ export class IndexBTree extends LeafCellView {
    *
    * @param chain  overflow pages that already contain the key and can be shared; 0 = none
    */
-  #leafCell(key: Uint8Array, main: number, sub: number, flags: number, payload: Uint8Array, payloadLength: number, chain: number): number {
+  #leafCell(
+    key: Uint8Array,
+    main: number,
+    sub: number,
+    flags: number,
+    payload: Uint8Array,
+    payloadLength: number,
+    chain: number,
+  ): number {
     const s = this.#scratch;
     const long = key.length > inlineKeyBytesMax;
     const longPayload = payloadLength > inlinePayloadBytesMax;
@@ -985,23 +1062,48 @@ export class IndexBTree extends LeafCellView {
     while (same < lastKey.length && same < firstKey.length && lastKey[same] === firstKey[same]) same++;
     const chain = same + 1 >= firstKey.length ? keyOverflowPage(rb, rv, first, leafCellHeaderBytes) : 0;
     if (same === firstKey.length && same === lastKey.length) {
-      const main = rv.getUint16(first + mainRevHighOffset, true) * 4294967296 + rv.getUint32(first + mainRevLowOffset, true);
+      const main =
+        rv.getUint16(first + mainRevHighOffset, true) * 4294967296 + rv.getUint32(first + mainRevLowOffset, true);
       this.#insertBranch(this.#depth - 1, firstKey, main, rv.getUint32(first + subRevOffset, true), left, right, chain);
-    } else this.#insertBranch(this.#depth - 1, firstKey.subarray(0, same + 1), mainRevisionSentinel, subRevisionSentinel, left, right, chain);
+    } else
+      this.#insertBranch(
+        this.#depth - 1,
+        firstKey.subarray(0, same + 1),
+        mainRevisionSentinel,
+        subRevisionSentinel,
+        left,
+        right,
+        chain,
+      );
   }
 
   /**
    * Adds `right` after `left` at a level of the path; level −1 creates a new root. `chain`:
    * overflow pages that contain the key, 0 = none.
    */
-  #insertBranch(level: number, key: Uint8Array, main: number, sub: number, left: number, right: number, chain: number): void {
+  #insertBranch(
+    level: number,
+    key: Uint8Array,
+    main: number,
+    sub: number,
+    left: number,
+    right: number,
+    chain: number,
+  ): void {
     const store = this.#store;
     if (level < 0) {
       const root = store.allocate(indexPageType.branch);
       const f = store.fetch(root);
       const b = store.chunks[cacheFrameChunk(f)] as Buffer;
       const v = store.views[cacheFrameChunk(f)] as DataView;
-      const none = this.#branchCell(key.subarray(0, 0), mainRevisionSentinel, subRevisionSentinel, left, this.#countPage(left), 0);
+      const none = this.#branchCell(
+        key.subarray(0, 0),
+        mainRevisionSentinel,
+        subRevisionSentinel,
+        left,
+        this.#countPage(left),
+        0,
+      );
       this.#tryInsertCell(b, v, cacheFrameOffset(f), 0, this.#scratch, none);
       const size = this.#branchCell(key, main, sub, right, this.#countPage(right), chain);
       this.#tryInsertCell(b, v, cacheFrameOffset(f), 1, this.#scratch, size);
@@ -1029,13 +1131,25 @@ export class IndexBTree extends LeafCellView {
     const sv = store.views[cacheFrameChunk(sf)] as DataView;
     const sbase = cacheFrameOffset(sf);
     this.#moveCells(b, v, base, split, sb, sv, sbase, false);
-    const placed = at <= split ? this.#tryInsertCell(b, v, base, at, cell, size) : this.#tryInsertCell(sb, sv, sbase, at - split, cell, size);
+    const placed =
+      at <= split
+        ? this.#tryInsertCell(b, v, base, at, cell, size)
+        : this.#tryInsertCell(sb, sv, sbase, at - split, cell, size);
     invariant(placed, 'half a branch takes a cell', { size });
     const middle = cellAt(sv, sbase, 0);
     const middleKey = this.#cellKey(sb, sv, middle, branchCellHeaderBytes);
-    const middleMain = sv.getUint16(middle + mainRevHighOffset, true) * 4294967296 + sv.getUint32(middle + mainRevLowOffset, true);
+    const middleMain =
+      sv.getUint16(middle + mainRevHighOffset, true) * 4294967296 + sv.getUint32(middle + mainRevLowOffset, true);
     const middleChain = keyOverflowPage(sb, sv, middle, branchCellHeaderBytes);
-    this.#insertBranch(level - 1, middleKey, middleMain, sv.getUint32(middle + subRevOffset, true), page, sibling, middleChain);
+    this.#insertBranch(
+      level - 1,
+      middleKey,
+      middleMain,
+      sv.getUint32(middle + subRevOffset, true),
+      page,
+      sibling,
+      middleChain,
+    );
   }
 
   /**
@@ -1043,7 +1157,8 @@ export class IndexBTree extends LeafCellView {
    * page, so both halves have some.
    */
   #splitIndex(b: Buffer, v: DataView, base: number, leaf: boolean): number {
-    const half = (indexPageBytes - v.getUint16(base + cellAreaOffset, true) - v.getUint16(base + deadBytesOffset, true)) >> 1;
+    const half =
+      (indexPageBytes - v.getUint16(base + cellAreaOffset, true) - v.getUint16(base + deadBytesOffset, true)) >> 1;
     let i = 0;
     for (let sum = 0; sum < half; i++) {
       const c = cellAt(v, base, i);
@@ -1053,7 +1168,16 @@ export class IndexBTree extends LeafCellView {
   }
 
   /** Moves the cells from `from` on to the end of another page, and compacts the first page. */
-  #moveCells(b: Buffer, v: DataView, base: number, from: number, tb: Buffer, tv: DataView, tbase: number, leaf: boolean): void {
+  #moveCells(
+    b: Buffer,
+    v: DataView,
+    base: number,
+    from: number,
+    tb: Buffer,
+    tv: DataView,
+    tbase: number,
+    leaf: boolean,
+  ): void {
     const n = v.getUint16(base + cellCountOffset, true);
     let moved = 0;
     let m = tv.getUint16(tbase + cellCountOffset, true);
@@ -1173,7 +1297,9 @@ export class IndexBTree extends LeafCellView {
     const child = v.getUint32(c + childPageOffset, true);
     const count = v.getUint32(c + liveCountOffset, true);
     if ((b[c] as number) & indexCellFlag.longKey)
-      this.#freeOverflow(v.getUint32(c + branchCellHeaderBytes + v.getUint16(c + inlineKeyLengthOffset, true) + 4, true));
+      this.#freeOverflow(
+        v.getUint32(c + branchCellHeaderBytes + v.getUint16(c + inlineKeyLengthOffset, true) + 4, true),
+      );
     const size = branchSize(pb, pv, separator);
     const cell = Buffer.from(pb.subarray(separator, separator + size));
     cell.writeUInt32LE(child, childPageOffset);
@@ -1194,7 +1320,9 @@ export class IndexBTree extends LeafCellView {
     const base = cacheFrameOffset(f);
     const c = cellAt(v, base, index);
     if (freeKey && (b[c] as number) & indexCellFlag.longKey)
-      this.#freeOverflow(v.getUint32(c + branchCellHeaderBytes + v.getUint16(c + inlineKeyLengthOffset, true) + 4, true));
+      this.#freeOverflow(
+        v.getUint32(c + branchCellHeaderBytes + v.getUint16(c + inlineKeyLengthOffset, true) + 4, true),
+      );
     removeCell(b, v, base, index, branchSize(b, v, c));
   }
 
@@ -1223,7 +1351,11 @@ export class IndexBTree extends LeafCellView {
       const v = this.#store.views[cacheFrameChunk(f)] as DataView;
       const base = cacheFrameOffset(f);
       const n = v.getUint16(base + overflowUsedOffset, true);
-      invariant(b[base + pageTypeOffset] === indexPageType.overflow && at + n <= length, 'an overflow chain has the length of its value', { id });
+      invariant(
+        b[base + pageTypeOffset] === indexPageType.overflow && at + n <= length,
+        'an overflow chain has the length of its value',
+        { id },
+      );
       b.copy(out, at, base + indexPageHeaderBytes, base + indexPageHeaderBytes + n);
       at += n;
       id = v.getUint32(base + overflowNextOffset, true);
@@ -1241,7 +1373,11 @@ export class IndexBTree extends LeafCellView {
       const v = this.#store.views[cacheFrameChunk(f)] as DataView;
       const base = cacheFrameOffset(f);
       const n = v.getUint16(base + overflowUsedOffset, true);
-      invariant(b[base + pageTypeOffset] === indexPageType.overflow && at + n <= length, 'an overflow chain has the length of its value', { id });
+      invariant(
+        b[base + pageTypeOffset] === indexPageType.overflow && at + n <= length,
+        'an overflow chain has the length of its value',
+        { id },
+      );
       const m = Math.min(n, key.length - at);
       const d = b.compare(key, at, at + m, base + indexPageHeaderBytes, base + indexPageHeaderBytes + m);
       if (d !== 0) return d;
@@ -1271,15 +1407,25 @@ export class IndexBTree extends LeafCellView {
   /** Releases one reference to a chain of overflow pages. The last one frees the pages. */
   #freeOverflow(first: number): void {
     const head = this.#store.fetch(first);
-    const more = (this.#store.views[cacheFrameChunk(head)] as DataView).getUint32(cacheFrameOffset(head) + overflowRefCountOffset, true);
+    const more = (this.#store.views[cacheFrameChunk(head)] as DataView).getUint32(
+      cacheFrameOffset(head) + overflowRefCountOffset,
+      true,
+    );
     if (more > 0) {
       this.#store.touch(first);
-      (this.#store.views[cacheFrameChunk(head)] as DataView).setUint32(cacheFrameOffset(head) + overflowRefCountOffset, more - 1, true);
+      (this.#store.views[cacheFrameChunk(head)] as DataView).setUint32(
+        cacheFrameOffset(head) + overflowRefCountOffset,
+        more - 1,
+        true,
+      );
       return;
     }
     for (let id = first; id !== 0;) {
       const f = this.#store.fetch(id);
-      const next = (this.#store.views[cacheFrameChunk(f)] as DataView).getUint32(cacheFrameOffset(f) + overflowNextOffset, true);
+      const next = (this.#store.views[cacheFrameChunk(f)] as DataView).getUint32(
+        cacheFrameOffset(f) + overflowNextOffset,
+        true,
+      );
       this.#store.free(id);
       id = next;
     }
@@ -1322,7 +1468,8 @@ function setHeads(b: Buffer, v: DataView, base: number): void {
     const m = Math.min(v.getUint16(x + inlineKeyLengthOffset, true), v.getUint16(y + inlineKeyLengthOffset, true));
     while (prefix < m && b[x + header + prefix] === b[y + header + prefix]) prefix++;
     // A shortened key between them may have fewer inline bytes than that prefix.
-    for (let i = first; i < n && prefix > sharedPrefixMax; i++) if (isShortened(b, v, cellAt(v, base, i))) prefix = sharedPrefixMax;
+    for (let i = first; i < n && prefix > sharedPrefixMax; i++)
+      if (isShortened(b, v, cellAt(v, base, i))) prefix = sharedPrefixMax;
   }
   v.setUint32(base + prefixLengthOffset, prefix, true);
   for (let i = first; i < n; i++) {
@@ -1361,24 +1508,35 @@ export function liveKeyDelta(flags: number): number {
 
 /** First overflow page of a cell's key; 0 if the key is short. */
 function keyOverflowPage(b: Buffer, v: DataView, c: number, header: number): number {
-  return (b[c] as number) & indexCellFlag.longKey ? v.getUint32(c + header + v.getUint16(c + inlineKeyLengthOffset, true) + 4, true) : 0;
+  return (b[c] as number) & indexCellFlag.longKey
+    ? v.getUint32(c + header + v.getUint16(c + inlineKeyLengthOffset, true) + 4, true)
+    : 0;
 }
 
 /**
  * Whether the cell has only the short inline part of a long key, because versions share the rest.
  */
 function isShortened(b: Buffer, v: DataView, c: number): boolean {
-  return ((b[c] as number) & indexCellFlag.longKey) !== 0 && v.getUint16(c + inlineKeyLengthOffset, true) < inlineKeyBytesMax;
+  return (
+    ((b[c] as number) & indexCellFlag.longKey) !== 0 && v.getUint16(c + inlineKeyLengthOffset, true) < inlineKeyBytesMax
+  );
 }
 
 function leafSize(b: Buffer, v: DataView, c: number): number {
   return (
-    leafCellHeaderBytes + v.getUint16(c + inlineKeyLengthOffset, true) + ((b[c] as number) & indexCellFlag.longKey ? 8 : 0) + v.getUint16(c + payloadLengthOffset, true)
+    leafCellHeaderBytes +
+    v.getUint16(c + inlineKeyLengthOffset, true) +
+    ((b[c] as number) & indexCellFlag.longKey ? 8 : 0) +
+    v.getUint16(c + payloadLengthOffset, true)
   );
 }
 
 function branchSize(b: Buffer, v: DataView, c: number): number {
-  return branchCellHeaderBytes + v.getUint16(c + inlineKeyLengthOffset, true) + ((b[c] as number) & indexCellFlag.longKey ? 8 : 0);
+  return (
+    branchCellHeaderBytes +
+    v.getUint16(c + inlineKeyLengthOffset, true) +
+    ((b[c] as number) & indexCellFlag.longKey ? 8 : 0)
+  );
 }
 
 function usedBytes(v: DataView, base: number): number {

@@ -23,12 +23,20 @@ export function verifyIndexLevels(runs: readonly IndexRun[], each: IndexVersionV
   invariant(counted >>> 0 === live, 'the counts of all trees add up to the live keys', { counted, live });
 }
 
-function verifyRun({ tree, filter }: IndexRun, owners: Map<number, number>, each: IndexVersionVisitor | undefined): void {
+function verifyRun(
+  { tree, filter }: IndexRun,
+  owners: Map<number, number>,
+  each: IndexVersionVisitor | undefined,
+): void {
   let previous: Buffer | undefined;
   tree.verify(() => {
     const key = tree.key();
     const isFirst = previous === undefined || compareBytes(previous, key) !== 0;
-    invariant(isFirst === ((tree.flags & indexCellFlag.newest) !== 0), 'the first cell of a key is its newest version', { main: tree.main });
+    invariant(
+      isFirst === ((tree.flags & indexCellFlag.newest) !== 0),
+      'the first cell of a key is its newest version',
+      { main: tree.main },
+    );
     previous = key;
     each?.(key, tree, isFirst);
     invariant(filter?.has(key, murmurHashKey(key)) !== false, 'the filter of a tree knows its keys', { key });
@@ -55,12 +63,17 @@ function verifyLinks(runs: readonly IndexRun[], each: IndexVersionVisitor): numb
       invariant(!isExpected, 'an older tree has the key', { main: previous?.main });
       if (isLive) live++;
     } else {
-      const isOlder = previous !== undefined && (main < previous.main || (main === previous.main && sub < previous.sub));
+      const isOlder =
+        previous !== undefined && (main < previous.main || (main === previous.main && sub < previous.sub));
       invariant(isOlder, 'younger trees have the newer versions', { main });
-      if (flags & indexCellFlag.newest) invariant(isExpected === isLive, 'trees know whether older ones have a key', { main });
+      if (flags & indexCellFlag.newest)
+        invariant(isExpected === isLive, 'trees know whether older ones have a key', { main });
     }
     if (flags & indexCellFlag.newest) isExpected = (flags & indexCellFlag.olderLive) !== 0;
-    else invariant((flags & indexCellFlag.olderLive) === 0, 'only the first cell of a key tells about older trees', { main });
+    else
+      invariant((flags & indexCellFlag.olderLive) === 0, 'only the first cell of a key tells about older trees', {
+        main,
+      });
     previous = { key, main, sub };
     each(key, cell, cells.isFirst);
   }

@@ -31,7 +31,12 @@ export function verifyIndexPageOwnership(store: IndexPageStore, roots: IndexRoot
   const read = (id: number): void => {
     store.beginOp();
     const f = store.fetch(id);
-    (store.chunks[cacheFrameChunk(f)] as Buffer).copy(copy, 0, cacheFrameOffset(f), cacheFrameOffset(f) + indexPageBytes);
+    (store.chunks[cacheFrameChunk(f)] as Buffer).copy(
+      copy,
+      0,
+      cacheFrameOffset(f),
+      cacheFrameOffset(f) + indexPageBytes,
+    );
   };
   const ownChain = (first: number): void => {
     for (let id = first; id !== 0; id = copy.readUInt32LE(overflowNextOffset)) {
@@ -40,7 +45,9 @@ export function verifyIndexPageOwnership(store: IndexPageStore, roots: IndexRoot
     }
   };
 
-  const trees = [...(roots.runs ?? [{ root: roots.keys }]), { root: roots.leases }, { root: roots.buckets }].map(({ root }) => root);
+  const trees = [...(roots.runs ?? [{ root: roots.keys }]), { root: roots.leases }, { root: roots.buckets }].map(
+    ({ root }) => root,
+  );
   for (const id of trees) own(id);
   /** First overflow pages of long keys, which cells share, and of long values. */
   const keys = new Set<number>();
@@ -51,7 +58,8 @@ export function verifyIndexPageOwnership(store: IndexPageStore, roots: IndexRoot
     for (let i = copy.readUInt16LE(cellCountOffset); i-- > 0;) {
       const cell = copy.readUInt16LE(indexPageHeaderBytes + cellSlotBytes * i);
       const flags = copy[cell] as number;
-      const keyEnd = cell + (isLeaf ? leafCellHeaderBytes : branchCellHeaderBytes) + copy.readUInt16LE(cell + inlineKeyLengthOffset);
+      const keyEnd =
+        cell + (isLeaf ? leafCellHeaderBytes : branchCellHeaderBytes) + copy.readUInt16LE(cell + inlineKeyLengthOffset);
       const isLong = (flags & indexCellFlag.longKey) !== 0;
       if (isLong) keys.add(copy.readUInt32LE(keyEnd + 4));
       if (isLeaf) {
@@ -66,5 +74,8 @@ export function verifyIndexPageOwnership(store: IndexPageStore, roots: IndexRoot
   for (const first of [...keys, ...values]) ownChain(first);
   for (const { filter } of roots.runs ?? []) for (const id of filter?.pages ?? []) if (id !== 0) own(id);
   for (const id of marks) if (id !== 0) own(id);
-  invariant(owned.size === store.livePages, 'each page of the index has an owner', { owned: owned.size, pages: store.livePages });
+  invariant(owned.size === store.livePages, 'each page of the index has an owner', {
+    owned: owned.size,
+    pages: store.livePages,
+  });
 }

@@ -45,7 +45,10 @@ export function writeVersionPayload(
   createRevision: number,
 ): number {
   // Larger numbers would be truncated, and the row would be searched in the wrong place.
-  invariant(segment <= 0xffffffff && offset <= 0xffffffff, 'the place of a row fits into its index entry', { segment, offset });
+  invariant(segment <= 0xffffffff && offset <= 0xffffffff, 'the place of a row fits into its index entry', {
+    segment,
+    offset,
+  });
   p.setUint32(at, segment, true);
   p.setUint32(at + 4, offset, true);
   p.setUint32(at + 8, size, true);
@@ -64,7 +67,11 @@ export function writeVersionPayload(
 /** The flags of a cell with such a payload. */
 export function versionCellFlags(tombstone: boolean, lease: bigint, version: number): number {
   const isCounted = version > 0 && version <= versionCountMax;
-  return (tombstone ? indexCellFlag.tombstone : 0) | (lease === 0n ? 0 : indexCellFlag.lease) | (isCounted ? indexCellFlag.counted : 0);
+  return (
+    (tombstone ? indexCellFlag.tombstone : 0) |
+    (lease === 0n ? 0 : indexCellFlag.lease) |
+    (isCounted ? indexCellFlag.counted : 0)
+  );
 }
 
 export function readCellLease(t: LeafCellView): bigint {

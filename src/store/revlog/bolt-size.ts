@@ -116,7 +116,8 @@ export class BoltSizeEstimator {
       // A run needs adjacent free pages, and the pages of earlier commits are not free immediately.
       // So the file grows by the run.
       const free = this.#highWater - this.#inUseBefore;
-      if (free < (runs < longRun ? runs : 2 * runs)) this.#highWater = Math.max(this.#highWater, this.#inUseBefore) + runs;
+      if (free < (runs < longRun ? runs : 2 * runs))
+        this.#highWater = Math.max(this.#highWater, this.#inUseBefore) + runs;
     }
     this.#highWater = Math.max(this.#highWater, inUse + commitPages);
     this.#fresh = false;
@@ -128,7 +129,10 @@ export class BoltSizeEstimator {
   defragment(): void {
     this.#inUseBefore = this.pagesInUse;
     this.#highWater = this.#inUseBefore + commitPages;
-    const tail = this.#last > pairedElementBytesMin || this.#secondLast > pairedElementBytesMin ? this.#last + this.#secondLast : 0;
+    const tail =
+      this.#last > pairedElementBytesMin || this.#secondLast > pairedElementBytesMin
+        ? this.#last + this.#secondLast
+        : 0;
     this.#tailBytes = Math.min(tail, this.#rows);
     this.#tailCount = Math.min(2, this.#tailCount);
   }

@@ -30,11 +30,19 @@ export class BucketImageWriter {
    * @returns the next slice as a record, and with the last slice the segment in which the image
    * began; undefined if no image is being written
    */
-  next(index: Pick<KeyIndex, 'bucketSlice'>): { readonly record: Buffer; readonly whole: number | undefined } | undefined {
+  next(
+    index: Pick<KeyIndex, 'bucketSlice'>,
+  ): { readonly record: Buffer; readonly whole: number | undefined } | undefined {
     const from = this.#from;
     if (from === undefined) return undefined;
     const slice = index.bucketSlice(from, sliceBytes);
-    const record = encodeBucketImage({ first: this.#isFirst, last: slice.next === undefined, from, to: slice.next, entries: slice.entries });
+    const record = encodeBucketImage({
+      first: this.#isFirst,
+      last: slice.next === undefined,
+      from,
+      to: slice.next,
+      entries: slice.entries,
+    });
     this.#isFirst = false;
     this.#from = slice.next;
     return { record, whole: slice.next === undefined ? this.#segment : undefined };

@@ -11,7 +11,10 @@ import { LogBackend } from './log-backend.ts';
  * is cheaper. A crash before `finish` leaves a directory that must be removed; the caller renames
  * it afterwards.
  */
-export function buildBackend(options: LogBackendOptions, how?: { readonly inSlices: boolean }): BackendBuilder & { sizeBytes(): number } {
+export function buildBackend(
+  options: LogBackendOptions,
+  how?: { readonly inSlices: boolean },
+): BackendBuilder & { sizeBytes(): number } {
   options.disk.removeTree(options.dir);
   const backend = new LogBackend(options, { build: how?.inSlices === true ? 'in slices' : 'at once' });
   return {

@@ -56,7 +56,9 @@ export class DeadRowTracker {
       } catch (error) {
         const damaged = this.skipCorruptRow(error).offset;
         // A mark on another row would hide that one if it can be read again.
-        offset = corruptRecordMatchesRow((from, to) => this.#log.readByteRange(file, from, to), damaged, file.end, v) ? damaged : undefined;
+        offset = corruptRecordMatchesRow((from, to) => this.#log.readByteRange(file, from, to), damaged, file.end, v)
+          ? damaged
+          : undefined;
       }
     }
     if (offset !== undefined) {

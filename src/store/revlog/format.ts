@@ -67,7 +67,17 @@ import { ConfStateCodec } from '../../api/gen/raftpb.ts';
 export const revlogFormatVersion = 1;
 export const recordHeaderBytes = 12;
 export const rowRecordBytesMin = 32;
-export const revlogRecordType = { put: 1, tombstone: 2, commit: 3, kills: 4, change: 5, image: 6, footer: 7, header: 8, trailer: 9 } as const;
+export const revlogRecordType = {
+  put: 1,
+  tombstone: 2,
+  commit: 3,
+  kills: 4,
+  change: 5,
+  image: 6,
+  footer: 7,
+  header: 8,
+  trailer: 9,
+} as const;
 export const revlogRecordTypeMax = 9;
 export const revisionKeyBytes = 17;
 export const bucketCount = 9;
@@ -151,7 +161,15 @@ export function rowRecordBytes(tombstone: boolean, kvBytes: number): number {
   return Math.max(rowRecordBytesMin, recordHeaderBytes + revisionKeyBytes + (tombstone ? 1 : 0) + kvBytes);
 }
 
-export function encodeRowRecord(b: Buffer, at: number, length: number, main: number, sub: number, tombstone: boolean, kv: Uint8Array): void {
+export function encodeRowRecord(
+  b: Buffer,
+  at: number,
+  length: number,
+  main: number,
+  sub: number,
+  tombstone: boolean,
+  kv: Uint8Array,
+): void {
   let o = at + recordHeaderBytes;
   b.writeUInt32BE(Math.floor(main / 4294967296), o);
   b.writeUInt32BE(main % 4294967296, o + 4);
@@ -285,7 +303,8 @@ export function encodeSegmentHeader(h: SegmentHeader): Buffer {
  * known version numbers instead, the record is a damaged one of a known format.
  */
 export function newerFormatVersion(b: Buffer): number | undefined {
-  if (b.length !== headerRecordBytes || b.latin1Slice(recordHeaderBytes, recordHeaderBytes + 8) !== headerMagic) return undefined;
+  if (b.length !== headerRecordBytes || b.latin1Slice(recordHeaderBytes, recordHeaderBytes + 8) !== headerMagic)
+    return undefined;
   const version = b.readUInt32LE(recordHeaderBytes + 8);
   if (version <= revlogFormatVersion) return undefined;
   const copy = Buffer.from(b);
@@ -298,7 +317,11 @@ export function newerFormatVersion(b: Buffer): number | undefined {
 
 /** Undefined if the record is not a header in this format. */
 export function decodeSegmentHeader(b: Buffer): SegmentHeader | undefined {
-  if (!isRecordIntact(b, 0, b.length) || b[8] !== revlogRecordType.header || b.latin1Slice(recordHeaderBytes, recordHeaderBytes + 8) !== headerMagic)
+  if (
+    !isRecordIntact(b, 0, b.length) ||
+    b[8] !== revlogRecordType.header ||
+    b.latin1Slice(recordHeaderBytes, recordHeaderBytes + 8) !== headerMagic
+  )
     return undefined;
   const o = recordHeaderBytes + 8;
   if (b.readUInt32LE(o) !== revlogFormatVersion) return undefined;
@@ -328,7 +351,8 @@ export function encodeSegmentTrailer(t: SegmentTrailer): Buffer {
 
 /** Decodes the last `trailerRecordBytes` of a file. */
 export function decodeSegmentTrailer(b: Buffer): SegmentTrailer | undefined {
-  if (b.length !== trailerRecordBytes || !isRecordIntact(b, 0, b.length) || b[8] !== revlogRecordType.trailer) return undefined;
+  if (b.length !== trailerRecordBytes || !isRecordIntact(b, 0, b.length) || b[8] !== revlogRecordType.trailer)
+    return undefined;
   if (b.latin1Slice(recordHeaderBytes, recordHeaderBytes + 8) !== trailerMagic) return undefined;
   const o = recordHeaderBytes + 8;
   return {
@@ -358,7 +382,11 @@ export function decodeBucketChange(b: Buffer, at: number): { bucket: number; key
   const end = at + b.readUInt32LE(at + 4);
   const o = at + recordHeaderBytes;
   const keyEnd = o + 6 + b.readUInt32LE(o + 2);
-  return { bucket: b[o] as number, key: b.subarray(o + 6, keyEnd), value: b[o + 1] === 1 ? b.subarray(keyEnd, end) : undefined };
+  return {
+    bucket: b[o] as number,
+    key: b.subarray(o + 6, keyEnd),
+    value: b[o + 1] === 1 ? b.subarray(keyEnd, end) : undefined,
+  };
 }
 
 export interface BucketImageRecord {
@@ -444,7 +472,9 @@ export function formatSegmentName(first: number, last: number, generation: numbe
 
 export function parseSegmentName(name: string): { first: number; last: number; generation: number } | undefined {
   const m = /^([0-9a-f]{9})-([0-9a-f]{9})-([0-9a-f]{4,8})\.seg$/.exec(name);
-  return m === null ? undefined : { first: parseInt(m[1] ?? '', 16), last: parseInt(m[2] ?? '', 16), generation: parseInt(m[3] ?? '', 16) };
+  return m === null
+    ? undefined
+    : { first: parseInt(m[1] ?? '', 16), last: parseInt(m[2] ?? '', 16), generation: parseInt(m[3] ?? '', 16) };
 }
 
 function hex(n: number, width: number): string {

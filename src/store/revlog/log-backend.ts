@@ -46,7 +46,14 @@ import type { LogCommitState } from './log-state.ts';
 import { type RowRepairResult, RowRepair } from './repair/row-repair.ts';
 import { encodeConfStateJson, decodeMetaIndex, encodeMetaIndex, parseConfStateJson } from './meta.ts';
 import { BackendFormatError } from './format-error.ts';
-import { encodeBucketChange, encodeRowRecord, recordHeaderBytes, revisionKeyBytes, rowRecordBytesMin, rowRecordBytes } from './format.ts';
+import {
+  encodeBucketChange,
+  encodeRowRecord,
+  recordHeaderBytes,
+  revisionKeyBytes,
+  rowRecordBytesMin,
+  rowRecordBytes,
+} from './format.ts';
 import { LogBackendView, withCommitMetaKeys } from './log-view.ts';
 import { IndexBulkLoader } from './checkpoint/index-bulk-loader.ts';
 import { LogScan, type LogSnapshot } from './recovery/log-scan.ts';
@@ -149,7 +156,10 @@ export class LogBackend implements Backend {
    * @param how.lostIndex  why the index is built anew although there is one
    * @throws IndexPageError when the index is damaged, and everything that `openBackend` throws
    */
-  constructor(options: LogBackendOptions, how: { readonly build?: 'at once' | 'in slices'; readonly lostIndex?: string } = {}) {
+  constructor(
+    options: LogBackendOptions,
+    how: { readonly build?: 'at once' | 'in slices'; readonly lostIndex?: string } = {},
+  ) {
     const parts = new StoreComponents(options, how.build !== undefined, how.lostIndex);
     this.#parts = parts;
     this.#index = parts.index;
@@ -158,7 +168,12 @@ export class LogBackend implements Backend {
     this.#commits = parts.commits;
     this.#defragmentation = new Defragmentation(parts);
     this.#repairs = new RowRepair({ disk: parts.disk, log: parts.log, thread: () => parts.housekeeping.thread });
-    this.#lost = new LostRowFinder({ clock: parts.clock, log: parts.log, index: parts.index, isDisposed: () => parts.isDisposed });
+    this.#lost = new LostRowFinder({
+      clock: parts.clock,
+      log: parts.log,
+      index: parts.index,
+      isDisposed: () => parts.isDisposed,
+    });
     if (parts.isBuild) this.#build = new StoreBuildWriter(parts);
     if (how.build === 'at once') this.#load = new IndexBulkLoader(parts.index, parts);
   }
@@ -239,7 +254,12 @@ export class LogBackend implements Backend {
     return this.#index.visible(key, rev);
   }
 
-  versionsUpTo(rev: number, place: KeyIndexPosition | undefined, max: number, found: IndexVersionWithKey[]): KeyIndexPosition | undefined {
+  versionsUpTo(
+    rev: number,
+    place: KeyIndexPosition | undefined,
+    max: number,
+    found: IndexVersionWithKey[],
+  ): KeyIndexPosition | undefined {
     return this.#index.versionsOf({ from: 0, to: rev }, place ?? firstKeyIndexPosition, max, found);
   }
 
@@ -268,18 +288,27 @@ export class LogBackend implements Backend {
       const bytes =
         size > rowRecordBytesMin
           ? size - recordHeaderBytes - revisionKeyBytes
-          : this.#log.readRow(list.segment[i] as number, list.position[i] as number, size, list.main[i] as number, list.sub[i] as number)
-              .length;
+          : this.#log.readRow(
+              list.segment[i] as number,
+              list.position[i] as number,
+              size,
+              list.main[i] as number,
+              list.sub[i] as number,
+            ).length;
       sum += framedRowBytes(bytes);
     }
     return sum;
   }
 
   append({ main, sub, tombstone, key, kv, lease, version = 0, createRevision = 0 }: RowToAppend): void {
-    invariant(main > this.#state.lastMain || (main === this.#state.lastMain && sub > this.#state.lastSub), 'revisions go up', {
-      main,
-      sub,
-    });
+    invariant(
+      main > this.#state.lastMain || (main === this.#state.lastMain && sub > this.#state.lastSub),
+      'revisions go up',
+      {
+        main,
+        sub,
+      },
+    );
     const size = rowRecordBytes(tombstone, kv.length);
     const log = this.#log;
     const tail = log.tail;
@@ -295,8 +324,10 @@ export class LogBackend implements Backend {
     this.#state.noteVersion(main, tombstone, version);
     this.#state.size.addRow(boltRowElementBytes(size));
     this.#commits.addRow(size);
-    if (this.#load === undefined) this.#index.append(key, main, sub, tombstone, tail.first, offset, size, lease, version, createRevision);
-    else this.#load.add({ key, main, sub, tombstone, segment: tail.first, offset, size, lease, version, createRevision });
+    if (this.#load === undefined)
+      this.#index.append(key, main, sub, tombstone, tail.first, offset, size, lease, version, createRevision);
+    else
+      this.#load.add({ key, main, sub, tombstone, segment: tail.first, offset, size, lease, version, createRevision });
     this.#build?.maybeFlush();
   }
 
@@ -368,7 +399,12 @@ export class LogBackend implements Backend {
     this.#change(bucketNameToNumber(bucket), copyBytes(key), undefined);
   }
 
-  eachValue(bucket: Exclude<BucketName, 'meta'>, from: Uint8Array, max: number, show: BucketValueVisitor): Uint8Array | undefined {
+  eachValue(
+    bucket: Exclude<BucketName, 'meta'>,
+    from: Uint8Array,
+    max: number,
+    show: BucketValueVisitor,
+  ): Uint8Array | undefined {
     return this.#index.eachValue(bucket, from, max, show);
   }
 
@@ -550,9 +586,11 @@ export class LogBackend implements Backend {
   }
 
   #metaEntry(key: string): Uint8Array | undefined | false {
-    if (key === 'consistent_index') return this.#state.consistentIndex > 0 ? encodeMetaIndex(this.#state.consistentIndex) : undefined;
+    if (key === 'consistent_index')
+      return this.#state.consistentIndex > 0 ? encodeMetaIndex(this.#state.consistentIndex) : undefined;
     if (key === 'term') return this.#state.consistentTerm > 0 ? encodeMetaIndex(this.#state.consistentTerm) : undefined;
-    if (key === 'confState') return this.#state.confState === undefined ? undefined : encodeConfStateJson(this.#state.confState);
+    if (key === 'confState')
+      return this.#state.confState === undefined ? undefined : encodeConfStateJson(this.#state.confState);
     return false;
   }
 

@@ -187,7 +187,13 @@ export class LogCommitter {
    */
   maybeWriteEarly(): void {
     const { thread, isBuild, failure, isDisposed, fail } = this.#parts;
-    if (this.#bytesUnsubmitted < earlyWriteBytes || isBuild || failure !== undefined || isDisposed || thread.pending >= earlyJobsMax)
+    if (
+      this.#bytesUnsubmitted < earlyWriteBytes ||
+      isBuild ||
+      failure !== undefined ||
+      isDisposed ||
+      thread.pending >= earlyJobsMax
+    )
       return;
     const ops: DiskOp[] = [];
     const chunks = this.#takeWrites(ops);
@@ -314,7 +320,8 @@ export class LogCommitter {
     });
     try {
       checkpoints.maybeBegin(commit);
-      const full = tail.end >= options.segmentBytes && !onlyImage && (!housekeeping.isBackingOff || tail.end >= segmentBytesLimit);
+      const full =
+        tail.end >= options.segmentBytes && !onlyImage && (!housekeeping.isBackingOff || tail.end >= segmentBytesLimit);
       if ((this.leaveTail || full) && !this.#tailUnsynced) this.roll();
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
@@ -322,7 +329,12 @@ export class LogCommitter {
     }
   }
 
-  #durable(commit: CommitRecord, image: number, sealing: LogSegmentFile | undefined, waiting: readonly (() => void)[]): void {
+  #durable(
+    commit: CommitRecord,
+    image: number,
+    sealing: LogSegmentFile | undefined,
+    waiting: readonly (() => void)[],
+  ): void {
     const { readers, state, log, options, checkpoints, rewrites } = this.#parts;
     if (sealing !== undefined) log.finished(sealing, readers);
     this.#inFlight = false;
@@ -337,7 +349,8 @@ export class LogCommitter {
     if (this.#parts.isDisposed) return;
     log.pruneChunks(Math.min(recentBytesMax, options.cacheBytes / 8));
     checkpoints.resume();
-    if (this.#waiting.length > 0 || this.#changes >= options.batchOps || this.#bytesSince >= commitBatchBytesMax) this.defer();
+    if (this.#waiting.length > 0 || this.#changes >= options.batchOps || this.#bytesSince >= commitBatchBytesMax)
+      this.defer();
     else if (this.#isDue && this.#timer === undefined) this.#armTimer();
     rewrites.maybeBegin();
   }
@@ -388,7 +401,12 @@ export class LogCommitter {
     const chunks: LogChunk[] = [];
     for (const c of this.#parts.log.chunks) {
       if (c.submitted === c.used) continue;
-      ops.push({ kind: 'write', file: c.file.file, bytes: c.bytes.subarray(c.submitted, c.used), position: c.base + c.submitted });
+      ops.push({
+        kind: 'write',
+        file: c.file.file,
+        bytes: c.bytes.subarray(c.submitted, c.used),
+        position: c.base + c.submitted,
+      });
       c.submitted = c.used;
       c.underWay++;
       chunks.push(c);
@@ -429,7 +447,10 @@ export class LogCommitter {
     this.leaveError = undefined;
     this.#tailUnsynced = true;
     const footer = old.finish([]);
-    this.#sealingWrites.push({ kind: 'write', file: old.file, bytes: footer, position: old.end }, { kind: 'sync', file: old.file });
+    this.#sealingWrites.push(
+      { kind: 'write', file: old.file, bytes: footer, position: old.end },
+      { kind: 'sync', file: old.file },
+    );
     this.#sealing = old;
     log.addTail(tail);
     log.appendRecord(encodeSegmentHeader(header));

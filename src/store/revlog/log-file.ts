@@ -153,7 +153,8 @@ export class RowDirectory {
   static decode(b: Buffer, at: number): RowDirectory {
     const d = new RowDirectory();
     let o = at + 4;
-    for (let n = b.readUInt32LE(at); n > 0; n--, o += 16) d.push(b.readDoubleLE(o), b.readUInt32LE(o + 8), b.readUInt32LE(o + 12));
+    for (let n = b.readUInt32LE(at); n > 0; n--, o += 16)
+      d.push(b.readDoubleLE(o), b.readUInt32LE(o + 8), b.readUInt32LE(o + 12));
     return d;
   }
 }
@@ -320,7 +321,8 @@ export class LogSegmentFile {
       const entryMain = b.readDoubleLE(i * directoryEntryBytes);
       if (entryMain < main || (entryMain === main && b.readUInt32LE(i * directoryEntryBytes + 8) <= sub)) break;
     }
-    const offsetOf = (k: number): number => (first + k < this.#entries ? b.readUInt32LE(k * directoryEntryBytes + 12) : this.end);
+    const offsetOf = (k: number): number =>
+      first + k < this.#entries ? b.readUInt32LE(k * directoryEntryBytes + 12) : this.end;
     const [from, to] = [offsetOf(i), offsetOf(i + 1)];
     return from < to && to <= this.end ? { from, to } : undefined;
   }
@@ -388,7 +390,12 @@ export class LogSegmentFile {
     const size = this.file.size() - trailerRecordBytes - this.end;
     if (size < recordHeaderBytes + 8) return undefined;
     const b = Buffer.allocUnsafe(size);
-    if (this.read(b, this.end) !== size || !isRecordIntact(b, 0, size) || b[8] !== revlogRecordType.footer || b.readUInt32LE(4) !== size)
+    if (
+      this.read(b, this.end) !== size ||
+      !isRecordIntact(b, 0, size) ||
+      b[8] !== revlogRecordType.footer ||
+      b.readUInt32LE(4) !== size
+    )
       return undefined;
     return b;
   }
@@ -439,7 +446,9 @@ export function walkSegmentRecords(
     return next;
   };
   const isSound = (b: Buffer, at: number, end: number): boolean =>
-    b === input ? copier?.inputCrc(at + 4, at + b.readUInt32LE(at + 4)) === b.readUInt32LE(at) : isRecordIntact(b, at, end);
+    b === input
+      ? copier?.inputCrc(at + 4, at + b.readUInt32LE(at + 4)) === b.readUInt32LE(at)
+      : isRecordIntact(b, at, end);
   const input = copier?.input;
   let offset = from;
   while (offset < to) {

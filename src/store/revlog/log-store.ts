@@ -11,7 +11,16 @@ import type { IndexPageStore } from '../index/page-store.ts';
 import type { RangeRowCollector } from '../range-row-collector.ts';
 import type { VersionList } from '../version-list.ts';
 import type { LogPosition } from './format.ts';
-import { isRowRecordType, recordHeaderBytes, isRecordIntact, rowMainRevision, rowSubRevision, rowValue, rowValueEnd, rowValueStart } from './format.ts';
+import {
+  isRowRecordType,
+  recordHeaderBytes,
+  isRecordIntact,
+  rowMainRevision,
+  rowSubRevision,
+  rowValue,
+  rowValueEnd,
+  rowValueStart,
+} from './format.ts';
 import type { LogSegmentFile } from './log-file.ts';
 import { LogSnapshot } from './recovery/log-scan.ts';
 import { rowCopierInputBytes, WasmRowCopier } from './row-copier.ts';
@@ -177,7 +186,14 @@ export class SegmentStore {
     const tail = this.tail;
     let c = this.chunks[this.chunks.length - 1];
     if (c === undefined || c.file !== tail || c.used + size > c.bytes.length) {
-      c = { file: tail, base: tail.end, bytes: Buffer.allocUnsafeSlow(Math.max(chunkBytes, size)), used: 0, submitted: 0, underWay: 0 };
+      c = {
+        file: tail,
+        base: tail.end,
+        bytes: Buffer.allocUnsafeSlow(Math.max(chunkBytes, size)),
+        used: 0,
+        submitted: 0,
+        underWay: 0,
+      };
       if (this.chunks.length === 0) {
         this.#memorySegment = tail.last;
         this.#memoryOffset = tail.end;
@@ -274,7 +290,15 @@ export class SegmentStore {
     return i;
   }
 
-  #copyRow(copier: WasmRowCopier, segment: number, offset: number, size: number, main: number, sub: number, into: RangeRowCollector): boolean {
+  #copyRow(
+    copier: WasmRowCopier,
+    segment: number,
+    offset: number,
+    size: number,
+    main: number,
+    sub: number,
+    into: RangeRowCollector,
+  ): boolean {
     if (this.#closed || this.#isInMemory(segment, offset)) return false;
     const file = this.fileOf(segment);
     if (file?.original !== true) return false;
@@ -318,7 +342,10 @@ export class SegmentStore {
       const forward = this.#isSequential(file, offset);
       this.#lastFile = file;
       this.#lastEnd = offset + size;
-      if (this.#isAhead(file, offset, size) || (forward && this.#readAhead(file, segment, offset, size, readAheadBytes))) {
+      if (
+        this.#isAhead(file, offset, size) ||
+        (forward && this.#readAhead(file, segment, offset, size, readAheadBytes))
+      ) {
         this.#recordAt = offset - this.#aheadFrom;
         this.#recordLent = true;
         if (matchesRevision(this.#ahead, this.#recordAt, size, main, sub)) return this.#ahead;
@@ -329,12 +356,23 @@ export class SegmentStore {
       }
       // The next read may succeed.
       this.#aheadFile = undefined;
-      throw new StoreCorruptError({ path: file.path, offset, size, what: `row ${main}.${sub} with a wrong checksum`, revision: { main, sub } });
+      throw new StoreCorruptError({
+        path: file.path,
+        offset,
+        size,
+        what: `row ${main}.${sub} with a wrong checksum`,
+        revision: { main, sub },
+      });
     }
     const found = this.findIn(file, main, sub);
     if (found === undefined) {
       const what = `row ${main}.${sub} is not there`;
-      throw new StoreCorruptError({ path: file.path, offset: this.#firstCorruptOffset(file, main, sub), what, revision: { main, sub } });
+      throw new StoreCorruptError({
+        path: file.path,
+        offset: this.#firstCorruptOffset(file, main, sub),
+        what,
+        revision: { main, sub },
+      });
     }
     this.#recordAt = found.at;
     this.#recordLent = true;
@@ -415,7 +453,9 @@ export class SegmentStore {
     }
     const directory = this.#loadDirectory(file);
     const i = directory.find(main, sub);
-    return i < 0 ? undefined : this.#findBetween(file, directory.offset(i, file.end), directory.offset(i + 1, file.end), main, sub);
+    return i < 0
+      ? undefined
+      : this.#findBetween(file, directory.offset(i, file.end), directory.offset(i + 1, file.end), main, sub);
   }
 
   /** Whether the last search has found an earlier row, and a later one directly after it. */
@@ -467,7 +507,13 @@ export class SegmentStore {
     const { key } = identifyCorruptRow(b, at, { from: main, to: main });
     // The next read may succeed.
     this.#searched = undefined;
-    throw new StoreCorruptError({ path: file.path, offset: from + at, what: 'record with a wrong checksum', revision: { main, sub }, key });
+    throw new StoreCorruptError({
+      path: file.path,
+      offset: from + at,
+      what: 'record with a wrong checksum',
+      revision: { main, sub },
+      key,
+    });
   }
 
   /**
@@ -506,9 +552,11 @@ export class SegmentStore {
     if (!file.sealed || this.#memorySegment < Infinity) {
       const m = file.original ? this.fromMemory(file.first, from) : undefined;
       if (m !== undefined && m.at + to - from <= m.chunk.used) return m.chunk.bytes.subarray(m.at, m.at + to - from);
-      if (m !== undefined || (file.original && this.fromMemory(file.first, to - 1) !== undefined)) return this.#assemble(file, from, to);
+      if (m !== undefined || (file.original && this.fromMemory(file.first, to - 1) !== undefined))
+        return this.#assemble(file, from, to);
     }
-    const b = into !== undefined && into.length >= to - from ? into.subarray(0, to - from) : Buffer.allocUnsafeSlow(to - from);
+    const b =
+      into !== undefined && into.length >= to - from ? into.subarray(0, to - from) : Buffer.allocUnsafeSlow(to - from);
     const n = file.read(b, from);
     if (n !== b.length) throw new StoreCorruptError({ path: file.path, offset: from + n, what: 'file cut short' });
     return b;
@@ -591,7 +639,13 @@ export class SegmentStore {
     this.#pages.beginOp();
     const f = this.#pages.fetch(page);
     const i = bit - stretch * bitsPerBitmapPage;
-    return (((this.#pages.chunks[cacheFrameChunk(f)] as Buffer)[cacheFrameOffset(f) + indexPageHeaderBytes + (i >>> 3)] as number) & (1 << (i & 7))) !== 0;
+    return (
+      (((this.#pages.chunks[cacheFrameChunk(f)] as Buffer)[
+        cacheFrameOffset(f) + indexPageHeaderBytes + (i >>> 3)
+      ] as number) &
+        (1 << (i & 7))) !==
+      0
+    );
   }
 
   /** A copy of the marks for one stretch of a file; undefined if no row there is dead. */
@@ -601,7 +655,9 @@ export class SegmentStore {
     this.#pages.beginOp();
     const f = this.#pages.fetch(page);
     const base = cacheFrameOffset(f) + indexPageHeaderBytes;
-    return new Uint8Array((this.#pages.chunks[cacheFrameChunk(f)] as Buffer).subarray(base, base + bitsPerBitmapPage / 8));
+    return new Uint8Array(
+      (this.#pages.chunks[cacheFrameChunk(f)] as Buffer).subarray(base, base + bitsPerBitmapPage / 8),
+    );
   }
 
   freeBits(file: LogSegmentFile): void {

@@ -11,7 +11,10 @@ import { encodeConfStateJson, encodeMetaIndex } from './meta.ts';
 
 export type ViewScanOptions = RowScanOptions & { readonly lent?: boolean; readonly from?: number };
 
-export interface BucketEntrySource extends Pick<Backend, 'consistentIndex' | 'consistentTerm' | 'confState' | 'entries'> {
+export interface BucketEntrySource extends Pick<
+  Backend,
+  'consistentIndex' | 'consistentTerm' | 'confState' | 'entries'
+> {
   /**
    * Entries of a bucket other than meta, beginning with a key, about `bytesMax` in size. `next`:
    * the key with which to continue; undefined at the end.
@@ -26,11 +29,17 @@ export interface BucketEntrySource extends Pick<Backend, 'consistentIndex' | 'co
 /** Adds the meta keys that the commit record stores. */
 export function withCommitMetaKeys(
   list: [Uint8Array, Uint8Array][],
-  state: { readonly consistentIndex: number; readonly consistentTerm: number; readonly confState: ConfState | undefined },
+  state: {
+    readonly consistentIndex: number;
+    readonly consistentTerm: number;
+    readonly confState: ConfState | undefined;
+  },
 ): [Uint8Array, Uint8Array][] {
   const own: [Uint8Array, Uint8Array][] = [];
-  if (state.confState !== undefined) own.push([Buffer.from('confState', 'latin1'), encodeConfStateJson(state.confState)]);
-  if (state.consistentIndex > 0) own.push([Buffer.from('consistent_index', 'latin1'), encodeMetaIndex(state.consistentIndex)]);
+  if (state.confState !== undefined)
+    own.push([Buffer.from('confState', 'latin1'), encodeConfStateJson(state.confState)]);
+  if (state.consistentIndex > 0)
+    own.push([Buffer.from('consistent_index', 'latin1'), encodeMetaIndex(state.consistentIndex)]);
   if (state.consistentTerm > 0) own.push([Buffer.from('term', 'latin1'), encodeMetaIndex(state.consistentTerm)]);
   return [...list, ...own].sort((a, b) => Buffer.compare(a[0], b[0]));
 }
@@ -98,7 +107,11 @@ export class LogBackendView implements BackendView {
     if (former === undefined) return { entries, next };
     const list = entries.filter(([k]) => !former.has(Buffer.from(k).latin1Slice()));
     for (const { key, value } of former.values())
-      if (value !== undefined && Buffer.compare(key, from) >= 0 && (next === undefined || Buffer.compare(key, next) < 0))
+      if (
+        value !== undefined &&
+        Buffer.compare(key, from) >= 0 &&
+        (next === undefined || Buffer.compare(key, next) < 0)
+      )
         list.push([key, value]);
     return { entries: list.sort((a, b) => Buffer.compare(a[0], b[0])), next };
   }

@@ -14,7 +14,8 @@ export function decodeMetaIndex(b: Uint8Array): number {
 
 /** JSON as etcd writes it: ids as plain numbers, empty lists left out. */
 export function encodeConfStateJson(c: ConfState): Buffer {
-  const list = (name: string, ids: readonly MemberId[]): string[] => (ids.length === 0 ? [] : [`"${name}":[${ids.join(',')}]`]);
+  const list = (name: string, ids: readonly MemberId[]): string[] =>
+    ids.length === 0 ? [] : [`"${name}":[${ids.join(',')}]`];
   const parts = [
     ...list('voters', c.voters),
     ...list('learners', c.learners),

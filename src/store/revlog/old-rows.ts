@@ -7,8 +7,22 @@ import type { Timer } from '../../base/clock.ts';
 import type { DiskThread } from '../../base/disk.ts';
 import type { OldRevisionScan, RevisionVisitor } from '../backend.ts';
 import { LeafCellView } from '../index/cell.ts';
-import { indexCellFlag, cellCountOffset, indexPageBytes, indexPageHeaderBytes, indexPageType, cellSlotBytes, pageTypeOffset } from '../index/page-format.ts';
-import { pagesPerReadBlock, type PinnedCheckpoint, pinCheckpoint, isPageBlockIntact, mapSlotsToPages } from './checkpoint/pinned-checkpoint.ts';
+import {
+  indexCellFlag,
+  cellCountOffset,
+  indexPageBytes,
+  indexPageHeaderBytes,
+  indexPageType,
+  cellSlotBytes,
+  pageTypeOffset,
+} from '../index/page-format.ts';
+import {
+  pagesPerReadBlock,
+  type PinnedCheckpoint,
+  pinCheckpoint,
+  isPageBlockIntact,
+  mapSlotsToPages,
+} from './checkpoint/pinned-checkpoint.ts';
 import type { StoreComponents } from './store-components.ts';
 
 /** Longest time for which a reader keeps the index from using its old pages again, ms. */
@@ -20,7 +34,8 @@ type OldRowsDependencies = Pick<StoreComponents, 'disk' | 'dir' | 'clock' | 'pag
 export async function openOldRows(parts: OldRowsDependencies, below: number): Promise<OldRevisionScan | undefined> {
   if (parts.isDisposed) return undefined;
   const written = await parts.checkpoints.next(false).catch(() => undefined);
-  const held = written === undefined || parts.isDisposed ? undefined : pinCheckpoint(parts.disk, parts.dir, parts.pages);
+  const held =
+    written === undefined || parts.isDisposed ? undefined : pinCheckpoint(parts.disk, parts.dir, parts.pages);
   held?.descriptor.close();
   return held === undefined ? undefined : new IndexedRows(parts, held, below);
 }
@@ -56,7 +71,8 @@ class IndexedRows extends LeafCellView implements OldRevisionScan {
     if (this.#released) return 'expired';
     if (!(await this.#read(block)) || !isPageBlockIntact(block, pages, this.#pinned.table)) return 'failed';
     this.#slot += pages.length;
-    const isLeaf = (i: number): boolean => pages[i] !== 0 && block[i * indexPageBytes + pageTypeOffset] === indexPageType.leaf;
+    const isLeaf = (i: number): boolean =>
+      pages[i] !== 0 && block[i * indexPageBytes + pageTypeOffset] === indexPageType.leaf;
     for (let i = 0; i < pages.length; i++) if (isLeaf(i) && !this.#list(i * indexPageBytes, take)) return 'failed';
     return 'more';
   }

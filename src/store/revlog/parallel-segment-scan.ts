@@ -38,8 +38,14 @@ export class ParallelSegmentScan {
    * @param files  the finished ones, in the order in which they are then asked for
    * @param start  starts a thread. @returns undefined without one
    */
-  static begin(files: readonly LogSegmentFile[], uncached: boolean, start: (() => SegmentScanWorker) | undefined): ParallelSegmentScan | undefined {
-    return start === undefined || files.length < segmentsMin ? undefined : new ParallelSegmentScan(files, uncached, start);
+  static begin(
+    files: readonly LogSegmentFile[],
+    uncached: boolean,
+    start: (() => SegmentScanWorker) | undefined,
+  ): ParallelSegmentScan | undefined {
+    return start === undefined || files.length < segmentsMin
+      ? undefined
+      : new ParallelSegmentScan(files, uncached, start);
   }
 
   private constructor(files: readonly LogSegmentFile[], uncached: boolean, start: () => SegmentScanWorker) {

@@ -27,6 +27,9 @@ export class KillRecordBuffer {
 
   each(visit: (main: number, sub: number) => void): void {
     for (let o = 0; o < this.#used; o += killEntryBytes)
-      visit(this.#bytes.readUInt16LE(o + 4) * 4294967296 + this.#bytes.readUInt32LE(o), this.#bytes.readUInt32LE(o + 6));
+      visit(
+        this.#bytes.readUInt16LE(o + 4) * 4294967296 + this.#bytes.readUInt32LE(o),
+        this.#bytes.readUInt32LE(o + 6),
+      );
   }
 }

@@ -5,9 +5,22 @@
  * An entry: u32 size of the key, then a cell of the key tree (`page-format.ts`), without the flag
  * `newest`. A long key is there as a whole.
  */
-import { indexCellFlag, inlineKeyLengthOffset, leafCellHeaderBytes, mainRevHighOffset, mainRevLowOffset, payloadLengthOffset, subRevOffset } from '../index/page-format.ts';
+import {
+  indexCellFlag,
+  inlineKeyLengthOffset,
+  leafCellHeaderBytes,
+  mainRevHighOffset,
+  mainRevLowOffset,
+  payloadLengthOffset,
+  subRevOffset,
+} from '../index/page-format.ts';
 import type { RowRecordReader } from './recovery/row-reader.ts';
-import { versionPayloadBytesMax, basePayloadBytes, versionCellFlags, writeVersionPayload } from '../index/version-cell.ts';
+import {
+  versionPayloadBytesMax,
+  basePayloadBytes,
+  versionCellFlags,
+  writeVersionPayload,
+} from '../index/version-cell.ts';
 
 /** Offset of the cell in an entry. */
 export const entryCellOffset = 4;
@@ -90,7 +103,10 @@ export class IndexEntryBatch implements SortedEntryRun {
 
   /** Whether there is space for one more entry. An empty batch takes a key of any size. */
   hasSpace(keyBytes: number): boolean {
-    return this.#count === 0 || (this.#used + entryKeyOffset + keyBytes + versionPayloadBytesMax <= this.#bytesMax && this.#count < rowsMax);
+    return (
+      this.#count === 0 ||
+      (this.#used + entryKeyOffset + keyBytes + versionPayloadBytesMax <= this.#bytesMax && this.#count < rowsMax)
+    );
   }
 
   /** Copies the entry, its key included. */
@@ -124,7 +140,17 @@ export class IndexEntryBatch implements SortedEntryRun {
     const view = this.view;
     const cell = at + entryCellOffset;
     const now = tombstone ? 0n : lease;
-    const payloadBytes = writeVersionPayload(view, at + payload, main, segment, offset, size, now, version, createRevision);
+    const payloadBytes = writeVersionPayload(
+      view,
+      at + payload,
+      main,
+      segment,
+      offset,
+      size,
+      now,
+      version,
+      createRevision,
+    );
     view.setUint32(at, keyBytes, true);
     view.setUint8(cell, versionCellFlags(tombstone, now, version));
     // Only the key's size above counts for a long key.
@@ -222,7 +248,8 @@ export class IndexEntryBatch implements SortedEntryRun {
       let end = i + 1;
       while (end < to && Math.floor((words[end] as number) / two24) === word) end++;
       // Keys that have ended are equal, and the numbers of their entries have put them in order.
-      if (end - i > 1 && word % (sortStepBytes + 1) === sortStepBytes) this.#sortPart(i, end, common + sortStepBytes, steps - 1);
+      if (end - i > 1 && word % (sortStepBytes + 1) === sortStepBytes)
+        this.#sortPart(i, end, common + sortStepBytes, steps - 1);
       i = end;
     }
   }
@@ -245,7 +272,8 @@ export class IndexEntryBatch implements SortedEntryRun {
     const { view } = this;
     const first = this.#starts[this.#order[from] as number] as number;
     let end = Infinity;
-    for (let i = from; i < to; i++) end = Math.min(end, view.getUint32(this.#starts[this.#order[i] as number] as number, true));
+    for (let i = from; i < to; i++)
+      end = Math.min(end, view.getUint32(this.#starts[this.#order[i] as number] as number, true));
     for (let i = from + 1; i < to && end > depth; i++) {
       const start = this.#starts[this.#order[i] as number] as number;
       end = firstDifference(view, first + entryKeyOffset, view, start + entryKeyOffset, depth, end);
@@ -277,12 +305,20 @@ export class IndexEntryBatch implements SortedEntryRun {
 export type IndexEntryBuffer = Pick<SortedEntryRun, 'bytes' | 'view'>;
 
 /** Compares the keys of two entries, which are equal up to `depth`. */
-export function compareEntryKeys(a: IndexEntryBuffer, aAt: number, b: IndexEntryBuffer, bAt: number, depth: number): number {
+export function compareEntryKeys(
+  a: IndexEntryBuffer,
+  aAt: number,
+  b: IndexEntryBuffer,
+  bAt: number,
+  depth: number,
+): number {
   const aLength = a.view.getUint32(aAt, true);
   const bLength = b.view.getUint32(bAt, true);
   const end = aLength < bLength ? aLength : bLength;
   const i = firstDifference(a.view, aAt + entryKeyOffset, b.view, bAt + entryKeyOffset, depth, end);
-  return i < end ? a.view.getUint8(aAt + entryKeyOffset + i) - b.view.getUint8(bAt + entryKeyOffset + i) : aLength - bLength;
+  return i < end
+    ? a.view.getUint8(aAt + entryKeyOffset + i) - b.view.getUint8(bAt + entryKeyOffset + i)
+    : aLength - bLength;
 }
 
 /** The first place in [from, to) at which two keys differ; `to` if there is none. */
@@ -319,7 +355,13 @@ export function commonKeyPrefixBytes(runs: readonly SortedEntryRun[]): number {
 }
 
 /** Copies a part of a run's entry to another buffer. For most entries, a loop is faster than a native call. */
-export function copyEntryBytes({ bytes, view }: IndexEntryBuffer, at: number, to: IndexEntryBuffer, target: number, size: number): void {
+export function copyEntryBytes(
+  { bytes, view }: IndexEntryBuffer,
+  at: number,
+  to: IndexEntryBuffer,
+  target: number,
+  size: number,
+): void {
   if (size > wordCopy) {
     bytes.copy(to.bytes, target, at, at + size);
     return;
@@ -347,7 +389,10 @@ export function decodeIndexEntry({ bytes, view, at }: SortedEntryRun): KeyIndexE
   const flags = view.getUint8(at + entryCellOffset);
   const main = entryMainRevision(view, at);
   const isCounted = (flags & indexCellFlag.counted) !== 0;
-  const counts = view.getUint16(at + entryCellOffset + payloadLengthOffset, true) > basePayloadBytes(flags) ? payload + basePayloadBytes(flags) : undefined;
+  const counts =
+    view.getUint16(at + entryCellOffset + payloadLengthOffset, true) > basePayloadBytes(flags)
+      ? payload + basePayloadBytes(flags)
+      : undefined;
   return {
     key,
     main,
@@ -358,13 +403,17 @@ export function decodeIndexEntry({ bytes, view, at }: SortedEntryRun): KeyIndexE
     size: view.getUint32(payload + 8, true),
     lease: flags & indexCellFlag.lease ? view.getBigInt64(payload + 12) : 0n,
     version: counts === undefined ? Number(isCounted) : view.getUint32(counts, true),
-    createRevision: counts === undefined ? main : view.getUint16(counts + 4, true) * two32 + view.getUint32(counts + 6, true),
+    createRevision:
+      counts === undefined ? main : view.getUint16(counts + 4, true) * two32 + view.getUint32(counts + 6, true),
   };
 }
 
 /** The main revision of an entry. */
 export function entryMainRevision(view: DataView, at: number): number {
-  return view.getUint16(at + entryCellOffset + mainRevHighOffset, true) * two32 + view.getUint32(at + entryCellOffset + mainRevLowOffset, true);
+  return (
+    view.getUint16(at + entryCellOffset + mainRevHighOffset, true) * two32 +
+    view.getUint32(at + entryCellOffset + mainRevLowOffset, true)
+  );
 }
 export function entrySubRevision(view: DataView, at: number): number {
   return view.getUint32(at + entryCellOffset + subRevOffset, true);

@@ -92,7 +92,9 @@ class SegmentReader implements DiskFile {
     const file = this.#use('read');
     if (file.onePass === undefined) return pass((into, position) => this.read(into, position));
     // The descriptor may be closed in the middle of the pass.
-    return file.onePass((read) => pass((into, position) => (this.#file === file ? read(into, position) : this.read(into, position))));
+    return file.onePass((read) =>
+      pass((into, position) => (this.#file === file ? read(into, position) : this.read(into, position))),
+    );
   }
 
   /** Closes the descriptor until the next read. */

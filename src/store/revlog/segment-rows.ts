@@ -61,7 +61,11 @@ export class SegmentScanner {
   answer(job: SegmentScanJob | undefined): SegmentScanResult | readonly SortedRunFile[] {
     if (job === undefined) return this.#sort === undefined ? [] : this.#sort.toFiles();
     // No other thread reads this segment, so the names of the temporary files are unique.
-    this.#sort ??= new IndexEntrySorter({ batchBytes: workerSortBatchBytes, ...this.#options, prefix: `index-sort-from-${job.header.first}` });
+    this.#sort ??= new IndexEntrySorter({
+      batchBytes: workerSortBatchBytes,
+      ...this.#options,
+      prefix: `index-sort-from-${job.header.first}`,
+    });
     return this.#read(job, this.#sort);
   }
 
@@ -97,7 +101,8 @@ export class SegmentScanner {
       lastMain = main;
       lastSub = sub;
     };
-    const walk = (): void => walkSegmentRecords(file, headerRecordBytes, end, true, take, (_b, _at, offset) => stopAt(offset), this.#copier);
+    const walk = (): void =>
+      walkSegmentRecords(file, headerRecordBytes, end, true, take, (_b, _at, offset) => stopAt(offset), this.#copier);
     try {
       if (uncached) file.uncached(walk);
       else walk();

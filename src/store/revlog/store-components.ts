@@ -5,7 +5,12 @@
 import type { Clock } from '../../base/clock.ts';
 import { type Disk, DiskError, type DiskThread } from '../../base/disk.ts';
 import { StoreCorruptError, StoreClosedError } from '../backend.ts';
-import { clearFailedSyncMarker, hasFailedSyncMarker, writeFailedSyncMarker, rewriteFileDurably } from '../failed-sync.ts';
+import {
+  clearFailedSyncMarker,
+  hasFailedSyncMarker,
+  writeFailedSyncMarker,
+  rewriteFileDurably,
+} from '../failed-sync.ts';
 import { makeDirsDurably, tryUnlink } from '../files.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { IndexRebuildNeededError, type IndexPageError } from '../index/page-format.ts';
@@ -92,7 +97,11 @@ export class StoreComponents {
     this.thread = disk.thread('revlog');
     try {
       if (hasFailedSyncMarker(disk, dir)) this.#recopyLastSegments();
-      this.index = new KeyIndex(pages, loaded?.state.roots ?? { keys: 0, leases: 0, buckets: 0 }, options.indexRunBytes);
+      this.index = new KeyIndex(
+        pages,
+        loaded?.state.roots ?? { keys: 0, leases: 0, buckets: 0 },
+        options.indexRunBytes,
+      );
       this.dead = new DeadRowTracker(this.log, log);
       this.checkpoints = new CheckpointSchedule(this);
       this.commits = new LogCommitter(this);
@@ -135,7 +144,12 @@ export class StoreComponents {
     for (const f of log.files.slice(-2)) {
       report.warn('writing a log segment anew after a failed sync', { path: f.path });
       const bytes = f.file.size();
-      f.file = rewriteFileDurably({ disk, log: report }, f.file, { path: f.path, temporary: `${f.path}.tmp`, bytes, length: bytes });
+      f.file = rewriteFileDurably({ disk, log: report }, f.file, {
+        path: f.path,
+        temporary: `${f.path}.tmp`,
+        bytes,
+        length: bytes,
+      });
       if (f !== log.tail) {
         f.finished(readers);
         continue;

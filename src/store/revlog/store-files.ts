@@ -37,7 +37,8 @@ export async function commitAndPinFiles(
 ): Promise<StoreFiles> {
   const { disk, dir, log, pages, commits, checkpoints } = parts;
   // Without a new checkpoint the files are as good. A closed store makes none.
-  if (checkpoints.bytesSince > unindexedBytesMax && !parts.isDisposed) await checkpoints.next(false).catch(() => undefined);
+  if (checkpoints.bytesSince > unindexedBytesMax && !parts.isDisposed)
+    await checkpoints.next(false).catch(() => undefined);
   if (parts.isDisposed) throw new StoreClosedError();
   let files: StoreFiles | undefined;
   commits.onNext((commit) => {
@@ -74,7 +75,10 @@ class CommittedFiles implements StoreFiles {
     this.consistentTerm = commit.consistentTerm;
     this.confState = commit.confState;
     const { tail } = log;
-    this.files = [...index, ...this.#pinned.map((file) => new Segment(disk, log, file, file === tail ? file.end : undefined))];
+    this.files = [
+      ...index,
+      ...this.#pinned.map((file) => new Segment(disk, log, file, file === tail ? file.end : undefined)),
+    ];
   }
 
   release(): void {

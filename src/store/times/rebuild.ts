@@ -50,7 +50,10 @@ function* rebuildTimesTable(from: RevisionTimesTable, enter: RunTransform): Gene
 }
 
 /** Replaces unknown times by those that another table knows. */
-export function fillUnknownTimes(from: RevisionTimesTable, other: RevisionTimesTable): Generator<void, RevisionTimesTable, void> {
+export function fillUnknownTimes(
+  from: RevisionTimesTable,
+  other: RevisionTimesTable,
+): Generator<void, RevisionTimesTable, void> {
   return rebuildTimesTable(from, function* (run, end, into) {
     if (run.time > 0) {
       into.begin(run);
@@ -58,7 +61,9 @@ export function fillUnknownTimes(from: RevisionTimesTable, other: RevisionTimesT
     }
     for (let first = run.first; first <= end;) {
       const found = other.stretch(first);
-      into.begin(found === undefined ? { ...run, first } : { first, time: found.run.time, user: found.run.user ?? run.user });
+      into.begin(
+        found === undefined ? { ...run, first } : { first, time: found.run.time, user: found.run.user ?? run.user },
+      );
       first = first < other.first ? other.first : (found?.last ?? end) + 1;
       yield;
     }
@@ -84,7 +89,11 @@ export function mapTimesTableRuns(
  * Removes runs before a compacted revision of which the store has no more rows. @throws the scan's
  * errors, if the store was replaced
  */
-export function* trimCompactedTimes(from: RevisionTimesTable, backend: Pick<Backend, 'scan'>, compacted: number): Generator<void, RevisionTimesTable, void> {
+export function* trimCompactedTimes(
+  from: RevisionTimesTable,
+  backend: Pick<Backend, 'scan'>,
+  compacted: number,
+): Generator<void, RevisionTimesTable, void> {
   const alive = new LiveRevisions(backend.scan(0, compacted, { onCorrupt: () => undefined }));
   try {
     return yield* rebuildTimesTable(from, function* (run, end, into) {

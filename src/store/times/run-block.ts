@@ -67,7 +67,13 @@ export class TimeRunBlock {
     const name = user === undefined || user.length <= nameMax ? user : `${user.slice(0, nameMax)}…`;
     const known = name === undefined ? undefined : this.#names.get(name);
     const kind =
-      name === undefined ? userTag.unknown : name === this.#user ? userTag.same : known === undefined ? userTag.added : userTag.named;
+      name === undefined
+        ? userTag.unknown
+        : name === this.#user
+          ? userTag.same
+          : known === undefined
+            ? userTag.added
+            : userTag.named;
     const change = time - this.#time;
     const out = this.#bytes;
     let at = writeVarint(out, this.#used, first - this.#revision);

@@ -176,7 +176,10 @@ export class RevisionTimesFile {
         ops.push({ kind: 'sync', file });
       }
       if (this.#isDraft)
-        ops.push({ kind: 'rename', from: `${path}.tmp`, to: path }, { kind: 'syncDir', path: path.slice(0, path.lastIndexOf('/')) });
+        ops.push(
+          { kind: 'rename', from: `${path}.tmp`, to: path },
+          { kind: 'syncDir', path: path.slice(0, path.lastIndexOf('/')) },
+        );
       this.#isDraft = false;
     }
     thread.submit(ops, (error) => {
@@ -308,7 +311,11 @@ export const readSenderClockMs = (b: Buffer): number =>
  *
  * @param nowMs  the time on the clock here, ms since 1970, in place of that in a request id
  */
-export function* encodeRevisionTimes(table: RevisionTimesTable, from: number, nowMs = 0): Generator<Uint8Array, void, void> {
+export function* encodeRevisionTimes(
+  table: RevisionTimesTable,
+  from: number,
+  nowMs = 0,
+): Generator<Uint8Array, void, void> {
   const contents = table.blocksFrom(from).map((block) => block.bytes);
   const end = contents.reduce((sum, content) => sum + frameHead + content.length, headerBytes);
   yield encodeHeader(table.last, nowMs, end);

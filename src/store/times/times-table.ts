@@ -20,7 +20,10 @@ export class RevisionTimesTable {
   #time = 0;
   #user: string | undefined;
   #closedBytes = 0;
-  #decoded: { readonly block?: TimeRunBlock; readonly bytes: number; readonly runs: readonly RevisionTimeRun[] } = { bytes: 0, runs: [] };
+  #decoded: { readonly block?: TimeRunBlock; readonly bytes: number; readonly runs: readonly RevisionTimeRun[] } = {
+    bytes: 0,
+    runs: [],
+  };
 
   get blocks(): readonly TimeRunBlock[] {
     return this.#blocks;
@@ -66,7 +69,8 @@ export class RevisionTimesTable {
       }
       block = new TimeRunBlock(block === undefined ? 0 : block.number + 1, run.first);
       this.#blocks.push(block);
-      while (this.#closedBytes > tableBytesMax) this.#closedBytes -= (this.#blocks.shift() as TimeRunBlock).bytes.length;
+      while (this.#closedBytes > tableBytesMax)
+        this.#closedBytes -= (this.#blocks.shift() as TimeRunBlock).bytes.length;
     }
     block.add(run);
     this.#time = run.time;

@@ -79,7 +79,11 @@ export class Http2ClientConnection {
   readonly #socket: Duplex;
   readonly #options: Http2ClientOptions;
   readonly #out = new ProtoWriter(1024);
-  readonly #decoder = new HpackDecoder({ tableBytes: headerTableBytes, listBytesMax: headerBytesMax, countMax: headersMax });
+  readonly #decoder = new HpackDecoder({
+    tableBytes: headerTableBytes,
+    listBytesMax: headerBytesMax,
+    countMax: headersMax,
+  });
   readonly #streams = new Map<number, Http2ClientStream>();
   /** Requests that wait because the server limits the number of open ones. */
   #waiting: Http2ClientStream[] = [];
@@ -126,7 +130,8 @@ export class Http2ClientConnection {
    */
   request(headers: Readonly<Record<string, string>>, handler: Http2ResponseHandler): Http2ClientStream {
     if (this.#closing || this.destroyed || this.#nextId > streamIdMax) throw new Error('connection closed');
-    for (const [name, value] of Object.entries(headers)) if (!validHeaderValue.test(value)) throw new Error(`invalid character in header ${name}`);
+    for (const [name, value] of Object.entries(headers))
+      if (!validHeaderValue.test(value)) throw new Error(`invalid character in header ${name}`);
     const stream = new Http2ClientStream(this, headers, handler, this.#options.streamWindowBytes);
     if (this.#streams.size < this.#streamsMax) this.#open(stream);
     else this.#waiting.push(stream);
@@ -172,7 +177,13 @@ export class Http2ClientConnection {
     for (let at = 0; at === 0 || at < bytes.length; at += http2FrameBytesMax) {
       const part = bytes.subarray(at, at + http2FrameBytesMax);
       const last = at + http2FrameBytesMax >= bytes.length;
-      writeFrameHeader(this.#out, part.length, at === 0 ? Http2FrameType.headers : Http2FrameType.continuation, last ? Http2Flag.endHeaders : 0, id);
+      writeFrameHeader(
+        this.#out,
+        part.length,
+        at === 0 ? Http2FrameType.headers : Http2FrameType.continuation,
+        last ? Http2Flag.endHeaders : 0,
+        id,
+      );
       this.#out.raw(part);
     }
     this.#flushSoon();
@@ -217,7 +228,8 @@ export class Http2ClientConnection {
   }
 
   #openWaiting(): void {
-    while (this.#waiting.length > 0 && this.#streams.size < this.#streamsMax) this.#open(this.#waiting.shift() as Http2ClientStream);
+    while (this.#waiting.length > 0 && this.#streams.size < this.#streamsMax)
+      this.#open(this.#waiting.shift() as Http2ClientStream);
   }
 
   #end(stream: Http2ClientStream, code: Http2ErrorCode): void {
@@ -260,7 +272,8 @@ export class Http2ClientConnection {
       while (!this.destroyed && b.length - at >= http2FrameHeaderBytes) {
         const length = ((b[at] as number) << 16) | ((b[at + 1] as number) << 8) | (b[at + 2] as number);
         if (length > http2FrameBytesMax) throw new H2Error(Http2ErrorCode.frameSizeError, 'frame too large');
-        if (!this.#ready && b[at + 3] !== Http2FrameType.settings) throw new H2Error(Http2ErrorCode.protocolError, 'no HTTP/2 server');
+        if (!this.#ready && b[at + 3] !== Http2FrameType.settings)
+          throw new H2Error(Http2ErrorCode.protocolError, 'no HTTP/2 server');
         const end = at + http2FrameHeaderBytes + length;
         if (b.length < end) break;
         const id = readUint32(b, at + 5) & 0x7fffffff;
@@ -319,7 +332,8 @@ export class Http2ClientConnection {
         if (id !== 0) this.#streams.get(id)?.grow(more);
         else {
           this.#sendWindow += more;
-          if (this.#sendWindow > flowWindowBytesMax) throw new H2Error(Http2ErrorCode.flowControlError, 'window too large');
+          if (this.#sendWindow > flowWindowBytesMax)
+            throw new H2Error(Http2ErrorCode.flowControlError, 'window too large');
           for (const stream of [...this.#streams.values()]) stream.pump();
         }
         return;
@@ -401,7 +415,8 @@ export class Http2ClientConnection {
     const code = readUint32(payload, 4) as Http2ErrorCode;
     this.#closing = true;
     this.#options.onGoaway(code, payload.latin1Slice(8));
-    if (code !== Http2ErrorCode.noError) return this.destroy(new Error(`server closed the connection with error code ${code}`));
+    if (code !== Http2ErrorCode.noError)
+      return this.destroy(new Error(`server closed the connection with error code ${code}`));
     const refused = [...this.#waiting, ...[...this.#streams.values()].filter((stream) => stream.id > last)];
     this.#waiting = [];
     for (const stream of refused) this.#end(stream, Http2ErrorCode.refusedStream);

@@ -259,7 +259,10 @@ export class Http2ServerConnection implements ConnectionLoad {
   /** Whether so much output waits that new calls and large answers must wait, too. */
   get congested(): boolean {
     const { limits } = this;
-    const free = this.host.grpc.queuedBytes > limits.queuedHighWaterBytes ? limits.streamHighWaterBytes : limits.connectionHighWaterBytes;
+    const free =
+      this.host.grpc.queuedBytes > limits.queuedHighWaterBytes
+        ? limits.streamHighWaterBytes
+        : limits.connectionHighWaterBytes;
     return this.#queuedBytes > free;
   }
 
@@ -301,7 +304,10 @@ export class Http2ServerConnection implements ConnectionLoad {
   sweep(nowMs: number): void {
     this.nowMs = nowMs;
     const { limits } = this;
-    if (this.#stalled(nowMs) || (nowMs - this.#closingMs > lingerMs && (this.#failed || this.#socket.writableLength === 0))) {
+    if (
+      this.#stalled(nowMs) ||
+      (nowMs - this.#closingMs > lingerMs && (this.#failed || this.#socket.writableLength === 0))
+    ) {
       this.destroy();
       return;
     }
@@ -434,7 +440,8 @@ export class Http2ServerConnection implements ConnectionLoad {
     const n = chunk.length;
     while (this.#prefaceSeen < http2Preface.length) {
       if (p === n) return;
-      if (chunk[p++] !== http2Preface[this.#prefaceSeen++]) throw new H2Error(Http2ErrorCode.protocolError, 'bad connection preface');
+      if (chunk[p++] !== http2Preface[this.#prefaceSeen++])
+        throw new H2Error(Http2ErrorCode.protocolError, 'bad connection preface');
     }
     while (this.#partial !== undefined) {
       if (p === n) return;
@@ -449,7 +456,8 @@ export class Http2ServerConnection implements ConnectionLoad {
       if (this.#closing) return;
     }
     if (p === n) return;
-    const size = n - p >= http2FrameHeaderBytes ? http2FrameHeaderBytes + this.#frameLength(chunk, p) : http2FrameHeaderBytes;
+    const size =
+      n - p >= http2FrameHeaderBytes ? http2FrameHeaderBytes + this.#frameLength(chunk, p) : http2FrameHeaderBytes;
     this.#partial = Buffer.allocUnsafeSlow(size);
     this.#partialFill = chunk.copy(this.#partial, 0, p, n);
   }
@@ -486,7 +494,8 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (this.#blockStream !== 0 && (type !== Http2FrameType.continuation || id !== this.#blockStream)) {
       throw new H2Error(Http2ErrorCode.protocolError, 'a header block was broken off');
     }
-    if (!this.#settingsSeen && type !== Http2FrameType.settings) throw new H2Error(Http2ErrorCode.protocolError, 'the first frame must be SETTINGS');
+    if (!this.#settingsSeen && type !== Http2FrameType.settings)
+      throw new H2Error(Http2ErrorCode.protocolError, 'the first frame must be SETTINGS');
     switch (type) {
       case Http2FrameType.data:
         this.#onDataFrame(b, flags, id, start, end);
@@ -587,7 +596,8 @@ export class Http2ServerConnection implements ConnectionLoad {
 
   /** Handles a frame on a stream that is not open. */
   #unknownStream(id: number, what: string): void {
-    if (id > this.#lastStreamId || (id & 1) === 0) throw new H2Error(Http2ErrorCode.protocolError, `${what} on an idle stream`);
+    if (id > this.#lastStreamId || (id & 1) === 0)
+      throw new H2Error(Http2ErrorCode.protocolError, `${what} on an idle stream`);
     // We have reset the stream, and the peer may not know it yet. Tolerate such frames for a while.
     if (this.#recentResets.has(id)) return;
     if (this.#peerResets.delete(id)) {
@@ -629,7 +639,10 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (this.#blockStream === 0) throw new H2Error(Http2ErrorCode.protocolError, 'CONTINUATION without HEADERS');
     this.#blockParts.push(b.subarray(start, end));
     this.#blockBytes += end - start;
-    if (this.#blockParts.length > this.limits.continuationsMax || this.#blockBytes > this.limits.headerListBytesMax * 2) {
+    if (
+      this.#blockParts.length > this.limits.continuationsMax ||
+      this.#blockBytes > this.limits.headerListBytesMax * 2
+    ) {
       throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'header block too large');
     }
     if ((flags & Http2Flag.endHeaders) === 0) return;
@@ -637,7 +650,14 @@ export class Http2ServerConnection implements ConnectionLoad {
     this.#blockParts = [];
     this.#blockStream = 0;
     this.#blockSinceMs = Infinity;
-    this.#headerBlock(id, (this.#blockFlags & Http2Flag.endStream) !== 0, this.#blockSelfDependent, block, 0, block.length);
+    this.#headerBlock(
+      id,
+      (this.#blockFlags & Http2Flag.endStream) !== 0,
+      this.#blockSelfDependent,
+      block,
+      0,
+      block.length,
+    );
   }
 
   #headerBlock(id: number, endStream: boolean, selfDependent: boolean, b: Buffer, start: number, end: number): void {
@@ -708,7 +728,15 @@ export class Http2ServerConnection implements ConnectionLoad {
       this.#resetId(id, Http2ErrorCode.refusedStream);
       return;
     }
-    const stream = new Http2Stream(id, this, head, timeoutMs, this.#peerInitialWindow, this.limits.streamWindowBytes, this.nowMs);
+    const stream = new Http2Stream(
+      id,
+      this,
+      head,
+      timeoutMs,
+      this.#peerInitialWindow,
+      this.limits.streamWindowBytes,
+      this.nowMs,
+    );
     this.#streams.set(id, stream);
     grpc.openStreams++;
     if (endStream) stream.remoteClosed = true;
@@ -735,12 +763,14 @@ export class Http2ServerConnection implements ConnectionLoad {
   #onRstStream(id: number, length: number): void {
     if (id === 0) throw new H2Error(Http2ErrorCode.protocolError, 'RST_STREAM without a stream');
     if (length !== 4) throw new H2Error(Http2ErrorCode.frameSizeError, 'RST_STREAM of a bad length');
-    if (id > this.#lastStreamId || (id & 1) === 0) throw new H2Error(Http2ErrorCode.protocolError, 'RST_STREAM on an idle stream');
+    if (id > this.#lastStreamId || (id & 1) === 0)
+      throw new H2Error(Http2ErrorCode.protocolError, 'RST_STREAM on an idle stream');
     const stream = this.#streams.get(id);
     if (stream === undefined) {
       // Netty answers every DATA frame that still arrives on a stream it has cancelled, so allow
       // some of these.
-      if (!this.#windowUpdates.take(this.nowMs)) throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too many RST_STREAM frames');
+      if (!this.#windowUpdates.take(this.nowMs))
+        throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too many RST_STREAM frames');
       return;
     }
     this.#peerResets.add(id);
@@ -748,7 +778,9 @@ export class Http2ServerConnection implements ConnectionLoad {
     // watches, which have no other end. Calls that waited are not counted, either: their deadline
     // passed, or their program ended, perhaps one of many behind a proxy.
     const ranMs = this.nowMs - stream.startedMs;
-    const timely = ranMs >= legitimateCancelMsMin || (ranMs >= legitimateDeadlineMsMin && ranMs >= stream.timeoutMs - deadlineEarlyMs);
+    const timely =
+      ranMs >= legitimateCancelMsMin ||
+      (ranMs >= legitimateDeadlineMsMin && ranMs >= stream.timeoutMs - deadlineEarlyMs);
     if (!stream.localClosed && !timely && !(stream.headersSent && stream.lasting)) this.#chargeReset();
     this.#forget(stream);
     stream.abort();
@@ -765,7 +797,8 @@ export class Http2ServerConnection implements ConnectionLoad {
     if ((end - start) % 6 !== 0) throw new H2Error(Http2ErrorCode.frameSizeError, 'SETTINGS of a bad length');
     this.#countUselessFrame();
     this.#settingsSeen = true;
-    for (let p = start; p < end; p += 6) this.#setting(((b[p] as number) << 8) | (b[p + 1] as number), readUint32(b, p + 2));
+    for (let p = start; p < end; p += 6)
+      this.#setting(((b[p] as number) << 8) | (b[p + 1] as number), readUint32(b, p + 2));
     writeSettingsAck(this.out());
   }
 
@@ -787,7 +820,8 @@ export class Http2ServerConnection implements ConnectionLoad {
         this.#peerInitialWindow = value;
         this.#streams.forEach((stream) => {
           stream.sendWindow += change;
-          if (stream.sendWindow > flowWindowBytesMax) throw new H2Error(Http2ErrorCode.flowControlError, 'window too large');
+          if (stream.sendWindow > flowWindowBytesMax)
+            throw new H2Error(Http2ErrorCode.flowControlError, 'window too large');
           if (change > 0) this.#wake(stream);
         });
       }
@@ -798,7 +832,8 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (id !== 0) throw new H2Error(Http2ErrorCode.protocolError, 'PING on a stream');
     if (end - start !== 8) throw new H2Error(Http2ErrorCode.frameSizeError, 'PING of a bad length');
     if ((flags & Http2Flag.ack) !== 0) {
-      if (this.#draining && this.#goawayLast === Infinity && b.compare(drainPing, 0, 8, start, end) === 0) this.#finishDrain();
+      if (this.#draining && this.#goawayLast === Infinity && b.compare(drainPing, 0, 8, start, end) === 0)
+        this.#finishDrain();
       else this.#countUselessFrame();
       return;
     }
@@ -844,19 +879,22 @@ export class Http2ServerConnection implements ConnectionLoad {
 
   #onWindowUpdate(b: Buffer, id: number, start: number, end: number): void {
     if (end - start !== 4) throw new H2Error(Http2ErrorCode.frameSizeError, 'WINDOW_UPDATE of a bad length');
-    if (!this.#windowUpdates.take(this.nowMs)) throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too many WINDOW_UPDATE frames');
+    if (!this.#windowUpdates.take(this.nowMs))
+      throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too many WINDOW_UPDATE frames');
     const increment = readUint32(b, start) & 0x7fffffff;
     if (id === 0) {
       if (increment === 0) throw new H2Error(Http2ErrorCode.protocolError, 'WINDOW_UPDATE of nothing');
       this.#sendWindow += increment;
-      if (this.#sendWindow > flowWindowBytesMax) throw new H2Error(Http2ErrorCode.flowControlError, 'connection window too large');
+      if (this.#sendWindow > flowWindowBytesMax)
+        throw new H2Error(Http2ErrorCode.flowControlError, 'connection window too large');
       if (this.#hasSendList) this.#markDirty();
       return;
     }
     const stream = this.#streams.get(id);
     if (stream === undefined) {
       // Updates for closed streams are allowed, those for streams that were never opened are not.
-      if (id > this.#lastStreamId || (id & 1) === 0) throw new H2Error(Http2ErrorCode.protocolError, 'WINDOW_UPDATE on an idle stream');
+      if (id > this.#lastStreamId || (id & 1) === 0)
+        throw new H2Error(Http2ErrorCode.protocolError, 'WINDOW_UPDATE on an idle stream');
       return;
     }
     if (increment === 0) {
@@ -946,7 +984,9 @@ export class Http2ServerConnection implements ConnectionLoad {
 
   get #socketHasSpace(): boolean {
     return (
-      this.#socket.writableLength + this.#chunkBytes + (this.#writer === undefined ? 0 : this.#writer.pos - this.#sealed) <
+      this.#socket.writableLength +
+        this.#chunkBytes +
+        (this.#writer === undefined ? 0 : this.#writer.pos - this.#sealed) <
       this.limits.socketHighWaterBytes
     );
   }
@@ -969,7 +1009,12 @@ export class Http2ServerConnection implements ConnectionLoad {
   dataOut(id: number, length: number): ProtoWriter {
     const w = this.out();
     const joined = w.pos - this.#dataAt - http2FrameHeaderBytes + length;
-    if (w.pos !== this.#dataEnd || id !== this.#dataStream || joined > http2FrameBytesMax || this.#dataAt < this.#sealed) {
+    if (
+      w.pos !== this.#dataEnd ||
+      id !== this.#dataStream ||
+      joined > http2FrameBytesMax ||
+      this.#dataAt < this.#sealed
+    ) {
       this.#dataStream = id;
       this.#dataAt = w.pos;
       writeFrameHeader(w, length, Http2FrameType.data, 0, id);
@@ -995,7 +1040,14 @@ export class Http2ServerConnection implements ConnectionLoad {
     w.reserve(http2FrameHeaderBytes);
     w.pos = at + http2FrameHeaderBytes;
     this.#encoder.writeGrpcOk(w);
-    writeFrameHeaderAt(w.buf, at, w.pos - at - http2FrameHeaderBytes, Http2FrameType.headers, Http2Flag.endHeaders | Http2Flag.endStream, id);
+    writeFrameHeaderAt(
+      w.buf,
+      at,
+      w.pos - at - http2FrameHeaderBytes,
+      Http2FrameType.headers,
+      Http2Flag.endHeaders | Http2Flag.endStream,
+      id,
+    );
   }
 
   /**

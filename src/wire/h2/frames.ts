@@ -66,7 +66,14 @@ export function writeFrameHeader(w: ProtoWriter, length: number, type: number, f
   w.pos += http2FrameHeaderBytes;
 }
 
-export function writeFrameHeaderAt(b: Buffer, at: number, length: number, type: number, flags: number, streamId: number): void {
+export function writeFrameHeaderAt(
+  b: Buffer,
+  at: number,
+  length: number,
+  type: number,
+  flags: number,
+  streamId: number,
+): void {
   b[at] = length >>> 16;
   b[at + 1] = length >>> 8;
   b[at + 2] = length;
@@ -128,7 +135,13 @@ export function writeGoaway(w: ProtoWriter, lastStreamId: number, code: Http2Err
 }
 
 export function readUint32(b: Uint8Array, at: number): number {
-  return (((b[at] as number) << 24) | ((b[at + 1] as number) << 16) | ((b[at + 2] as number) << 8) | (b[at + 3] as number)) >>> 0;
+  return (
+    (((b[at] as number) << 24) |
+      ((b[at + 1] as number) << 16) |
+      ((b[at + 2] as number) << 8) |
+      (b[at + 3] as number)) >>>
+    0
+  );
 }
 
 /**

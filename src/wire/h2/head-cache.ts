@@ -72,7 +72,16 @@ export class RequestHeadCache {
     if (parsed === undefined) return undefined;
     const { method, scheme, path, authority, fields, contentLength } = parsed;
     const call = isGrpcContentType(parsed.contentType) ? this.#grpc.head(method, path, authority, fields) : undefined;
-    const head: RequestHead = { method, scheme, path, authority, call, timeoutMs: call?.timeoutMs ?? Infinity, fields, contentLength };
+    const head: RequestHead = {
+      method,
+      scheme,
+      path,
+      authority,
+      call,
+      timeoutMs: call?.timeoutMs ?? Infinity,
+      fields,
+      contentLength,
+    };
     // Do not cache a refused request: the reason may be its timeout.
     if (call?.entry === undefined) return head;
     if (lists.length < listsMax) lists.push({ entries, head });

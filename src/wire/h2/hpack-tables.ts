@@ -89,7 +89,8 @@ function canonicalCode(): HuffmanCode {
   for (const length of lengths) (counts[length] as number)++;
   /** The next free code of each length. */
   const next = new Uint32Array(32);
-  for (let length = 5; length < 31; length++) next[length + 1] = ((next[length] as number) + (counts[length] as number)) * 2;
+  for (let length = 5; length < 31; length++)
+    next[length + 1] = ((next[length] as number) + (counts[length] as number)) * 2;
   return { codes: Uint32Array.from(lengths, (length) => (next[length] as number)++), lengths };
 }
 

@@ -1,6 +1,12 @@
 /** An HTTP request and its response on an HTTP/2 stream. */
 import type { CallPeerInfo } from '../call.ts';
-import { buildHeaderMap, lowercaseHeaderNames, type HttpHeaders, type HttpRequest, type HttpResponse } from '../http.ts';
+import {
+  buildHeaderMap,
+  lowercaseHeaderNames,
+  type HttpHeaders,
+  type HttpRequest,
+  type HttpResponse,
+} from '../http.ts';
 import { Http2ErrorCode } from './frames.ts';
 import type { Http2Stream } from './stream.ts';
 

@@ -101,7 +101,9 @@ export function parseRequestHeaders(entries: readonly HpackEntry[]): ParsedReque
 
 /** Whether the fields are valid request trailers, which have no pseudo-headers. */
 export function areValidTrailers(entries: readonly HpackEntry[]): boolean {
-  for (const { kind } of entries) if (kind === HeaderFieldKind.bad || (kind >= HeaderFieldKind.method && kind <= HeaderFieldKind.authority)) return false;
+  for (const { kind } of entries)
+    if (kind === HeaderFieldKind.bad || (kind >= HeaderFieldKind.method && kind <= HeaderFieldKind.authority))
+      return false;
   return true;
 }
 

@@ -9,7 +9,14 @@ import { encodeGrpcMessageHeader } from '../grpc-headers.ts';
 import type { ConnectionLoad } from '../call.ts';
 import { grpcContentType, ServerCall, type CallTransport, type GrpcRequestHead } from '../server-call.ts';
 import type { Http2ServerConnection } from './connection.ts';
-import { Http2ErrorCode, Http2Flag, http2FrameBytesMax, http2FrameHeaderBytes, Http2FrameType, writeFrameHeaderAt } from './frames.ts';
+import {
+  Http2ErrorCode,
+  Http2Flag,
+  http2FrameBytesMax,
+  http2FrameHeaderBytes,
+  Http2FrameType,
+  writeFrameHeaderAt,
+} from './frames.ts';
 import { HttpExchange } from './http-exchange.ts';
 import type { RequestHead } from './request-head.ts';
 
@@ -109,7 +116,11 @@ export class Http2Stream implements CallTransport {
       this.exchange = new HttpExchange(this);
       this.connection.host.http(this.exchange, this.exchange);
       this.exchange.start();
-      if (!this.remoteClosed && !this.exchange.headSent && this.exchange.headers.get('expect')?.toLowerCase() === '100-continue')
+      if (
+        !this.remoteClosed &&
+        !this.exchange.headSent &&
+        this.exchange.headers.get('expect')?.toLowerCase() === '100-continue'
+      )
         this.connection.headers(this.id, 100, [], false);
       return;
     }
@@ -123,7 +134,14 @@ export class Http2Stream implements CallTransport {
   }
 
   #beginCall(head: GrpcRequestHead): ServerCall {
-    const call = new ServerCall(this.connection.host.grpc, head, this, this.connection.peer, this.startedMs, this.timeoutMs);
+    const call = new ServerCall(
+      this.connection.host.grpc,
+      head,
+      this,
+      this.connection.peer,
+      this.startedMs,
+      this.timeoutMs,
+    );
     this.call = call;
     call.start();
     return call;
@@ -231,7 +249,9 @@ export class Http2Stream implements CallTransport {
    */
   get lasting(): boolean {
     const { exchange } = this;
-    return exchange === undefined ? this.head.call?.entry?.lasting === true : (exchange.headSent || exchange.waits) && !exchange.ended;
+    return exchange === undefined
+      ? this.head.call?.entry?.lasting === true
+      : (exchange.headSent || exchange.waits) && !exchange.ended;
   }
 
   /** Bytes of the request that are in memory. */
@@ -281,7 +301,12 @@ export class Http2Stream implements CallTransport {
     const bytes = w.pos - bodyAt;
     const length = bytes + messagePrefixBytes;
     putMessagePrefix(w.buf, at + http2FrameHeaderBytes, bytes, false);
-    if (this.queuedBytes === 0 && length <= http2FrameBytesMax && length <= this.sendWindow && connection.maySend(length)) {
+    if (
+      this.queuedBytes === 0 &&
+      length <= http2FrameBytesMax &&
+      length <= this.sendWindow &&
+      connection.maySend(length)
+    ) {
       writeFrameHeaderAt(w.buf, at, length, Http2FrameType.data, 0, this.id);
       this.sendWindow -= length;
       connection.consumeSendWindow(length);
@@ -303,7 +328,12 @@ export class Http2Stream implements CallTransport {
     const length = bytes + messagePrefixBytes;
     connection.sent();
     if (!this.headersSent) this.#writeHeaders();
-    if (this.queuedBytes === 0 && bytes <= inlineCopyBytesMax && length <= this.sendWindow && connection.maySend(length)) {
+    if (
+      this.queuedBytes === 0 &&
+      bytes <= inlineCopyBytesMax &&
+      length <= this.sendWindow &&
+      connection.maySend(length)
+    ) {
       const w = connection.dataOut(this.id, length);
       w.reserve(length);
       putMessagePrefix(w.buf, w.pos, bytes, compressed);
@@ -334,7 +364,11 @@ export class Http2Stream implements CallTransport {
 
   abortMidMessage({ code }: Status): void {
     // After a refused stream, clients see Unavailable and retry.
-    if (!this.localClosed) this.connection.resetStream(this, code === Code.Unavailable ? Http2ErrorCode.refusedStream : Http2ErrorCode.internalError);
+    if (!this.localClosed)
+      this.connection.resetStream(
+        this,
+        code === Code.Unavailable ? Http2ErrorCode.refusedStream : Http2ErrorCode.internalError,
+      );
   }
 
   #enqueuePrefix(bytes: number, compressed: boolean): void {
@@ -369,7 +403,8 @@ export class Http2Stream implements CallTransport {
       const fields: [string, string][] = [];
       if (!this.headersSent) fields.push(['content-type', this.head.call?.contentType ?? grpcContentType]);
       fields.push(['grpc-status', String(status?.code ?? 0)]);
-      if (status !== undefined && status.message !== '') fields.push(['grpc-message', encodeGrpcMessageHeader(status.message)]);
+      if (status !== undefined && status.message !== '')
+        fields.push(['grpc-message', encodeGrpcMessageHeader(status.message)]);
       this.connection.headers(this.id, this.headersSent ? 0 : (this.head.call?.httpStatus ?? 200), fields, true);
       this.headersSent = true;
     }
@@ -463,7 +498,8 @@ export class Http2Stream implements CallTransport {
         this.#closeLocal();
       }
     }
-    if (!this.localClosed && this.queuedBytes === 0 && this.#end !== undefined && this.#end !== 'data') this.#writeTrailers(this.#end);
+    if (!this.localClosed && this.queuedBytes === 0 && this.#end !== undefined && this.#end !== 'data')
+      this.#writeTrailers(this.#end);
     return length;
   }
 

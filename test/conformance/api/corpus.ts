@@ -47,7 +47,9 @@ const healthSchema = {
   },
 };
 
-const root = protobuf.Root.fromJSON(JSON.parse(readFileSync(join(dataDir, 'wire/etcd-3.7.1.json'), 'utf8')) as protobuf.INamespace);
+const root = protobuf.Root.fromJSON(
+  JSON.parse(readFileSync(join(dataDir, 'wire/etcd-3.7.1.json'), 'utf8')) as protobuf.INamespace,
+);
 root.define('grpc.health.v1', healthSchema.nested as unknown as Record<string, protobuf.AnyNestedObject>);
 root.resolveAll();
 
@@ -76,7 +78,8 @@ export function findMethod(call: string): Method | undefined {
   };
 }
 
-export const isObject = (v: Json | undefined): v is JsonObject => typeof v === 'object' && v !== null && !Array.isArray(v);
+export const isObject = (v: Json | undefined): v is JsonObject =>
+  typeof v === 'object' && v !== null && !Array.isArray(v);
 
 /** Puts variables in the place of `$name`, at any depth. */
 export function substitute(v: Json, variables: Variables): Json {
@@ -86,7 +89,8 @@ export function substitute(v: Json, variables: Variables): Json {
     return value;
   }
   if (Array.isArray(v)) return v.map((x) => substitute(x, variables));
-  if (isObject(v) && !('utf8' in v)) return Object.fromEntries(Object.entries(v).map(([k, x]) => [k, substitute(x, variables)]));
+  if (isObject(v) && !('utf8' in v))
+    return Object.fromEntries(Object.entries(v).map(([k, x]) => [k, substitute(x, variables)]));
   return v;
 }
 

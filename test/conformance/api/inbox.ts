@@ -72,7 +72,9 @@ export function holdsWanted(messages: readonly JsonObject[], want: JsonObject): 
     else count[kind]++;
   }
   if (count.control < Number(want['control'] ?? 0) || count.progress < Number(want['progress'] ?? 0)) return false;
-  return Object.entries((want['events'] ?? {}) as Record<string, number>).every(([id, n]) => (perWatch.get(id) ?? 0) >= n);
+  return Object.entries((want['events'] ?? {}) as Record<string, number>).every(
+    ([id, n]) => (perWatch.get(id) ?? 0) >= n,
+  );
 }
 
 /** @throws Error when a revision is split without being a fragment, or a header is older than its events. */
@@ -81,7 +83,8 @@ export function watchView(messages: readonly JsonObject[]): JsonObject {
   const perWatch: Record<string, Json[]> = {};
   const revisions: JsonObject = {};
   const last = new Map<string, { rev: Json | undefined; fragment: boolean }>();
-  const revOf = (e: JsonObject | undefined): Json | undefined => (isObject(e?.['kv']) ? e['kv']['mod_revision'] : undefined);
+  const revOf = (e: JsonObject | undefined): Json | undefined =>
+    isObject(e?.['kv']) ? e['kv']['mod_revision'] : undefined;
   for (const m of messages) {
     const kind = kindOf(m);
     if (kind !== 'events') {
@@ -92,11 +95,15 @@ export function watchView(messages: readonly JsonObject[]): JsonObject {
     const list = events(m);
     const before = last.get(id);
     if (before !== undefined && before.rev === revOf(list[0]) && !before.fragment)
-      throw new Error(`watch ${id}: events of revision ${String(before.rev as string)} are split over messages that are not fragments`);
+      throw new Error(
+        `watch ${id}: events of revision ${String(before.rev as string)} are split over messages that are not fragments`,
+      );
     const rev = revOf(list.at(-1));
     const header = (m['header'] as JsonObject)['revision'];
     if (Number(header ?? 0) < Number(rev ?? 0))
-      throw new Error(`watch ${id}: header revision ${String(header as string)} is below its events' ${String(rev as string)}`);
+      throw new Error(
+        `watch ${id}: header revision ${String(header as string)} is below its events' ${String(rev as string)}`,
+      );
     last.set(id, { rev, fragment: m['fragment'] === true });
     (perWatch[id] ??= []).push(...list);
     revisions[id] = header ?? null;

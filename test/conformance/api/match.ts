@@ -23,7 +23,9 @@ export function difference(
     if (expected === '*') return actual === undefined ? `${at}: expected a value, got none` : undefined;
     if (/^~-?\d+$/.test(expected)) {
       const above = Number(actual ?? 0) - Number(expected.slice(1));
-      return above <= 1 && above >= -1 - elapsedSeconds ? undefined : `${at}: expected ${expected}, got ${show(actual)}`;
+      return above <= 1 && above >= -1 - elapsedSeconds
+        ? undefined
+        : `${at}: expected ${expected}, got ${show(actual)}`;
     }
     if (expected.length > 1 && expected.startsWith('$')) {
       if (actual === undefined) return `${at}: expected ${expected}, got none`;
@@ -54,7 +56,8 @@ export function difference(
       const d = difference(v, actual[k], variables, elapsedSeconds, inner(k));
       if (d !== undefined) return d;
     }
-    for (const k of Object.keys(actual)) if (!(k in expected)) return `${inner(k)}: unexpected value ${show(actual[k])}`;
+    for (const k of Object.keys(actual))
+      if (!(k in expected)) return `${inner(k)}: unexpected value ${show(actual[k])}`;
     return undefined;
   }
   return expected === actual ? undefined : `${at}: expected ${show(expected)}, got ${show(actual)}`;

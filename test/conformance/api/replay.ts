@@ -68,7 +68,11 @@ class Player {
 
   constructor(address: Address) {
     this.#address = address;
-    this.#client = new grpc.Client(`${address.host}:${address.clientPort}`, grpc.credentials.createInsecure(), channelOptions);
+    this.#client = new grpc.Client(
+      `${address.host}:${address.clientPort}`,
+      grpc.credentials.createInsecure(),
+      channelOptions,
+    );
     this.#variables = new Map<string, Json>([
       ['clientURL', `http://${address.host}:${address.clientPort}`],
       ['peerURL', address.peerUrl],
@@ -93,7 +97,11 @@ class Player {
       if (status?.['leader'] !== undefined) {
         const members = (await ask('etcdserverpb.Cluster/MemberList'))?.['members'] as JsonObject[] | undefined;
         const version = await this.#http({ method: 'GET', path: '/version' }).catch(() => undefined);
-        if (members?.every((m) => m['clientURLs'] !== undefined) === true && version !== undefined && !version.text.includes('not_decided'))
+        if (
+          members?.every((m) => m['clientURLs'] !== undefined) === true &&
+          version !== undefined &&
+          !version.text.includes('not_decided')
+        )
           return;
       }
       if (Date.now() > end) throw new Error('the server was not ready in time');
@@ -106,12 +114,18 @@ class Player {
       try {
         await this.#step(step);
       } catch (e) {
-        const ask = Object.fromEntries(Object.entries(step).filter(([k]) => !['response', 'got', 'reply', 'merged'].includes(k)));
-        throw new Error(`step ${i}: ${JSON.stringify(ask).slice(0, 400)}\n${e instanceof Error ? e.message : String(e)}`, { cause: e });
+        const ask = Object.fromEntries(
+          Object.entries(step).filter(([k]) => !['response', 'got', 'reply', 'merged'].includes(k)),
+        );
+        throw new Error(
+          `step ${i}: ${JSON.stringify(ask).slice(0, 400)}\n${e instanceof Error ? e.message : String(e)}`,
+          { cause: e },
+        );
       }
     }
     if (scenario.leftovers === true) return;
-    for (const [name, s] of this.#streams) if (s.messages.length > 0) throw new Error(`stream ${name}: unread ${short(s.messages)}`);
+    for (const [name, s] of this.#streams)
+      if (s.messages.length > 0) throw new Error(`stream ${name}: unread ${short(s.messages)}`);
   }
 
   #step(step: Step): Promise<void> | void {
@@ -157,7 +171,8 @@ class Player {
 
   #metadata(step: Step): grpc.Metadata {
     const metadata = new grpc.Metadata();
-    for (const [k, v] of Object.entries(substitute(step['metadata'] ?? {}, this.#variables) as JsonObject)) metadata.set(k, textOf(v));
+    for (const [k, v] of Object.entries(substitute(step['metadata'] ?? {}, this.#variables) as JsonObject))
+      metadata.set(k, textOf(v));
     return metadata;
   }
 
@@ -172,10 +187,19 @@ class Player {
     const options = { deadline: Date.now() + Number(step['timeoutMs'] ?? answerLimitMs) };
     let cancel = (): void => {};
     const done = new Promise<Answer>((resolve) => {
-      const sent = this.#client.makeUnaryRequest(`/${call}`, asIs, asIs, body, this.#metadata(step), options, (error, reply) => {
-        if (error !== null) resolve({ error: { code: error.code, message: error.details } });
-        else resolve({ response: method === undefined ? {} : decodeMessage(method.response, reply ?? Buffer.alloc(0)) });
-      });
+      const sent = this.#client.makeUnaryRequest(
+        `/${call}`,
+        asIs,
+        asIs,
+        body,
+        this.#metadata(step),
+        options,
+        (error, reply) => {
+          if (error !== null) resolve({ error: { code: error.code, message: error.details } });
+          else
+            resolve({ response: method === undefined ? {} : decodeMessage(method.response, reply ?? Buffer.alloc(0)) });
+        },
+      );
       cancel = () => sent.cancel();
     });
     const pending: PendingCall = { done, cancel, answer: undefined };
@@ -195,7 +219,8 @@ class Player {
       if (step['error'] === undefined) throw new Error(`expected a response, got error ${short(answer.error)}`);
       this.#check(step, 'error', answer.error);
     } else {
-      if (step['error'] !== undefined) throw new Error(`expected error ${short(step['error'])}, got ${short(answer.response)}`);
+      if (step['error'] !== undefined)
+        throw new Error(`expected error ${short(step['error'])}, got ${short(answer.response)}`);
       this.#check(step, 'response', answer.response);
     }
   }
@@ -234,7 +259,15 @@ class Player {
       inbox.send = (m) => void both.write(out(m));
       inbox.halfClose = () => both.end();
       call = both;
-    } else call = this.#client.makeServerStreamRequest(method.path, asIs, asIs, out(step['request'] ?? {}), metadata, options);
+    } else
+      call = this.#client.makeServerStreamRequest(
+        method.path,
+        asIs,
+        asIs,
+        out(step['request'] ?? {}),
+        metadata,
+        options,
+      );
     inbox.cancel = () => call.cancel();
     call.on('data', (b: Buffer) => inbox.push(decodeMessage(method.response, b)));
     call.on('error', () => {});
@@ -302,12 +335,26 @@ class Player {
 
   #httpRequest(spec: JsonObject): http.ClientRequest {
     const s = substitute(spec, this.#variables) as JsonObject;
-    const body = s['rawBody'] !== undefined ? textOf(s['rawBody']) : s['body'] !== undefined ? JSON.stringify(s['body']) : undefined;
+    const body =
+      s['rawBody'] !== undefined
+        ? textOf(s['rawBody'])
+        : s['body'] !== undefined
+          ? JSON.stringify(s['body'])
+          : undefined;
     const headers: Record<string, string> =
-      body === undefined ? {} : { 'Content-Type': 'application/json', 'Content-Length': String(Buffer.byteLength(body)) };
+      body === undefined
+        ? {}
+        : { 'Content-Type': 'application/json', 'Content-Length': String(Buffer.byteLength(body)) };
     Object.assign(headers, s['headers'] ?? {});
     const { host, clientPort: port } = this.#address;
-    const request = http.request({ host, port, method: s['method'] as string, path: s['path'] as string, headers, agent: false });
+    const request = http.request({
+      host,
+      port,
+      method: s['method'] as string,
+      path: s['path'] as string,
+      headers,
+      agent: false,
+    });
     request.end(body);
     return request;
   }
@@ -322,7 +369,9 @@ class Player {
         response.setEncoding('utf8');
         response.on('data', (d: string) => (text += d));
         response.on('error', reject);
-        response.on('end', () => resolve({ status: response.statusCode ?? 0, contentType: response.headers['content-type'], text }));
+        response.on('end', () =>
+          resolve({ status: response.statusCode ?? 0, contentType: response.headers['content-type'], text }),
+        );
       });
     });
   }

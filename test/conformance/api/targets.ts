@@ -14,7 +14,8 @@ export interface RunningServer extends Address {
 
 /** `TSETCD_REFERENCE` names a real etcd; `TSETCD_SPAWN=1` asks for processes of `bin/tsetcd server`. */
 const reference = process.env['TSETCD_REFERENCE'] ?? '';
-const command = reference !== '' ? [reference] : process.env['TSETCD_SPAWN'] === '1' ? [...program, 'server'] : undefined;
+const command =
+  reference !== '' ? [reference] : process.env['TSETCD_SPAWN'] === '1' ? [...program, 'server'] : undefined;
 
 /** The least there is: hashing is not what is tested here. */
 const bcryptCost = 4;
@@ -43,7 +44,12 @@ async function embedded(clientPort: number, peerPort: number, args: readonly str
   return { host: '127.0.0.1', clientPort, peerUrl, logTail: () => fatal.join('\n'), stop: () => member.close() };
 }
 
-async function spawned(command: readonly string[], clientPort: number, peerPort: number, args: readonly string[]): Promise<RunningServer> {
+async function spawned(
+  command: readonly string[],
+  clientPort: number,
+  peerPort: number,
+  args: readonly string[],
+): Promise<RunningServer> {
   const { dir, remove } = scratch();
   const flags = ['--unsafe-no-fsync', '--log-level=error', `--bcrypt-cost=${bcryptCost}`, ...args];
   const member = new MemberProcess({ command, dataDir: join(dir, 'data'), clientPort, peerPort, args: flags });

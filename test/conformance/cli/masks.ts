@@ -20,7 +20,10 @@ const replacements: readonly Replace[] = [
   [/"(ID|id|lease|memberID|leader)":\d{10,20}/g, '"$1":"<id>"'],
   [/"ID":"[0-9a-f]{10,16}"/g, '"ID":"<id:hex>"'],
   [/\blease [0-9a-f]{16}\b/g, 'lease <lease>'],
-  [/^(found \d+ leases\n)((?:[0-9a-f]{16}\n|\{\w+\}\n)+)/gm, (_m, head, list) => head + list.replace(/^[0-9a-f]{16}$/gm, '<lease>')],
+  [
+    /^(found \d+ leases\n)((?:[0-9a-f]{16}\n|\{\w+\}\n)+)/gm,
+    (_m, head, list) => head + list.replace(/^[0-9a-f]{16}$/gm, '<lease>'),
+  ],
   [/\bMember +[0-9a-f]{10,16} /g, 'Member <id> '],
   [/\bMember +(?=\{)/g, 'Member '],
   [/\bcluster +[0-9a-f]{10,16}\b/g, 'cluster <cluster>'],
@@ -115,7 +118,8 @@ const cellMasks: Readonly<Record<string, readonly [RegExp, string]>> = {
 /** A table as etcd's tools draw it: header centred, cells to the right, nothing to spare. */
 export function drawTable(header: readonly string[], rows: readonly (readonly string[])[]): string[] {
   const widths = header.map((h, i) => Math.max(h.length, ...rows.map((r) => [...(r[i] ?? '')].length)));
-  const rule = (left: string, middle: string, right: string): string => left + widths.map((w) => '─'.repeat(w + 2)).join(middle) + right;
+  const rule = (left: string, middle: string, right: string): string =>
+    left + widths.map((w) => '─'.repeat(w + 2)).join(middle) + right;
   const line = (cells: readonly string[], pad: (text: string, width: number) => string): string =>
     `│ ${cells.map((c, i) => pad(c, widths[i] ?? 0)).join(' │ ')} │`;
   const centre = (text: string, width: number): string => {
@@ -144,7 +148,12 @@ export function maskedTables(text: string, cell: (text: string) => string, sorte
           .slice(1, -1)
           .map((c) => c.trim()),
       );
-    if (header === undefined || rows.some((r) => r.length !== header.length) || drawTable(header, rows).join('\n') !== block) return block;
+    if (
+      header === undefined ||
+      rows.some((r) => r.length !== header.length) ||
+      drawTable(header, rows).join('\n') !== block
+    )
+      return block;
     const out = rows.map((r) =>
       r.map((c, i) => {
         const value = cell(c);
@@ -200,7 +209,9 @@ export function protobufText(body: Buffer, indent = ''): string | undefined {
       if (typeof value === 'bigint') return [number, `${indent}${number}: ${value >= 1n << 40n ? '<id>' : value}\n`];
       const inner = fieldsOf(value);
       const nested =
-        inner !== undefined && inner.length > 0 && inner.every((f) => f.number <= 15) ? protobufText(value, `${indent}  `) : undefined;
+        inner !== undefined && inner.length > 0 && inner.every((f) => f.number <= 15)
+          ? protobufText(value, `${indent}  `)
+          : undefined;
       return [
         number,
         `${indent}${number}${nested === undefined ? `: ${JSON.stringify(value.toString('latin1'))}\n` : ` {\n${nested}${indent}}\n`}`,

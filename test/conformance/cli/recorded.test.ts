@@ -39,11 +39,14 @@ const patient = new Set(['unreachable', 'one-of-two', 'range-warning', 'strict-r
 const oneAtATime = ({ name, slow, server, steps }: Scenario): boolean =>
   slow !== true &&
   !patient.has(name) &&
-  (server === undefined || server === false || (server.tls ?? server.members ?? server.second ?? server.spare) === undefined) &&
+  (server === undefined ||
+    server === false ||
+    (server.tls ?? server.members ?? server.second ?? server.spare) === undefined) &&
   // A restore writes by the disk threads of the built program.
   steps.every(
     (s) =>
-      s.file !== undefined || (s.run !== undefined && s.background === undefined && s.stdin_open !== true && !s.run.includes('restore')),
+      s.file !== undefined ||
+      (s.run !== undefined && s.background === undefined && s.stdin_open !== true && !s.run.includes('restore')),
   );
 
 // A bcrypt hash takes the thread of the built program, and time.

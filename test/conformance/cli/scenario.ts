@@ -1,6 +1,16 @@
 /** Runs one recorded scenario: members, command lines, and what each of them must have said. */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync, appendFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+  appendFileSync,
+} from 'node:fs';
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
 import { join } from 'node:path';
@@ -88,7 +98,10 @@ class Command {
   done = false;
   readonly exit: Promise<number | string>;
 
-  constructor(words: readonly string[], options: { cwd: string; env: NodeJS.ProcessEnv; stdin: Buffer | undefined; keepOpen: boolean }) {
+  constructor(
+    words: readonly string[],
+    options: { cwd: string; env: NodeJS.ProcessEnv; stdin: Buffer | undefined; keepOpen: boolean },
+  ) {
     const [file = '', ...args] = words;
     this.child = spawn(file, args, {
       cwd: options.cwd,
@@ -222,11 +235,13 @@ export class ScenarioRun {
       if (i === 0) this.#name('', s);
       if (group.length > 1) this.#name(String(i + 1), s);
     });
-    for (const s of this.#servers) if (!group.includes(s)) this.#name(s.name === 'dest' ? 'Dest' : s.name.toUpperCase(), s);
+    for (const s of this.#servers)
+      if (!group.includes(s)) this.#name(s.name === 'dest' ? 'Dest' : s.name.toUpperCase(), s);
     if (count > 1) vars['endpoints'] = group.map((s) => `127.0.0.1:${s.clientPort}`).join(',');
     const started = this.#servers.filter((s) => !s.name.startsWith('x'));
     for (const s of started) if (this.#programs.inside === undefined) this.#start(s, []);
-    for (const s of started) if (this.#programs.inside !== undefined) s.end = await this.#programs.inside.start(this.#flags(s, []));
+    for (const s of started)
+      if (this.#programs.inside !== undefined) s.end = await this.#programs.inside.start(this.#flags(s, []));
     await Promise.all(started.filter((s) => s.end === undefined).map((s) => this.#ready(s)));
     if (count > 1) await sleep(300);
   }
@@ -256,7 +271,14 @@ export class ScenarioRun {
         '--advertise-client-urls',
         s.clientUrl,
       ],
-      ...['--listen-peer-urls', s.peerUrl, '--initial-advertise-peer-urls', s.peerUrl, '--initial-cluster', s.initialCluster],
+      ...[
+        '--listen-peer-urls',
+        s.peerUrl,
+        '--initial-advertise-peer-urls',
+        s.peerUrl,
+        '--initial-cluster',
+        s.initialCluster,
+      ],
       ...['--initial-cluster-state', s.clusterState, '--initial-cluster-token', 'replay'],
       ...[...(args ?? []), ...extra].map((a) => fill(a, { ...this.#vars, name: s.name })),
     ];
@@ -278,7 +300,10 @@ export class ScenarioRun {
     let ended = false;
     void s.exited?.then(() => (ended = true));
     await until(`${s.name} to serve`, async () => {
-      if (ended) throw new Error(`${s.name} ended: ${readFileSync(join(this.#place.dir, `server-${s.name}.log`), 'utf8').slice(-1500)}`);
+      if (ended)
+        throw new Error(
+          `${s.name} ended: ${readFileSync(join(this.#place.dir, `server-${s.name}.log`), 'utf8').slice(-1500)}`,
+        );
       return [200, 404].includes(await this.#health(s));
     });
   }
@@ -287,7 +312,11 @@ export class ScenarioRun {
     const url = `${s.clientUrl}/health?exclude=NOSPACE&exclude=CORRUPT`;
     const secure = url.startsWith('https');
     const tls = secure
-      ? { rejectUnauthorized: false, cert: readFileSync(this.#vars['rootCert'] ?? ''), key: readFileSync(this.#vars['rootKey'] ?? '') }
+      ? {
+          rejectUnauthorized: false,
+          cert: readFileSync(this.#vars['rootCert'] ?? ''),
+          key: readFileSync(this.#vars['rootKey'] ?? ''),
+        }
       : {};
     return new Promise((resolve) => {
       const request = (secure ? httpsGet : httpGet)(url, { timeout: 2000, agent: false, ...tls }, (response) => {
@@ -330,7 +359,11 @@ export class ScenarioRun {
     return out;
   }
 
-  #line(step: Step): { readonly args: readonly string[]; readonly env: NodeJS.ProcessEnv; readonly stdin: Buffer | undefined } {
+  #line(step: Step): {
+    readonly args: readonly string[];
+    readonly env: NodeJS.ProcessEnv;
+    readonly stdin: Buffer | undefined;
+  } {
     const names = this.#names;
     const args = (step.run ?? []).map((a) => fill(a, names));
     const env = this.#environment();
@@ -373,7 +406,11 @@ export class ScenarioRun {
         const bytes = got[stream];
         return bytes === undefined ? {} : { [stream]: this.#normal(bytes, stream, step) };
       };
-      this.#recorded.set(step, { ...(got.exit === undefined ? {} : { exit: got.exit }), ...text('stdout'), ...text('stderr') });
+      this.#recorded.set(step, {
+        ...(got.exit === undefined ? {} : { exit: got.exit }),
+        ...text('stdout'),
+        ...text('stderr'),
+      });
       return;
     }
     if (got.exit !== undefined && step.cmp?.exit !== 'ignore' && got.exit !== (step.exit ?? 0))
@@ -389,10 +426,13 @@ export class ScenarioRun {
   #normal(bytes: Buffer, stream: 'stdout' | 'stderr', step: Step): string {
     const mode = step.cmp?.[stream];
     const values = (text: string): string => this.#masked(this.#unfilled(text), step);
-    if (stream === 'stdout' && step.as === 'protobuf') return values(protobufText(bytes) ?? `not protobuf: ${bytes.toString('hex')}`);
+    if (stream === 'stdout' && step.as === 'protobuf')
+      return values(protobufText(bytes) ?? `not protobuf: ${bytes.toString('hex')}`);
     let text = bytes.toString('utf8');
     if (!Buffer.from(text, 'utf8').equals(bytes))
-      text = [...bytes].map((b) => (b < 0x80 ? String.fromCharCode(b) : `<x${b.toString(16).padStart(2, '0')}>`)).join('');
+      text = [...bytes]
+        .map((b) => (b < 0x80 ? String.fromCharCode(b) : `<x${b.toString(16).padStart(2, '0')}>`))
+        .join('');
     if (mode === 'nonempty') return text.trim() === '' ? '' : '<nonempty>';
     if (stream === 'stderr') text = plainErrors(text);
     const tables = maskedTables(text, values, mode === 'sorted');
@@ -409,7 +449,10 @@ export class ScenarioRun {
 
   #masked(text: string, step: Step): string {
     const variable = { ...this.#scenario.env, ...step.env }['ETCDCTL_HEX'] ?? '';
-    let out = masked(text, (step.run ?? []).some((a) => a === '--hex' || a === '--hex=true') || ['true', '1'].includes(variable));
+    let out = masked(
+      text,
+      (step.run ?? []).some((a) => a === '--hex' || a === '--hex=true') || ['true', '1'].includes(variable),
+    );
     for (const [pattern, replacement] of [...(this.#scenario.mask ?? []), ...(step.mask ?? [])])
       out = out.replace(new RegExp(pattern, 'gm'), replacement);
     return out;
@@ -426,7 +469,9 @@ export class ScenarioRun {
     }
     const own = Object.entries(this.#vars)
       .filter(([name]) =>
-        /^(endpointUrl|endpoint|peer|dataDir|tmp|ca|otherCa|(server|client|root)(Cert|Key)|endpoints)(Dest|X?\d)?$/.test(name),
+        /^(endpointUrl|endpoint|peer|dataDir|tmp|ca|otherCa|(server|client|root)(Cert|Key)|endpoints)(Dest|X?\d)?$/.test(
+          name,
+        ),
       )
       .map(([name, value]): [string, string] => [value, `{${name}}`])
       .sort((a, b) => b[0].length - a[0].length || a[1].length - b[1].length);
@@ -463,7 +508,11 @@ export class ScenarioRun {
     const { inside } = this.#programs;
     if (inside !== undefined) {
       const { args, env, stdin } = this.#line(step);
-      const said = await inside.run(step.tool === 'utl' ? 'util' : 'control', args, { cwd: this.#place.dir, env, stdin });
+      const said = await inside.run(step.tool === 'utl' ? 'util' : 'control', args, {
+        cwd: this.#place.dir,
+        env,
+        stdin,
+      });
       this.#capture(step, said.stdout.toString('utf8'));
       return this.#compare(step, said);
     }
@@ -506,7 +555,8 @@ export class ScenarioRun {
     if (step.kill !== undefined && !command.done) {
       // On a busy machine a command may say its first word later than when it was recorded.
       const isSilent = (): boolean => command.out.length === command.seenOut && !command.done;
-      for (const end = Date.now() + stepMs; (step.stdout ?? '') !== '' && isSilent() && Date.now() < end;) await sleep(10);
+      for (const end = Date.now() + stepMs; (step.stdout ?? '') !== '' && isSilent() && Date.now() < end;)
+        await sleep(10);
       command.child.kill(step.signal ?? 'SIGINT');
     }
     const exit = await command.ended(step.timeout ?? stepMs);
@@ -543,7 +593,8 @@ export class ScenarioRun {
       bytes[at] = (bytes[at] ?? 0) ^ 0xff;
       writeFileSync(file, bytes);
     }
-    if (step.truncate !== undefined) truncateSync(file, step.truncate < 0 ? statSync(file).size + step.truncate : step.truncate);
+    if (step.truncate !== undefined)
+      truncateSync(file, step.truncate < 0 ? statSync(file).size + step.truncate : step.truncate);
     if (step.mkdir === true) mkdirSync(file, { recursive: true });
     if (step.remove === true) rmSync(file, { recursive: true, force: true });
     const there = existsSync(file);

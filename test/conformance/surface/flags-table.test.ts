@@ -18,30 +18,37 @@ function asGiven(row: Readonly<Record<string, string>>): string {
   return text.replace(/ \(=>.*\)$/, '').replace(/^""$/, '');
 }
 
-const alike = (a: string, b: string): boolean => a === b || (parseDuration(a) !== undefined && parseDuration(a) === parseDuration(b));
+const alike = (a: string, b: string): boolean =>
+  a === b || (parseDuration(a) !== undefined && parseDuration(a) === parseDuration(b));
 
 describe('flags of a member', () => {
-  it.each(rows.filter((r) => r['program'] === 'etcd').map((r) => [(r['name'] ?? '').replace(/^--/, ''), r] as const))('%s', (name, row) => {
-    const flag = serverFlagTable.find((f) => f.name === name);
-    expect(flag).toBeDefined();
-    if (flag === undefined) return;
-    if (row['section'] === 'ignored') {
-      expect(flag.kind).toBe('ignored');
-      return;
-    }
-    expect(
-      alike(flag.value, asGiven(row)) || (flag.kind === 'bool' && flag.value === row['default']),
-      `${flag.value} for ${asGiven(row)}`,
-    ).toBe(true);
-    expect(flag.key ?? '').toBe(row['config_key']);
-    if (row['section'] !== 'meta') expect(flagEnvVarName(name)).toBe(row['env']);
-    if (flag.reason !== undefined) expect(reasons, 'refused without a reason').toContain(`\`--${name}\``);
-  });
+  it.each(rows.filter((r) => r['program'] === 'etcd').map((r) => [(r['name'] ?? '').replace(/^--/, ''), r] as const))(
+    '%s',
+    (name, row) => {
+      const flag = serverFlagTable.find((f) => f.name === name);
+      expect(flag).toBeDefined();
+      if (flag === undefined) return;
+      if (row['section'] === 'ignored') {
+        expect(flag.kind).toBe('ignored');
+        return;
+      }
+      expect(
+        alike(flag.value, asGiven(row)) || (flag.kind === 'bool' && flag.value === row['default']),
+        `${flag.value} for ${asGiven(row)}`,
+      ).toBe(true);
+      expect(flag.key ?? '').toBe(row['config_key']);
+      if (row['section'] !== 'meta') expect(flagEnvVarName(name)).toBe(row['env']);
+      if (flag.reason !== undefined) expect(reasons, 'refused without a reason').toContain(`\`--${name}\``);
+    },
+  );
 
-  it.each(rows.filter((r) => r['program'] === 'feature-gate').map((r) => [r['name'] ?? '', r] as const))('gate %s', (name, row) => {
-    const gate = featureGates.find((g) => g.name === name);
-    expect(gate).toMatchObject({ value: row['default'] === 'true', stage: row['status'] });
-  });
+  it.each(rows.filter((r) => r['program'] === 'feature-gate').map((r) => [r['name'] ?? '', r] as const))(
+    'gate %s',
+    (name, row) => {
+      const gate = featureGates.find((g) => g.name === name);
+      expect(gate).toMatchObject({ value: row['default'] === 'true', stage: row['status'] });
+    },
+  );
 });
 
 describe.each(['gateway start', 'grpc-proxy start'])('flags of %s', (command) => {

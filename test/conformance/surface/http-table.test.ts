@@ -6,12 +6,21 @@ import { surfaceTable } from './surface-table.ts';
 
 /** Rows that need a state of their own, and where they are tested. */
 const elsewhere: readonly (readonly [(row: Readonly<Record<string, string>>) => boolean, string])[] = [
-  [(r) => r['listener'] === 'peer', 'peer protocol: test/unit/server/peer, test/system/robustness, test/system/etcd/mixed'],
+  [
+    (r) => r['listener'] === 'peer',
+    'peer protocol: test/unit/server/peer, test/system/robustness, test/system/etcd/mixed',
+  ],
   [(r) => r['listener'] === 'grpc-proxy', 'the proxy’s own tests'],
-  [(r) => (r['query_or_request_headers'] ?? '').includes('Host not in'), '--host-whitelist: test/system/robustness/bad-input'],
+  [
+    (r) => (r['query_or_request_headers'] ?? '').includes('Host not in'),
+    '--host-whitelist: test/system/robustness/bad-input',
+  ],
   [(r) => (r['query_or_request_headers'] ?? '').includes('TLS client cert'), 'auth: test/unit/server/auth'],
   [(r) => r['status'] === '503', 'needs an alarm or a lost leader: test/data/api recordings'],
-  [(r) => (r['path'] ?? '').includes('gRPC code map') || (r['path'] ?? '').includes('streaming'), 'test/data/api recordings'],
+  [
+    (r) => (r['path'] ?? '').includes('gRPC code map') || (r['path'] ?? '').includes('streaming'),
+    'test/data/api recordings',
+  ],
   [(r) => (r['path'] ?? '') === '(no HTTP binding)', 'no path'],
 ];
 
@@ -70,8 +79,14 @@ describe('HTTP paths', () => {
   it.each(rows)('%s', async (_, row) => {
     if (elsewhere.some(([is]) => is(row))) return;
     const listeners = (row['listener'] ?? '').split(',');
-    const method = /^(\*|non-GET)$/.test(row['method'] ?? '') ? (row['method'] === '*' ? 'GET' : 'POST') : (row['method'] ?? 'GET');
-    const query = /^(serializable=true|exclude=NOSPACE|exclude=<check>|verbose)/.exec(row['query_or_request_headers'] ?? '')?.[0] ?? '';
+    const method = /^(\*|non-GET)$/.test(row['method'] ?? '')
+      ? row['method'] === '*'
+        ? 'GET'
+        : 'POST'
+      : (row['method'] ?? 'GET');
+    const query =
+      /^(serializable=true|exclude=NOSPACE|exclude=<check>|verbose)/.exec(row['query_or_request_headers'] ?? '')?.[0] ??
+      '';
     const status = (row['status'] ?? '').split('|').map(Number);
     for (const path of (row['path'] ?? '').split(/ or |(?<=z)\|(?=\/)/)) {
       let plain = path
@@ -95,9 +110,11 @@ describe('HTTP paths', () => {
           expect(answer.headers['content-type'] ?? 'application/json').toContain('application/json');
           expect(answer.body).not.toContain('"message":"Not Found"');
           expect(answer.status).not.toBe(501);
-        } else if (!status.every(Number.isNaN) && row['status'] !== '') expect(status, `${method} ${plain}`).toContain(answer.status);
+        } else if (!status.every(Number.isNaN) && row['status'] !== '')
+          expect(status, `${method} ${plain}`).toContain(answer.status);
         const type = /Content-Type: ([^|]+?)(?: \||$)/.exec(row['response_headers'] ?? '')?.[1];
-        if (type !== undefined && answer.status === 200 && !plain.startsWith('/v3')) expect(answer.headers['content-type']).toBe(type);
+        if (type !== undefined && answer.status === 200 && !plain.startsWith('/v3'))
+          expect(answer.headers['content-type']).toBe(type);
         if ((row['response_headers'] ?? '').includes('Allow: GET')) expect(answer.headers['allow']).toBe('GET');
         if (listener === 'client') expect(answer.headers['access-control-allow-origin']).toBe('*');
       }
@@ -112,7 +129,9 @@ describe('HTTP paths', () => {
   });
 
   it('takes profiles of V8', async () => {
-    const cpu = JSON.parse((await ask(member.url, 'GET', '/debug/pprof/profile?seconds=1')).body) as { nodes: unknown[] };
+    const cpu = JSON.parse((await ask(member.url, 'GET', '/debug/pprof/profile?seconds=1')).body) as {
+      nodes: unknown[];
+    };
     expect(cpu.nodes.length).toBeGreaterThan(0);
     const heap = JSON.parse((await ask(member.url, 'GET', '/debug/pprof/heap?seconds=1')).body) as { head: unknown };
     expect(heap.head).toBeDefined();

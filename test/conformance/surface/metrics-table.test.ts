@@ -33,7 +33,12 @@ const expressions = readFileSync(join(import.meta.dirname, '../../data/surface/e
   });
 
 /** Alerts about how long something takes: on a machine as slow as they say they are right. */
-const timed = new Set(['etcdGRPCRequestsSlow', 'etcdMemberCommunicationSlow', 'etcdHighFsyncDurations', 'etcdHighCommitDurations']);
+const timed = new Set([
+  'etcdGRPCRequestsSlow',
+  'etcdMemberCommunicationSlow',
+  'etcdHighFsyncDurations',
+  'etcdHighCommitDurations',
+]);
 
 type Change = Parameters<SeriesTable['changed']>[0];
 const set =
@@ -53,7 +58,9 @@ const troubles: Readonly<Record<string, Change>> = {
   etcdNoLeader: set('etcd_server_has_leader', () => 0),
   etcdHighNumberOfLeaderChanges: set('etcd_server_leader_changes_seen_total', (_, at) => at / 10),
   etcdHighNumberOfFailedGRPCRequests: (labels, p) =>
-    labels['grpc_code'] === 'Unavailable' && labels['__name__'] === 'grpc_server_handled_total' ? p.value + p.at : p.value,
+    labels['grpc_code'] === 'Unavailable' && labels['__name__'] === 'grpc_server_handled_total'
+      ? p.value + p.at
+      : p.value,
   etcdGRPCRequestsSlow: slow('grpc_server_handling_seconds'),
   etcdMemberCommunicationSlow: slow('etcd_network_peer_round_trip_time_seconds'),
   etcdHighNumberOfFailedProposals: set('etcd_server_proposals_failed_total', (_, at) => at * 1000),
@@ -72,7 +79,10 @@ const troubles: Readonly<Record<string, Change>> = {
 describe('metrics', () => {
   let cluster: ProcessCluster;
   let scrapes: Scrape[] = [];
-  const declared = new Map<string, { kind: string; labels: readonly string[]; bounds: readonly number[] | undefined }>();
+  const declared = new Map<
+    string,
+    { kind: string; labels: readonly string[]; bounds: readonly number[] | undefined }
+  >();
 
   beforeAll(async () => {
     for (const d of [...new ServerMetrics('extensive', new RealClock()).registry.describe()]) declared.set(d.name, d);
@@ -92,7 +102,9 @@ describe('metrics', () => {
       async () => {
         const texts = await Promise.all(cluster.members.map((m) => httpGet(`${m.url}/metrics`, 10_000)));
         const parsed = texts.map((t) => parseScrape(t.body));
-        return parsed.every((s) => select(s, 'etcd_network_peer_round_trip_time_seconds_count{To=~".+"}').length > 1) ? parsed : undefined;
+        return parsed.every((s) => select(s, 'etcd_network_peer_round_trip_time_seconds_count{To=~".+"}').length > 1)
+          ? parsed
+          : undefined;
       },
       120_000,
     );
@@ -111,7 +123,8 @@ describe('metrics', () => {
       expect([...known.labels].sort()).toEqual([...wanted].sort());
       if (row['type'] === 'histogram') expect(known.bounds).toEqual(buckets.map(Number));
     }
-    const samples = scrape?.samples.filter((s) => s.name === name || s.name.replace(/_(bucket|sum|count)$/, '') === name) ?? [];
+    const samples =
+      scrape?.samples.filter((s) => s.name === name || s.name.replace(/_(bucket|sum|count)$/, '') === name) ?? [];
     for (const s of samples)
       expect(
         Object.keys(s.labels)
@@ -156,7 +169,9 @@ describe('metrics', () => {
         await scrapeAll();
         // Round trips are told twice a minute: all that there are count as of after the first scrape.
         table = table.changed((labels, p) =>
-          p.at === 60 && (labels['__name__'] ?? '').startsWith('etcd_network_peer_round_trip_time_seconds') ? 0 : p.value,
+          p.at === 60 && (labels['__name__'] ?? '').startsWith('etcd_network_peer_round_trip_time_seconds')
+            ? 0
+            : p.value,
         );
       };
       // Elections and lost connections of a machine that is busy with other tests are behind us some time.
@@ -186,14 +201,17 @@ describe('metrics', () => {
       const each = /^(sum|histogram_quantile\(0\.99, sum)/.test(text) ? /by \(instance/.test(text) : true;
       expect(found.length).toBe(each ? 3 : 1);
       for (const { value } of found) expect(value).toBeGreaterThanOrEqual(0);
-      const busy = /started_total\{.*unary|has_leader|_bytes|resident|_duration_|round_trip|committed|applied/.test(text);
+      const busy = /started_total\{.*unary|has_leader|_bytes|resident|_duration_|round_trip|committed|applied/.test(
+        text,
+      );
       if (busy) for (const { value } of found) expect(value).toBeGreaterThan(0);
     });
 
     it.each(expressions.filter((e) => e.kind === 'alert'))('alert $name: $text', ({ name, text }) => {
       // What it compares has values; and the alert is quiet, if that does not hang on the machine's speed.
       const measured = evaluate(text.replace(/( < 0\.5 and .*| (>=|>|<|==) [^()<>]*)$/, ''), table, now);
-      if (!/^sum\(up/.test(text)) expect(measured.length).toBeGreaterThan(name === 'etcdHighNumberOfFailedGRPCRequests' ? -1 : 0);
+      if (!/^sum\(up/.test(text))
+        expect(measured.length).toBeGreaterThan(name === 'etcdHighNumberOfFailedGRPCRequests' ? -1 : 0);
       // NaN: of what nobody asked for in that time.
       for (const { value } of measured) expect(value < 0).toBe(false);
       if (!timed.has(name)) expect(evaluate(text, table, now)).toEqual([]);

@@ -7,7 +7,9 @@ function table(...texts: readonly string[]): SeriesTable {
   const t = new SeriesTable();
   for (const text of texts) {
     const m = /^(\w+)(?:\{(.*?)\})? (.*)$/.exec(text);
-    const labels = Object.fromEntries([...(m?.[2] ?? '').matchAll(/(\w+)="([^"]*)"/g)].map((l) => [l[1] ?? '', l[2] ?? '']));
+    const labels = Object.fromEntries(
+      [...(m?.[2] ?? '').matchAll(/(\w+)="([^"]*)"/g)].map((l) => [l[1] ?? '', l[2] ?? '']),
+    );
     for (const point of (m?.[3] ?? '').split(' ')) {
       const [value, at] = point.split('@').map(Number);
       t.add({ ...labels, __name__: m?.[1] ?? '' }, at ?? 0, value ?? 0);
@@ -16,7 +18,8 @@ function table(...texts: readonly string[]): SeriesTable {
   return t;
 }
 
-const values = (expression: string, t: SeriesTable, at: number): number[] => evaluate(expression, t, at).map((e) => e.value);
+const values = (expression: string, t: SeriesTable, at: number): number[] =>
+  evaluate(expression, t, at).map((e) => e.value);
 
 describe('selectors', () => {
   const t = table('a{x="1",y="p"} 1@0 2@60', 'a{x="2",y="q"} 10@0 20@60', 'b{x="1",y="p"} 5@60');
@@ -89,6 +92,9 @@ describe('ranges', () => {
   });
 });
 
-it.each(['a +', 'a{x="1"', 'rate(a)', 'nothing_known(a)', 'a[5m]', 'sum(a) by', '1 > 2', 'a $ b'])('refuses %s', (expression) => {
-  expect(() => evaluate(expression, table('a 1@0', 'b 1@0'), 0)).toThrow();
-});
+it.each(['a +', 'a{x="1"', 'rate(a)', 'nothing_known(a)', 'a[5m]', 'sum(a) by', '1 > 2', 'a $ b'])(
+  'refuses %s',
+  (expression) => {
+    expect(() => evaluate(expression, table('a 1@0', 'b 1@0'), 0)).toThrow();
+  },
+);

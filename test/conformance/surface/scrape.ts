@@ -18,9 +18,15 @@ export function parseScrape(text: string): Scrape {
     if (type !== null) types.set(type[1] ?? '', type[2] ?? '');
     const sample = /^([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{(.*)\})? (\S+)$/.exec(line);
     if (sample === null) continue;
-    const labels = Object.fromEntries([...(sample[2] ?? '').matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)].map((m) => [m[1] ?? '', m[2] ?? '']));
+    const labels = Object.fromEntries(
+      [...(sample[2] ?? '').matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)].map((m) => [m[1] ?? '', m[2] ?? '']),
+    );
     const value = sample[3] ?? '';
-    samples.push({ name: sample[1] ?? '', labels, value: value === '+Inf' ? Infinity : value === '-Inf' ? -Infinity : Number(value) });
+    samples.push({
+      name: sample[1] ?? '',
+      labels,
+      value: value === '+Inf' ? Infinity : value === '-Inf' ? -Infinity : Number(value),
+    });
   }
   return { types, samples };
 }
@@ -37,7 +43,13 @@ export function select(scrape: Scrape, selector: string): Sample[] {
         if (label === 'job' || label === 'instance') return true;
         const value = s.labels[label] ?? '';
         const pattern = new RegExp(`^(?:${wanted})$`);
-        return op === '=' ? value === wanted : op === '!=' ? value !== wanted : op === '=~' ? pattern.test(value) : !pattern.test(value);
+        return op === '='
+          ? value === wanted
+          : op === '!='
+            ? value !== wanted
+            : op === '=~'
+              ? pattern.test(value)
+              : !pattern.test(value);
       }),
   );
 }

@@ -69,13 +69,16 @@ describe.each(channels)('%s channel', (kind) => {
     expect((await channel.unary(KV.range, range('twice'))).count).toBe(1);
   });
 
-  it.each([0, 1, 100, 16_370, 16_384, 65_535, 70_000, 1_000_000, 5_000_000])('S-021: carries answers of %i bytes', async (n) => {
-    for (const verb of ['big', 'parts']) {
-      const response = await channel.unary(KV.range, range(`${verb}:${n}`));
-      expect(response.kvs[0]?.value.length).toBe(n);
-      if (n > 0) expect(response.kvs[0]?.value[n - 1]).toBe(verb === 'big' ? 120 : 121);
-    }
-  });
+  it.each([0, 1, 100, 16_370, 16_384, 65_535, 70_000, 1_000_000, 5_000_000])(
+    'S-021: carries answers of %i bytes',
+    async (n) => {
+      for (const verb of ['big', 'parts']) {
+        const response = await channel.unary(KV.range, range(`${verb}:${n}`));
+        expect(response.kvs[0]?.value.length).toBe(n);
+        if (n > 0) expect(response.kvs[0]?.value[n - 1]).toBe(verb === 'big' ? 120 : 121);
+      }
+    },
+  );
 
   it.each([0, 1, 9_990, 16_384, 65_535, 70_000, 5_000_000, 30_000_000])(
     'carries answers of %i bytes that leave while they are made',
@@ -106,7 +109,10 @@ describe.each(channels)('%s channel', (kind) => {
 
   it('refuses to announce more than a message may hold', async () => {
     const refused = await failure(channel.unary(KV.range, range('announce:2147483648')));
-    expect(refused).toEqual({ code: 8, message: 'grpc: trying to send message larger than max (2147483648 vs. 2147483647)' });
+    expect(refused).toEqual({
+      code: 8,
+      message: 'grpc: trying to send message larger than max (2147483648 vs. 2147483647)',
+    });
   });
 
   it.each([0, 1, 16_370, 16_384, 65_536, 1_000_000, 2_000_000])('carries requests of %i bytes', async (n) => {
@@ -164,7 +170,10 @@ describe.each(channels)('%s channel', (kind) => {
     expect(await pending).toEqual({ code: 1, message: 'context canceled' });
     await until(() => server.seen.cancels.length === 1);
     expect(server.seen.calls[0]?.cancelled).toBe(true);
-    expect(await failure(channel.unary(KV.range, range('x'), { signal: abort.signal }))).toEqual({ code: 1, message: 'context canceled' });
+    expect(await failure(channel.unary(KV.range, range('x'), { signal: abort.signal }))).toEqual({
+      code: 1,
+      message: 'context canceled',
+    });
   });
 
   it('cancels open calls when the channel closes', async () => {

@@ -63,10 +63,18 @@ export function handlers(seen: Seen): GrpcHandlerTable {
         return;
       }
       case 'big':
-        call.reply({ header: undefined, kvs: [{ ...kv('k'), value: new Uint8Array(Number(arg)).fill(120) }], more: false, count: 1 });
+        call.reply({
+          header: undefined,
+          kvs: [{ ...kv('k'), value: new Uint8Array(Number(arg)).fill(120) }],
+          more: false,
+          count: 1,
+        });
         return;
       case 'parts': {
-        const whole = KV.range.response.encode({ kvs: [{ key: utf8Bytes('k'), value: new Uint8Array(Number(arg)).fill(121) }], count: 1 });
+        const whole = KV.range.response.encode({
+          kvs: [{ key: utf8Bytes('k'), value: new Uint8Array(Number(arg)).fill(121) }],
+          count: 1,
+        });
         const cut = whole.length >> 1;
         call.replyEncoded([whole.subarray(0, cut), new Uint8Array(0), whole.subarray(cut)]);
         return;
@@ -76,7 +84,10 @@ export function handlers(seen: Seen): GrpcHandlerTable {
       case 'held':
       case 'broken':
       case 'replaced': {
-        const whole = KV.range.response.encode({ kvs: [{ key: utf8Bytes('k'), value: new Uint8Array(Number(arg)).fill(121) }], count: 1 });
+        const whole = KV.range.response.encode({
+          kvs: [{ key: utf8Bytes('k'), value: new Uint8Array(Number(arg)).fill(121) }],
+          count: 1,
+        });
         call.onCancel = () => seen.cancels.push(key);
         if (!call.replyBegin(whole.length)) return;
         let at = 0;
@@ -140,7 +151,11 @@ export function handlers(seen: Seen): GrpcHandlerTable {
     const pump = (): void => {
       while (left > 0) {
         left--;
-        if (!call.send({ rangeResponse: { header: undefined, kvs: [{ ...kv('k'), value: body }], more: left > 0, count: left } })) {
+        if (
+          !call.send({
+            rangeResponse: { header: undefined, kvs: [{ ...kv('k'), value: body }], more: left > 0, count: left },
+          })
+        ) {
           call.onDrain = pump;
           if (left > 0) return;
         }
@@ -164,7 +179,13 @@ export function handlers(seen: Seen): GrpcHandlerTable {
       if (key === 'end') call.end();
       else if (key === 'fail') call.fail({ code: 5, message: 'no such thing' });
       else if (key === 'throw') throw new TypeError('a bug');
-      else call.send({ ...Watch.watch.response.create(), watchId: create.watchId, created: true, cancelReason: key.slice(0, 100) });
+      else
+        call.send({
+          ...Watch.watch.response.create(),
+          watchId: create.watchId,
+          created: true,
+          cancelReason: key.slice(0, 100),
+        });
     };
     call.onHalfClose = () => {
       seen.halfCloses++;
@@ -211,7 +232,14 @@ export class TestServer {
   readonly secure: boolean;
   readonly #dir: string | undefined;
 
-  private constructor(seen: Seen, errors: unknown[], grpc: GrpcServer, listener: ClientListener, secure: boolean, dir: string | undefined) {
+  private constructor(
+    seen: Seen,
+    errors: unknown[],
+    grpc: GrpcServer,
+    listener: ClientListener,
+    secure: boolean,
+    dir: string | undefined,
+  ) {
     this.seen = seen;
     this.errors = errors;
     this.grpc = grpc;
@@ -237,7 +265,8 @@ export class TestServer {
       tls: options.tls,
     });
     const dir = options.unix === true ? mkdtempSync(join(tmpdir(), 'wire-')) : undefined;
-    const address: ListenAddress = dir === undefined ? { host: '127.0.0.1', port: options.port ?? 0 } : { path: join(dir, 's.sock') };
+    const address: ListenAddress =
+      dir === undefined ? { host: '127.0.0.1', port: options.port ?? 0 } : { path: join(dir, 's.sock') };
     await listener.listen(address);
     return new TestServer(seen, errors, grpc, listener, options.tls !== undefined, dir);
   }
@@ -291,7 +320,10 @@ const echoHttp: HttpHandler = (request, response) => {
       response.end('too large');
       return;
     }
-    response.head(request.path === '/missing' ? 404 : 200, { 'Content-Type': 'text/plain; charset=utf-8', 'X-Test': ['a', 'b'] });
+    response.head(request.path === '/missing' ? 404 : 200, {
+      'Content-Type': 'text/plain; charset=utf-8',
+      'X-Test': ['a', 'b'],
+    });
     response.end(
       `${request.method} ${request.path} ${request.headers.get('x-one') ?? '-'} ${request.host.split(':')[0]} ${utf8Text(body)}`,
     );
@@ -309,7 +341,12 @@ export const channelOptions: ChannelOptions = {
   receiveBytesMax: 2_147_483_647,
 };
 
-export function connect(kind: ChannelKind, server: TestServer, tls?: ChannelTls, more?: Partial<ChannelOptions>): Channel {
+export function connect(
+  kind: ChannelKind,
+  server: TestServer,
+  tls?: ChannelTls,
+  more?: Partial<ChannelOptions>,
+): Channel {
   const address = server.port === 0 ? server.listener.address : `127.0.0.1:${server.port}`;
   const target = { text: address, address, secure: server.secure, unix: server.port === 0 };
   const options = { ...channelOptions, ...more, tls };

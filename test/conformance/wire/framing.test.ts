@@ -29,7 +29,11 @@ async function serve(answer: (stream: ServerHttp2Stream) => void): Promise<strin
 }
 
 /** Reads a stream to its end, with a pause after so many messages; a message behind the end is an error. */
-function readAll(address: string, open: typeof connectHttp2, pauseEvery: number): Promise<{ keys: string[]; status: Status }> {
+function readAll(
+  address: string,
+  open: typeof connectHttp2,
+  pauseEvery: number,
+): Promise<{ keys: string[]; status: Status }> {
   const channel = open({ text: address, address, secure: false, unix: false }, channelOptions);
   const stream = channel.stream(KV.rangeStream);
   const keys: string[] = [];
@@ -59,7 +63,11 @@ function readAll(address: string, open: typeof connectHttp2, pauseEvery: number)
 const names = Array.from({ length: 12 }, (_, i) => `k${i}`);
 const body = Buffer.concat(
   names.map((key) =>
-    message(KV.rangeStream.response.encode({ rangeResponse: { kvs: [{ key: utf8Bytes(key), value: utf8Bytes('v'.repeat(50)) }] } })),
+    message(
+      KV.rangeStream.response.encode({
+        rangeResponse: { kvs: [{ key: utf8Bytes(key), value: utf8Bytes('v'.repeat(50)) }] },
+      }),
+    ),
   ),
 );
 

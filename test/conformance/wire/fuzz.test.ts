@@ -12,7 +12,18 @@ import { GrpcServer } from '../../../src/wire/server-call.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { until } from '../../support/wait.mjs';
 import { clock, handlers, newSeen } from './fixture.ts';
-import { block, FakeSocket, frame, grpcFields, hpackInteger, hpackString, message, parseFrames, preface, u32 } from './raw.ts';
+import {
+  block,
+  FakeSocket,
+  frame,
+  grpcFields,
+  hpackInteger,
+  hpackString,
+  message,
+  parseFrames,
+  preface,
+  u32,
+} from './raw.ts';
 
 const cases = Number(process.env.WIRE_FUZZ_CASES ?? 20_000);
 const seed0 = Number(process.env.WIRE_FUZZ_SEED ?? 1);
@@ -75,7 +86,9 @@ function validFrames(r: SeededRandom, plainHttp: boolean): Buffer[] {
   const encoder = new RandomEncoder(r);
   const lines: Buffer[][] = [];
   const calls = 1 + (r.u32() % 6);
-  const out: Buffer[] = [frame(4, 0, 0, r.float() < 0.5 ? Buffer.alloc(0) : Buffer.concat([Buffer.from([0, 4]), u32(r.u32() % 100_000)]))];
+  const out: Buffer[] = [
+    frame(4, 0, 0, r.float() < 0.5 ? Buffer.alloc(0) : Buffer.concat([Buffer.from([0, 4]), u32(r.u32() % 100_000)])),
+  ];
   for (let i = 0; i < calls; i++) {
     const id = i * 2 + 1;
     const path = pick(r, paths);
@@ -108,7 +121,8 @@ function validFrames(r: SeededRandom, plainHttp: boolean): Buffer[] {
     const padding = r.float() < 0.2 ? r.u32() % 20 : -1;
     const cut = r.float() < 0.3 ? r.u32() % headerBytes.length : headerBytes.length;
     const noBody = body.length === 0 && r.float() < 0.5;
-    const flags = (padding >= 0 ? 8 : 0) | (priority.length > 0 ? 32 : 0) | (cut === headerBytes.length ? 4 : 0) | (noBody ? 1 : 0);
+    const flags =
+      (padding >= 0 ? 8 : 0) | (priority.length > 0 ? 32 : 0) | (cut === headerBytes.length ? 4 : 0) | (noBody ? 1 : 0);
     const head = [
       padding >= 0 ? Buffer.from([padding]) : Buffer.alloc(0),
       priority,
@@ -227,7 +241,8 @@ describe('fuzz', () => {
       } catch (error) {
         throw new Error(`seed ${seed0 + i}`, { cause: error });
       }
-      if (performance.now() - started > 2_000) throw new Error(`seed ${seed0 + i} took ${performance.now() - started} ms`);
+      if (performance.now() - started > 2_000)
+        throw new Error(`seed ${seed0 + i} took ${performance.now() - started} ms`);
       // What we write is whole frames, whatever came.
       if (!socket.blocked && socket.take().some((f) => f.type === 7)) goaways++;
       calls += seen.calls.length;
@@ -255,7 +270,9 @@ describe('fuzz', () => {
     let fields = 0;
     for (let i = 0; i < cases; i++) {
       const r = new SeededRandom(seed0 + i);
-      const valid = new RandomEncoder(r).encode(grpcFields(pick(r, paths), [['token', Buffer.from(r.bytes(30)).toString('hex')]]));
+      const valid = new RandomEncoder(r).encode(
+        grpcFields(pick(r, paths), [['token', Buffer.from(r.bytes(30)).toString('hex')]]),
+      );
       const bytes = r.float() < 0.3 ? Buffer.from(r.bytes(r.u32() % 200)) : Buffer.from(valid);
       for (let n = r.u32() % 4; n > 0; n--) if (bytes.length > 0) bytes[r.u32() % bytes.length] = r.u32() & 255;
       const out: HpackEntry[] = [];
@@ -288,8 +305,14 @@ async function asNodeSees(bytes: Buffer): Promise<Request[]> {
   server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, _flags: number, raw: unknown) => {
     const list = raw as string[];
     const metadata: string[] = [];
-    for (let i = 0; i < list.length; i += 2) if (!(list[i] as string).startsWith(':')) metadata.push(`${list[i]}: ${list[i + 1]}`);
-    const request = { path: String(headers[':path']), metadata: metadata.join('\n'), body: [] as Buffer[], ended: false };
+    for (let i = 0; i < list.length; i += 2)
+      if (!(list[i] as string).startsWith(':')) metadata.push(`${list[i]}: ${list[i + 1]}`);
+    const request = {
+      path: String(headers[':path']),
+      metadata: metadata.join('\n'),
+      body: [] as Buffer[],
+      ended: false,
+    };
     requests.set(stream.id ?? 0, request);
     stream.on('data', (d: Buffer) => {
       quietSince = Date.now();
@@ -318,14 +341,20 @@ async function asNodeSees(bytes: Buffer): Promise<Request[]> {
   await new Promise((resolve) => setImmediate(resolve));
   socket.destroy();
   server.close();
-  return [...requests].sort((a, b) => a[0] - b[0]).map(([, q]) => ({ ...q, body: Buffer.concat(q.body).toString('hex') }));
+  return [...requests]
+    .sort((a, b) => a[0] - b[0])
+    .map(([, q]) => ({ ...q, body: Buffer.concat(q.body).toString('hex') }));
 }
 
 /** What ours makes of them: every request shown as a plain HTTP one, so that nothing is judged. */
 function asWeSee(bytes: Buffer, r: SeededRandom): Request[] {
   const requests: { path: string; metadata: string; body: Buffer[]; ended: boolean }[] = [];
   // node:http2 does not police pings.
-  const grpc = new GrpcServer({ table: handlers(newSeen()), limits: { ...defaultWireLimits, keepaliveMinMs: 0 }, clock });
+  const grpc = new GrpcServer({
+    table: handlers(newSeen()),
+    limits: { ...defaultWireLimits, keepaliveMinMs: 0 },
+    clock,
+  });
   const binding = new Http2Binding({
     grpc,
     http: (request) => {

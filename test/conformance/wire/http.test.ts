@@ -101,14 +101,19 @@ describe('a client port', () => {
   it('serves HTTP/1.1 and HTTP/2 with one handler', async () => {
     await start();
     const session = connectHttp2(`http://127.0.0.1:${server.port}`);
-    for (const get of [(path: string, o?: object) => http1(server.port, path, o), (path: string, o?: object) => http2(session, path, o)]) {
+    for (const get of [
+      (path: string, o?: object) => http1(server.port, path, o),
+      (path: string, o?: object) => http2(session, path, o),
+    ]) {
       const plain = await get('/health?x=1', { headers: { 'X-One': 'y' } });
       expect(plain).toMatchObject({ status: 200, body: 'GET /health?x=1 y 127.0.0.1 ' });
       expect(plain.headers['content-type']).toBe('text/plain; charset=utf-8');
       expect(plain.headers['x-test']).toBe('a, b');
       expect(typeof plain.headers['date']).toBe('string');
       expect((await get('/missing')).status).toBe(404);
-      expect((await get('/v3/kv/put', { method: 'POST', body: '{"key":"Zm9v"}' })).body).toBe('POST /v3/kv/put - 127.0.0.1 {"key":"Zm9v"}');
+      expect((await get('/v3/kv/put', { method: 'POST', body: '{"key":"Zm9v"}' })).body).toBe(
+        'POST /v3/kv/put - 127.0.0.1 {"key":"Zm9v"}',
+      );
       expect((await get('/x', { method: 'POST', body: 'z'.repeat(200_000) })).status).toBe(413);
       expect((await get('/stream')).body).toBe('one\ntwo\n');
       expect((await get('/big')).body.length).toBe(64 * 65_536);
@@ -216,7 +221,10 @@ describe('a client port', () => {
     // Calls name the last part of the path, as those of etcd's client.
     expect(server.seen.calls.at(-1)?.metadata.get(':authority')).toEqual([basename(server.listener.address)]);
     const answer = await new Promise<Answer>((resolve, reject) => {
-      getHttp({ socketPath: server.listener.address, path: '/v', agent: false }, (res) => resolve(collect(res))).on('error', reject);
+      getHttp({ socketPath: server.listener.address, path: '/v', agent: false }, (res) => resolve(collect(res))).on(
+        'error',
+        reject,
+      );
     });
     expect(answer.status).toBe(200);
   });
@@ -245,8 +253,9 @@ describe('a client port', () => {
     await start({ tls: { options: { cert: ca.cert, key: ca.key } } });
     for (const ALPNProtocols of [['http/1.1'], undefined]) {
       const answer = await new Promise<Answer>((resolve, reject) => {
-        requestHttps({ host: '127.0.0.1', port: server.port, path: '/v', ca: ca.cert, ALPNProtocols, agent: false } as object, (res) =>
-          resolve(collect(res)),
+        requestHttps(
+          { host: '127.0.0.1', port: server.port, path: '/v', ca: ca.cert, ALPNProtocols, agent: false } as object,
+          (res) => resolve(collect(res)),
         )
           .on('error', reject)
           .end();
@@ -256,7 +265,11 @@ describe('a client port', () => {
   });
 
   it('tells the name in a verified client certificate', async () => {
-    await start({ tls: { options: { cert: ca.cert, key: ca.key, ca: clientCert.cert, requestCert: true, rejectUnauthorized: true } } });
+    await start({
+      tls: {
+        options: { cert: ca.cert, key: ca.key, ca: clientCert.cert, requestCert: true, rejectUnauthorized: true },
+      },
+    });
     const channel = connect('http2', server, {
       ca: Buffer.from(ca.cert),
       cert: Buffer.from(clientCert.cert),
@@ -285,10 +298,13 @@ describe('a client port', () => {
       },
     });
     const subject = await new Promise<string>((resolve, reject) => {
-      const socket = connectTls({ host: '127.0.0.1', port: server.port, rejectUnauthorized: false, ALPNProtocols: ['h2'] }, () => {
-        resolve(String(socket.getPeerCertificate().subject.CN));
-        socket.destroy();
-      });
+      const socket = connectTls(
+        { host: '127.0.0.1', port: server.port, rejectUnauthorized: false, ALPNProtocols: ['h2'] },
+        () => {
+          resolve(String(socket.getPeerCertificate().subject.CN));
+          socket.destroy();
+        },
+      );
       socket.on('error', reject);
     });
     expect([subject, refreshed]).toEqual(['alice', 1]);
@@ -313,7 +329,10 @@ describe('a client port', () => {
   });
 
   it('S-005: closes TLS connections that never begin their handshake', async () => {
-    await start({ tls: { options: { cert: ca.cert, key: ca.key } }, limits: { handshakeMs: 150, handshakesPerAddressMax: 20 } });
+    await start({
+      tls: { options: { cert: ca.cert, key: ca.key } },
+      limits: { handshakeMs: 150, handshakesPerAddressMax: 20 },
+    });
     const sockets: Socket[] = [];
     for (let i = 0; i < 50; i++) {
       const socket = connectTcp(server.port, '127.0.0.1');

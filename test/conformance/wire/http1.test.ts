@@ -56,7 +56,12 @@ describe('HTTP/1.1', () => {
     expect(seen).toEqual(['GET x /wait1', 'GET x /a', 'GET x /wait2']);
     open.get('/wait2')?.end('third');
     await until(() => said().includes('answer to /b'));
-    expect(said().match(/first|answer to \/a|third|answer to \/b/g)).toEqual(['first', 'answer to /a', 'third', 'answer to /b']);
+    expect(said().match(/first|answer to \/a|third|answer to \/b/g)).toEqual([
+      'first',
+      'answer to /a',
+      'third',
+      'answer to /b',
+    ]);
   });
 
   it('reads no further while many requests wait', async () => {
@@ -112,7 +117,9 @@ describe('HTTP/1.1', () => {
 
   it('takes the headers of a service mesh', async () => {
     const { socket, said } = await client();
-    socket.write(get('/a', `cookie: ${'a'.repeat(20_000)}\r\n${Array.from({ length: 140 }, (_, i) => `x${i}: 1\r\n`).join('')}`));
+    socket.write(
+      get('/a', `cookie: ${'a'.repeat(20_000)}\r\n${Array.from({ length: 140 }, (_, i) => `x${i}: 1\r\n`).join('')}`),
+    );
     await until(() => said().includes('answer to /a'));
   });
 

@@ -54,10 +54,13 @@ describe('a connection', () => {
     socket.take();
   }
   const send = (...frames: Buffer[]): void => void socket.emit('data', Buffer.concat(frames));
-  const headers = (id: number, flags = END_HEADERS | END_STREAM, fields = range): Buffer => frame(HEADERS, flags, id, block(fields));
+  const headers = (id: number, flags = END_HEADERS | END_STREAM, fields = range): Buffer =>
+    frame(HEADERS, flags, id, block(fields));
   const ask = (key: string): Buffer => message(KV.range.request.encode({ key: Buffer.from(key) }));
-  const call = (id: number, key: string): Buffer => Buffer.concat([headers(id, END_HEADERS), frame(DATA, END_STREAM, id, ask(key))]);
-  const goaway = (frames: Frame[]): number | undefined => frames.find((f) => f.type === GOAWAY)?.payload.readUInt32BE(4);
+  const call = (id: number, key: string): Buffer =>
+    Buffer.concat([headers(id, END_HEADERS), frame(DATA, END_STREAM, id, ask(key))]);
+  const goaway = (frames: Frame[]): number | undefined =>
+    frames.find((f) => f.type === GOAWAY)?.payload.readUInt32BE(4);
   const reset = (frames: Frame[], id: number): number | undefined =>
     frames.find((f) => f.type === RST && f.id === id)?.payload.readUInt32BE(0);
   const dataBytes = (frames: Frame[], id: number): number =>
@@ -95,7 +98,9 @@ describe('a connection', () => {
     ]);
     for (const byte of bytes) socket.emit('data', Buffer.from([byte]));
     expect(seen.calls.length).toBe(3);
-    expect(seen.calls.map((c) => (c as unknown as { request: { key: Uint8Array } }).request.key.length)).toEqual([3, 5, 9_000]);
+    expect(seen.calls.map((c) => (c as unknown as { request: { key: Uint8Array } }).request.key.length)).toEqual([
+      3, 5, 9_000,
+    ]);
   });
 
   it('keeps a changed HPACK table small and says so', () => {
@@ -177,7 +182,8 @@ describe('a connection', () => {
       send(headers(id, END_HEADERS, put));
       for (let at = 0; at < body.length - 1; at += 1_000) {
         const pieces: Buffer[] = [];
-        for (let i = at; i < Math.min(at + 1_000, body.length - 1); i++) pieces.push(frame(DATA, 0, id, body.subarray(i, i + 1)));
+        for (let i = at; i < Math.min(at + 1_000, body.length - 1); i++)
+          pieces.push(frame(DATA, 0, id, body.subarray(i, i + 1)));
         send(...pieces);
       }
       socket.drop();
@@ -188,7 +194,12 @@ describe('a connection', () => {
   });
 
   it('forgives what netty sends behind a cancellation', () => {
-    send(headers(1, END_HEADERS), frame(RST, 0, 1, u32(8)), headers(3, END_HEADERS), frame(DATA, END_STREAM, 1, ask('abc')));
+    send(
+      headers(1, END_HEADERS),
+      frame(RST, 0, 1, u32(8)),
+      headers(3, END_HEADERS),
+      frame(DATA, END_STREAM, 1, ask('abc')),
+    );
     send(frame(DATA, 0, 1, Buffer.alloc(10)), frame(DATA, END_STREAM, 3, ask('abc')));
     const frames = socket.take();
     expect(goaway(frames)).toBeUndefined();
@@ -259,8 +270,14 @@ describe('a connection', () => {
     ['PING acknowledgements', () => [frame(PING, 1, 0, Buffer.alloc(8))]],
     ['GOAWAY', () => [frame(GOAWAY, 0, 0, Buffer.alloc(8))]],
     ['WINDOW_UPDATE', () => [frame(WINDOW, 0, 0, u32(1))]],
-    ['resets of a stream that has ended', (i: number) => [...(i === 0 ? [call(1, 'abc')] : []), frame(RST, 0, 1, u32(8))]],
-    ['streams that break the rules', (i: number) => [headers(i * 2 + 1, END_HEADERS), frame(WINDOW, 0, i * 2 + 1, u32(0))]],
+    [
+      'resets of a stream that has ended',
+      (i: number) => [...(i === 0 ? [call(1, 'abc')] : []), frame(RST, 0, 1, u32(8))],
+    ],
+    [
+      'streams that break the rules',
+      (i: number) => [headers(i * 2 + 1, END_HEADERS), frame(WINDOW, 0, i * 2 + 1, u32(0))],
+    ],
     ['header lists that are too large', (i: number) => [headers(i * 2 + 1, 5, tooMany)]],
     ['malformed requests', (i: number) => [headers(i * 2 + 1, 5, [[':method', 'GET']])]],
   ] as const)('S-060, S-062: ends a flood of %s with ENHANCE_YOUR_CALM', (_name, make) => {
@@ -296,7 +313,12 @@ describe('a connection', () => {
     expect(goaway(socket.take())).toBeUndefined();
     open();
     // A program has ended that waited for locks, without a deadline.
-    send(...ids.flatMap((id) => [headers(id, END_HEADERS, grpcFields(KV.range.path)), frame(DATA, END_STREAM, id, ask('hang:t'))]));
+    send(
+      ...ids.flatMap((id) => [
+        headers(id, END_HEADERS, grpcFields(KV.range.path)),
+        frame(DATA, END_STREAM, id, ask('hang:t')),
+      ]),
+    );
     clock.advance(1_000);
     send(...ids.map((id) => frame(RST, 0, id, u32(8))));
     expect(goaway(socket.take())).toBeUndefined();
@@ -403,7 +425,10 @@ describe('a connection', () => {
       frames3.push(frame(CONTINUATION, at + 16_000 < long.length ? 0 : END_HEADERS, 3, long.subarray(at, at + 16_000)));
     send(headers(1, 5, tooMany), ...frames3, call(5, 'abc'));
     const frames = socket.take();
-    expect([1, 3].map((id) => frames.find((f) => f.type === HEADERS && f.id === id)?.payload.includes('431'))).toEqual([true, true]);
+    expect([1, 3].map((id) => frames.find((f) => f.type === HEADERS && f.id === id)?.payload.includes('431'))).toEqual([
+      true,
+      true,
+    ]);
     expect(frames.filter((f) => f.id === 5).length).toBe(3);
   });
 
@@ -419,7 +444,8 @@ describe('a connection', () => {
     send(frame(HEADERS, 5, 1, bomb));
     socket.take();
     const before = process.memoryUsage().heapUsed;
-    for (let i = 1; i < 45; i++) send(frame(HEADERS, 5, i * 2 + 1, Buffer.concat([block(range), Buffer.alloc(10_000, 0xbe)])));
+    for (let i = 1; i < 45; i++)
+      send(frame(HEADERS, 5, i * 2 + 1, Buffer.concat([block(range), Buffer.alloc(10_000, 0xbe)])));
     expect(process.memoryUsage().heapUsed - before).toBeLessThan(30_000_000);
     expect(goaway(socket.take())).toBeUndefined();
   });
@@ -434,7 +460,11 @@ describe('a connection', () => {
     expect(quiet.destroyed).toBe(true);
     expect(goaway(socket.take())).toBe(CALM);
     open();
-    send(headers(1, END_HEADERS), frame(DATA, 0, 1, ask('abc').subarray(0, 6)), headers(3, END_HEADERS, grpcFields(Watch.watch.path)));
+    send(
+      headers(1, END_HEADERS),
+      frame(DATA, 0, 1, ask('abc').subarray(0, 6)),
+      headers(3, END_HEADERS, grpcFields(Watch.watch.path)),
+    );
     clock.advance(62_000);
     await nextTurn();
     const frames = socket.take();
@@ -555,7 +585,10 @@ describe('a connection', () => {
   });
 
   it('S-062: holds back output for a slow socket, then cuts it', async () => {
-    send(frame(SETTINGS, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(2_000_000_000)])), frame(WINDOW, 0, 0, u32(2_000_000_000)));
+    send(
+      frame(SETTINGS, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(2_000_000_000)])),
+      frame(WINDOW, 0, 0, u32(2_000_000_000)),
+    );
     socket.blocked = true;
     send(headers(1, END_HEADERS, grpcFields(KV.rangeStream.path)), frame(DATA, END_STREAM, 1, ask('n:1000:20000')));
     await nextTurn();
@@ -573,7 +606,11 @@ describe('a connection', () => {
   });
 
   it('resets a stream whose client never opens its window', async () => {
-    send(headers(1, END_HEADERS, grpcFields(KV.rangeStream.path)), frame(DATA, END_STREAM, 1, ask('n:1000:20000')), call(3, 'hang:other'));
+    send(
+      headers(1, END_HEADERS, grpcFields(KV.rangeStream.path)),
+      frame(DATA, END_STREAM, 1, ask('n:1000:20000')),
+      call(3, 'hang:other'),
+    );
     await nextTurn();
     socket.take();
     clock.advance(125_000);
@@ -679,7 +716,11 @@ describe('a connection', () => {
   it('lets a client send the rest of a large request that waited', async () => {
     open({ connectionHighWaterBytes: 1_000_000, streamWindowBytes: 10_000 });
     const request = message(KV.txn.request.encode({ compare: [{ key: Buffer.alloc(15_000) }] }));
-    send(call(1, 'big:2000000'), headers(3, END_HEADERS, grpcFields(KV.txn.path)), frame(DATA, 0, 3, request.subarray(0, 10_000)));
+    send(
+      call(1, 'big:2000000'),
+      headers(3, END_HEADERS, grpcFields(KV.txn.path)),
+      frame(DATA, 0, 3, request.subarray(0, 10_000)),
+    );
     socket.take();
     send(frame(RST, 0, 1, u32(8)));
     await nextTurn();

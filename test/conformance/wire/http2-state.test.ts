@@ -23,7 +23,12 @@ const errors: unknown[] = [];
 
 beforeEach(() => {
   clock = new FakeClock({ startMs: 1000, defer: setImmediate });
-  grpc = new GrpcServer({ table: handlers(newSeen()), limits: defaultWireLimits, clock, onHandlerError: (e) => errors.push(e) });
+  grpc = new GrpcServer({
+    table: handlers(newSeen()),
+    limits: defaultWireLimits,
+    clock,
+    onHandlerError: (e) => errors.push(e),
+  });
   binding = new Http2Binding({ grpc, http: (_request, response) => response.end() });
   socket = new FakeSocket();
   binding.accept(socket.duplex, undefined, { address: 'x', commonName: undefined, viaGateway: false }, false);
@@ -76,7 +81,10 @@ it('trailers move the table as well', async () => {
   send(preface, frame(settings, 0, 0));
   const others = block(grpcFields(KV.range.path).filter(([name]) => !name.startsWith(':') || name === ':authority'));
   const withPath = (path: Buffer): Buffer => Buffer.concat([Buffer.from([0x83, 0x86]), path, others]);
-  send(frame(headers, endHeaders, 1, withPath(Buffer.concat([Buffer.from([0x44]), hpackString(KV.range.path)]))), frame(data, 0, 1, ask));
+  send(
+    frame(headers, endHeaders, 1, withPath(Buffer.concat([Buffer.from([0x44]), hpackString(KV.range.path)]))),
+    frame(data, 0, 1, ask),
+  );
   // A new entry in front of the path.
   const trailer = Buffer.concat([Buffer.from([0x40]), hpackString('x-sum'), hpackString('1')]);
   send(frame(headers, endHeaders | endStream, 1, trailer));

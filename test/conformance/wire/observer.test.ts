@@ -32,7 +32,9 @@ describe.each(['http2', 'in-process'] as const)('%s', (kind) => {
     const { observer, log } = recorder();
     const server = await TestServer.start({ observer });
     const channel =
-      kind === 'in-process' ? new InProcessChannel({ table: handlers(newSeen()), clock, observer }) : connect('http2', server);
+      kind === 'in-process'
+        ? new InProcessChannel({ table: handlers(newSeen()), clock, observer })
+        : connect('http2', server);
     await channel.unary(KV.range, { key: utf8Bytes('abc') });
     await channel.unary(KV.range, { key: utf8Bytes('fail:x') }).catch(() => {});
     await channel.unary(KV.range, { key: utf8Bytes('parts:10') });

@@ -92,7 +92,10 @@ export function block(fields: readonly (readonly [string, string])[]): Buffer {
   return Buffer.concat(fields.flatMap(([name, value]) => [Buffer.from([0]), hpackString(name), hpackString(value)]));
 }
 
-export function grpcFields(path: string, more: readonly (readonly [string, string])[] = []): (readonly [string, string])[] {
+export function grpcFields(
+  path: string,
+  more: readonly (readonly [string, string])[] = [],
+): (readonly [string, string])[] {
   return [
     [':method', 'POST'],
     [':scheme', 'http'],

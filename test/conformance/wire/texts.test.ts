@@ -77,7 +77,12 @@ const cases: readonly Case[] = [
     code: 13,
     message: 'unexpected EOF',
   },
-  { name: 'gzip', headers: { 'grpc-encoding': 'gzip' }, body: frame(gzipSync(Buffer.from([0x0a, 1, 0x61])), 1), code: 0 },
+  {
+    name: 'gzip',
+    headers: { 'grpc-encoding': 'gzip' },
+    body: frame(gzipSync(Buffer.from([0x0a, 1, 0x61])), 1),
+    code: 0,
+  },
   { name: 'gzip, not compressed', headers: { 'grpc-encoding': 'gzip' }, body: key, code: 0 },
   { name: 'identity', headers: { 'grpc-encoding': 'identity' }, body: key, code: 0 },
   {
@@ -94,7 +99,12 @@ const cases: readonly Case[] = [
     code: 12,
     message: 'grpc: Decompressor is not installed for grpc-encoding "zstd"',
   },
-  { name: 'unknown flag', body: frame(Buffer.from([0x0a, 1, 0x61]), 2), code: 13, message: 'grpc: received unexpected payload format 2' },
+  {
+    name: 'unknown flag',
+    body: frame(Buffer.from([0x0a, 1, 0x61]), 2),
+    code: 13,
+    message: 'grpc: received unexpected payload format 2',
+  },
   {
     name: 'too large',
     headers: { ':path': put },
@@ -146,7 +156,13 @@ const cases: readonly Case[] = [
     code: 12,
     message: 'unknown service /etcdserverpb.KV',
   },
-  { name: 'a slash at the end', headers: { ':path': `${range}/` }, body: key, code: 12, message: 'unknown service etcdserverpb.KV/Range' },
+  {
+    name: 'a slash at the end',
+    headers: { ':path': `${range}/` },
+    body: key,
+    code: 12,
+    message: 'unknown service etcdserverpb.KV/Range',
+  },
   { name: 'only a slash', headers: { ':path': '/' }, body: key, code: 12, message: 'malformed method name: "/"' },
   { name: 'one segment', headers: { ':path': '/foo' }, body: key, code: 12, message: 'malformed method name: "/foo"' },
   {
@@ -163,7 +179,13 @@ const cases: readonly Case[] = [
     code: 12,
     message: 'unknown method Range?x=1 for service etcdserverpb.KV',
   },
-  { name: 'unknown service', headers: { ':path': '/foo.Bar/Baz' }, body: key, code: 12, message: 'unknown service foo.Bar' },
+  {
+    name: 'unknown service',
+    headers: { ':path': '/foo.Bar/Baz' },
+    body: key,
+    code: 12,
+    message: 'unknown service foo.Bar',
+  },
   {
     name: 'other case',
     headers: { ':path': '/etcdserverpb.KV/range' },
@@ -203,7 +225,13 @@ const cases: readonly Case[] = [
     code: 13,
     message: 'malformed grpc-timeout: transport: timeout string is too long: "999999999m"',
   },
-  { name: 'no time at all', headers: { 'grpc-timeout': '0m' }, body: key, code: 4, message: 'context deadline exceeded' },
+  {
+    name: 'no time at all',
+    headers: { 'grpc-timeout': '0m' },
+    body: key,
+    code: 4,
+    message: 'context deadline exceeded',
+  },
   {
     name: 'a deadline that passes',
     headers: { ':path': watch, 'grpc-timeout': '50m' },
@@ -245,7 +273,13 @@ describe('a gRPC server', () => {
 
   function call(headers: Record<string, string>, body: Uint8Array | undefined, open: boolean): Promise<Answer> {
     return new Promise((resolve) => {
-      const stream = session.request({ ':method': 'POST', ':path': range, 'content-type': 'application/grpc', te: 'trailers', ...headers });
+      const stream = session.request({
+        ':method': 'POST',
+        ':path': range,
+        'content-type': 'application/grpc',
+        te: 'trailers',
+        ...headers,
+      });
       const answer: Answer = { http: 0, head: {}, code: -1, message: '', body: Buffer.alloc(0) };
       const note = (h: Record<string, unknown>): void => {
         if (h['grpc-status'] !== undefined) answer.code = Number(h['grpc-status']);
@@ -301,7 +335,11 @@ describe('a gRPC server', () => {
   });
 
   it('takes binary metadata with and without padding, and lists of it', async () => {
-    const answer = await call({ 'a-bin': 'AAE', 'b-bin': 'AAE=,/w' }, frame(KV.range.request.encode({ key: Buffer.from('meta') })), false);
+    const answer = await call(
+      { 'a-bin': 'AAE', 'b-bin': 'AAE=,/w' },
+      frame(KV.range.request.encode({ key: Buffer.from('meta') })),
+      false,
+    );
     const kvs = KV.range.response
       .decode(answer.body.subarray(5))
       .kvs.map((kv) => `${Buffer.from(kv.key)}=${Buffer.from(kv.value).toString('hex')}`);

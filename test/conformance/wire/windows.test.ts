@@ -138,7 +138,8 @@ class Client {
         if (type === Type.data && payload.length > 0) {
           if (payload.length > stream.sendWindow)
             throw new Error(`stream ${id}: ${payload.length} B into a window of ${stream.sendWindow}`);
-          if (payload.length > this.sendWindow) throw new Error(`connection: ${payload.length} B into a window of ${this.sendWindow}`);
+          if (payload.length > this.sendWindow)
+            throw new Error(`connection: ${payload.length} B into a window of ${this.sendWindow}`);
           stream.sendWindow -= payload.length;
           this.sendWindow -= payload.length;
           stream.gotBytes += payload.length;
@@ -162,7 +163,9 @@ class Client {
           : kind === 5
             ? message(KV.rangeStream.request.encode({ key: Buffer.from(`n:${1 + (size % 5)}:${size % 900}`) }))
             : Buffer.from(r.bytes(r.u32() % 1_500));
-    const path = [`/soon/${size}`, `/end/${size}`, `/flow/${size}`, KV.range.path, KV.put.path, KV.rangeStream.path][kind] as string;
+    const path = [`/soon/${size}`, `/end/${size}`, `/flow/${size}`, KV.range.path, KV.put.path, KV.rangeStream.path][
+      kind
+    ] as string;
     const fields = grpcFields(path);
     if (!grpc) fields.splice(4, 2);
     const sentEnd = !grpc && r.float() < 0.3;
@@ -251,18 +254,27 @@ async function misstep(r: SeededRandom, client: Client): Promise<void> {
   switch (open === undefined ? r.u32() % 4 : r.u32() % 8) {
     case 0:
       // One alone may just fit.
-      return connectionError(Buffer.concat([0, 0].map((id) => frame(Type.windowUpdate, 0, id, u32(windowMax)))), ErrorCode.flowControl);
+      return connectionError(
+        Buffer.concat([0, 0].map((id) => frame(Type.windowUpdate, 0, id, u32(windowMax)))),
+        ErrorCode.flowControl,
+      );
     case 1:
       return connectionError(frame(Type.windowUpdate, 0, 0, u32(0)), ErrorCode.protocol);
     case 2:
-      return connectionError(frame(Type.settings, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(windowMax + 1)])), ErrorCode.flowControl);
+      return connectionError(
+        frame(Type.settings, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(windowMax + 1)])),
+        ErrorCode.flowControl,
+      );
     case 3:
       return connectionError(frame(Type.windowUpdate, 0, 2 * client.streams.length + 1, u32(1)), ErrorCode.protocol);
     case 4:
     case 5: {
       const stream = open as Stream;
       // A negative window takes more than the greatest increment.
-      const twice = [frame(Type.windowUpdate, 0, stream.id, u32(windowMax)), frame(Type.windowUpdate, 0, stream.id, u32(windowMax))];
+      const twice = [
+        frame(Type.windowUpdate, 0, stream.id, u32(windowMax)),
+        frame(Type.windowUpdate, 0, stream.id, u32(windowMax)),
+      ];
       return streamError(stream, Buffer.concat(twice), ErrorCode.flowControl);
     }
     case 6: {
@@ -303,7 +315,8 @@ async function finish(client: Client, clock: FakeClock): Promise<void> {
       let at = 0;
       while (at < bytes.length) at += 5 + bytes.readUInt32BE(at + 1);
       holds(at > 0 && at === bytes.length, `stream ${id} has whole messages`);
-    } else holds(stream.gotBytes === stream.answerBytes, `stream ${id} has ${stream.answerBytes} B, not ${stream.gotBytes}`);
+    } else
+      holds(stream.gotBytes === stream.answerBytes, `stream ${id} has ${stream.answerBytes} B, not ${stream.gotBytes}`);
   }
 }
 

@@ -73,7 +73,10 @@ const faults: Readonly<Record<string, Faults>> = {
       planChainRetention: (entries, files, rules) => {
         const { bases } = planChainRetention(entries, files, rules);
         const lines = new Set(entries.map((one) => one.line));
-        return { bases, gone: [...groupSegmentsByChain(files)].flatMap(([line, pieces]) => (lines.has(line) ? pieces : [])) };
+        return {
+          bases,
+          gone: [...groupSegmentsByChain(files)].flatMap(([line, pieces]) => (lines.has(line) ? pieces : [])),
+        };
       },
     },
   },
@@ -82,7 +85,8 @@ const faults: Readonly<Record<string, Faults>> = {
     clear: (place, nowMs) => {
       for (const [name, { changedMs }] of place.files) {
         const { stem = '', kind } = parseBackupFileName(name) ?? {};
-        if (kind === 'db' && !place.files.has(manifestFileName(stem)) && nowMs - changedMs > 600_000) place.files.delete(name);
+        if (kind === 'db' && !place.files.has(manifestFileName(stem)) && nowMs - changedMs > 600_000)
+          place.files.delete(name);
       }
     },
   },
@@ -94,7 +98,10 @@ const faults: Readonly<Record<string, Faults>> = {
       },
     },
   },
-  'the one just made may go': { madeMayGo: true, functions: { expiredBackups: (all) => sortNewestFirst(all).slice(0, 1) } },
+  'the one just made may go': {
+    madeMayGo: true,
+    functions: { expiredBackups: (all) => sortNewestFirst(all).slice(0, 1) },
+  },
 };
 
 it.each(Object.entries(faults))('finds that %s', { timeout: 120_000 }, async (_what, fault) => {

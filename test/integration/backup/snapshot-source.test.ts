@@ -31,7 +31,11 @@ afterEach(async () => {
 });
 
 /** A member whose snapshot comes in these pieces, and then breaks off unless it is whole. */
-async function member(status: MessageInit<StatusResponse>, pieces: readonly Uint8Array[], breaksOff = false): Promise<ScriptedMember> {
+async function member(
+  status: MessageInit<StatusResponse>,
+  pieces: readonly Uint8Array[],
+  breaksOff = false,
+): Promise<ScriptedMember> {
   const one = await ScriptedMember.start();
   open.push(one);
   return one
@@ -41,11 +45,21 @@ async function member(status: MessageInit<StatusResponse>, pieces: readonly Uint
       ...(breaksOff ? { end: errors.corrupt } : {}),
     }));
 }
-const header = (memberId: number, revision = 5000, clusterId = 0xcn) => ({ header: { clusterId, memberId: BigInt(memberId), revision } });
+const header = (memberId: number, revision = 5000, clusterId = 0xcn) => ({
+  header: { clusterId, memberId: BigInt(memberId), revision },
+});
 
 /** A whole backup that may be continued. */
 const since: Manifest = {
-  ...{ format: 1, name: 'etcd-20260102T030405Z-0000000a.db', time: '', timeMs: 0, clusterId: 'c', memberId: '1', host: 'h' },
+  ...{
+    format: 1,
+    name: 'etcd-20260102T030405Z-0000000a.db',
+    time: '',
+    timeMs: 0,
+    clusterId: 'c',
+    memberId: '1',
+    host: 'h',
+  },
   ...{ version: '3.7.1', revision: 7, bytes: 1000, sha256: '' },
 };
 
@@ -53,10 +67,17 @@ function take(...members: readonly ScriptedMember[]): Promise<{ taken: unknown; 
   return takeSince(undefined, ...members);
 }
 
-async function takeSince(whole: Manifest | undefined, ...members: readonly ScriptedMember[]): Promise<{ taken: unknown; written: string[] }> {
+async function takeSince(
+  whole: Manifest | undefined,
+  ...members: readonly ScriptedMember[]
+): Promise<{ taken: unknown; written: string[] }> {
   const flags = new ParsedFlags(allGlobalFlags);
   flags.parse([`--endpoints=${members.map((m) => m.endpoint).join(',')}`]);
-  const inv = new CommandInvocation({ name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} }, { spec: clientRootCommand, parents: [] }, flags);
+  const inv = new CommandInvocation(
+    { name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} },
+    { spec: clientRootCommand, parents: [] },
+    flags,
+  );
   const got: string[] = [];
   const taken = await fetchSnapshotFromBestMember(
     inv,
@@ -77,7 +98,10 @@ it('a follower that is up to date comes first, then the leader, then who is behi
   const { taken, written } = await take(learner, behind, leader, follower);
   const order = [follower, leader, learner, behind].map((m) => m.endpoint);
   // The last one has the last word.
-  expect(said.err.split('\n')).toEqual([...order.slice(0, -1).map((e) => `${e}: etcdserver: corrupt cluster; asking another member`), '']);
+  expect(said.err.split('\n')).toEqual([
+    ...order.slice(0, -1).map((e) => `${e}: etcdserver: corrupt cluster; asking another member`),
+    '',
+  ]);
   expect([taken, written]).toEqual([
     [undefined, 'etcdserver: corrupt cluster'],
     ['again', 'again', 'again'],
@@ -90,12 +114,17 @@ it('a member that is cut off comes last, and is named when nobody else can give 
   expect((await take(alone, leader)).taken).toMatchObject({ memberId: '1' });
   expect(said.err).toBe('');
   expect((await take(alone)).taken).toMatchObject({ memberId: '3' });
-  expect(said.err).toBe(`${alone.endpoint}: it knows no leader, so that the newest writes may be missing from its snapshot\n`);
+  expect(said.err).toBe(
+    `${alone.endpoint}: it knows no leader, so that the newest writes may be missing from its snapshot\n`,
+  );
 });
 
 it.each([
   ['says so', errors.timeout],
-  ['resets the stream, as an etcd does when the timeout is over', { code: Code.Canceled, message: 'stream terminated by RST_STREAM' }],
+  [
+    'resets the stream, as an etcd does when the timeout is over',
+    { code: Code.Canceled, message: 'stream terminated by RST_STREAM' },
+  ],
 ])('a member that names a leader and does not reach it comes last, too: it %s', async (_what, status) => {
   const late = (await member(header(2), [whole])).on(KV.range, () => {
     throw new RpcError(status);
@@ -110,13 +139,27 @@ it.each(['memberID:2 alarm:CORRUPT', 'memberID:2  alarm:CORRUPT ', 'alarm:CORRUP
   'a member that the alarm "%s" names comes last, and its backup is marked',
   async (alarm) => {
     const corrupt = await member({ ...header(2), errors: [alarm] }, [whole]);
-    const alone = await member({ ...header(3), leader: 0n, errors: ['memberID:9 alarm:CORRUPT', 'memberID:3 alarm:NOSPACE'] }, [whole]);
+    const alone = await member(
+      { ...header(3), leader: 0n, errors: ['memberID:9 alarm:CORRUPT', 'memberID:3 alarm:NOSPACE'] },
+      [whole],
+    );
     if (alarm.startsWith('memberID')) {
-      expect((await take(corrupt, alone)).taken).toEqual({ clusterId: 'c', memberId: '3', version: '3.7.1', unmarked: true });
+      expect((await take(corrupt, alone)).taken).toEqual({
+        clusterId: 'c',
+        memberId: '3',
+        version: '3.7.1',
+        unmarked: true,
+      });
       said.restore();
       said = written();
     }
-    expect((await take(corrupt)).taken).toEqual({ clusterId: 'c', memberId: '2', version: '3.7.1', unmarked: true, corrupt: true });
+    expect((await take(corrupt)).taken).toEqual({
+      clusterId: 'c',
+      memberId: '2',
+      version: '3.7.1',
+      unmarked: true,
+      corrupt: true,
+    });
     expect(said.err).toBe(
       `${corrupt.endpoint}: its data differs from that of other members (alarm CORRUPT), so that its backup replaces no earlier one\n`,
     );
@@ -148,7 +191,9 @@ it('gives what is new since a whole backup, or all of it where that is not known
   expect((await takeSince(since, busy)).written).toEqual(['1056']);
   expect(asked).toEqual([7, 7, 7, 7]);
   // One that breaks off in the middle: the next member begins anew.
-  const broken = (await member(header(4, 5001), [])).onStream(Backup.changes, () => changes(errors.stopped, whole.subarray(0, 100)));
+  const broken = (await member(header(4, 5001), [])).onStream(Backup.changes, () =>
+    changes(errors.stopped, whole.subarray(0, 100)),
+  );
   expect((await takeSince(since, broken, etcd)).written.slice(1)).toEqual(['100', 'again', '1056']);
 });
 
@@ -174,7 +219,10 @@ describe('a snapshot', () => {
 
 it('endpoints of several clusters are a mistake, and away ones are told', async () => {
   const [one, other] = [await member(header(1), [whole]), await member(header(1, 5000, 0xdn), [whole])];
-  expect((await take(one, other)).taken).toEqual([1, 'the endpoints belong to several clusters: back up one at a time']);
+  expect((await take(one, other)).taken).toEqual([
+    1,
+    'the endpoints belong to several clusters: back up one at a time',
+  ]);
   one.on(Maintenance.status, () => {
     throw new RpcError(errors.corrupt);
   });

@@ -48,19 +48,31 @@ it.each([
   [5, 'app/b\nx\n'],
 ])('changes behind a backup lead to revision %i', { timeout: 30_000 }, async (revision, stdout) => {
   for (const folder of ['continuous', 'parts'])
-    expect(await commandLine(['backup', 'show', 'app/', `--from=${at(folder)}`, `--revision=${revision}`])).toMatchObject({ stdout });
+    expect(
+      await commandLine(['backup', 'show', 'app/', `--from=${at(folder)}`, `--revision=${revision}`]),
+    ).toMatchObject({ stdout });
 });
 
 it.each([
   ['a segment', 5, 3],
   ['the state of the chain', 6, 5],
-])('a restore applies a compaction that is recorded in %s', { timeout: 30_000 }, async (_where, revision, compacted) => {
-  const dir = at(`compacted-${revision}.etcd`);
-  const restored = await commandLine(['backup', 'restore', `--from=${at('compacted')}`, `--revision=${revision}`, `--data-dir=${dir}`]);
-  expect(restored.code, restored.stderr).toBe(0);
-  expect(restored.stdout).toContain(`restored to ${dir}, revision ${revision}\n`);
-  expect(restored.stderr).toContain(`the history before revision ${compacted} is left out`);
-});
+])(
+  'a restore applies a compaction that is recorded in %s',
+  { timeout: 30_000 },
+  async (_where, revision, compacted) => {
+    const dir = at(`compacted-${revision}.etcd`);
+    const restored = await commandLine([
+      'backup',
+      'restore',
+      `--from=${at('compacted')}`,
+      `--revision=${revision}`,
+      `--data-dir=${dir}`,
+    ]);
+    expect(restored.code, restored.stderr).toBe(0);
+    expect(restored.stdout).toContain(`restored to ${dir}, revision ${revision}\n`);
+    expect(restored.stderr).toContain(`the history before revision ${compacted} is left out`);
+  },
+);
 
 it('a backup with compactions and a quota is sound, and keeps the compacted history', { timeout: 30_000 }, async () => {
   const from = `--from=${at('compacted')}`;

@@ -53,7 +53,9 @@ it('names the file for which the disk had no room', async () => {
     },
   });
   try {
-    await expect(place.write('etcd-0a1b2c3d.line', Buffer.alloc(1))).rejects.toMatchObject({ path: join(dir, 'etcd-0a1b2c3d.line') });
+    await expect(place.write('etcd-0a1b2c3d.line', Buffer.alloc(1))).rejects.toMatchObject({
+      path: join(dir, 'etcd-0a1b2c3d.line'),
+    });
   } finally {
     restore();
   }
@@ -103,7 +105,8 @@ function anHourLater(place: BackupStorage, dir: string): BackupStorage {
   const before = new Set(readdirSync(dir));
   return {
     name: place.name,
-    list: async () => (await place.list()).map((f) => (before.has(f.name) ? { ...f, changedMs: f.changedMs - 3_600_000 } : f)),
+    list: async () =>
+      (await place.list()).map((f) => (before.has(f.name) ? { ...f, changedMs: f.changedMs - 3_600_000 } : f)),
     stat: (name) => place.stat(name),
     read: (name) => place.read(name),
     open: (name) => place.open(name),
@@ -158,7 +161,9 @@ describe('a backup', () => {
     const { notes } = await makeBackup(options(place, { timeMs }));
     const here = new Date(timeMs).toISOString();
     expect(notes).toEqual([
-      expect.stringMatching(`^the clock of this machine says ${here}, and that of ${dir} 2.*: \`restore --at\` goes by`),
+      expect.stringMatching(
+        `^the clock of this machine says ${here}, and that of ${dir} 2.*: \`restore --at\` goes by`,
+      ),
     ]);
     expect((await makeBackup(options(place))).notes).toEqual([]);
   });
@@ -201,7 +206,8 @@ describe('a backup', () => {
       finished = !dead();
       const before = await readBackupCatalog(place);
       expect(before.problems).toEqual([]);
-      for (const e of before.entries) expect(await hashBackupFile(await place.open(e.name))).toMatchObject({ sha256: e.sha256 });
+      for (const e of before.entries)
+        expect(await hashBackupFile(await place.open(e.name))).toMatchObject({ sha256: e.sha256 });
       const { marksServed } = await makeBackup(options(anHourLater(place, dir)));
       // The cluster does not keep the lease of a backup that came to nothing.
       expect(marksServed).toEqual(before.entries.length === 0 ? left : []);
@@ -248,7 +254,10 @@ describe('a backup', () => {
 
 describe('a backup that others may have seen in the list', () => {
   /** Somebody removes what came before it at once; then the place does not answer any more, or the run is stopped. */
-  const withFaults = (place: BackupStorage, fails: (call: 'write' | 'stat' | 'list', name: string) => boolean): BackupStorage => {
+  const withFaults = (
+    place: BackupStorage,
+    fails: (call: 'write' | 'stat' | 'list', name: string) => boolean,
+  ): BackupStorage => {
     let isListed = false;
     const reach = (call: 'write' | 'stat' | 'list', name = ''): void => {
       if (isListed && fails(call, name)) throw new BackupError('the place does not answer');
@@ -310,7 +319,8 @@ describe('the one that is restored', () => {
   });
 
   it('is not always the one that goes furthest, when clocks differ', () => {
-    const at = (name: string, timeMs: number, revision: number): never => ({ ...(entry(name, timeMs) as object), revision }) as never;
+    const at = (name: string, timeMs: number, revision: number): never =>
+      ({ ...(entry(name, timeMs) as object), revision }) as never;
     const all = of(at('d', 40, 5), at('c', 30, 9), at('b', 20, 8), at('a', 10, 1));
     expect(olderButFurther(all, all.entries[0] as never)?.name).toBe('c');
     expect(olderButFurther(all, all.entries[1] as never)).toBeUndefined();

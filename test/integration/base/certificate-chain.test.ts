@@ -1,7 +1,13 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { parseSubjectAltNames, hostnameMismatchText, isCertValidForHost, TrustedCertificates, type CertificateUsage } from '../../../src/base/certificate-chain.ts';
+import {
+  parseSubjectAltNames,
+  hostnameMismatchText,
+  isCertValidForHost,
+  TrustedCertificates,
+  type CertificateUsage,
+} from '../../../src/base/certificate-chain.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
 
@@ -48,7 +54,10 @@ describe('a chain', () => {
 
   it('goes through authorities alone', () => {
     const plain = new Authority(`${place.dir}/plain`, 'plain', root, ['basicConstraints=CA:FALSE']);
-    const sealed = new Authority(`${place.dir}/sealed`, 'sealed', root, ['basicConstraints=CA:TRUE', 'keyUsage=digitalSignature']);
+    const sealed = new Authority(`${place.dir}/sealed`, 'sealed', root, [
+      'basicConstraints=CA:TRUE',
+      'keyUsage=digitalSignature',
+    ]);
     for (const by of [plain, sealed]) {
       const pair = by.issue('x');
       expect(fault(pair, [root], { sent: [by] })).toBe(unknown);
@@ -117,8 +126,14 @@ describe('names', () => {
     const old = read(root.issue('old').cert);
     expect(isCertValidForHost(read(leaf.cert), address)).toBe(true);
     for (const h of [address, host]) expect(isCertValidForHost(old, h)).toBe(false);
-    expect(hostnameMismatchText(old, host)).toBe('x509: certificate relies on legacy Common Name field, use SANs instead');
-    expect(hostnameMismatchText(old, address)).toBe("x509: cannot validate certificate for 127.0.0.1 because it doesn't contain any IP SANs");
-    expect(hostnameMismatchText(read(leaf.cert), { ...address, name: '::1' })).toBe('x509: certificate is valid for 127.0.0.1, not ::1');
+    expect(hostnameMismatchText(old, host)).toBe(
+      'x509: certificate relies on legacy Common Name field, use SANs instead',
+    );
+    expect(hostnameMismatchText(old, address)).toBe(
+      "x509: cannot validate certificate for 127.0.0.1 because it doesn't contain any IP SANs",
+    );
+    expect(hostnameMismatchText(read(leaf.cert), { ...address, name: '::1' })).toBe(
+      'x509: certificate is valid for 127.0.0.1, not ::1',
+    );
   });
 });

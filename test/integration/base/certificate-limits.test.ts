@@ -13,7 +13,10 @@ const unknown = 'x509: certificate signed by unknown authority';
 const root = new Authority(`${place.dir}/root`, 'root');
 
 function fault(leaf: string, trusted: readonly string[], sent: readonly string[] = []): string | undefined {
-  return new TrustedCertificates(trusted.map(read)).fault(read(leaf), sent.map(read), { usage: 'server', nowMs: Date.now() });
+  return new TrustedCertificates(trusted.map(read)).fault(read(leaf), sent.map(read), {
+    usage: 'server',
+    nowMs: Date.now(),
+  });
 }
 
 it('ten certificates may stand between the first and the trusted one', () => {
@@ -33,7 +36,8 @@ it('thirty signatures are looked at for one certificate', () => {
 });
 
 it('a signature by SHA-1 is none, and one by RSA-PSS counts by its hash', () => {
-  const openssl = (...args: readonly string[]): void => void execFileSync('openssl', args, { cwd: place.dir, stdio: 'pipe' });
+  const openssl = (...args: readonly string[]): void =>
+    void execFileSync('openssl', args, { cwd: place.dir, stdio: 'pipe' });
   const key = ['-newkey', 'rsa:2048', '-nodes', '-keyout'];
   openssl('req', '-x509', ...key, 'rsa.key', '-out', 'rsa.pem', '-days', '5', '-subj', '/CN=rsa');
   openssl('req', ...key, 'leaf.key', '-out', 'leaf.csr', '-subj', '/CN=leaf');

@@ -4,7 +4,17 @@ import { Lock } from '../../../src/api/gen/methods.ts';
 import { errors } from '../../../src/api/status.ts';
 import { Client } from '../../../src/client/client.ts';
 import { unreachableError } from '../../../src/client/errors.ts';
-import { Election, listService, Mutex, op, registerService, Session, Topic, watchService, withLock } from '../../../src/client/index.ts';
+import {
+  Election,
+  listService,
+  Mutex,
+  op,
+  registerService,
+  Session,
+  Topic,
+  watchService,
+  withLock,
+} from '../../../src/client/index.ts';
 import { PassThroughLayer } from '../../../src/client/layers/layer.ts';
 import { memberForEach } from '../../support/own-member.ts';
 import { until } from '../../support/wait.mjs';
@@ -36,7 +46,10 @@ describe('keys that share a create revision', () => {
   ])('give %s one owner', async (_, acquire) => {
     const [a, b] = await restored();
     const acquiring = acquire(a);
-    await until('two revisions', async () => new Set((await client.list('job/')).map((kv) => kv.createRevision)).size === 2);
+    await until(
+      'two revisions',
+      async () => new Set((await client.list('job/')).map((kv) => kv.createRevision)).size === 2,
+    );
     await acquire(b);
     await b.close();
     await acquiring;
@@ -77,7 +90,9 @@ describe('an outage', () => {
   class Outage extends PassThroughLayer {
     failures = 0;
     override call: PassThroughLayer['call'] = (method, request, options) =>
-      this.failures-- > 0 ? Promise.reject(unreachableError(this.endpoints, 0, errors.noLeader)) : this.below.call(method, request, options);
+      this.failures-- > 0
+        ? Promise.reject(unreachableError(this.endpoints, 0, errors.noLeader))
+        : this.below.call(method, request, options);
   }
 
   it('that ends the session of a waiting withLock makes it queue again', async () => {
@@ -85,7 +100,9 @@ describe('an outage', () => {
     await holder.lock();
     const outage = new Outage(client.connection);
     const result = withLock(new Client(outage), 'job', () => 'done');
-    const waiting = await until('the waiter', async () => (await client.list('job/')).find(({ key }) => !key.equals(holder.key)));
+    const waiting = await until('the waiter', async () =>
+      (await client.list('job/')).find(({ key }) => !key.equals(holder.key)),
+    );
     await client.revokeLease(waiting.lease);
     outage.failures = 1;
     await holder.unlock();

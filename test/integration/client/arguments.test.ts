@@ -42,9 +42,14 @@ it('so is a wrong number, lease or part of a transaction', async () => {
   const client = made(await nobody());
   await expect(client.compact('x' as never)).rejects.toThrow('the revision must be a number');
   await expect(client.get('a', { limit: 'x' as never })).rejects.toThrow('the limit must be a number');
-  for (const call of [client.revokeLease(5 as never), client.keepLeaseOnce('a' as never), client.leaseTimeToLive(undefined as never)])
+  for (const call of [
+    client.revokeLease(5 as never),
+    client.keepLeaseOnce('a' as never),
+    client.leaseTimeToLive(undefined as never),
+  ])
     await expect(call).rejects.toThrow('the id of a lease must be a bigint');
-  for (const wrong of ['x', undefined, null]) expect(() => client.txn().then(wrong as never)).toThrow('made of compare and op');
+  for (const wrong of ['x', undefined, null])
+    expect(() => client.txn().then(wrong as never)).toThrow('made of compare and op');
 });
 
 it('a call fails with host, port and reason when nobody is there', async () => {
@@ -165,5 +170,6 @@ it('every function refuses an option that it does not have', async () => {
     'Topic.unsubscribe': () => new Topic(client, 't').unsubscribe('me', wrong),
     'Topic.trim': () => new Topic(client, 't').trim(wrong),
   };
-  for (const [what, use] of Object.entries(uses)) await expect((async () => use())(), what).rejects.toThrow(/has no option "nonsense"/);
+  for (const [what, use] of Object.entries(uses))
+    await expect((async () => use())(), what).rejects.toThrow(/has no option "nonsense"/);
 });

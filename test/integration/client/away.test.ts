@@ -19,7 +19,8 @@ class Line extends PassThroughLayer {
   silent = false;
   override call: PassThroughLayer['call'] = (method, request, options) => {
     if (this.away) return Promise.reject(new RpcError(this.status));
-    if (!this.silent && !(this.hangs && isWriteRequest(method, request))) return this.below.call(method, request, options);
+    if (!this.silent && !(this.hangs && isWriteRequest(method, request)))
+      return this.below.call(method, request, options);
     this.hangs = false;
     this.late = () => this.below.call(method, request);
     return new Promise((_, reject) => {

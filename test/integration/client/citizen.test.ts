@@ -66,7 +66,10 @@ describe('without a member', () => {
       cause: { name: 'TimeoutError' },
     });
     const why = new Error('no longer wanted');
-    await expect(client.get('a', { signal: AbortSignal.abort(why) })).rejects.toMatchObject({ reason: 'contextCanceled', cause: why });
+    await expect(client.get('a', { signal: AbortSignal.abort(why) })).rejects.toMatchObject({
+      reason: 'contextCanceled',
+      cause: why,
+    });
   });
 });
 
@@ -103,7 +106,11 @@ describe('with a member', () => {
   });
 
   it('so can one over an election, a service or a topic', async () => {
-    const loops = [observe(client, Buffer.from('e/')), watchService(client, 's'), new Topic(client, 't').subscribe('a')];
+    const loops = [
+      observe(client, Buffer.from('e/')),
+      watchService(client, 's'),
+      new Topic(client, 't').subscribe('a'),
+    ];
     await loops[1]!.next();
     const waiting = loops.map((loop) => loop.next());
     await until('the subscriber', async () => (await client.getOne('t/positions/a')) !== undefined);
@@ -113,7 +120,10 @@ describe('with a member', () => {
 
   it('calls of a closed client say so', async () => {
     client.close();
-    await expect(client.get('a')).rejects.toMatchObject({ name: 'EtcdError', message: 'grpc: the client connection is closing' });
+    await expect(client.get('a')).rejects.toMatchObject({
+      name: 'EtcdError',
+      message: 'grpc: the client connection is closing',
+    });
   });
 
   it('two loops over one watch both end, and share its batches', async () => {
@@ -165,7 +175,8 @@ describe('with a member', () => {
     expect(await client.getOne('t')).toBeUndefined();
     await expect(client.put('', '1', { ttl: 60 })).rejects.toMatchObject({ reason: 'emptyKey' });
     expect(await client.leases()).toEqual([]);
-    for (const ttl of [0, -1, 1.5, Number.NaN, '5']) await expect(client.put('t', '1', { ttl: ttl as number })).rejects.toThrow(TypeError);
+    for (const ttl of [0, -1, 1.5, Number.NaN, '5'])
+      await expect(client.put('t', '1', { ttl: ttl as number })).rejects.toThrow(TypeError);
     expect(() => op.put('t', '1', { ttl: 1 })).toThrow(TypeError);
   });
 

@@ -76,7 +76,12 @@ it('publishes calls, without the requests of the Auth service', async () => {
   await client.put('a', '1');
   await client.call(rpc.Auth.userChangePassword, { name: 'nobody', password: 'secret' }).catch(() => undefined);
   expect(calls).toMatchObject([
-    { method: '/etcdserverpb.KV/Put', endpoint: 'm1', request: { key: Buffer.from('a') }, result: { header: { revision: 2 } } },
+    {
+      method: '/etcdserverpb.KV/Put',
+      endpoint: 'm1',
+      request: { key: Buffer.from('a') },
+      result: { header: { revision: 2 } },
+    },
     { method: '/etcdserverpb.Auth/UserChangePassword', request: undefined, error: { reason: 'userNotFound' } },
   ]);
 });

@@ -75,7 +75,9 @@ describe('examples', () => {
     const { client } = member;
     await client.put('accounts/x', '100');
     await client.put('accounts/y', '100');
-    const moves = Array.from({ length: 10 }, (_, i) => (i % 2 === 0 ? transfer(client, 'x', 'y', 7) : transfer(client, 'y', 'x', 3)));
+    const moves = Array.from({ length: 10 }, (_, i) =>
+      i % 2 === 0 ? transfer(client, 'x', 'y', 7) : transfer(client, 'y', 'x', 3),
+    );
     expect(await Promise.all(moves)).toEqual(moves.map(() => true));
     expect([await client.getText('accounts/x'), await client.getText('accounts/y')]).toEqual(['80', '120']);
     expect(await transfer(client, 'x', 'y', 1000)).toBe(false);
@@ -88,10 +90,16 @@ describe('examples', () => {
     await held.lock();
     const stop = new AbortController();
     const waiting = new Mutex(two, 'm').lock({ signal: stop.signal });
-    await until('two in the queue', async () => (await client.get('m/', { prefix: true, countOnly: true })).count === 2);
+    await until(
+      'two in the queue',
+      async () => (await client.get('m/', { prefix: true, countOnly: true })).count === 2,
+    );
     stop.abort();
     await expect(waiting).rejects.toBeDefined();
-    await until('one in the queue', async () => (await client.get('m/', { prefix: true, countOnly: true })).count === 1);
+    await until(
+      'one in the queue',
+      async () => (await client.get('m/', { prefix: true, countOnly: true })).count === 1,
+    );
     await one.close();
     await two.close();
   });

@@ -31,7 +31,8 @@ it('live configuration follows the new leader, and survives an invalid value', a
 
 it('the job moves to another process when its own is cut off, and back', async () => {
   const sent: Record<string, number> = {};
-  const run = (name: string, client = cluster.client): Promise<void> => runReports(client, async (token) => void (sent[name] = token));
+  const run = (name: string, client = cluster.client): Promise<void> =>
+    runReports(client, async (token) => void (sent[name] = token));
   const { leader } = cluster;
   const running = [run('first', cluster.connect({ member: leader }))];
   await until(() => sent['first']);
@@ -61,7 +62,8 @@ it('the balancing client drops an instance that is cut off with the leader', asy
   await serve('a', cluster.connect({ member: leader }));
   await serve('b');
   const get = await balancedFetch(cluster.client, 'web');
-  const twoAnswers = async (): Promise<string> => [await (await get('/')).text(), await (await get('/')).text()].sort().join();
+  const twoAnswers = async (): Promise<string> =>
+    [await (await get('/')).text(), await (await get('/')).text()].sort().join();
   expect(await twoAnswers()).toBe('a,b');
   await cluster.isolate(leader);
   await cluster.advanceTime(12_000);
@@ -69,7 +71,10 @@ it('the balancing client drops an instance that is cut off with the leader', asy
 });
 
 it.each([
-  ...['live-config.ts', 'failover-job.ts', 'balancing-client.ts', 'opentelemetry.ts'].map((file) => ['guides/client.md', file]),
+  ...['live-config.ts', 'failover-job.ts', 'balancing-client.ts', 'opentelemetry.ts'].map((file) => [
+    'guides/client.md',
+    file,
+  ]),
   ...['vitest.test.mjs', 'jest.test.cjs', 'node.test.mjs'].map((file) => ['guides/test-cluster.md', `testing/${file}`]),
 ])('%s shows %s as it is, in at most 15 lines', (page, file) => {
   const example = readFileSync(join(top, 'examples', file), 'utf8');

@@ -58,7 +58,11 @@ describe.each([
       'a call that waits',
       async (client, session, after) => {
         const gone = new AbortController();
-        const call = client.call(rpc.Lock.lock, { name: utf8Bytes('taken'), lease: session.lease }, { signal: gone.signal });
+        const call = client.call(
+          rpc.Lock.lock,
+          { name: utf8Bytes('taken'), lease: session.lease },
+          { signal: gone.signal },
+        );
         await turns(after);
         gone.abort();
         await expect(call).rejects.toThrow('context canceled');

@@ -238,7 +238,8 @@ describe('mirror', () => {
     const updates: string[] = [];
     const watcher = syncer.updates();
     const reading = (async () => {
-      for await (const { events } of watcher) for (const e of events) updates.push(`${e.type} ${utf8Text(e.kv?.key ?? new Uint8Array(0))}`);
+      for await (const { events } of watcher)
+        for (const e of events) updates.push(`${e.type} ${utf8Text(e.kv?.key ?? new Uint8Array(0))}`);
     })();
     await client.delete('m/00000');
     await until('the updates', () => updates.length === 2);

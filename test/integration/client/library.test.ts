@@ -32,7 +32,9 @@ describe('a watch', () => {
     await watcher.ready;
     await member.client.put('ready', '1');
     for await (const { events } of watcher) {
-      expect(events.map(({ type, kv }) => [type, String(kv.key), Buffer.isBuffer(kv.value)])).toEqual([[EventType.PUT, 'ready', true]]);
+      expect(events.map(({ type, kv }) => [type, String(kv.key), Buffer.isBuffer(kv.value)])).toEqual([
+        [EventType.PUT, 'ready', true],
+      ]);
       break;
     }
     const cancelled = client.watch('ready');
@@ -48,29 +50,34 @@ describe('a watch', () => {
     expect(error).toMatchObject({ reason: 'compacted', compactRevision: header.revision });
   });
 
-  it.each(['put', 'delete', 'txn', 'get'] as const)('that is asked for late misses nothing behind a %s of its client', async (call) => {
-    // Streams that open late, as with a member that is far away; calls go at once.
-    const channel = member.channel();
-    const late = new Client({ endpoints: ['late'], connect: () => channel });
-    const { stream } = late.connection;
-    late.connection.stream = async (...args: unknown[]): Promise<never> => {
-      await sleep(50);
-      return (stream as (...a: unknown[]) => never).apply(late.connection, args);
-    };
-    await client.put('late', 'before');
-    const watcher = late.watch('late');
-    if (call === 'put') await late.put('late', '1');
-    if (call === 'delete') await late.delete('late');
-    if (call === 'txn') await late.txn().then(op.put('late', '1')).commit();
-    if (call === 'get') {
-      await late.get('late');
-      await client.put('late', '1');
-    }
-    const first = await watcher[Symbol.asyncIterator]().next();
-    const [event] = first.value?.events ?? [];
-    expect([event?.type, String(event?.kv.value)]).toEqual(call === 'delete' ? [EventType.DELETE, ''] : [EventType.PUT, '1']);
-    watcher.cancel();
-  });
+  it.each(['put', 'delete', 'txn', 'get'] as const)(
+    'that is asked for late misses nothing behind a %s of its client',
+    async (call) => {
+      // Streams that open late, as with a member that is far away; calls go at once.
+      const channel = member.channel();
+      const late = new Client({ endpoints: ['late'], connect: () => channel });
+      const { stream } = late.connection;
+      late.connection.stream = async (...args: unknown[]): Promise<never> => {
+        await sleep(50);
+        return (stream as (...a: unknown[]) => never).apply(late.connection, args);
+      };
+      await client.put('late', 'before');
+      const watcher = late.watch('late');
+      if (call === 'put') await late.put('late', '1');
+      if (call === 'delete') await late.delete('late');
+      if (call === 'txn') await late.txn().then(op.put('late', '1')).commit();
+      if (call === 'get') {
+        await late.get('late');
+        await client.put('late', '1');
+      }
+      const first = await watcher[Symbol.asyncIterator]().next();
+      const [event] = first.value?.events ?? [];
+      expect([event?.type, String(event?.kv.value)]).toEqual(
+        call === 'delete' ? [EventType.DELETE, ''] : [EventType.PUT, '1'],
+      );
+      watcher.cancel();
+    },
+  );
 });
 
 describe('one session', () => {
@@ -163,11 +170,19 @@ it('lists a prefix as bytes or as text', async () => {
 
 describe('mistakes', () => {
   it.each<[string, () => unknown, string]>([
-    ['a misspelt option', () => client.get('a', { prefx: true } as never), 'get has no option "prefx": did you mean prefix?'],
+    [
+      'a misspelt option',
+      () => client.get('a', { prefx: true } as never),
+      'get has no option "prefx": did you mean prefix?',
+    ],
     ['one of another library', () => connect({ hosts: 'a' } as never), 'hosts is called endpoints here'],
     ['a user', () => connect({ user: 'a' } as never), 'user is called username here'],
     ['a certificate', () => connect({ ca: 'a' } as never), 'ca is called tls: { ca } here'],
-    ['an unknown one of TLS', () => connect({ tls: { rejectUnauthorized: false } } as never), 'tls has no option "rejectUnauthorized"'],
+    [
+      'an unknown one of TLS',
+      () => connect({ tls: { rejectUnauthorized: false } } as never),
+      'tls has no option "rejectUnauthorized"',
+    ],
     ['a timeout', () => connect({ timeout: 5 } as never), 'timeout is called requestTimeoutMs here'],
     ['a timeout of a put', () => client.put('a', 'b', { timeout: 5 } as never), 'timeout is called timeoutMs here'],
     ['a lease of a session', () => Session.create(client, { ttl: 5 } as never), 'ttl is called ttlSeconds here'],
@@ -176,23 +191,59 @@ describe('mistakes', () => {
       () => new Mutex(client as never, 'x'),
       'a Mutex needs a session: const session = await Session.create(client)',
     ],
-    ['a session without create', () => new (Session as never as new (c: Client) => Session)(client), 'await Session.create(client)'],
+    [
+      'a session without create',
+      () => new (Session as never as new (c: Client) => Session)(client),
+      'await Session.create(client)',
+    ],
     ['no client', () => Session.create(undefined as never), 'a Session needs a client'],
-    ['a timeout in words', () => client.get('a', { timeoutMs: '5s' as never }), 'the timeoutMs must be a number, not string'],
-    ['one for all calls', () => connect({ requestTimeoutMs: '5s' as never }), 'the requestTimeoutMs must be a number, not string'],
+    [
+      'a timeout in words',
+      () => client.get('a', { timeoutMs: '5s' as never }),
+      'the timeoutMs must be a number, not string',
+    ],
+    [
+      'one for all calls',
+      () => connect({ requestTimeoutMs: '5s' as never }),
+      'the requestTimeoutMs must be a number, not string',
+    ],
     [
       'one of a call that takes no others',
       () => client.members({ timeoutMs: '5s' as never }),
       'the timeoutMs must be a number, not string',
     ],
-    ['a controller for its signal', () => client.get('a', { signal: new AbortController() as never }), 'the signal must be an AbortSignal'],
-    ['a text for true', () => client.get('a', { prefix: 'true' as never }), 'the prefix must be true or false, not string'],
-    ['a word for options', () => client.get('a', 'prefix' as never), 'the options of get must be an object, not a string'],
+    [
+      'a controller for its signal',
+      () => client.get('a', { signal: new AbortController() as never }),
+      'the signal must be an AbortSignal',
+    ],
+    [
+      'a text for true',
+      () => client.get('a', { prefix: 'true' as never }),
+      'the prefix must be true or false, not string',
+    ],
+    [
+      'a word for options',
+      () => client.get('a', 'prefix' as never),
+      'the options of get must be an object, not a string',
+    ],
     ['an unknown order', () => client.get('a', { sort: 'ASCEND' as never }), "sort must be such as { by: 'KEY'"],
-    ['an unknown comparison', () => compare.value('a', '==' as never, 'b'), 'a comparison is one of = != > <, not "=="'],
+    [
+      'an unknown comparison',
+      () => compare.value('a', '==' as never, 'b'),
+      'a comparison is one of = != > <, not "=="',
+    ],
     ['a port for endpoints', () => connect(2379 as never), 'connect takes endpoints or options, not a number'],
-    ['an unknown balance', () => connect({ balance: 'best' as never }), 'balance must be one of round-robin, random, least-pending'],
-    ['a file for a certificate', () => connect({ tls: { ca: '/etc/ca.crt' } }), 'the name of a file is given as caFile'],
+    [
+      'an unknown balance',
+      () => connect({ balance: 'best' as never }),
+      'balance must be one of round-robin, random, least-pending',
+    ],
+    [
+      'a file for a certificate',
+      () => connect({ tls: { ca: '/etc/ca.crt' } }),
+      'the name of a file is given as caFile',
+    ],
     ['a client of nothing', () => new Client('a' as never), 'a client is made by connect({ endpoints })'],
   ])('%s is a TypeError with advice', async (_what, make, text) => {
     const error = await (async () => make())().catch((e: unknown) => e);
@@ -201,15 +252,28 @@ describe('mistakes', () => {
   });
 
   it('what JavaScript leaves out, or hands on besides, is no mistake', async () => {
-    for (const given of [null, undefined, ['127.0.0.1:1'], { endpoints: null, tls: null }, { tls: false, requestTimeoutMs: null }])
+    for (const given of [
+      null,
+      undefined,
+      ['127.0.0.1:1'],
+      { endpoints: null, tls: null },
+      { tls: false, requestTimeoutMs: null },
+    ])
       connect(given as never).close();
     await client.put('left', 'out', { timeoutMs: null, ttl: undefined } as never);
-    expect(await Promise.all(['left', 'none'].map(client.getText.bind(client) as (key: string) => unknown))).toEqual(['out', undefined]);
+    expect(await Promise.all(['left', 'none'].map(client.getText.bind(client) as (key: string) => unknown))).toEqual([
+      'out',
+      undefined,
+    ]);
   });
 
   it('a timeout beyond all timers is none', async () => {
     const listening = await startMember({ listen: true });
-    const far = connect({ endpoints: listening.endpoints, requestTimeoutMs: Number.MAX_SAFE_INTEGER, connectTimeoutMs: 2 ** 40 });
+    const far = connect({
+      endpoints: listening.endpoints,
+      requestTimeoutMs: Number.MAX_SAFE_INTEGER,
+      connectTimeoutMs: 2 ** 40,
+    });
     expect(await far.getText('a')).toBeUndefined();
     far.close();
     await listening.close();

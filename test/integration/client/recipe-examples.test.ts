@@ -115,7 +115,10 @@ it('gRPC services: calls go to all that are registered, and to those alone', asy
   } as const;
   const servers = ['a', 'b'].map((name) => {
     const server = new grpc.Server();
-    server.addService({ who: method }, { who: (_call: unknown, answer: grpc.sendUnaryData<Buffer>) => answer(null, Buffer.from(name)) });
+    server.addService(
+      { who: method },
+      { who: (_call: unknown, answer: grpc.sendUnaryData<Buffer>) => answer(null, Buffer.from(name)) },
+    );
     return server;
   });
   findByName(client);

@@ -9,7 +9,21 @@ import * as embedded from '../../../src/server/embed.ts';
 import { random as seeded } from '../../support/random.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
-const { Barrier, compare, connect, DoubleBarrier, Election, Mutex, op, PriorityQueue, Queue, RWMutex, Session, Syncer, Topic } = library;
+const {
+  Barrier,
+  compare,
+  connect,
+  DoubleBarrier,
+  Election,
+  Mutex,
+  op,
+  PriorityQueue,
+  Queue,
+  RWMutex,
+  Session,
+  Syncer,
+  Topic,
+} = library;
 const rounds = Number(process.env['TSETCD_LIBRARY_ROUNDS'] ?? 8);
 /** Uses that are under way at a time. */
 const atOnce = 16;
@@ -31,7 +45,10 @@ const gone = (signal: AbortSignal): Promise<void> =>
     if (signal.aborted) resolve();
     else signal.addEventListener('abort', () => resolve());
   });
-const held = async (lock: { readonly lost: AbortSignal; unlock(): Promise<void> }, taken: Promise<unknown>): Promise<void> => {
+const held = async (
+  lock: { readonly lost: AbortSignal; unlock(): Promise<void> },
+  taken: Promise<unknown>,
+): Promise<void> => {
   await taken;
   void lock.lost;
   await lock.unlock();
@@ -71,7 +88,10 @@ const uses: Readonly<Record<string, (use: Use) => unknown>> = {
     client.requestWatchProgress();
     return first(client.watchRange({ key: Buffer.from(name), rangeEnd: Buffer.alloc(0) }, { signal }));
   },
-  'Client.grantLease Client.keepLease Client.keepLeaseOnce Client.revokeLease Client.leaseTimeToLive': async ({ client, signal }) => {
+  'Client.grantLease Client.keepLease Client.keepLeaseOnce Client.revokeLease Client.leaseTimeToLive': async ({
+    client,
+    signal,
+  }) => {
     const { ID } = await client.grantLease(5, undefined, { signal });
     const kept = client.keepLease(ID, 5);
     await client.keepLeaseOnce(ID, { signal }).catch(() => undefined);
@@ -80,7 +100,12 @@ const uses: Readonly<Record<string, (use: Use) => unknown>> = {
     await client.revokeLease(ID);
   },
   'Client.leases Client.members Client.status Client.alarms': ({ client, signal }) =>
-    Promise.all([client.leases({ signal }), client.members({ signal }), client.status({ signal }), client.alarms({ signal })]),
+    Promise.all([
+      client.leases({ signal }),
+      client.members({ signal }),
+      client.status({ signal }),
+      client.alarms({ signal }),
+    ]),
   'Client.sync Client.close': async ({ client, signal }) => {
     const own = connect({ endpoints: client.endpoints });
     await own.sync({ signal }).finally(() => own.close());
@@ -146,7 +171,11 @@ const uses: Readonly<Record<string, (use: Use) => unknown>> = {
     await (await queue.take(session, { signal })).putBack();
     await (await queue.take(session, { signal })).done();
   },
-  'Topic.publish Topic.subscribe Topic.unsubscribe Topic.trim Message.json TakenItem.json': async ({ client, signal, name }) => {
+  'Topic.publish Topic.subscribe Topic.unsubscribe Topic.trim Message.json TakenItem.json': async ({
+    client,
+    signal,
+    name,
+  }) => {
     const topic = new Topic(client, name);
     const messages = topic.subscribe('me', { signal });
     const next = messages.next();
@@ -170,9 +199,11 @@ const uses: Readonly<Record<string, (use: Use) => unknown>> = {
     await library.listService(client, name, { signal }).catch(() => undefined);
     await registration.close();
   },
-  runPeriodically: ({ client, signal, name }) => library.runPeriodically(client, name, { everyMs: 1, signal }, () => undefined),
+  runPeriodically: ({ client, signal, name }) =>
+    library.runPeriodically(client, name, { everyMs: 1, signal }, () => undefined),
   runAsLeader: ({ client, signal, name }) => library.runAsLeader(client, name, () => undefined, { signal }),
-  discoverService: async ({ client, signal, name }) => (await library.discoverService(client, name, { signal })).close(),
+  discoverService: async ({ client, signal, name }) =>
+    (await library.discoverService(client, name, { signal })).close(),
   'Client.view': async ({ client, signal, name }) => {
     const view = await client.view(name, { signal });
     await view.waitFor(view.revision + 1e6).finally(() => view.close());
@@ -204,7 +235,11 @@ function exported(): string[] {
     if (typeof value !== 'function' || value.prototype instanceof Error) continue;
     if (!/^class\b/.test(Function.prototype.toString.call(value))) names.push(name);
     else
-      for (let proto = value.prototype as object; proto !== Object.prototype; proto = Object.getPrototypeOf(proto) as object)
+      for (
+        let proto = value.prototype as object;
+        proto !== Object.prototype;
+        proto = Object.getPrototypeOf(proto) as object
+      )
         for (const [method, { value: f }] of Object.entries(Object.getOwnPropertyDescriptors(proto)))
           if (typeof f === 'function' && method !== 'constructor') names.push(`${name}.${method}`);
   }
@@ -299,7 +334,8 @@ it(
     }
     await until(`the calls to be over`, () => openCalls() === 0).catch(() => undefined);
     expect(openCalls()).toBe(0);
-    const left = (): string[] => Object.entries(resources()).flatMap(([kind, n]) => (n > (before[kind] ?? 0) ? [`${n} ${kind}`] : []));
+    const left = (): string[] =>
+      Object.entries(resources()).flatMap(([kind, n]) => (n > (before[kind] ?? 0) ? [`${n} ${kind}`] : []));
     await until('sockets and timers to be gone', () => left().length === 0, 5000).catch(() => undefined);
     expect(left()).toEqual([]);
     expect(sockets.size).toBe(0);

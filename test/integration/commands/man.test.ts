@@ -40,7 +40,10 @@ const man = spawnSync('man', ['--version']).stdout?.includes('man') === true;
 
 it.runIf(man)('man shows a page', () => {
   const env = { ...process.env, MANPAGER: 'cat', MANWIDTH: '100' };
-  const { stdout, stderr, status } = spawnSync('man', ['--warnings', join(top, 'man/tsetcd-put.1')], { encoding: 'utf8', env });
+  const { stdout, stderr, status } = spawnSync('man', ['--warnings', join(top, 'man/tsetcd-put.1')], {
+    encoding: 'utf8',
+    env,
+  });
   expect([status, stderr]).toEqual([0, '']);
   const text = stdout.replace(/.\x08/g, '');
   for (const part of ['NAME', 'SYNOPSIS', 'tsetcd put']) expect(text).toContain(part);

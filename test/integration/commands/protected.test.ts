@@ -70,7 +70,9 @@ beforeAll(async () => {
   nowhere = `http://127.0.0.1:${(await freePorts(1))[0]}`;
   sockets = onlyOwnSockets(desk.member.endpoints.map((url) => Number(new URL(url).port)));
   home = mkdtempSync(join(tmpdir(), 'tsetcd-protected-'));
-  await desk.run(['context', 'add', 'prod', '--protected', `--endpoints=${desk.member.endpoints.join(',')}`], { env: { HOME: home } });
+  await desk.run(['context', 'add', 'prod', '--protected', `--endpoints=${desk.member.endpoints.join(',')}`], {
+    env: { HOME: home },
+  });
 });
 afterAll(async () => {
   sockets.restore();
@@ -87,7 +89,11 @@ const calls = (): Map<string, number> =>
 
 async function callsOf(line: string, ...more: readonly string[]): Promise<string[]> {
   const before = calls();
-  const running = desk.start([...wordsOf(line), ...more], { cwd: home, stdin: 'word\n', env: { HOME: home, EDITOR: 'true' } });
+  const running = desk.start([...wordsOf(line), ...more], {
+    cwd: home,
+    stdin: 'word\n',
+    env: { HOME: home, EDITOR: 'true' },
+  });
   const impatient = setTimeout(() => {
     running.interrupt();
     running.hangUp();
@@ -101,7 +107,9 @@ it.each(commands.filter((c) => !harmless.has(c.path)).map((c) => [c.path, c.spec
   '%s',
   { timeout: 30_000 },
   async (path, spec) => {
-    const lines = (spec.examples ?? []).map((e) => e.command).filter((line) => line.startsWith(path) && !isElsewhere(line));
+    const lines = (spec.examples ?? [])
+      .map((e) => e.command)
+      .filter((line) => line.startsWith(path) && !isElsewhere(line));
     for (const line of lines) expect(await callsOf(line), line).toEqual([]);
   },
 );

@@ -9,7 +9,9 @@ import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { ClientListener, type ClientListenerOptions } from '../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
 
-const methods = [KV, Watch, Lease, Cluster, Maintenance, Auth, Backup, History].flatMap((service) => Object.values(service) as MethodDef[]);
+const methods = [KV, Watch, Lease, Cluster, Maintenance, Auth, Backup, History].flatMap(
+  (service) => Object.values(service) as MethodDef[],
+);
 const unknown = ({ name }: MethodDef): Status => ({ code: Code.Unimplemented, message: `unknown method ${name}` });
 
 export class ScriptedMember {

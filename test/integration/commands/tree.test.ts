@@ -103,7 +103,9 @@ describe('under the names of etcd', () => {
   });
 
   it('the flags of every command have the defaults of etcdctl', () => {
-    expect(Object.fromEntries(globalFlags.filter((f) => f.default !== undefined).map((f) => [f.name, f.default]))).toEqual({
+    expect(
+      Object.fromEntries(globalFlags.filter((f) => f.default !== undefined).map((f) => [f.name, f.default])),
+    ).toEqual({
       'command-timeout': '5s',
       'dial-timeout': '2s',
       endpoints: '127.0.0.1:2379',
@@ -133,12 +135,21 @@ describe('manual pages', () => {
 
   it('are printed one by one, and written together', async () => {
     const made = renderManPages();
-    expect(await commandLine(['man', 'lease', 'grant'])).toMatchObject({ code: 0, stdout: made.get('tsetcd-lease-grant.1') });
+    expect(await commandLine(['man', 'lease', 'grant'])).toMatchObject({
+      code: 0,
+      stdout: made.get('tsetcd-lease-grant.1'),
+    });
     expect((await commandLine(['man'])).stdout).toBe(made.get('tsetcd.1'));
-    expect(await commandLine(['man', 'no', 'such'])).toMatchObject({ code: 128, stderr: 'Error: no manual page of "no such"\n' });
+    expect(await commandLine(['man', 'no', 'such'])).toMatchObject({
+      code: 128,
+      stderr: 'Error: no manual page of "no such"\n',
+    });
     const dir = mkdtempSync(join(tmpdir(), 'tsetcd-man-'));
     try {
-      expect(await commandLine(['man', '--to', dir])).toMatchObject({ code: 0, stdout: `${made.size} pages written\n` });
+      expect(await commandLine(['man', '--to', dir])).toMatchObject({
+        code: 0,
+        stdout: `${made.size} pages written\n`,
+      });
       expect(readdirSync(join(dir, 'man1')).sort()).toEqual([...made.keys()].sort());
       expect(readFileSync(join(dir, 'man1/tsetcd-put.1'), 'utf8')).toBe(made.get('tsetcd-put.1'));
     } finally {
@@ -189,7 +200,9 @@ describe('help', () => {
         'Use "etcdctl options" for a list of global command-line options (applies to all commands).',
       ].join(' '),
     );
-    expect(wordsOf((await commandLine(['endpoint', 'health', '-h'])).stdout)).toContain(`Flags of the group: ${cluster}`);
+    expect(wordsOf((await commandLine(['endpoint', 'health', '-h'])).stdout)).toContain(
+      `Flags of the group: ${cluster}`,
+    );
   });
 
   it('of the offline tool has its global flags in it', async () => {
@@ -205,7 +218,9 @@ describe('help', () => {
     const help = async (program: string, ...args: string[]): Promise<string> =>
       (await commandLine([...args, '--help'], { program })).stdout;
     expect(await help('tsetcd', 'util', 'hashkv')).toContain('\n  tsetcd util hashkv backup.db\n');
-    expect(await help('tsetcd', 'util', 'snapshot', 'restore')).toContain('\n  tsetcd util snapshot restore backup.db ');
+    expect(await help('tsetcd', 'util', 'snapshot', 'restore')).toContain(
+      '\n  tsetcd util snapshot restore backup.db ',
+    );
     expect(await help('etcdutl', 'hashkv')).toContain('\n  etcdutl hashkv backup.db\n');
   });
 
@@ -251,7 +266,9 @@ describe('other faces', () => {
       [['util', 'version'], 'tsetcd', 'tsetcd'],
       [['version'], 'etcdutl', 'etcdutl'],
     ] as const)
-      expect((await commandLine(words, { program })).stdout).toBe(`${name} version: ${etcdServerVersion}\nAPI version: 3.7\n`);
+      expect((await commandLine(words, { program })).stdout).toBe(
+        `${name} version: ${etcdServerVersion}\nAPI version: 3.7\n`,
+      );
     for (const flag of ['-V', '-v', '--version'])
       expect((await commandLine([flag])).stdout).toMatch(
         /^tsetcd version: 3\.7\.\d+\nAPI version: 3\.7\nRelease: tsetcd \S+ \(etcd 3\.7\.\d+\)\n$/,
@@ -288,7 +305,9 @@ describe('the frequent commands alone', () => {
       // Without a key nobody is called.
       expect(await runProgram('tsetcd', ['put', '--ttl=5'], {})).toBe(128);
       expect(await runProgram('etcdctl', ['put', '--ttl=5'], {})).toBe(1);
-      expect(said.err).toMatch(/^Error: put command needs 1 argument .*\nError: unknown flag: --ttl\nUsage: etcdctl put /);
+      expect(said.err).toMatch(
+        /^Error: put command needs 1 argument .*\nError: unknown flag: --ttl\nUsage: etcdctl put /,
+      );
     } finally {
       said.restore();
     }

@@ -4,7 +4,12 @@ import { KV, type MethodDef } from '../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { type Client, op } from '../../../src/client/client.ts';
 import { type BatchRun, BatchRunScheduler } from '../../../src/console/batch-runs.ts';
-import type { ConsoleParams, KeyBatchOperation, BatchProgressMessage, BatchPlan } from '../../../src/console/protocol.ts';
+import type {
+  ConsoleParams,
+  KeyBatchOperation,
+  BatchProgressMessage,
+  BatchPlan,
+} from '../../../src/console/protocol.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import type { CallOptions } from '../../../src/wire/channel.ts';
 import { visit, type Visitor } from './visitor.ts';
@@ -28,7 +33,8 @@ const fill = async (): Promise<BatchPlan> => {
       .commit();
   return visitor.ask('plan', deletion);
 };
-const left = async (): Promise<number> => (await visitor.member.client.get('d/', { prefix: true, countOnly: true })).count;
+const left = async (): Promise<number> =>
+  (await visitor.member.client.get('d/', { prefix: true, countOnly: true })).count;
 
 /** A cluster that holds transactions back, from the `first` one on, until it is told to go on. */
 class SlowCluster {
@@ -42,19 +48,29 @@ class SlowCluster {
     let reached = (): void => undefined;
     this.isReached = new Promise((resolve) => (reached = resolve));
     let transactions = 0;
-    const call = async <Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> => {
+    const call = async <Req, Res>(
+      method: MethodDef<Req, Res>,
+      request: MessageInit<Req>,
+      options?: CallOptions,
+    ): Promise<Res> => {
       if (method.path === KV.txn.path && ++transactions >= first) {
         reached();
         await goesOn;
       }
       return client.call(method, request, options);
     };
-    const slow = { endpoints: client.endpoints, status: (options?: CallOptions) => client.status(options), call } as unknown as Client;
+    const slow = {
+      endpoints: client.endpoints,
+      status: (options?: CallOptions) => client.status(options),
+      call,
+    } as unknown as Client;
     this.authorization = `Bearer ${visitor.served.invite({ ...visitor.access, client: slow })}`;
   }
 
   /** Resolves to all lines. The last one is an error if the change was refused or stopped. */
-  async carryOut(ask: ConsoleParams<'carryOut'>): Promise<readonly (Partial<BatchProgressMessage> & { readonly error?: string })[]> {
+  async carryOut(
+    ask: ConsoleParams<'carryOut'>,
+  ): Promise<readonly (Partial<BatchProgressMessage> & { readonly error?: string })[]> {
     const { text } = await visitor.post('carryOut', ask, { authorization: this.authorization });
     return text
       .trim()
@@ -131,9 +147,9 @@ describe('a deletion', () => {
     await Promise.all([first, undone]);
     expect((await second).at(-1)).toMatchObject({ reason: 'outdated' });
     expect(await left()).toBe(keys);
-    expect(await visitor.lines('carryOut', { batch: deletion, revision: (await visitor.ask('plan', deletion)).revision })).toContainEqual(
-      expect.objectContaining({ done: keys, end: true }),
-    );
+    expect(
+      await visitor.lines('carryOut', { batch: deletion, revision: (await visitor.ask('plan', deletion)).revision }),
+    ).toContainEqual(expect.objectContaining({ done: keys, end: true }));
   });
 
   it('that another tab plans in the midst of the first is about all keys, or about none', async () => {
@@ -154,7 +170,10 @@ describe('a deletion', () => {
     const slow = cluster.carryOut({ batch: deletion, revision });
     await cluster.isReached;
     const other: KeyBatchOperation = { what: 'delete', ranges: [{ start: 'e/', end: 'e0' }] };
-    const lines = await visitor.lines('carryOut', { batch: other, revision: (await visitor.ask('plan', other)).revision });
+    const lines = await visitor.lines('carryOut', {
+      batch: other,
+      revision: (await visitor.ask('plan', other)).revision,
+    });
     expect(lines).toEqual([{ done: 1, lost: 0, lostKeys: [], end: true }]);
     cluster.goOn();
     await slow;
@@ -165,7 +184,15 @@ it('an undo in another cluster, which was reached before, keeps nobody from dele
   const runs = new BatchRunScheduler();
   const page = new AbortController().signal;
   const range = { key: new Uint8Array([97]), rangeEnd: new Uint8Array() };
-  const options = { user: '', ranges: [range], plan: '', except: [], page, clock: new RealClock(), send: () => Promise.resolve() };
+  const options = {
+    user: '',
+    ranges: [range],
+    plan: '',
+    except: [],
+    page,
+    clock: new RealClock(),
+    send: () => Promise.resolve(),
+  };
   const work = (run: BatchRun): Promise<void> => Promise.resolve(void (run.written = 1_000));
   await runs.run({ ...options, id: '1', what: 'restore', revision: 900 }, work);
   const later = { ...options, id: '2', what: 'delete', revision: 10 } as const;

@@ -3,7 +3,13 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client, op } from '../../../src/client/client.ts';
 import { loginClientOptions } from '../../../src/console/access.ts';
 import type { ConsoleOptions } from '../../../src/console/console.ts';
-import type { AuthChangeRequest, KeyBatchOperation, BatchProgressMessage, BatchPlan, JsonBytes } from '../../../src/console/protocol.ts';
+import type {
+  AuthChangeRequest,
+  KeyBatchOperation,
+  BatchProgressMessage,
+  BatchPlan,
+  JsonBytes,
+} from '../../../src/console/protocol.ts';
 import { visit, type Visitor } from './visitor.ts';
 
 let visitor: Visitor;
@@ -13,10 +19,16 @@ beforeAll(async () => {
 afterEach(() => visitor.member.client.delete('', { prefix: true }));
 afterAll(() => visitor.close());
 
-const below = (prefix: string): { readonly start: string; readonly end: string } => ({ start: prefix, end: `${prefix.slice(0, -1)}0` });
+const below = (prefix: string): { readonly start: string; readonly end: string } => ({
+  start: prefix,
+  end: `${prefix.slice(0, -1)}0`,
+});
 const plan = (batch: KeyBatchOperation): Promise<BatchPlan> => visitor.ask('plan', batch);
-const carryOut = async (batch: KeyBatchOperation, revision: number, back = false): Promise<BatchProgressMessage | undefined> =>
-  whole(await visitor.lines('carryOut', { batch, revision, back }));
+const carryOut = async (
+  batch: KeyBatchOperation,
+  revision: number,
+  back = false,
+): Promise<BatchProgressMessage | undefined> => whole(await visitor.lines('carryOut', { batch, revision, back }));
 /** The last line, with the keys that all lines have named. */
 const whole = (lines: readonly BatchProgressMessage[]): BatchProgressMessage | undefined => {
   const last = lines.at(-1);
@@ -48,12 +60,17 @@ describe('a deletion', () => {
     const ranges = [below('d/')];
     const { revision } = await plan({ what: 'delete', ranges });
     await carryOut({ what: 'delete', ranges }, revision);
-    expect(await carryOut({ what: 'restore', ranges, except: [] }, revision)).toMatchObject({ done: 1, lostKeys: [lockKey] });
+    expect(await carryOut({ what: 'restore', ranges, except: [] }, revision)).toMatchObject({
+      done: 1,
+      lostKeys: [lockKey],
+    });
     expect(await all()).toEqual({ 'd/leased': '' });
   });
 
   it('of more keys than a transaction takes is divided, and can be taken back', async () => {
-    const pairs = Object.fromEntries(Array.from({ length: 300 }, (_, i) => [`d/${String(i).padStart(3, '0')}`, `value ${i}`]));
+    const pairs = Object.fromEntries(
+      Array.from({ length: 300 }, (_, i) => [`d/${String(i).padStart(3, '0')}`, `value ${i}`]),
+    );
     await put(pairs);
     const ranges = [below('d/')];
     const { revision } = await plan({ what: 'delete', ranges });
@@ -95,7 +112,10 @@ describe('a copy', () => {
     const { revision, total } = await plan({ what: 'copy', ...folders, overwrite: true });
     expect(total).toBe(1);
     await put({ 'b/x': 'newer' });
-    expect(await carryOut({ what: 'copy', ...folders, overwrite: true }, revision)).toMatchObject({ done: 0, lostKeys: ['b/x'] });
+    expect(await carryOut({ what: 'copy', ...folders, overwrite: true }, revision)).toMatchObject({
+      done: 0,
+      lostKeys: ['b/x'],
+    });
     expect((await all())['b/x']).toBe('newer');
   });
 
@@ -128,7 +148,10 @@ describe('a copy', () => {
     expect(await carryOut(batch, again.revision)).toMatchObject({ lost: 0, end: true });
     expect(await all()).toEqual(what === 'move' ? after : { ...before, ...after });
     await put({ 'b/3': 'theirs' });
-    expect(await carryOut(batch, again.revision, true)).toMatchObject({ lostKeys: [what === 'move' ? 'a/3' : 'b/3'], end: true });
+    expect(await carryOut(batch, again.revision, true)).toMatchObject({
+      lostKeys: [what === 'move' ? 'a/3' : 'b/3'],
+      end: true,
+    });
     const { 'a/3': moved, ...others } = before;
     expect(await all()).toEqual({ ...others, ...(what === 'move' ? {} : { 'a/3': moved }), 'b/3': 'theirs' });
   });
@@ -181,7 +204,9 @@ it('a user deletes, brings back, copies and renames the keys that its role allow
       { what: 'switch', on: true },
     ];
     for (const change of changes) await guarded.ask('administer', change);
-    const { token } = JSON.parse((await guarded.post('login', { name: 'ann', password: 'pass' })).text) as { readonly token: string };
+    const { token } = JSON.parse((await guarded.post('login', { name: 'ann', password: 'pass' })).text) as {
+      readonly token: string;
+    };
     const linesFor = async (method: string, question: object): Promise<(BatchPlan & BatchProgressMessage)[]> => {
       const { text } = await guarded.post(method, question, { authorization: `Bearer ${token}` });
       return text
@@ -194,19 +219,26 @@ it('a user deletes, brings back, copies and renames the keys that its role allow
     const removal: KeyBatchOperation = { what: 'delete', ranges: [own] };
     const revision = (await asAnn('plan', removal))?.revision;
     expect(await asAnn('carryOut', { batch: removal, revision })).toMatchObject({ done: 1, end: true });
-    expect(await asAnn('carryOut', { batch: { what: 'restore', ranges: [own], except: [] }, revision })).toMatchObject({ done: 1 });
+    expect(await asAnn('carryOut', { batch: { what: 'restore', ranges: [own], except: [] }, revision })).toMatchObject({
+      done: 1,
+    });
     for (const what of ['copy', 'move'] as const) {
       const batch: KeyBatchOperation = { what, from: 'own/a', to: `own/${what}`, one: true, overwrite: false };
       const found = await asAnn('plan', batch);
       expect(await asAnn('carryOut', { batch, revision: found?.revision })).toMatchObject({ done: 1, end: true });
     }
     expect(await asAnn('plan', removal)).toMatchObject({ keys: ['own/copy', 'own/move'] });
-    expect(await asAnn('plan', { what: 'delete', ranges: [{ start: 'theirs', single: true }] })).toMatchObject({ reason: 'denied' });
+    expect(await asAnn('plan', { what: 'delete', ranges: [{ start: 'theirs', single: true }] })).toMatchObject({
+      reason: 'denied',
+    });
     // What was deleted before a refusal is said, since it can be undone.
     for (let i = 0; i < 15; i++) await asAnn('save', { key: `own/${i}`, value: '', expected: 0 });
     const both: KeyBatchOperation = { what: 'delete', ranges: [own, seen] };
     const all = (await asAnn('plan', both))?.total ?? 0;
-    const [told, refused] = await linesFor('carryOut', { batch: both, revision: (await asAnn('plan', both))?.revision });
+    const [told, refused] = await linesFor('carryOut', {
+      batch: both,
+      revision: (await asAnn('plan', both))?.revision,
+    });
     expect(refused).toMatchObject({ reason: 'denied' });
     expect(told?.done).toBeGreaterThan(0);
     expect((await asAnn('plan', both))?.total).toBe(all - (told?.done ?? 0));

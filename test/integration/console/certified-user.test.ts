@@ -11,7 +11,9 @@ import { scratch } from '../../support/scratch.ts';
 import { visit } from './visitor.ts';
 
 const jwt = (claims: object): string =>
-  ['{"alg":"RS256"}', JSON.stringify(claims), 'signature'].map((part) => Buffer.from(part).toString('base64url')).join('.');
+  ['{"alg":"RS256"}', JSON.stringify(claims), 'signature']
+    .map((part) => Buffer.from(part).toString('base64url'))
+    .join('.');
 
 it('the user is the one whom the cluster sees', () => {
   const { cert } = new Authority(scratch().dir).issue('ann');
@@ -27,7 +29,12 @@ it('its rights are those of its roles', async () => {
   const { client } = visitor.member;
   try {
     const own = { start: 'own/', end: 'own0' };
-    await visitor.ask('administer', { what: 'add-user', name: 'ann', password: 'pass', permission: { type: 'read', range: own } });
+    await visitor.ask('administer', {
+      what: 'add-user',
+      name: 'ann',
+      password: 'pass',
+      permission: { type: 'read', range: own },
+    });
     await visitor.ask('administer', { what: 'add-user', name: 'root', password: 'pass' });
     await visitor.ask('administer', { what: 'switch', on: true });
     const { token } = await client.call(Auth.authenticate, { name: 'ann', password: 'pass' });
@@ -37,7 +44,13 @@ it('its rights are those of its roles', async () => {
       client: new Client({ ...visitor.access.network, token }),
     });
     const { signal } = new AbortController();
-    expect(await resolveUserPermissions(access('ann'), signal)).toEqual({ user: 'ann', needsLogin: false, admin: false, roots: [own], writable: [] });
+    expect(await resolveUserPermissions(access('ann'), signal)).toEqual({
+      user: 'ann',
+      needsLogin: false,
+      admin: false,
+      roots: [own],
+      writable: [],
+    });
     expect(await resolveUserPermissions(visitor.access, signal)).toMatchObject({ needsLogin: true });
   } finally {
     await visitor.close();

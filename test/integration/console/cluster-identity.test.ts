@@ -5,7 +5,11 @@ import { errors, RpcError } from '../../../src/api/status.ts';
 import { utf8Text } from '../../../src/base/bytes.ts';
 import { op } from '../../../src/client/client.ts';
 import { parseWireRange } from '../../../src/console/bytes.ts';
-import { isConnectedToOtherCluster, isStoreReplaced, createStoreIdentityProof } from '../../../src/console/cluster-identity.ts';
+import {
+  isConnectedToOtherCluster,
+  isStoreReplaced,
+  createStoreIdentityProof,
+} from '../../../src/console/cluster-identity.ts';
 import { random } from '../../support/random.ts';
 import { visit, type Visitor } from './visitor.ts';
 
@@ -41,7 +45,9 @@ describe('a look at the store costs little', () => {
     for (let i = from; i < to; i++) await one.member.client.put(`key/${i}`, value);
   };
   /** Returns the newest proof, the bytes of all values that later looks read, and the keys that they counted. */
-  const look = async (before: string): Promise<{ readonly proof: string; readonly bytes: number; readonly counted: number }> => {
+  const look = async (
+    before: string,
+  ): Promise<{ readonly proof: string; readonly bytes: number; readonly counted: number }> => {
     const { access } = one;
     const first = await createStoreIdentityProof(access, everything, before, signal);
     const { call } = access.client;
@@ -79,7 +85,9 @@ describe('a look at the store costs little', () => {
     const { call } = access.client;
     const spy = vi.spyOn(access.client, 'call').mockImplementation(async (...args) => {
       const answer = (await call(...args)) as RangeResponse;
-      return (args[1] as RangeRequest).keysOnly ? { ...answer, kvs: answer.kvs.map((kv) => ({ ...kv, lease: 0n })) } : answer;
+      return (args[1] as RangeRequest).keysOnly
+        ? { ...answer, kvs: answer.kvs.map((kv) => ({ ...kv, lease: 0n })) }
+        : answer;
     });
     const { proof } = await createStoreIdentityProof(access, everything, '', signal);
     expect(await isConnectedToOtherCluster(access, proof, signal)).toBe(false);
@@ -136,7 +144,10 @@ it('it does while its keys change', async () => {
     const before = proof;
     ({ proof } = await createStoreIdentityProof(access, everything, next(10) === 0 ? '' : proof, signal));
     for (const one of [before, proof])
-      expect([await isStoreReplaced(access, one, signal), await isConnectedToOtherCluster(access, one, signal)]).toEqual([false, false]);
+      expect([
+        await isStoreReplaced(access, one, signal),
+        await isConnectedToOtherCluster(access, one, signal),
+      ]).toEqual([false, false]);
   }
   isOver = true;
   await Promise.all(writers);

@@ -69,8 +69,18 @@ describe('a question', () => {
           done();
         },
       });
-      const headers = { origin, upgrade: 'websocket', 'sec-websocket-key': 'AAAAAAAAAAAAAAAAAAAAAA==', 'sec-websocket-version': '13' };
-      const asked = { path: '/api/feed', host: '127.0.0.1:8080', secure: false, headers: new Map(Object.entries(headers)) };
+      const headers = {
+        origin,
+        upgrade: 'websocket',
+        'sec-websocket-key': 'AAAAAAAAAAAAAAAAAAAAAA==',
+        'sec-websocket-version': '13',
+      };
+      const asked = {
+        path: '/api/feed',
+        host: '127.0.0.1:8080',
+        secure: false,
+        headers: new Map(Object.entries(headers)),
+      };
       visitor.served.upgrade(asked as unknown as HttpRequest, socket, new Uint8Array());
       socket.destroy();
       return written.split('\r\n', 1)[0] ?? '';
@@ -104,11 +114,14 @@ describe('a question', () => {
   });
 
   it('to a method that there is not is told so', async () => {
-    for (const name of ['nothing', 'constructor', '__proto__', 'toString']) expect((await visitor.post(name, {})).status).toBe(404);
+    for (const name of ['nothing', 'constructor', '__proto__', 'toString'])
+      expect((await visitor.post(name, {})).status).toBe(404);
   });
 
   it('that is endless is not read to its end', async () => {
-    expect((await visitor.post('save', { key: 'a', value: 'x'.repeat(9 * 1024 * 1024), expected: 0 })).status).toBe(413);
+    expect((await visitor.post('save', { key: 'a', value: 'x'.repeat(9 * 1024 * 1024), expected: 0 })).status).toBe(
+      413,
+    );
   });
 });
 

@@ -8,9 +8,20 @@ import { Client, op } from '../../../src/client/client.ts';
 import type { ClusterAccess } from '../../../src/console/access.ts';
 import { BatchRunScheduler } from '../../../src/console/batch-runs.ts';
 import { InterruptedBatchStore, type RetainedBatch } from '../../../src/console/interrupted-batches.ts';
-import { handleApplyBatch, handleForgetBatch, handleListInterrupted, handlePlanBatch } from '../../../src/console/methods/batch.ts';
+import {
+  handleApplyBatch,
+  handleForgetBatch,
+  handleListInterrupted,
+  handlePlanBatch,
+} from '../../../src/console/methods/batch.ts';
 import type { ConsoleRequest } from '../../../src/console/methods/request.ts';
-import type { ConsoleParams, KeyBatchOperation, BatchProgressMessage, InterruptedBatch, ConsoleMethodName } from '../../../src/console/protocol.ts';
+import type {
+  ConsoleParams,
+  KeyBatchOperation,
+  BatchProgressMessage,
+  InterruptedBatch,
+  ConsoleMethodName,
+} from '../../../src/console/protocol.ts';
 import { createStoreIdentityProof } from '../../../src/console/cluster-identity.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { visit, type Visitor } from './visitor.ts';
@@ -86,7 +97,15 @@ class Served {
     const revision = await this.plan(deletion);
     await this.carryOut({ batch: deletion, revision, id: 'mine' }, 300);
     const [change] = await this.interrupted();
-    expect(change).toMatchObject({ id: 'mine', batch: deletion, revision, done: 300, end: false, returning: false, lostKeys: [] });
+    expect(change).toMatchObject({
+      id: 'mine',
+      batch: deletion,
+      revision,
+      done: 300,
+      end: false,
+      returning: false,
+      lostKeys: [],
+    });
     if (change === undefined) throw new Error('unreachable');
     return change;
   }
@@ -103,7 +122,8 @@ const fill = async (prefix = 'd/'): Promise<void> => {
       .then(...Array.from({ length: 100 }, (_, k) => op.put(nameOf(i + k).replace('d/', prefix), 'x')))
       .commit();
 };
-const count = async (prefix = 'd/'): Promise<number> => (await visitor.member.client.get(prefix, { prefix: true, countOnly: true })).count;
+const count = async (prefix = 'd/'): Promise<number> =>
+  (await visitor.member.client.get(prefix, { prefix: true, countOnly: true })).count;
 
 describe('a deletion whose page is gone', () => {
   it('is finished, and leaves alone what was written since', async () => {
@@ -115,7 +135,10 @@ describe('a deletion whose page is gone', () => {
     await visitor.member.client.put(nameOf(900), 'newer');
     const last = await served.carryOut({ batch: change.batch, revision: change.revision });
     expect(last).toMatchObject({ done: keys - 2, lost: 2, end: true });
-    expect([await visitor.member.client.getText(nameOf(5)), await visitor.member.client.getText(nameOf(900))]).toEqual(['new', 'newer']);
+    expect([await visitor.member.client.getText(nameOf(5)), await visitor.member.client.getText(nameOf(900))]).toEqual([
+      'new',
+      'newer',
+    ]);
     expect(await count()).toBe(2);
     expect(await served.interrupted()).toEqual([]);
   });
@@ -200,7 +223,10 @@ it('a deletion whose page goes during the last transaction can be undone', async
   };
   const served = new Served({ ...visitor.access, client: { endpoints: client.endpoints, call } as unknown as Client });
   const revision = await served.plan(deletion);
-  await handleApplyBatch({ ...served.question<'carryOut'>({ batch: deletion, revision }, served.access), signal: page.signal });
+  await handleApplyBatch({
+    ...served.question<'carryOut'>({ batch: deletion, revision }, served.access),
+    signal: page.signal,
+  });
   expect(page.signal.aborted).toBe(true);
   const [change] = await served.interrupted(visitor.access);
   expect(change).toMatchObject({ done: keys, end: true });
@@ -235,23 +261,26 @@ it.each(['copy', 'move'] as const)('a %s whose page is gone is finished, or undo
   expect(await served.interrupted()).toEqual([]);
 });
 
-it.each(['copy', 'move'] as const)('the undo of a %s leaves alone what others have written, even with the same value', async (what) => {
-  await fill('a/');
-  const { client } = visitor.member;
-  const served = new Served();
-  const batch: KeyBatchOperation = { what, from: 'a/', to: 'b/', one: false, overwrite: true };
-  const [before, within, beyond] = [3, 5, 900].map((i) => nameOf(i).replace('d/', 'b/')) as [string, string, string];
-  await client.put(before, 'old');
-  const revision = await served.plan(batch);
-  await served.carryOut({ batch, revision }, 300);
-  for (const key of [before, within, beyond]) await client.put(key, 'x');
-  // With another program, somebody finishes the copy of this key.
-  if (what === 'move') await client.delete(beyond.replace('b/', 'a/'));
-  expect(await served.carryOut({ batch, revision, back: true })).toMatchObject({ done: 298, lost: 2, end: true });
-  expect((await client.get('b/', { prefix: true })).kvs.map(({ key, value }) => `${utf8Text(key)}=${utf8Text(value)}`)).toEqual(
-    [before, within, beyond].map((key) => `${key}=x`),
-  );
-});
+it.each(['copy', 'move'] as const)(
+  'the undo of a %s leaves alone what others have written, even with the same value',
+  async (what) => {
+    await fill('a/');
+    const { client } = visitor.member;
+    const served = new Served();
+    const batch: KeyBatchOperation = { what, from: 'a/', to: 'b/', one: false, overwrite: true };
+    const [before, within, beyond] = [3, 5, 900].map((i) => nameOf(i).replace('d/', 'b/')) as [string, string, string];
+    await client.put(before, 'old');
+    const revision = await served.plan(batch);
+    await served.carryOut({ batch, revision }, 300);
+    for (const key of [before, within, beyond]) await client.put(key, 'x');
+    // With another program, somebody finishes the copy of this key.
+    if (what === 'move') await client.delete(beyond.replace('b/', 'a/'));
+    expect(await served.carryOut({ batch, revision, back: true })).toMatchObject({ done: 298, lost: 2, end: true });
+    expect(
+      (await client.get('b/', { prefix: true })).kvs.map(({ key, value }) => `${utf8Text(key)}=${utf8Text(value)}`),
+    ).toEqual([before, within, beyond].map((key) => `${key}=x`));
+  },
+);
 
 it('the undo of a deletion brings back no key that somebody else has deleted after it stopped', async () => {
   await fill();
@@ -281,7 +310,9 @@ it('the deleted values are kept also when the cluster does not answer at first',
     return Promise.resolve();
   };
   const question = served.question<'carryOut'>({ batch: deletion, revision }, served.access);
-  await expect(handleApplyBatch({ ...question, clock: new HastyClock(), signal: page.signal, send })).rejects.toThrow('stopped');
+  await expect(handleApplyBatch({ ...question, clock: new HastyClock(), signal: page.signal, send })).rejects.toThrow(
+    'stopped',
+  );
   await copied;
   expect(failures).toBeGreaterThan(3);
 });
@@ -317,7 +348,16 @@ it('names no keys that their user may not read any more', async () => {
 
 describe('what is kept', () => {
   const change = (id: string, user = '', settled = false): RetainedBatch => ({
-    ...{ id, user, plan: id, cluster: '', batch: deletion as RetainedBatch['batch'], revision: 1, done: 1, lostKeys: [] },
+    ...{
+      id,
+      user,
+      plan: id,
+      cluster: '',
+      batch: deletion as RetainedBatch['batch'],
+      revision: 1,
+      done: 1,
+      lostKeys: [],
+    },
     ...{ end: settled, returning: false, reached: undefined, settled },
   });
 

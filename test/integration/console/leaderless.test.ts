@@ -25,21 +25,29 @@ it('a visitor does not wait for an answer that needs a leader', async () => {
     status: () => Promise.resolve({ leader: 0n }),
   } as unknown as Client;
   const access = { user: '', client, member: () => client } as unknown as ClusterAccess;
-  expect(await resolveUserPermissions(access, new AbortController().signal)).toMatchObject({ unsure: true, needsLogin: false });
+  expect(await resolveUserPermissions(access, new AbortController().signal)).toMatchObject({
+    unsure: true,
+    needsLogin: false,
+  });
   expect(await readRangeWithStaleFallback(access, {})).toBe('what one member has');
 });
 
-it.each(['users', 'leases', 'locks'] as const)('a list of %s is refused at once, not after its timeout', async (list) => {
-  const client = {
-    endpoints: ['a:1'],
-    call: () => new Promise(() => undefined),
-    leases: () => new Promise(() => undefined),
-    status: () => Promise.resolve({ leader: 0n }),
-  } as unknown as Client;
-  const access = { user: '', client, member: () => client } as unknown as ClusterAccess;
-  const question = { access, ask: {}, signal: new AbortController().signal } as unknown as ConsoleRequest<never>;
-  await expect({ users: handleListUsers, leases: handleListLeases, locks: handleListLocks }[list](question)).rejects.toThrow('no leader');
-});
+it.each(['users', 'leases', 'locks'] as const)(
+  'a list of %s is refused at once, not after its timeout',
+  async (list) => {
+    const client = {
+      endpoints: ['a:1'],
+      call: () => new Promise(() => undefined),
+      leases: () => new Promise(() => undefined),
+      status: () => Promise.resolve({ leader: 0n }),
+    } as unknown as Client;
+    const access = { user: '', client, member: () => client } as unknown as ClusterAccess;
+    const question = { access, ask: {}, signal: new AbortController().signal } as unknown as ConsoleRequest<never>;
+    await expect(
+      { users: handleListUsers, leases: handleListLeases, locks: handleListLocks }[list](question),
+    ).rejects.toThrow('no leader');
+  },
+);
 
 describe('a member that has lost the others', () => {
   const current = { members: [] };
@@ -54,14 +62,17 @@ describe('a member that has lost the others', () => {
       },
       status() {
         const answers = this.endpoints.map((endpoint) => members.get(endpoint)).filter((leads) => leads !== undefined);
-        return answers.length === 0 ? late() : Promise.resolve({ leader: answers.includes(true) ? 1n : 0n, errors: [] });
+        return answers.length === 0
+          ? late()
+          : Promise.resolve({ leader: answers.includes(true) ? 1n : 0n, errors: [] });
       },
     });
     const client = clientOf([...members.keys()]);
     const use = (endpoints: readonly string[]): void => void (client.endpoints = endpoints);
     return { client, use, member: clientOf, network: { endpoints: client.endpoints } } as unknown as ClusterAccess;
   };
-  const look = (access: ClusterAccess): ReturnType<typeof detectClusterProblem> => detectClusterProblem(access, new AbortController().signal);
+  const look = (access: ClusterAccess): ReturnType<typeof detectClusterProblem> =>
+    detectClusterProblem(access, new AbortController().signal);
 
   it('is asked for nothing while they go on', async () => {
     const members = new Map([
@@ -97,11 +108,18 @@ describe('a member that has lost the others', () => {
 });
 
 it('an export without a leader is refused before it begins if a key has a lease', async () => {
-  const kvOf = (key: string, lease: bigint): object => ({ key: new TextEncoder().encode(key), value: new Uint8Array(), lease });
+  const kvOf = (key: string, lease: bigint): object => ({
+    key: new TextEncoder().encode(key),
+    value: new Uint8Array(),
+    lease,
+  });
   const accessTo = (kvs: readonly object[]): ClusterAccess => {
     const client = {
       endpoints: ['a:1'],
-      call(_method: object, { serializable, keysOnly }: { readonly serializable?: boolean; readonly keysOnly?: boolean }) {
+      call(
+        _method: object,
+        { serializable, keysOnly }: { readonly serializable?: boolean; readonly keysOnly?: boolean },
+      ) {
         if (serializable !== true) return new Promise(() => undefined);
         // As etcd 3.7 does.
         const found = keysOnly === true ? kvs.map((kv) => ({ ...kv, lease: 0n })) : kvs;
@@ -112,15 +130,30 @@ it('an export without a leader is refused before it begins if a key has a lease'
     return { user: '', client, member: () => client } as unknown as ClusterAccess;
   };
   const add = (kvs: readonly object[]): Promise<string> =>
-    new DownloadTickets(new RealClock()).add(accessTo(kvs), { what: 'export', ranges: [{ start: 'a' }] }, new AbortController().signal);
+    new DownloadTickets(new RealClock()).add(
+      accessTo(kvs),
+      { what: 'export', ranges: [{ start: 'a' }] },
+      new AbortController().signal,
+    );
   await expect(add([kvOf('a/1', 0n), kvOf('a/2', 7n)])).rejects.toThrow('no leader');
   expect(await add([kvOf('a/1', 0n)])).toMatch(/^\/download\//);
 });
 
 it('an undo does not ask a member that may be behind for what is there', async () => {
-  const kv = { key: new Uint8Array([97]), value: new Uint8Array(), lease: 0n, modRevision: 5, createRevision: 5, version: 1 };
-  const call = (_method: object, { revision, serializable }: { readonly revision?: number; readonly serializable?: boolean }) => {
-    if (revision === 5 || serializable === true) return Promise.resolve({ kvs: [kv], more: false, count: 1, header: { revision: 5 } });
+  const kv = {
+    key: new Uint8Array([97]),
+    value: new Uint8Array(),
+    lease: 0n,
+    modRevision: 5,
+    createRevision: 5,
+    version: 1,
+  };
+  const call = (
+    _method: object,
+    { revision, serializable }: { readonly revision?: number; readonly serializable?: boolean },
+  ) => {
+    if (revision === 5 || serializable === true)
+      return Promise.resolve({ kvs: [kv], more: false, count: 1, header: { revision: 5 } });
     return Promise.reject(new RpcError({ code: Code.Unavailable, message: 'no quorum' }));
   };
   const client = { endpoints: ['a:1'], call, status: () => Promise.resolve({ leader: 1n }) } as unknown as Client;
@@ -162,16 +195,24 @@ describe('members that are looked for at other addresses', () => {
       endpoints,
       status() {
         const clusterId = this.endpoints.map((endpoint) => clusters.get(endpoint)).find((id) => id !== undefined);
-        if (clusterId === undefined) return Promise.reject(new RpcError({ code: Code.Unavailable, message: 'refused' }));
+        if (clusterId === undefined)
+          return Promise.reject(new RpcError({ code: Code.Unavailable, message: 'refused' }));
         return Promise.resolve({ header: { clusterId }, leader: 1n, errors: [] });
       },
       call: () => Promise.resolve({ members: clientURLs.map((url, i) => ({ ID: BigInt(i + 1), clientURLs: [url] })) }),
     });
     const client = clientOf([given]);
     const use = (endpoints: readonly string[]): void => void (client.endpoints = endpoints);
-    return { client, use, member: clientOf, network: { endpoints: [given] }, detours: new Map() } as unknown as ClusterAccess;
+    return {
+      client,
+      use,
+      member: clientOf,
+      network: { endpoints: [given] },
+      detours: new Map(),
+    } as unknown as ClusterAccess;
   };
-  const look = (access: ClusterAccess): ReturnType<typeof detectClusterProblem> => detectClusterProblem(access, new AbortController().signal);
+  const look = (access: ClusterAccess): ReturnType<typeof detectClusterProblem> =>
+    detectClusterProblem(access, new AbortController().signal);
 
   it('are of the same cluster, though what a member advertises leads to another one from here', async () => {
     const clusters = new Map([

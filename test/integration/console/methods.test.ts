@@ -5,13 +5,25 @@ import { errors, RpcError } from '../../../src/api/status.ts';
 import { parseJsonBytes, toJsonBytes } from '../../../src/console/bytes.ts';
 import { BatchRunScheduler } from '../../../src/console/batch-runs.ts';
 import { handleChangeFeed } from '../../../src/console/methods/feed.ts';
-import type { FeedKeyChange, FeedMessage, PrefixListEntry, PrefixListPage, JsonBytes, AccessRange } from '../../../src/console/protocol.ts';
+import type {
+  FeedKeyChange,
+  FeedMessage,
+  PrefixListEntry,
+  PrefixListPage,
+  JsonBytes,
+  AccessRange,
+} from '../../../src/console/protocol.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { request, visit, type Visitor } from './visitor.ts';
 
 let visitor: Visitor;
 /** What a question has beside its visitor. */
-const alone = { clock: new RealClock(), runs: new BatchRunScheduler(), cluster: '', checkCluster: () => Promise.resolve() };
+const alone = {
+  clock: new RealClock(),
+  runs: new BatchRunScheduler(),
+  cluster: '',
+  checkCluster: () => Promise.resolve(),
+};
 beforeAll(async () => {
   visitor = await visit();
 });
@@ -33,7 +45,9 @@ describe('folders', () => {
   function expected(keys: readonly string[], prefix: string, separator: string): PrefixListEntry[] {
     const seen = new Set<string>();
     const entries: PrefixListEntry[] = [];
-    const sorted = keys.filter((k) => k.startsWith(prefix)).sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
+    const sorted = keys
+      .filter((k) => k.startsWith(prefix))
+      .sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
     for (const key of sorted) {
       const cut = key.indexOf(separator, prefix.length);
       const name = cut < 0 ? key : key.slice(0, cut + separator.length);
@@ -57,10 +71,18 @@ describe('folders', () => {
           const { client } = visitor.member;
           await client.delete('', { prefix: true });
           for (const k of keys) await client.put(k, '');
-          const end = prefix === '' ? undefined : prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
+          const end =
+            prefix === ''
+              ? undefined
+              : prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
           const found: PrefixListEntry[] = [];
           for (let start: JsonBytes | undefined = prefix; start !== undefined;) {
-            const page: PrefixListPage = await visitor.ask('folder', { within: { start, end }, prefix, separator, limit });
+            const page: PrefixListPage = await visitor.ask('folder', {
+              within: { start, end },
+              prefix,
+              separator,
+              limit,
+            });
             expect(page.entries.length).toBeLessThanOrEqual(limit);
             found.push(...page.entries);
             start = page.next;
@@ -84,7 +106,11 @@ describe('folders', () => {
       return answer;
     };
     const authorization = `Bearer ${visitor.served.invite({ ...visitor.access, client: { call, endpoints: client.endpoints } as typeof client })}`;
-    const { text } = await visitor.post('folder', { within: { start: '' }, prefix: '', separator: '/' }, { authorization });
+    const { text } = await visitor.post(
+      'folder',
+      { within: { start: '' }, prefix: '', separator: '/' },
+      { authorization },
+    );
     const { entries, revision } = JSON.parse(text) as PrefixListPage;
     expect(entries.map((e) => e.key)).toEqual(['b/', 'c/']);
     expect(revision).toBeLessThan(written);
@@ -120,7 +146,14 @@ describe('a search', () => {
     ] as const)
       await client.put(key, value);
     const find = async (question: object): Promise<unknown[]> => {
-      const asked = { ranges: [{ start: '' }], kind: 'contains', values: false, ignoreCase: false, text: '', ...question } as const;
+      const asked = {
+        ranges: [{ start: '' }],
+        kind: 'contains',
+        values: false,
+        ignoreCase: false,
+        text: '',
+        ...question,
+      } as const;
       const lines = await visitor.lines('search', asked);
       expect(lines.at(-1)?.end).toBe('all');
       return lines.flatMap((line) => line.found?.map((f) => f.key) ?? []);
@@ -159,7 +192,13 @@ it('what several roles allow is found and told once', async () => {
     { start: 'a/x', end: 'a/z' },
     { start: 'a/x', single: true },
   ];
-  const found = await visitor.lines('search', { ranges, text: 'x', kind: 'contains', values: false, ignoreCase: false });
+  const found = await visitor.lines('search', {
+    ranges,
+    text: 'x',
+    kind: 'contains',
+    values: false,
+    ignoreCase: false,
+  });
   expect(found.flatMap((line) => line.found ?? []).map(({ key }) => key)).toEqual(['a/x']);
   const stop = new AbortController();
   const told: FeedKeyChange[] = [];
@@ -206,14 +245,19 @@ it.each([
   ['write', 'read', 'readwrite'],
   ['readwrite', 'read', 'readwrite'],
   ['read', 'read', 'read'],
-] as const)('a role that may %s keeps that right when it is allowed to %s the same keys', async (before, more, after) => {
-  const range = { start: 'config/', end: 'config0' };
-  const role = 'operator';
-  await visitor.ask('administer', { what: 'add-role', role, permission: { type: before, range } });
-  await visitor.ask('administer', { what: 'grant', role, permission: { type: more, range } });
-  expect((await visitor.ask('users', {})).roles.find(({ name }) => name === role)?.permissions).toEqual([{ type: after, range }]);
-  await visitor.ask('administer', { what: 'delete-role', role });
-});
+] as const)(
+  'a role that may %s keeps that right when it is allowed to %s the same keys',
+  async (before, more, after) => {
+    const range = { start: 'config/', end: 'config0' };
+    const role = 'operator';
+    await visitor.ask('administer', { what: 'add-role', role, permission: { type: before, range } });
+    await visitor.ask('administer', { what: 'grant', role, permission: { type: more, range } });
+    expect((await visitor.ask('users', {})).roles.find(({ name }) => name === role)?.permissions).toEqual([
+      { type: after, range },
+    ]);
+    await visitor.ask('administer', { what: 'delete-role', role });
+  },
+);
 
 describe('a write', () => {
   it('goes through only on what was seen', async () => {
@@ -225,7 +269,9 @@ describe('a write', () => {
     const late = await visitor.ask('save', { key: 'k', value: 'mine', expected: first.revision });
     expect([late.saved, late.pair?.value]).toEqual([false, 'theirs']);
     await client.delete('k');
-    expect(await visitor.ask('save', { key: 'k', value: 'mine', expected: first.revision })).toMatchObject({ saved: false });
+    expect(await visitor.ask('save', { key: 'k', value: 'mine', expected: first.revision })).toMatchObject({
+      saved: false,
+    });
     expect(await client.getText('k')).toBeUndefined();
   });
 
@@ -247,7 +293,9 @@ describe('a write', () => {
       if (method.name === 'Txn') throw new RpcError(errors.contextDeadlineExceeded);
       return answer;
     };
-    const { status } = await visitor.post('save', { key: 'k', value: 'b', expected: seen, ttl: 60 }).finally(() => (client.call = call));
+    const { status } = await visitor
+      .post('save', { key: 'k', value: 'b', expected: seen, ttl: 60 })
+      .finally(() => (client.call = call));
     expect([status, await client.getText('k')]).toEqual([502, 'b']);
   });
 });
@@ -277,7 +325,9 @@ it('locks are told with who holds them and who waits', async () => {
   for (const lease of leases.toReversed()) await client.put(`my/lock/${lease.toString(16)}`, '', { lease });
   await client.put('no/lock', '', { lease: leases[0] ?? 0n });
   const { locks } = await visitor.ask('locks', {});
-  expect(locks.map((l) => [l.name, l.holders.map((h) => h.lease)])).toEqual([['my/lock', leases.toReversed().map((l) => l.toString(16))]]);
+  expect(locks.map((l) => [l.name, l.holders.map((h) => h.lease)])).toEqual([
+    ['my/lock', leases.toReversed().map((l) => l.toString(16))],
+  ]);
   for (const lease of leases) await client.revokeLease(lease);
 });
 
@@ -310,7 +360,9 @@ it('an export has all its folders as they were at one revision', async () => {
   };
   const authorization = `Bearer ${visitor.served.invite({ ...visitor.access, client: { call, endpoints: client.endpoints } as typeof client })}`;
   const ranges = ['a/', 'b/'].map((start) => ({ start, end: `${start.slice(0, -1)}0` }));
-  const { path } = JSON.parse((await visitor.post('ticket', { what: 'export', ranges }, { authorization })).text) as { path: string };
+  const { path } = JSON.parse((await visitor.post('ticket', { what: 'export', ranges }, { authorization })).text) as {
+    path: string;
+  };
   await client.put('b/x', 'old');
   const { text } = await request(visitor.served, path);
   const pairs = text.trim().split('\n').slice(1, -1);

@@ -85,7 +85,10 @@ export interface Visitor {
   close(): Promise<void>;
 }
 
-export async function visit(options: Partial<ConsoleOptions> = {}, flags: StartMemberOptions['flags'] = {}): Promise<Visitor> {
+export async function visit(
+  options: Partial<ConsoleOptions> = {},
+  flags: StartMemberOptions['flags'] = {},
+): Promise<Visitor> {
   const member = await startMember({ flags });
   const access: ClusterAccess = {
     user: '',

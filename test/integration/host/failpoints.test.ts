@@ -29,9 +29,12 @@ describe('terms', () => {
     ]);
   });
 
-  it.each(['', 'nope', 'sleep', 'sleep("soon")', 'return(x)', '1*', 'panic->', 'return("a'])('are refused when they are %j', (text) => {
-    expect(() => parseFailpointTerms(text)).toThrow(FailpointError);
-  });
+  it.each(['', 'nope', 'sleep', 'sleep("soon")', 'return(x)', '1*', 'panic->', 'return("a'])(
+    'are refused when they are %j',
+    (text) => {
+      expect(() => parseFailpointTerms(text)).toThrow(FailpointError);
+    },
+  );
 
   it('of several points are split where no text is', () => {
     expect([...parseFailpoints('a=return("x;y");b=2*panic;')]).toEqual([
@@ -107,7 +110,12 @@ describe('the HTTP control', () => {
   beforeAll(() => new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve)));
   afterAll(() => new Promise((resolve) => server.close(resolve)));
 
-  const ask = (method: string, path: string, body = '', port = (server.address() as AddressInfo).port): Promise<[number, string]> =>
+  const ask = (
+    method: string,
+    path: string,
+    body = '',
+    port = (server.address() as AddressInfo).port,
+  ): Promise<[number, string]> =>
     new Promise((resolve, reject) => {
       const r = request({ method, path, host: '127.0.0.1', port, agent: false }, (response) => {
         let text = '';
@@ -147,7 +155,8 @@ describe('the HTTP control', () => {
     expect([made.hit('walBeforeSync'), made.status('unknown')]).toEqual(['x', undefined]);
     expect(await ask('GET', '/walBeforeSync/count', '', port)).toEqual([200, '1']);
     await expect(failpointsFromEnv(env)).rejects.toThrow('EADDRINUSE');
-    for (const none of [{}, { GOFAIL_HTTP: '' }]) expect((await failpointsFromEnv(none)).hit('walBeforeSync')).toBeUndefined();
+    for (const none of [{}, { GOFAIL_HTTP: '' }])
+      expect((await failpointsFromEnv(none)).hit('walBeforeSync')).toBeUndefined();
     await expect(failpointsFromEnv({ GOFAIL_HTTP: 'example.org:1' })).rejects.toThrow('loopback');
   });
 

@@ -67,12 +67,18 @@ describe('a collection of the heap', () => {
     // Objects that live on make the young generation grow.
     const kept: object[] = [];
     while (realHeapControl.youngBytes() < 4 * 2 ** 20) for (let i = 0; i < 10_000; i++) kept.push({ i });
-    const used = (): number => getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_used_size ?? NaN;
+    const used = (): number =>
+      getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_used_size ?? NaN;
     kept.length = 0;
     for (let i = 0; i < 10_000; i++) kept.push({ i });
     const before = used();
     const clock = new FakeClock({ startMs: 1000 });
-    collectGarbageWhenIdle(clock, { ...realHeapControl, cpuMs: () => 0, release: () => Promise.resolve(0), trim: () => {} });
+    collectGarbageWhenIdle(clock, {
+      ...realHeapControl,
+      cpuMs: () => 0,
+      release: () => Promise.resolve(0),
+      trim: () => {},
+    });
     for (let i = 0; i < 4; i++) clock.fire();
     await Promise.resolve();
     expect(used()).toBeLessThan(before);
@@ -86,7 +92,14 @@ describe('the young generation of a member', () => {
       const bundle = join(dir, 'heap.mjs');
       const entry = join(import.meta.dirname, '../../../src/host/heap.ts');
       const esbuild = join(import.meta.dirname, '../../../node_modules/.bin/esbuild');
-      execFileSync(esbuild, [entry, '--bundle', '--platform=node', '--format=esm', `--outfile=${bundle}`, '--log-level=error']);
+      execFileSync(esbuild, [
+        entry,
+        '--bundle',
+        '--platform=node',
+        '--format=esm',
+        `--outfile=${bundle}`,
+        '--log-level=error',
+      ]);
       const script = join(dir, 'load.mjs');
       writeFileSync(
         script,

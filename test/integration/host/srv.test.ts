@@ -49,7 +49,9 @@ it('a short domain is completed by the search list, and names a failure as it wa
   writeFileSync(conf, 'search default.svc.test svc.test\noptions ndots:5\n');
   dns.records.set('_etcd-server._tcp.etcd.svc.test', [{ target: 'm0.test', port: 2380 }]);
   expect(await lookupSrv('etcd-server', 'etcd', conf)).toMatchObject([{ target: 'm0.test', port: 2380 }]);
-  await expect(lookupSrv('etcd-server', 'other', conf)).rejects.toThrow(`lookup _etcd-server._tcp.other on ${dns.address}: no such host`);
+  await expect(lookupSrv('etcd-server', 'other', conf)).rejects.toThrow(
+    `lookup _etcd-server._tcp.other on ${dns.address}: no such host`,
+  );
   await expect(lookupSrv('etcd-server', 'etcd.', conf)).rejects.toThrow('no such host');
   rmSync(dir, { recursive: true });
 });
@@ -68,5 +70,8 @@ it('clients find endpoints with TLS first, of their service alone', async () => 
 
 it('an address is its own host, and one with colons needs brackets before a port', async () => {
   expect([await lookupHost('127.0.0.1'), await lookupHost('::1')]).toEqual([['127.0.0.1'], ['::1']]);
-  expect([formatSrvAddress({ target: 'a', port: 1 }), formatSrvAddress({ target: '::1', port: 2 })]).toEqual(['a:1', '[::1]:2']);
+  expect([formatSrvAddress({ target: 'a', port: 1 }), formatSrvAddress({ target: '::1', port: 2 })]).toEqual([
+    'a:1',
+    '[::1]:2',
+  ]);
 });

@@ -22,7 +22,11 @@ it.each([false, true])('is whole when the builder says so (without syncs: %s)', 
   const [from, to] = [join(place.dir, `file-${unsafeNoFsync}`), join(place.dir, `store-${unsafeNoFsync}`)];
   writeFileSync(from, await fileOf(sample));
   await createStoreBuilder({ unsafeNoFsync })(from, to);
-  expect(await readSnapshotStatus(toolOn(new RealDisk()), to)).toMatchObject({ revision: 6, totalKey: 3, version: '3.7.0' });
+  expect(await readSnapshotStatus(toolOn(new RealDisk()), to)).toMatchObject({
+    revision: 6,
+    totalKey: 3,
+    version: '3.7.0',
+  });
 });
 
 it('is refused with the file’s name when that is no store', async () => {

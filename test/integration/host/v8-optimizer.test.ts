@@ -35,7 +35,9 @@ describe('optimising a young member', () => {
     const { flags, lookAfter } = member(process.versions.v8);
     lookAfter(900);
     for (const flag of flags) {
-      const r = spawnSync(process.execPath, ['-e', `require('node:v8').setFlagsFromString('${flag}')`], { encoding: 'utf8' });
+      const r = spawnSync(process.execPath, ['-e', `require('node:v8').setFlagsFromString('${flag}')`], {
+        encoding: 'utf8',
+      });
       expect([r.status, r.stderr]).toEqual([0, '']);
     }
   });

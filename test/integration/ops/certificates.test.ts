@@ -4,7 +4,13 @@ import { chmodSync, copyFileSync, readFileSync, statSync, symlinkSync, writeFile
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { inspectCertificate, issueCertificate, createCa, type CertificateCheckOptions, type CertificatePurpose } from '../../../src/ops/certificates.ts';
+import {
+  inspectCertificate,
+  issueCertificate,
+  createCa,
+  type CertificateCheckOptions,
+  type CertificatePurpose,
+} from '../../../src/ops/certificates.ts';
 import { TrustedCertificates } from '../../../src/base/certificate-chain.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
@@ -51,7 +57,11 @@ describe('an authority', () => {
     expect(bad('m1')).toEqual([]);
     expect(bad('alice', { purpose: 'client', hosts: [], commonName: 'alice' })).toEqual([]);
     expect(bad('server', { purpose: 'server', hosts: ['db.example.net', 'a.svc.example.net'] })).toEqual([]);
-    expect(look('m1').certificate).toMatchObject({ subject: 'CN=m1', issuer: 'CN=test CA', usages: ['serverAuth', 'clientAuth'] });
+    expect(look('m1').certificate).toMatchObject({
+      subject: 'CN=m1',
+      issuer: 'CN=test CA',
+      usages: ['serverAuth', 'clientAuth'],
+    });
     expect(look('m1').certificate?.names).toEqual(['localhost', '127.0.0.1', '0:0:0:0:0:0:0:1']);
     const ca = new X509Certificate(readFileSync(join(dir, 'ca.crt')));
     expect([ca.ca, ca.verify(ca.publicKey)]).toEqual([true, true]);
@@ -111,11 +121,23 @@ describe('an authority', () => {
     copyFileSync(foreign.ca, join(place.dir, 'foreign/ca.crt'));
     await issueCertificate(join(place.dir, 'foreign'), { ...base, purpose: 'client', name: 'bob', commonName: 'bob' });
     const at = (f: string): string => join(place.dir, 'foreign', f);
-    const options = { certFile: at('bob.crt'), keyFile: at('bob.key'), caFile: at('ca.crt'), hosts: [], nowMs: Date.now() + 5000 };
-    expect(inspectCertificate({ ...options, purpose: 'client', commonName: 'bob' }).findings.filter((f) => f.level === 'error')).toEqual([]);
+    const options = {
+      certFile: at('bob.crt'),
+      keyFile: at('bob.key'),
+      caFile: at('ca.crt'),
+      hosts: [],
+      nowMs: Date.now() + 5000,
+    };
+    expect(
+      inspectCertificate({ ...options, purpose: 'client', commonName: 'bob' }).findings.filter(
+        (f) => f.level === 'error',
+      ),
+    ).toEqual([]);
     // By Go's rules as well, which compare names byte by byte.
     const trusted = new TrustedCertificates([new X509Certificate(readFileSync(foreign.ca))]);
-    expect(trusted.fault(new X509Certificate(readFileSync(at('bob.crt'))), [], { usage: 'client', nowMs: Date.now() })).toBeUndefined();
+    expect(
+      trusted.fault(new X509Certificate(readFileSync(at('bob.crt'))), [], { usage: 'client', nowMs: Date.now() }),
+    ).toBeUndefined();
   });
 
   it('checks certificates as members do', () => {
@@ -169,19 +191,29 @@ describe('a check', () => {
   });
 
   it('tells of keys', () => {
-    expect(bad('m1', { keyFile: join(dir, 'alice.key') })).toEqual(['error key: the key is not the one of the certificate']);
-    expect(bad('m1', { keyFile: join(dir, 'm1.crt') })).toEqual([expect.stringMatching(/^error key: .* holds no private key/)]);
+    expect(bad('m1', { keyFile: join(dir, 'alice.key') })).toEqual([
+      'error key: the key is not the one of the certificate',
+    ]);
+    expect(bad('m1', { keyFile: join(dir, 'm1.crt') })).toEqual([
+      expect.stringMatching(/^error key: .* holds no private key/),
+    ]);
     expect(bad('m1', { certFile: join(dir, 'm1.key'), keyFile: undefined })).toEqual([
       expect.stringMatching(/^error file: .* holds no certificate, but a key/),
     ]);
     const open = join(dir, 'open.key');
     copyFileSync(join(dir, 'm1.key'), open);
     chmodSync(open, 0o644);
-    expect(bad('m1', { keyFile: open })).toEqual([`warning permissions: ${open} can be read or written by others (0644)`]);
+    expect(bad('m1', { keyFile: open })).toEqual([
+      `warning permissions: ${open} can be read or written by others (0644)`,
+    ]);
     const locked = join(dir, 'locked.key');
-    writeFileSync(locked, '-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n', { mode: 0o600 });
+    writeFileSync(locked, '-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n', {
+      mode: 0o600,
+    });
     expect(bad('m1', { keyFile: locked })).toEqual([expect.stringContaining('is encrypted')]);
-    expect(bad('m1', { keyFile: join(dir, 'none.key') })).toEqual([expect.stringContaining('no such file or directory')]);
+    expect(bad('m1', { keyFile: join(dir, 'none.key') })).toEqual([
+      expect.stringContaining('no such file or directory'),
+    ]);
   });
 
   it('tells of chains', async () => {
@@ -195,7 +227,9 @@ describe('a check', () => {
     expect(bad('m1', { caFile: join(twin, 'ca.crt') })).toEqual([
       expect.stringMatching(/^error chain: an authority of that name is in .*, but another key signed/),
     ]);
-    expect(bad('m1', { caFile: join(dir, 'alice.crt') })).toEqual([expect.stringContaining('error chain: no authority')]);
+    expect(bad('m1', { caFile: join(dir, 'alice.crt') })).toEqual([
+      expect.stringContaining('error chain: no authority'),
+    ]);
     expect(bad('m1', { nowMs: now + 80 * dayMs })).toEqual([expect.stringContaining('warning validity')]);
     expect(bad('m1', { nowMs: now + 400 * dayMs })).toEqual([
       expect.stringContaining('error validity: the certificate has expired'),
@@ -214,10 +248,9 @@ describe('a check', () => {
       commonName: undefined,
       nowMs: Date.now() + 5000,
     });
-    expect(served.findings.filter((f) => f.level !== 'ok' && f.about !== 'validity').map((f) => `${f.level} ${f.about}`)).toEqual([
-      'warning usage',
-      'error names',
-    ]);
+    expect(
+      served.findings.filter((f) => f.level !== 'ok' && f.about !== 'validity').map((f) => `${f.level} ${f.about}`),
+    ).toEqual(['warning usage', 'error names']);
   });
 
   it('never throws for what is in a file', () => {

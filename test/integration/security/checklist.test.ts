@@ -16,7 +16,8 @@ const tested = new Set<string>();
 for (const file of readdirSync(join(top, 'test'), { recursive: true, encoding: 'utf8' })) {
   if (!file.endsWith('.test.ts')) continue;
   const source = readFileSync(join(top, 'test', file), 'utf8');
-  for (const m of source.matchAll(/\(\s*(?:\n\s*)?['"`]((?:S-\d{3}(?:, )?)+):/g)) for (const id of (m[1] ?? '').split(', ')) tested.add(id);
+  for (const m of source.matchAll(/\(\s*(?:\n\s*)?['"`]((?:S-\d{3}(?:, )?)+):/g))
+    for (const id of (m[1] ?? '').split(', ')) tested.add(id);
 }
 /** Rows without a test, each with its reason: lines `| S-018 | why |`. */
 const reasons = new Map([...text.matchAll(/^\| (S-\d{3}) \| (.+) \|$/gm)].map((m) => [m[1] ?? '', m[2] ?? '']));
@@ -25,7 +26,12 @@ describe('the checklist', () => {
   it('S-125: has a test or a reason for each of its rows, and the threat model is written', () => {
     expect(rows.length).toBe(92);
     expect(rows.filter((id) => !tested.has(id) && !reasons.has(id))).toEqual([]);
-    for (const heading of ['## What a member trusts', '## Before anybody is known', '## Limits', '## Rows without a test'])
+    for (const heading of [
+      '## What a member trusts',
+      '## Before anybody is known',
+      '## Limits',
+      '## Rows without a test',
+    ])
       expect(text).toContain(heading);
   });
 

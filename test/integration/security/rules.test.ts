@@ -47,7 +47,9 @@ describe('ranges', () => {
     const ends = ['', '\0', ...all, '\xff'];
     const pick = <T>(of: readonly T[]): T => of[r.u32() % of.length] as T;
     const holds = (range: { key: Uint8Array; end: Uint8Array | undefined }, key: string): boolean =>
-      range.end === undefined ? key === bytesToLatin1(range.key) : key >= bytesToLatin1(range.key) && (range.end.length === 0 || key < bytesToLatin1(range.end));
+      range.end === undefined
+        ? key === bytesToLatin1(range.key)
+        : key >= bytesToLatin1(range.key) && (range.end.length === 0 || key < bytesToLatin1(range.end));
     let allowed = 0;
     for (let i = 0; i < 20_000; i++) {
       const grants: Permission[] = Array.from({ length: 1 + (r.u32() % 4) }, () => ({
@@ -58,7 +60,8 @@ describe('ranges', () => {
       const user = new UserPermissions(grants);
       const asked = { key: b(pick(['', ...all])), rangeEnd: b(pick(ends)) };
       // A watch reads its key as the watcher will.
-      const range = r.u32() % 2 === 0 ? toStoreKeyRange(asked.key, asked.rangeEnd) : toWatchKeyRange(asked.key, asked.rangeEnd);
+      const range =
+        r.u32() % 2 === 0 ? toStoreKeyRange(asked.key, asked.rangeEnd) : toWatchKeyRange(asked.key, asked.rangeEnd);
       if (!user.allows(range.key, asked.rangeEnd, false)) continue;
       allowed++;
       for (const key of all)
@@ -121,46 +124,55 @@ describe('logins', () => {
   it.each([
     ['the same user', () => 'root'],
     ['many users', (i: number) => `u${i % 50}`],
-  ])('S-091: guesses for %s are slowed down, and the right password from the same address gets through', (_, userOf) => {
-    const door = new Door();
-    let guesses = 0;
-    for (let ms = 0; ms < 60_000; ms += 10) {
-      // Four connections that guess as soon as they have their answer.
-      if (door.line.waiting < 4) door.try('guess', `10.0.0.1:${1 + (guesses % 4)}`, userOf(guesses), `no${guesses++}`);
-      if (ms % 1000 === 0 && ms >= 10_000) expect(door.try('right', `10.0.0.1:${1000 + ms}`, 'root', 'right')).toBe(true);
-      if (ms % 1000 === 500) door.try('elsewhere', `10.0.0.2:${ms}`, 'root', 'right');
-      door.clock.advance(10);
-    }
-    expect(door.took.get('right')?.length).toBe(50);
-    expect(Math.max(...(door.took.get('right') ?? []))).toBeLessThan(loginDelayMsMax + 500);
-    expect(Math.max(...(door.took.get('elsewhere') ?? []))).toBeLessThan(loginDelayMsMax);
-    // Without pauses it would be a thousand.
-    expect(door.took.get('guess')?.length).toBeLessThan(500);
-  });
+  ])(
+    'S-091: guesses for %s are slowed down, and the right password from the same address gets through',
+    (_, userOf) => {
+      const door = new Door();
+      let guesses = 0;
+      for (let ms = 0; ms < 60_000; ms += 10) {
+        // Four connections that guess as soon as they have their answer.
+        if (door.line.waiting < 4)
+          door.try('guess', `10.0.0.1:${1 + (guesses % 4)}`, userOf(guesses), `no${guesses++}`);
+        if (ms % 1000 === 0 && ms >= 10_000)
+          expect(door.try('right', `10.0.0.1:${1000 + ms}`, 'root', 'right')).toBe(true);
+        if (ms % 1000 === 500) door.try('elsewhere', `10.0.0.2:${ms}`, 'root', 'right');
+        door.clock.advance(10);
+      }
+      expect(door.took.get('right')?.length).toBe(50);
+      expect(Math.max(...(door.took.get('right') ?? []))).toBeLessThan(loginDelayMsMax + 500);
+      expect(Math.max(...(door.took.get('elsewhere') ?? []))).toBeLessThan(loginDelayMsMax);
+      // Without pauses it would be a thousand.
+      expect(door.took.get('guess')?.length).toBeLessThan(500);
+    },
+  );
 
   it.each([
     ['40 others', 40, 'that was right before', 1000],
     ['4,000 others', 4000, 'that was right before', 1000],
     ['40 others', 40, 'that nobody has used yet', 5000],
     ['4,000 others', 4000, 'that nobody has used yet', 5000],
-  ])('S-091: behind a proxy that names nobody, %s guess at once and a password gets in %s %s', (_, guessers, before, withinMs) => {
-    const door = new Door();
-    const proxy = '10.0.0.1:1';
-    if (before === 'that was right before') door.try('before', proxy, 'app', 'right');
-    let guesses = 0;
-    for (let ms = 0; ms < 16_000; ms += 50) {
-      while (door.line.waiting < guessers) door.try('guess', proxy, 'app', `no${guesses++}`, 20_000);
-      if (ms >= 8000 && ms < 11_000) door.try('right', proxy, 'app', 'right', 20_000);
-      door.clock.advance(50);
-    }
-    expect(door.took.get('right')).toHaveLength(60);
-    expect(Math.max(...(door.took.get('right') ?? []))).toBeLessThan(withinMs);
-    expect(door.compared).toBeGreaterThan(200);
-  });
+  ])(
+    'S-091: behind a proxy that names nobody, %s guess at once and a password gets in %s %s',
+    (_, guessers, before, withinMs) => {
+      const door = new Door();
+      const proxy = '10.0.0.1:1';
+      if (before === 'that was right before') door.try('before', proxy, 'app', 'right');
+      let guesses = 0;
+      for (let ms = 0; ms < 16_000; ms += 50) {
+        while (door.line.waiting < guessers) door.try('guess', proxy, 'app', `no${guesses++}`, 20_000);
+        if (ms >= 8000 && ms < 11_000) door.try('right', proxy, 'app', 'right', 20_000);
+        door.clock.advance(50);
+      }
+      expect(door.took.get('right')).toHaveLength(60);
+      expect(Math.max(...(door.took.get('right') ?? []))).toBeLessThan(withinMs);
+      expect(door.compared).toBeGreaterThan(200);
+    },
+  );
 
   it('S-091: the line has an end, forgets who has left it, and what it remembers is bounded', () => {
     const door = new Door();
-    for (let i = 0; i < queuedLoginsMax + 4; i++) expect(door.try('a', `10.0.0.1:${i}`, 'u', `no${i}`, 1000)).toBe(true);
+    for (let i = 0; i < queuedLoginsMax + 4; i++)
+      expect(door.try('a', `10.0.0.1:${i}`, 'u', `no${i}`, 1000)).toBe(true);
     expect(door.try('a', '10.0.0.1:1', 'u', 'one more')).toBe(false);
     expect(door.line.refused).toBe(1);
     door.clock.advance(1500);
@@ -168,7 +180,8 @@ describe('logins', () => {
     door.clock.advance(1000);
     expect(door.took.get('b')).toHaveLength(1);
     expect(door.line.waiting).toBe(0);
-    for (let i = 0; i < 10_000; i++) door.line.left({ from: `10.1.${i >> 8}.${i & 255}:1`, user: `u${i}`, password: '' }, 'wrong');
+    for (let i = 0; i < 10_000; i++)
+      door.line.left({ from: `10.1.${i >> 8}.${i & 255}:1`, user: `u${i}`, password: '' }, 'wrong');
     expect(door.line.remembered).toBeLessThanOrEqual(4096);
   });
 
@@ -187,14 +200,19 @@ describe('logins', () => {
     });
     expect(lines.shift()?.[0]).toContain('use default bcrypt cost');
     let hashed = '';
-    store.prepare({ authUserAdd: { name: 'u', password: 'short' } }, (_, r) => (hashed = r?.authUserAdd?.hashedPassword ?? ''));
+    store.prepare(
+      { authUserAdd: { name: 'u', password: 'short' } },
+      (_, r) => (hashed = r?.authUserAdd?.hashedPassword ?? ''),
+    );
     expect(Buffer.from(hashed, 'base64').toString()).toContain('$2a$10$');
     expect(lines.shift()).toEqual(['the password is shorter than 8 characters', { 'user-name': 'u' }]);
     store.prepare({ authUserAdd: { name: 'u', password: 'long enough' } }, () => undefined);
     expect(lines).toEqual([]);
     for (const name of ['root', 'u'])
       store.apply({ authUserAdd: { name, password: '', hashedPassword: hashed, options: undefined } } as never);
-    store.apply({ authUserAdd: { name: 'nopw', password: '', hashedPassword: '', options: { noPassword: true } } } as never);
+    store.apply({
+      authUserAdd: { name: 'nopw', password: '', hashedPassword: '', options: { noPassword: true } },
+    } as never);
     store.apply({ authUserGrantRole: { user: 'root', role: 'root' } } as never);
     store.apply({ authEnable: {} } as never);
     for (const [name, password] of [
@@ -224,7 +242,11 @@ describe('abuse', () => {
     const member = new LoneMember();
     const table = new GrpcHandlerTable();
     registerServices(table, member, { snapshots: { open: () => Promise.reject(new Error('none')) } as never, limits });
-    const channel = new InProcessChannel({ table, clock: member.clock, peer: { address: 't', commonName: undefined, viaGateway: false } });
+    const channel = new InProcessChannel({
+      table,
+      clock: member.clock,
+      peer: { address: 't', commonName: undefined, viaGateway: false },
+    });
     return { member, channel };
   }
 
@@ -266,7 +288,9 @@ describe('abuse', () => {
   });
 
   it('S-116: clients leave descriptors to the log, the store and peers', () => {
-    expect([0, 64, 256, 300, 1024, 65_536, 1 << 20].map(clientConnectionLimit)).toEqual([20_000, 32, 128, 150, 874, 20_000, 20_000]);
+    expect([0, 64, 256, 300, 1024, 65_536, 1 << 20].map(clientConnectionLimit)).toEqual([
+      20_000, 32, 128, 150, 874, 20_000, 20_000,
+    ]);
   });
 
   it('S-071: a call that was given up does no more work', async () => {
@@ -280,7 +304,9 @@ describe('abuse', () => {
       return sliced(...args);
     };
     const abort = new AbortController();
-    const calls = Array.from({ length: 1000 }, () => channel.unary(KV.range, { key: b('k'), rangeEnd: b('l') }, { signal: abort.signal }));
+    const calls = Array.from({ length: 1000 }, () =>
+      channel.unary(KV.range, { key: b('k'), rangeEnd: b('l') }, { signal: abort.signal }),
+    );
     abort.abort();
     expect((await Promise.allSettled(calls)).every((c) => c.status === 'rejected')).toBe(true);
     await new Promise((resolve) => setImmediate(resolve));
@@ -304,7 +330,8 @@ describe('configuration', () => {
   const noFile = (): never => {
     throw new Error('no file');
   };
-  const build = (...argv: string[]) => buildServerConfig(readServerOptions({ argv, env: {}, readFile: noFile, parseYaml: noFile }));
+  const build = (...argv: string[]) =>
+    buildServerConfig(readServerOptions({ argv, env: {}, readFile: noFile, parseYaml: noFile }));
 
   it.each([
     'max-request-bytes',
@@ -340,7 +367,11 @@ describe('surroundings', () => {
       res.end();
     }).listen(0, '127.0.0.1');
     await new Promise((resolve) => sender.once('listening', resolve));
-    const client = new PeerClient({ urls: [`http://127.0.0.1:${(sender.address() as AddressInfo).port}`], dialMs: 5000, lookup });
+    const client = new PeerClient({
+      urls: [`http://127.0.0.1:${(sender.address() as AddressInfo).port}`],
+      dialMs: 5000,
+      lookup,
+    });
     const answer = await new Promise((resolve) => fetchPeerVersion(client, 10_000, resolve));
     expect(answer).toBeUndefined();
     expect(elsewhere).toBe(0);
@@ -350,9 +381,13 @@ describe('surroundings', () => {
 
   it('S-064, S-065, S-066, S-081, S-087: libraries are locked at versions without known holes, and few', () => {
     const lock = JSON.parse(readFileSync(join(top, 'package-lock.json'), 'utf8')) as {
-      packages: Record<string, { version?: string; integrity?: string; dev?: boolean; link?: boolean; optional?: boolean }>;
+      packages: Record<
+        string,
+        { version?: string; integrity?: string; dev?: boolean; link?: boolean; optional?: boolean }
+      >;
     };
-    const version = (name: string): number[] => (lock.packages[`node_modules/${name}`]?.version ?? '0').split('.').map(Number);
+    const version = (name: string): number[] =>
+      (lock.packages[`node_modules/${name}`]?.version ?? '0').split('.').map(Number);
     const atLeast = (name: string, ...least: number[]): boolean => {
       const v = version(name);
       for (let i = 0; i < least.length; i++) if (v[i] !== least[i]) return (v[i] ?? 0) > (least[i] ?? 0);
@@ -373,13 +408,16 @@ describe('surroundings', () => {
     const hits = readdirSync(join(top, 'src'), { recursive: true, encoding: 'utf8' })
       .filter((f) => f.endsWith('.ts'))
       .filter((f) =>
-        /\beval\(|new Function\(|Root\.fromJSON|protobuf\.parse|runInThisContext/.test(readFileSync(join(top, 'src', f), 'utf8')),
+        /\beval\(|new Function\(|Root\.fromJSON|protobuf\.parse|runInThisContext/.test(
+          readFileSync(join(top, 'src', f), 'utf8'),
+        ),
       );
     expect(hits).toEqual([]);
   });
 
   it('S-124: nothing is shared between callers of the gRPC proxy', () => {
-    const key = (entries: Record<string, string>): string => identityFromMetadata(new Map(Object.entries(entries).map(([k, v]) => [k, [v]]))).key;
+    const key = (entries: Record<string, string>): string =>
+      identityFromMetadata(new Map(Object.entries(entries).map(([k, v]) => [k, [v]]))).key;
     const callers = [
       {},
       { token: 'a' },
@@ -393,7 +431,8 @@ describe('surroundings', () => {
   });
 
   it('S-120: a terminal sees no control characters of keys and values', () => {
-    const shown = (text: string): string => Buffer.from(escapeBytesForTerminal(Buffer.from(text, 'utf8'))).toString('utf8');
+    const shown = (text: string): string =>
+      Buffer.from(escapeBytesForTerminal(Buffer.from(text, 'utf8'))).toString('utf8');
     expect(shown('\x1b]0;owned\x07\x1b[2J')).toBe('\\x1b]0;owned\\x07\\x1b[2J');
     expect(shown('a\r\x7f\x08b')).toBe('a\\x0d\\x7f\\x08b');
     expect(shown('\u009b31m')).toBe('\\xc2\\x9b31m');

@@ -62,7 +62,8 @@ describe('startMember', () => {
   });
 
   it('keeps certificates of its own in a directory alone', async () => {
-    for (const flag of ['auto-tls', 'peer-auto-tls']) await expect(startMember({ flags: { [flag]: true } })).rejects.toThrow('give one');
+    for (const flag of ['auto-tls', 'peer-auto-tls'])
+      await expect(startMember({ flags: { [flag]: true } })).rejects.toThrow('give one');
   });
 
   it('writes its log where it is told to, from the level on that is wanted', async () => {
@@ -140,7 +141,9 @@ describe('startMember', () => {
     const dataDir = mkdtempSync(join(tmpdir(), 'tsetcd-embed-'));
     try {
       const first = await start({ dataDir });
-      await expect(start({ dataDir: `${dataDir}/.` })).rejects.toThrow('in use by a member of this process: close() it first');
+      await expect(start({ dataDir: `${dataDir}/.` })).rejects.toThrow(
+        'in use by a member of this process: close() it first',
+      );
       await first.close();
       // Somebody else may have it now.
       const other = new RealDisk().lock(`${dataDir}/member/lock`);
@@ -170,7 +173,9 @@ describe('startMember', () => {
         return timer.hasRef() ? [[seconds > 3600, ended.mock.calls.some(([one]) => one === timer)]] : [];
       });
     try {
-      await expect(startMember({ flags: { 'initial-cluster': 'other=http://127.0.0.1:1' } })).rejects.toThrow(`couldn't find local name`);
+      await expect(startMember({ flags: { 'initial-cluster': 'other=http://127.0.0.1:1' } })).rejects.toThrow(
+        `couldn't find local name`,
+      );
       expect(timers()).toEqual([[true, true]]);
       const member = await startMember();
       expect(timers()[1]).toEqual([true, false]);

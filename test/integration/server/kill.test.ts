@@ -59,7 +59,11 @@ describe(`SIGKILL in a loop (${kills} kills, seed ${seed})`, () => {
             highest = Math.max(highest, revision);
           } catch (error) {
             // Ambiguous: the value may or may not be there; the next one supersedes it either way.
-            if (!(error instanceof EtcdError) || (error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded)) throw error;
+            if (
+              !(error instanceof EtcdError) ||
+              (error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded)
+            )
+              throw error;
             await sleep(5);
           }
         }

@@ -49,7 +49,13 @@ const statusOf = async (url: string, pair?: Pair): Promise<number | string> =>
 const upgrade = (url: string, headers: Readonly<Record<string, string>> = {}): Promise<number> =>
   new Promise((resolve, reject) => {
     const key = Buffer.alloc(16).toString('base64');
-    const asked = { connection: 'Upgrade', upgrade: 'websocket', 'sec-websocket-version': '13', 'sec-websocket-key': key, ...headers };
+    const asked = {
+      connection: 'Upgrade',
+      upgrade: 'websocket',
+      'sec-websocket-version': '13',
+      'sec-websocket-key': key,
+      ...headers,
+    };
     const request = httpRequest(url, { headers: asked });
     request.on('upgrade', (response, socket) => {
       socket.destroy();
@@ -119,7 +125,9 @@ describe('ports for each purpose', () => {
       [client, http, metrics, peer, console].map(async (url) => [
         await speaksGrpc(url as string),
         await speaksHttp2(url as string),
-        ...(await Promise.all(['/health', '/metrics', '/version', '/members', '/'].map((path) => statusOf(url + path)))),
+        ...(await Promise.all(
+          ['/health', '/metrics', '/version', '/members', '/'].map((path) => statusOf(url + path)),
+        )),
       ]),
     );
     expect(table).toEqual([
@@ -237,7 +245,8 @@ describe('TLS', () => {
     expect(await statusOf(`http://127.0.0.1:${plain}/`)).toBe(404);
     await stopAll();
     // Whoever reads the log sees which port is open to all.
-    const told = (text: string): unknown[] => lines.filter((l) => l.message.startsWith(text)).map((l) => l.fields['address']);
+    const told = (text: string): unknown[] =>
+      lines.filter((l) => l.message.startsWith(text)).map((l) => l.fields['address']);
     const [plainAt, bothAt, httpAt] = [plain, both, http].map((port) => `127.0.0.1:${port}`);
     expect(told('serving client traffic insecurely').sort()).toEqual([plainAt, bothAt].sort());
     expect(told('serving client traffic securely').sort()).toEqual([bothAt, httpAt].sort());

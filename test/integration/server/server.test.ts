@@ -40,7 +40,10 @@ describe('a member that was away for long', () => {
     await until('a leader', () => cluster.leader !== undefined);
     const [name] = [...cluster.servers].find(([, server]) => server !== cluster.leader) as [string, RunningServer];
     cluster.cut.add(name);
-    const client = new Client({ endpoints: ['in-process'], connect: () => (cluster.leader as RunningServer).channel() });
+    const client = new Client({
+      endpoints: ['in-process'],
+      connect: () => (cluster.leader as RunningServer).channel(),
+    });
     for (let i = 0; i < 30; i++) await client.put(`k${i % 3}`, `v${i}`);
     cluster.cut.delete(name);
     const { member } = cluster.servers.get(name) as RunningServer;
@@ -104,7 +107,9 @@ describe('a start that fails', () => {
       thread.close = () => (threads.delete(thread), end());
       return thread;
     };
-    await expect(startOn(disk, { args: ['--initial-cluster=other=http://localhost:2380'] })).rejects.toThrow(`couldn't find local name`);
+    await expect(startOn(disk, { args: ['--initial-cluster=other=http://localhost:2380'] })).rejects.toThrow(
+      `couldn't find local name`,
+    );
     expect(threads.size).toBe(0);
     const member = await startOn(disk);
     await member.client.put('k', 'v');
@@ -157,7 +162,9 @@ describe('with the gate InitialCorruptCheck', () => {
     const first = await startOn(disk, { args, clock, transport: differing });
     await first.client.put('k', 'v');
     await first.stop();
-    await expect(startOn(disk, { args, clock, transport: differing })).rejects.toThrow('found data inconsistency with peers');
+    await expect(startOn(disk, { args, clock, transport: differing })).rejects.toThrow(
+      'found data inconsistency with peers',
+    );
     expect([...disk.held.values()]).toEqual([]);
     expect([...clock.timers.values()]).toEqual([]);
     await (await startOn(disk, { transport: differing })).stop();
@@ -179,7 +186,9 @@ it.each([
 });
 
 it('a lease lasts for an election and a half at least', async () => {
-  const member = await startOn(new FaultyDisk(clock), { args: ['--heartbeat-interval=100', '--election-timeout=5000'] });
+  const member = await startOn(new FaultyDisk(clock), {
+    args: ['--heartbeat-interval=100', '--election-timeout=5000'],
+  });
   const ttls: number[] = [];
   for (const seconds of [1, 8, 9]) ttls.push((await member.client.grantLease(seconds)).TTL);
   await member.stop();

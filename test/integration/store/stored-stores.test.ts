@@ -19,7 +19,9 @@ const dir = '/data/snap/db';
 const all = { key: Buffer.alloc(0), end: Buffer.alloc(0) };
 
 function show(b: Uint8Array): string {
-  return b.length <= 48 ? Buffer.from(b).toString('base64') : `${b.length}:${createHash('sha256').update(b).digest('hex').slice(0, 16)}`;
+  return b.length <= 48
+    ? Buffer.from(b).toString('base64')
+    : `${b.length}:${createHash('sha256').update(b).digest('hex').slice(0, 16)}`;
 }
 
 /** The store's files alone, on a disk in memory. */
@@ -40,7 +42,8 @@ function place(name: StoredStore, clock: FakeClock): FaultyDisk {
 function contentNow(backend: Backend): StoredContent['store'] {
   const rows: string[] = [];
   const scan = backend.scan(0, Infinity);
-  for (let r = scan.next(); r !== undefined; r = scan.next()) rows.push(`${r.main}.${r.sub}${r.tombstone ? 't' : ''} ${show(r.value)}`);
+  for (let r = scan.next(); r !== undefined; r = scan.next())
+    rows.push(`${r.main}.${r.sub}${r.tombstone ? 't' : ''} ${show(r.value)}`);
   scan.close();
   const entries = (name: BucketName): string[] => backend.entries(name).map(([k, v]) => `${show(k)} ${show(v)}`);
   return {
@@ -76,7 +79,8 @@ function compareIndex(backend: Backend): void {
     if (newest.lease !== 0n) leases.set(newest.lease, [...(leases.get(newest.lease) ?? []), name]);
   }
   expect(backend.countLatest(all)).toBe(live);
-  for (const [lease, names] of leases) expect(backend.leaseKeys(lease).map((k) => Buffer.from(k).toString('hex'))).toEqual(names);
+  for (const [lease, names] of leases)
+    expect(backend.leaseKeys(lease).map((k) => Buffer.from(k).toString('hex'))).toEqual(names);
 }
 
 const named = (disk: MemoryDisk, end: string): string => `${dir}/${disk.list(dir).find((n) => n.endsWith(end)) ?? ''}`;
@@ -166,7 +170,8 @@ describe.each(storedStores)('the store %s', (name) => {
         for (const [at, expected] of Object.entries(content.keys)) {
           const { kvs } = await client.get('', { fromKey: true, revision: Number(at) });
           const seen = kvs.map(
-            (kv) => `${show(kv.key)} ${kv.createRevision} ${kv.modRevision} ${kv.version} ${kv.lease} ${show(kv.value)}`,
+            (kv) =>
+              `${show(kv.key)} ${kv.createRevision} ${kv.modRevision} ${kv.version} ${kv.lease} ${show(kv.value)}`,
           );
           expect(seen).toEqual(expected);
         }

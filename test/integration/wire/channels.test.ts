@@ -120,7 +120,9 @@ describe.each([
     };
     return heard;
   }
-  const watchOf = (key: string): { readonly createRequest: { readonly key: Uint8Array } } => ({ createRequest: { key: utf8Bytes(key) } });
+  const watchOf = (key: string): { readonly createRequest: { readonly key: Uint8Array } } => ({
+    createRequest: { key: utf8Bytes(key) },
+  });
   const framedWatches = (...keys: readonly string[]): Buffer =>
     Buffer.concat(keys.map((key) => message(Watch.watch.request.encode(watchOf(key)))));
 
@@ -184,7 +186,10 @@ describe.each([
       // Two bytes of tag and length.
       const { peer, channel } = await served(answerThree, { sendBytesMax: 100 });
       await channel.unary(KV.range, { key: Buffer.alloc(98) });
-      const tooLarge = { code: Code.ResourceExhausted, message: 'trying to send message larger than max (101 vs. 100)' };
+      const tooLarge = {
+        code: Code.ResourceExhausted,
+        message: 'trying to send message larger than max (101 vs. 100)',
+      };
       expect(await failure(channel.unary(KV.range, { key: Buffer.alloc(99) }))).toMatchObject(tooLarge);
       const open = await served(undefined, { sendBytesMax: 100 });
       const stream = open.channel.stream(KV.rangeStream);
@@ -287,8 +292,20 @@ describe.each([
 
     it.each<[string, Uint8Array, string, Status, number]>([
       // @grpc/grpc-js takes the server's word that all is well.
-      ['ends within a message', all.subarray(0, -1), '0', isOurs ? { code: Code.Internal, message: 'unexpected EOF' } : good, 2],
-      ['ends within a length', all.subarray(0, 3), '0', isOurs ? { code: Code.Internal, message: 'unexpected EOF' } : good, 0],
+      [
+        'ends within a message',
+        all.subarray(0, -1),
+        '0',
+        isOurs ? { code: Code.Internal, message: 'unexpected EOF' } : good,
+        2,
+      ],
+      [
+        'ends within a length',
+        all.subarray(0, 3),
+        '0',
+        isOurs ? { code: Code.Internal, message: 'unexpected EOF' } : good,
+        0,
+      ],
       ['ends within a message for a reason', all.subarray(0, -1), '5', { code: Code.NotFound, message: '' }, 2],
       [
         'is compressed though nobody asked for it',
@@ -301,7 +318,10 @@ describe.each([
         'cannot be decoded',
         Buffer.concat([all, message(Buffer.of(0xff)), all]),
         '0',
-        { code: Code.Internal, message: expect.stringMatching(/^grpc: failed to unmarshal the received message: ./) as string },
+        {
+          code: Code.Internal,
+          message: expect.stringMatching(/^grpc: failed to unmarshal the received message: ./) as string,
+        },
         3,
       ],
     ])('that %s says so, behind what is whole', async (_what, body, code, status, count) => {
@@ -334,7 +354,8 @@ describe.each([
     it('may be as large as is allowed, and is broken off at the length of a larger one', async () => {
       const { peer, channel } = await framed({ receiveBytesMax: 100 });
       // Twice two bytes of tag and length.
-      const answer = (bytes: number): Buffer => message(KV.range.response.encode({ kvs: [{ key: Buffer.alloc(bytes - 4) }] }));
+      const answer = (bytes: number): Buffer =>
+        message(KV.range.response.encode({ kvs: [{ key: Buffer.alloc(bytes - 4) }] }));
       const exact = channel.unary(KV.range, {});
       await requested(peer);
       peer.say(begin(1), data(1, answer(100)), trailers(1, ['grpc-status', '0']));
@@ -362,7 +383,9 @@ describe.each([
       // Before there is a connection.
       stream.pause();
       await until(() => peer.take().some((f) => f.type === Http2FrameType.headers));
-      const large = message(KV.rangeStream.response.encode({ rangeResponse: { kvs: [{ value: Buffer.alloc(300_000) }] } }));
+      const large = message(
+        KV.rangeStream.response.encode({ rangeResponse: { kvs: [{ value: Buffer.alloc(300_000) }] } }),
+      );
       const windows = (frames: readonly Frame[]): unknown[] =>
         frames.filter((f) => f.type === Http2FrameType.windowUpdate).map((f) => [f.id, f.payload.readUInt32BE()]);
       const state = async (): Promise<unknown[]> => [heard.messages.length, windows(await peer.heard())];
@@ -407,7 +430,9 @@ describe.each([
       }
       expect(seen).toEqual([
         // @grpc/grpc-js says the same of a connection that broke.
-        isOurs ? [Code.Internal, 'server closed the stream without sending trailers', false] : [cut.code, cut.message, false],
+        isOurs
+          ? [Code.Internal, 'server closed the stream without sending trailers', false]
+          : [cut.code, cut.message, false],
         [Code.Internal, 'PROTOCOL_ERROR', false],
         [Code.Unavailable, 'REFUSED_STREAM', true],
         [Code.Canceled, 'CANCEL', false],
@@ -423,7 +448,9 @@ describe.each([
       const call = failure(channel.unary(KV.range, {}, { timeoutMs: 60_000 }));
       await requested(peer);
       const [later, wallLater] = [performance.now() + 60_000, Date.now() + 60_000];
-      const now = isOurs ? vi.spyOn(performance, 'now').mockReturnValue(later) : vi.spyOn(Date, 'now').mockReturnValue(wallLater);
+      const now = isOurs
+        ? vi.spyOn(performance, 'now').mockReturnValue(later)
+        : vi.spyOn(Date, 'now').mockReturnValue(wallLater);
       try {
         peer.say(frame(Http2FrameType.rstStream, 0, 1, u32(Http2ErrorCode.cancel)));
         expect((await call).code).toBe(Code.DeadlineExceeded);
@@ -434,7 +461,8 @@ describe.each([
   });
 
   describe('a call that its caller gives up', () => {
-    const isReset = (asked: Asked | undefined): boolean => asked?.stream.closed === true && asked.stream.rstCode === Http2ErrorCode.cancel;
+    const isReset = (asked: Asked | undefined): boolean =>
+      asked?.stream.closed === true && asked.stream.rstCode === Http2ErrorCode.cancel;
 
     it('ends at once, here and at the server', async () => {
       const { peer, channel } = await served((stream, n) => {
@@ -456,7 +484,10 @@ describe.each([
       await until(() => peer.asked.every(isReset));
       expect(heard).toEqual({ messages: [], status: cancelled, ends: 1 });
       // What is aborted already is not begun.
-      expect(await failure(channel.unary(KV.range, {}, { signal: abort.signal }))).toEqual({ ...cancelled, unsent: true });
+      expect(await failure(channel.unary(KV.range, {}, { signal: abort.signal }))).toEqual({
+        ...cancelled,
+        unsent: true,
+      });
       await three(channel);
       expect(peer.asked).toHaveLength(3);
     });
@@ -575,7 +606,9 @@ describe.each([
       await three(channelTo(address, { tls: { ca } }));
       await three(channelTo(address, { tls: { ca, serverName: 'm.test' } }));
       const other = channelTo(address, { tls: { ca, serverName: 'other.test' }, failFast: true });
-      expect((await failure(other.unary(KV.range, {}))).message).toContain('x509: certificate is valid for m.test, not other.test');
+      expect((await failure(other.unary(KV.range, {}))).message).toContain(
+        'x509: certificate is valid for m.test, not other.test',
+      );
       await three(channelTo(address, { tls: { ca, serverName: 'other.test', insecureSkipVerify: true } }));
       expect(seen).toEqual([
         // @grpc/grpc-js cannot leave the name out.

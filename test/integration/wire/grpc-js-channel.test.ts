@@ -11,7 +11,13 @@ it('a server may send a megabyte in advance: a distant one need not wait, and pi
   );
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const limits = { connectTimeoutMs: 10_000, keepaliveMs: 0, keepaliveTimeoutMs: 0, sendBytesMax: 1, receiveBytesMax: 1 };
+  const limits = {
+    connectTimeoutMs: 10_000,
+    keepaliveMs: 0,
+    keepaliveTimeoutMs: 0,
+    sendBytesMax: 1,
+    receiveBytesMax: 1,
+  };
   const channel = connectGrpcJs({ text: address, address, secure: false, unix: false }, { tls: undefined, ...limits });
   await channel.connect();
   expect(await told).toBe(1_048_576);

@@ -112,7 +112,9 @@ describe('a request', () => {
     (await nth(1)).response.end();
     client.socket.write(get('/', 'A: 1', 'B: 1', 'C: 1', 'D: 1', 'E: 1'));
     await until(() => client.over);
-    expect(client.said).toMatch(/^HTTP\/1\.1 200 [^]*HTTP\/1\.1 431 [^]*connection: close[^]*431 Request Header Fields Too Large$/i);
+    expect(client.said).toMatch(
+      /^HTTP\/1\.1 200 [^]*HTTP\/1\.1 431 [^]*connection: close[^]*431 Request Header Fields Too Large$/i,
+    );
     expect(handled).toHaveLength(1);
   });
 
@@ -125,7 +127,9 @@ describe('a request', () => {
     const client = dial(text);
     await until(() => client.over);
     expect(client.said).toBe(
-      status === '' ? '' : `HTTP/1.1 ${status}\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n${status}`,
+      status === ''
+        ? ''
+        : `HTTP/1.1 ${status}\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n${status}`,
     );
     expect(handled).toEqual([]);
   });
@@ -144,7 +148,9 @@ describe('an answer', () => {
     response.end('more');
     expect([response.ended, response.write('more')]).toEqual([true, false]);
     await until(() => client.over);
-    expect(client.said).toMatch(/^HTTP\/1\.1 201 Created\r\nX-A: 1\r\nX-A: 2\r\ncontent-length: 3\r\n[^]*\r\n\r\n\xc3\xa9!$/);
+    expect(client.said).toMatch(
+      /^HTTP\/1\.1 201 Created\r\nX-A: 1\r\nX-A: 2\r\ncontent-length: 3\r\n[^]*\r\n\r\n\xc3\xa9!$/,
+    );
     expect(client.said).not.toContain('X-B');
   });
 
@@ -217,7 +223,11 @@ describe('a piece of an answer without an end', () => {
     const chunks = said.split('\r\n').filter((_, line) => line % 2 === 1);
     expect(said).toBe(chunks.map((chunk) => `${chunk.length.toString(16)}\r\n${chunk}\r\n`).join(''));
     // Newer versions of Node join the pieces that they send later.
-    expect([chunks[0], chunks[1], chunks.slice(2).join('')]).toEqual(['one', 'sixteen bytes ..', `${long}threefourtext`]);
+    expect([chunks[0], chunks[1], chunks.slice(2).join('')]).toEqual([
+      'one',
+      'sixteen bytes ..',
+      `${long}threefourtext`,
+    ]);
     expect(chunks.indexOf('')).toBe(chunks.length - 1);
   });
 
@@ -391,7 +401,9 @@ describe('an offer to speak another protocol', () => {
     const client = dial(get('/a'), 'CONNECT other:443 HTTP/1.1\r\nHost: other:443\r\n\r\n');
     (await nth(1)).response.end('first');
     await until(() => client.over);
-    expect(client.said).toMatch(/^HTTP\/1\.1 200 OK\r\n[^]*firstHTTP\/1\.1 404 Not Found\r\n[^]*\r\n\r\n404 page not found\n$/);
+    expect(client.said).toMatch(
+      /^HTTP\/1\.1 200 OK\r\n[^]*firstHTTP\/1\.1 404 Not Found\r\n[^]*\r\n\r\n404 page not found\n$/,
+    );
     expect(handled).toHaveLength(1);
   });
 

@@ -32,11 +32,17 @@ const options: ChannelOptions = {
   sendBytesMax: 1_000,
   receiveBytesMax: 1_000,
 };
-async function open(greetings: readonly Greeting[], more: Partial<ChannelOptions> = {}): Promise<{ place: Place; channel: Channel }> {
+async function open(
+  greetings: readonly Greeting[],
+  more: Partial<ChannelOptions> = {},
+): Promise<{ place: Place; channel: Channel }> {
   const place = await Place.open(greetings);
   ends.push(() => place.close());
   const { address } = place;
-  const channel = connectHttp2({ text: address, address, secure: more.tls !== undefined, unix: false }, { ...options, ...more });
+  const channel = connectHttp2(
+    { text: address, address, secure: more.tls !== undefined, unix: false },
+    { ...options, ...more },
+  );
   ends.push(() => channel.close());
   return { place, channel };
 }
@@ -108,7 +114,11 @@ describe('a server that cannot be reached', () => {
     expect([failed.error, place.over]).toEqual([undefined, 0]);
     vi.advanceTimersByTime(1);
     await until(() => failed.error !== undefined);
-    expect(failed.error).toMatchObject({ code: Code.Unavailable, message: dialing('connection timed out'), unsent: true });
+    expect(failed.error).toMatchObject({
+      code: Code.Unavailable,
+      message: dialing('connection timed out'),
+      unsent: true,
+    });
     await until(() => place.over === 1);
     expect([place.cameAt, vi.getTimerCount()]).toEqual([[0], 0]);
   });
@@ -139,7 +149,11 @@ describe('a server that cannot be reached', () => {
     await until(() => place.over === 1);
     vi.advanceTimersByTime(30);
     await until(() => failed.error !== undefined);
-    expect(failed.error).toMatchObject({ code: Code.DeadlineExceeded, message: 'context deadline exceeded', unsent: true });
+    expect(failed.error).toMatchObject({
+      code: Code.DeadlineExceeded,
+      message: 'context deadline exceeded',
+      unsent: true,
+    });
     expect((failed.error?.cause as Error).message).toBe(babble);
   });
 
@@ -167,7 +181,11 @@ describe('a server that cannot be reached', () => {
     ends.push(() => folder.remove());
     const authority = new Authority(`${folder.dir}/ca`);
     const pair = authority.issue('m', { san: 'IP:127.0.0.1' });
-    const server = createTlsServer({ cert: readFileSync(pair.cert), key: readFileSync(pair.key), ALPNProtocols: ['h2'] });
+    const server = createTlsServer({
+      cert: readFileSync(pair.cert),
+      key: readFileSync(pair.key),
+      ALPNProtocols: ['h2'],
+    });
     let handshakes = 0;
     server.on('secureConnection', (socket) => {
       handshakes++;
@@ -215,7 +233,11 @@ describe('a deadline', () => {
     expect(failed.error).toBeUndefined();
     vi.advanceTimersByTime(1);
     await until(() => failed.error !== undefined && peer.asked[0]?.stream.closed === true);
-    expect(failed.error).toMatchObject({ code: Code.DeadlineExceeded, message: 'context deadline exceeded', unsent: false });
+    expect(failed.error).toMatchObject({
+      code: Code.DeadlineExceeded,
+      message: 'context deadline exceeded',
+      unsent: false,
+    });
     expect([failed.error?.cause, peer.asked[0]?.stream.rstCode]).toEqual([undefined, Http2ErrorCode.cancel]);
   });
 
@@ -255,11 +277,14 @@ describe('a deadline', () => {
 
 describe('pings', () => {
   const pong = frame(Http2FrameType.ping, Http2Flag.ack, 0, Buffer.alloc(8));
-  async function pinged(more: Partial<ChannelOptions>): Promise<{ peer: FramePeer; channel: Channel; pings: () => Promise<number> }> {
+  async function pinged(
+    more: Partial<ChannelOptions>,
+  ): Promise<{ peer: FramePeer; channel: Channel; pings: () => Promise<number> }> {
     const peer = new FramePeer();
     const { channel } = await open([peer.greet], more);
     await channel.connect();
-    const pings = async (): Promise<number> => (await peer.heard()).filter((f) => f.type === Http2FrameType.ping).length;
+    const pings = async (): Promise<number> =>
+      (await peer.heard()).filter((f) => f.type === Http2FrameType.ping).length;
     return { peer, channel, pings };
   }
   /** How many pings come in so many ms. */
@@ -286,7 +311,10 @@ describe('pings', () => {
     // The server answered the test's own question meanwhile, so it has another three seconds.
     vi.advanceTimersByTime(3_001);
     await until(() => status !== undefined);
-    expect([channel.ready, status]).toEqual([false, { code: Code.Unavailable, message: 'error reading from server: EOF' }]);
+    expect([channel.ready, status]).toEqual([
+      false,
+      { code: Code.Unavailable, message: 'error reading from server: EOF' },
+    ]);
     // There is nobody left to ping.
     vi.advanceTimersByTime(10_000);
     expect(vi.getTimerCount()).toBe(0);

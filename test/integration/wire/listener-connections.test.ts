@@ -11,7 +11,12 @@ import { Http2FrameType, http2Preface } from '../../../src/wire/h2/frames.ts';
 import type { HttpRequest, HttpResponse } from '../../../src/wire/http.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { defaultWireLimits, type WireLimits } from '../../../src/wire/limits.ts';
-import { ClientListener, type ClientListenerOptions, type ListenerTls, socketPeerInfo } from '../../../src/wire/listener.ts';
+import {
+  ClientListener,
+  type ClientListenerOptions,
+  type ListenerTls,
+  socketPeerInfo,
+} from '../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
 import { parseFrames } from '../../conformance/wire/raw.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
@@ -34,7 +39,11 @@ afterEach(async () => {
 });
 
 /** `/wait…` is left to the test; anything else is answered with its path. */
-async function listen(limits: Partial<WireLimits> = {}, more: Partial<ClientListenerOptions> = {}, path?: string): Promise<void> {
+async function listen(
+  limits: Partial<WireLimits> = {},
+  more: Partial<ClientListenerOptions> = {},
+  path?: string,
+): Promise<void> {
   const made = new ClientListener({
     grpc: new GrpcServer({
       table: new GrpcHandlerTable(),
@@ -157,7 +166,8 @@ describe('a port', () => {
 });
 
 describe('the first bytes of a connection', () => {
-  const typesOf = (client: Client): number[] => parseFrames(Buffer.from(client.said, 'latin1')).frames.map((f) => f.type);
+  const typesOf = (client: Client): number[] =>
+    parseFrames(Buffer.from(client.said, 'latin1')).frames.map((f) => f.type);
 
   it('tell HTTP/2 from HTTP/1.1, in whatever pieces they come', async () => {
     await listen();
@@ -172,20 +182,23 @@ describe('the first bytes of a connection', () => {
     expect([typesOf(pieces)[0], old.said.endsWith('/b is here')]).toEqual([Http2FrameType.settings, true]);
   });
 
-  it.each([false, true])('may be a request written by hand, with line feeds alone (HTTP/1.1 only: %s)', async (http1Only) => {
-    await listen({}, { http1Only });
-    const [whole, pieces, body] = [
-      dial('GET /a HTTP/1.0\n\n'),
-      dial('GET /b HTTP/1.0\n'),
-      dial('POST /c HTTP/1.0\nContent-Length: 2\n\n\n\n'),
-    ];
-    await until(() => whole.said.endsWith('/a is here') && body.said.endsWith('/c is here'));
-    pieces.socket.write('Host: x\n\n');
-    await until(() => pieces.said.endsWith('/b is here'));
-    const mixed = dial('GET /d HTTP/1.0\nA: b\r\n\n');
-    await until(() => mixed.over || mixed.said !== '');
-    expect(mixed.said).not.toContain('/d is here');
-  });
+  it.each([false, true])(
+    'may be a request written by hand, with line feeds alone (HTTP/1.1 only: %s)',
+    async (http1Only) => {
+      await listen({}, { http1Only });
+      const [whole, pieces, body] = [
+        dial('GET /a HTTP/1.0\n\n'),
+        dial('GET /b HTTP/1.0\n'),
+        dial('POST /c HTTP/1.0\nContent-Length: 2\n\n\n\n'),
+      ];
+      await until(() => whole.said.endsWith('/a is here') && body.said.endsWith('/c is here'));
+      pieces.socket.write('Host: x\n\n');
+      await until(() => pieces.said.endsWith('/b is here'));
+      const mixed = dial('GET /d HTTP/1.0\nA: b\r\n\n');
+      await until(() => mixed.over || mixed.said !== '');
+      expect(mixed.said).not.toContain('/d is here');
+    },
+  );
 
   it('may be of a client that speaks TLS, which learns at once that nobody else does', async () => {
     await listen();
@@ -328,9 +341,15 @@ describe('with TLS', () => {
     ca = readFileSync(authority.ca);
   });
 
-  const keyPair = (pair: Pair): { cert: Buffer; key: Buffer } => ({ cert: readFileSync(pair.cert), key: readFileSync(pair.key) });
+  const keyPair = (pair: Pair): { cert: Buffer; key: Buffer } => ({
+    cert: readFileSync(pair.cert),
+    key: readFileSync(pair.key),
+  });
   const secure = (more: Partial<ListenerTls> = {}, over: Partial<ClientListenerOptions> = {}): Promise<void> =>
-    listen({}, { tls: { options: { ...keyPair(own), requestCert: true, rejectUnauthorized: false }, ...more }, ...over });
+    listen(
+      {},
+      { tls: { options: { ...keyPair(own), requestCert: true, rejectUnauthorized: false }, ...more }, ...over },
+    );
   interface Talk {
     readonly socket: TLSSocket;
     said: string;
@@ -365,7 +384,9 @@ describe('with TLS', () => {
     await secure({ verify }, { log: { ...silentLog, warn: (_message, fields) => void told.push(fields?.['error']) } });
     const client = dialTls(get('/a', 'Connection: close'), keyPair(stranger));
     await until(() => client.over);
-    expect([client.said.endsWith('/a is here'), asked.length, told]).toEqual(good ? [true, 1, []] : [false, 0, ['why']]);
+    expect([client.said.endsWith('/a is here'), asked.length, told]).toEqual(
+      good ? [true, 1, []] : [false, 0, ['why']],
+    );
     // Nobody but the judge knows this certificate.
     if (good) expect(asked[0]?.request.peer.commonName).toBe('stranger');
   });
@@ -409,10 +430,18 @@ describe('with TLS', () => {
     const address = `127.0.0.1:${listener.port}`;
     const channel = connectHttp2(
       { text: address, address, secure: true, unix: false },
-      { tls: { ca }, connectTimeoutMs: 20_000, keepaliveMs: 0, keepaliveTimeoutMs: 0, sendBytesMax: 1_000, receiveBytesMax: 1_000 },
+      {
+        tls: { ca },
+        connectTimeoutMs: 20_000,
+        keepaliveMs: 0,
+        keepaliveTimeoutMs: 0,
+        sendBytesMax: 1_000,
+        receiveBytesMax: 1_000,
+      },
     );
     ends.push(() => channel.close());
-    const isRefused = (): Promise<void> => expect(channel.unary(KV.range, {})).rejects.toMatchObject({ code: Code.Unimplemented });
+    const isRefused = (): Promise<void> =>
+      expect(channel.unary(KV.range, {})).rejects.toMatchObject({ code: Code.Unimplemented });
     await isRefused();
     await until(() => clients.every((c) => c.said.endsWith('/a is here')));
     clock.advance(defaultWireLimits.handshakeMs);

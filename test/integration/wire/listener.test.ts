@@ -66,7 +66,11 @@ async function listen(options: Partial<ClientListenerOptions>): Promise<ClientLi
 }
 
 /** What members with these certificates answer each other, asked twice. */
-async function ask(server: Pair, from: Pair, over: Partial<TlsFilesOptions> = {}): Promise<(string | number | undefined)[]> {
+async function ask(
+  server: Pair,
+  from: Pair,
+  over: Partial<TlsFilesOptions> = {},
+): Promise<(string | number | undefined)[]> {
   const listener = await listen({ tls: files(server, over).listenerTls() });
   const tls = files(from, over);
   const peer = new PeerClient({
@@ -111,7 +115,10 @@ describe('a port', () => {
   });
 
   it('for both serves TLS and plain text', async () => {
-    const listener = await listen({ tls: files(own, { clientCertAuth: false, trustedCaFile: '' }).listenerTls(), plainToo: true });
+    const listener = await listen({
+      tls: files(own, { clientCertAuth: false, trustedCaFile: '' }).listenerTls(),
+      plainToo: true,
+    });
     const ca = readFileSync(authority.ca);
     expect(await exchange(connectPlain(listener.port, '127.0.0.1'), get())).toContain('GET /a - ');
     const options = { port: listener.port, host: '127.0.0.1', ca };
@@ -120,7 +127,11 @@ describe('a port', () => {
 
   it('with TLS tells of probes at debug level alone, with their address', async () => {
     const [warned, debugged]: [unknown[], unknown[]] = [[], []];
-    const log: Log = { ...silentLog, warn: (_m, fields) => void warned.push(fields), debug: (_m, fields) => void debugged.push(fields) };
+    const log: Log = {
+      ...silentLog,
+      warn: (_m, fields) => void warned.push(fields),
+      debug: (_m, fields) => void debugged.push(fields),
+    };
     const { port } = await listen({ tls: files(own).listenerTls(), log });
     await exchange(connectPlain(port, '127.0.0.1').end(), '');
     await expect.poll(() => debugged, { timeout: 30_000 }).toHaveLength(1);
@@ -158,7 +169,9 @@ describe('a certificate that is refused', () => {
     const { port } = listener;
     expect(await exchange(client(port, undefined), '')).toMatch(/_ALERT_CERTIFICATE_REQUIRED$/);
     expect(await exchange(client(port, stranger.issue('s')), get())).toMatch(/_ALERT_UNKNOWN_CA$/);
-    expect(await exchange(client(port, authority.issue('old', { days: -1 })), get())).toMatch(/_ALERT_CERTIFICATE_EXPIRED$/);
+    expect(await exchange(client(port, authority.issue('old', { days: -1 })), get())).toMatch(
+      /_ALERT_CERTIFICATE_EXPIRED$/,
+    );
     const other = authority.issue('other');
     for (const ciphers of ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'])
       expect(await exchange(client(port, other, { ciphers }), get()), ciphers).toMatch(/_ALERT_BAD_CERTIFICATE$/);
@@ -225,14 +238,25 @@ describe('a certificate that is refused', () => {
     const middle = new Authority(`${place.dir}/middle`, 'middle', authority);
     const pairs: [string, Pair, string][] = [
       ['by an intermediate authority', middle.issue('m', { san: 'IP:127.0.0.1' }), middle.ca],
-      ['key usage', authority.issue('k', { san: 'IP:127.0.0.1', keyUsage: 'keyEncipherment,dataEncipherment' }), authority.ca],
+      [
+        'key usage',
+        authority.issue('k', { san: 'IP:127.0.0.1', keyUsage: 'keyEncipherment,dataEncipherment' }),
+        authority.ca,
+      ],
       ['any usage', authority.issue('y', { san: 'IP:127.0.0.1', usage: 'anyExtendedKeyUsage' }), authority.ca],
     ];
     for (const [what, pair, trustedCaFile] of pairs) {
       expect(await ask(pair, pair, { trustedCaFile }), what).toEqual([200, 200]);
-      expect(await ask(pair, stranger.issue('x'), { trustedCaFile }), what).toEqual([expect.any(String), expect.any(String)]);
+      expect(await ask(pair, stranger.issue('x'), { trustedCaFile }), what).toEqual([
+        expect.any(String),
+        expect.any(String),
+      ]);
       const listener = await listen({ tls: files(pair, { trustedCaFile }).listenerTls() });
-      const [ca, cert, key] = [trustedCaFile, pair.cert, pair.key].map((f) => readFileSync(f)) as [Buffer, Buffer, Buffer];
+      const [ca, cert, key] = [trustedCaFile, pair.cert, pair.key].map((f) => readFileSync(f)) as [
+        Buffer,
+        Buffer,
+        Buffer,
+      ];
       await connected(listener.port, { ca, cert, key });
     }
   });
@@ -243,7 +267,15 @@ async function connected(port: number, tls: ChannelTls): Promise<void> {
   const address = `127.0.0.1:${port}`;
   const channel = connectHttp2(
     { text: address, address, secure: true, unix: false },
-    { tls, connectTimeoutMs: 20_000, keepaliveMs: 0, keepaliveTimeoutMs: 0, failFast: true, sendBytesMax: 1000, receiveBytesMax: 1000 },
+    {
+      tls,
+      connectTimeoutMs: 20_000,
+      keepaliveMs: 0,
+      keepaliveTimeoutMs: 0,
+      failFast: true,
+      sendBytesMax: 1000,
+      receiveBytesMax: 1000,
+    },
   );
   try {
     await channel.connect();
@@ -258,9 +290,9 @@ describe('a client', () => {
       (await listen({ tls: files(pair, { clientCertAuth: false, trustedCaFile: '' }).listenerTls() })).port;
     const ca = readFileSync(authority.ca);
     await connected(await at(own), { ca });
-    await expect(connected(await at(authority.issue('cn', { cn: 'localhost' })), { ca, serverName: 'localhost' })).rejects.toThrow(
-      'x509: certificate relies on legacy Common Name field, use SANs instead',
-    );
+    await expect(
+      connected(await at(authority.issue('cn', { cn: 'localhost' })), { ca, serverName: 'localhost' }),
+    ).rejects.toThrow('x509: certificate relies on legacy Common Name field, use SANs instead');
     await expect(connected(await at(own), { ca: readFileSync(stranger.ca) })).rejects.toThrow(
       'x509: certificate signed by unknown authority',
     );

@@ -53,7 +53,9 @@ export class Place {
   /** Greets connections one after the other as told, and all further ones like the last. */
   static async open(greetings: readonly Greeting[], path?: string): Promise<Place> {
     const server = createServer();
-    await new Promise<void>((resolve) => (path === undefined ? server.listen(0, '127.0.0.1', resolve) : server.listen(path, resolve)));
+    await new Promise<void>((resolve) =>
+      path === undefined ? server.listen(0, '127.0.0.1', resolve) : server.listen(path, resolve),
+    );
     const place = new Place(server, path ?? `127.0.0.1:${(server.address() as AddressInfo).port}`);
     const began = performance.now();
     server.on('connection', (socket: Socket) => {
@@ -75,7 +77,8 @@ export class Place {
 /** Takes the connection and says nothing. */
 export const silent: Greeting = (socket) => void socket.resume();
 /** Speaks, but no HTTP/2: a client gives the connection up with a reason that is always the same. */
-export const babbling: Greeting = (socket) => void socket.once('data', () => socket.write('HTTP/1.1 400 Bad Request\r\n\r\n'));
+export const babbling: Greeting = (socket) =>
+  void socket.once('data', () => socket.write('HTTP/1.1 400 Bad Request\r\n\r\n'));
 export const babble = 'protocol error: frame too large';
 
 /** A request that a server has seen. */
@@ -97,7 +100,12 @@ export class Http2Peer {
   constructor(answer: (stream: ServerHttp2Stream, n: number) => void = () => {}) {
     this.#server.on('session', (session) => this.sessions.push(session));
     this.#server.on('stream', (stream, headers) => {
-      const asked: Asked = { stream, headers: Object.fromEntries(Object.entries(headers)), body: Buffer.alloc(0), whole: false };
+      const asked: Asked = {
+        stream,
+        headers: Object.fromEntries(Object.entries(headers)),
+        body: Buffer.alloc(0),
+        whole: false,
+      };
       stream.on('error', () => {});
       stream.on('data', (d: Buffer) => (asked.body = Buffer.concat([asked.body, d])));
       stream.on('end', () => (asked.whole = true));
@@ -140,7 +148,8 @@ export class FramePeer {
 
   /** What has come since the last look; SETTINGS and what concerns the whole connection's window are left out. */
   take(): Frame[] {
-    const ours = (f: Frame): boolean => f.type !== Http2FrameType.settings && !(f.type === Http2FrameType.windowUpdate && f.id === 0);
+    const ours = (f: Frame): boolean =>
+      f.type !== Http2FrameType.settings && !(f.type === Http2FrameType.windowUpdate && f.id === 0);
     return this.#frames.splice(0).filter(ours);
   }
 
@@ -187,6 +196,7 @@ export const trailers = (id: number, ...fields: readonly (readonly [string, stri
 /** Bytes of a body, in frames of at most so many. */
 export function data(id: number, bytes: Uint8Array, most = 16_384): Buffer {
   const frames: Buffer[] = [];
-  for (let at = 0; at < bytes.length; at += most) frames.push(frame(Http2FrameType.data, 0, id, bytes.subarray(at, at + most)));
+  for (let at = 0; at < bytes.length; at += most)
+    frames.push(frame(Http2FrameType.data, 0, id, bytes.subarray(at, at + most)));
   return Buffer.concat(frames);
 }

@@ -24,7 +24,9 @@ it('the machine’s authorities are those that Go programs find', () => {
   const of = (env: Record<string, string>): string | undefined => loadSystemCAs(env);
   const both = `${block('one')}\n${block('two')}`;
   expect(of({ SSL_CERT_FILE: one })).toBe(both);
-  expect(of({ SSL_CERT_FILE: one, SSL_CERT_DIR: `${dir}:/nowhere:${other}` })).toBe(`${both}\n${block('three')}\n${block('four')}`);
+  expect(of({ SSL_CERT_FILE: one, SSL_CERT_DIR: `${dir}:/nowhere:${other}` })).toBe(
+    `${both}\n${block('three')}\n${block('four')}`,
+  );
   expect(of({ SSL_CERT_FILE: one, NODE_EXTRA_CA_CERTS: extra })).toBe(`${both}\n${block('extra')}`);
   // Node's own are used, which have the extra ones by themselves.
   expect(of({ SSL_CERT_FILE: '/nowhere', NODE_EXTRA_CA_CERTS: extra })).toBeUndefined();

@@ -103,7 +103,9 @@ describe('who cannot be reached', { timeout: 60_000 }, () => {
     expect(theirs.code).toBe(1);
     expect(theirs.stderr).toContain('ECONNREFUSED');
     expect(theirs.stderr).toMatch(/\nError: context deadline exceeded\n$|^Error: context deadline exceeded\n/m);
-    const unknown = await run(process.execPath, [program, 'get', 'a'], { env: { ...env, ETCDCTL_ENDPOINTS: 'nobody.invalid:2379' } });
+    const unknown = await run(process.execPath, [program, 'get', 'a'], {
+      env: { ...env, ETCDCTL_ENDPOINTS: 'nobody.invalid:2379' },
+    });
     expect(unknown.stderr).toContain('hint: the name in nobody.invalid:2379 is not known to DNS');
   });
 
@@ -138,7 +140,9 @@ describe('who cannot be reached', { timeout: 60_000 }, () => {
     member.spawn();
     try {
       const put = (env: Record<string, string | undefined>): ReturnType<typeof run> =>
-        run(process.execPath, [program, 'put', 'a', '1'], { env: { ETCDCTL_ENDPOINTS: url, ETCDCTL_COMMAND_TIMEOUT: '3s', ...env } });
+        run(process.execPath, [program, 'put', 'a', '1'], {
+          env: { ETCDCTL_ENDPOINTS: url, ETCDCTL_COMMAND_TIMEOUT: '3s', ...env },
+        });
       await until('the member to serve', async () => (await put({ SSL_CERT_FILE: authority.ca })).code === 0);
       const stranger = await put({ SSL_CERT_FILE: undefined });
       expect(stranger.code).toBe(1);

@@ -62,65 +62,81 @@ class Door {
 const place = scratch();
 afterAll(() => place.remove());
 
-it('says that changes do not arrive and why, shows it in the place, and goes on when the way is free', { timeout: 120_000 }, async () => {
-  const member = await oneMember();
-  const client = connect({ endpoints: [member.endpoint] });
-  const door = new Door(member.options.clientPort);
-  const env = { ...process.env, ETCDCTL_ENDPOINTS: await door.open(), NO_COLOR: '1', TMPDIR: place.dir };
-  const follow = (): { readonly ended: Promise<number | null>; readonly told: () => string; readonly stop: () => void } => {
-    const run = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous'], { cwd: place.dir, env });
-    let told = '';
-    for (const stream of [run.stdout, run.stderr]) stream.on('data', (d: Buffer) => (told += d.toString()));
-    const ended = new Promise<number | null>((resolve) => run.once('close', resolve));
-    return { ended, told: () => told, stop: () => run.kill('SIGTERM') };
-  };
-  const list = async (...flags: string[]): Promise<string> => {
-    const { stdout, stderr } = await commandLine(['backup', 'list', '--from=place', ...flags], { cwd: place.dir });
-    return stdout + stderr;
-  };
-  const fault = /changes behind revision \d+ do not arrive: .*connection/;
+it(
+  'says that changes do not arrive and why, shows it in the place, and goes on when the way is free',
+  { timeout: 120_000 },
+  async () => {
+    const member = await oneMember();
+    const client = connect({ endpoints: [member.endpoint] });
+    const door = new Door(member.options.clientPort);
+    const env = { ...process.env, ETCDCTL_ENDPOINTS: await door.open(), NO_COLOR: '1', TMPDIR: place.dir };
+    const follow = (): {
+      readonly ended: Promise<number | null>;
+      readonly told: () => string;
+      readonly stop: () => void;
+    } => {
+      const run = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous'], {
+        cwd: place.dir,
+        env,
+      });
+      let told = '';
+      for (const stream of [run.stdout, run.stderr]) stream.on('data', (d: Buffer) => (told += d.toString()));
+      const ended = new Promise<number | null>((resolve) => run.once('close', resolve));
+      return { ended, told: () => told, stop: () => run.kill('SIGTERM') };
+    };
+    const list = async (...flags: string[]): Promise<string> => {
+      const { stdout, stderr } = await commandLine(['backup', 'list', '--from=place', ...flags], { cwd: place.dir });
+      return stdout + stderr;
+    };
+    const fault = /changes behind revision \d+ do not arrive: .*connection/;
 
-  const first = follow();
-  await until('the backup to begin', () => first.told().includes('following every change'));
-  door.shut();
-  const { revision } = (await client.put('k', 'behind the door')).header;
-  await until('the backup to say it', () => fault.test(first.told()));
-  expect(first.told()).toMatch(/the run keeps trying$/m);
-  await until('the place to show it', async () => fault.test(await list()));
-  expect(await list('-w', 'json')).toMatch(fault);
-  const { refused } = door;
-  await until('more attempts', () => door.refused > refused + 1);
-  door.isShut = false;
-  await until('the changes to arrive', () => first.told().includes(`the backup has all up to revision ${revision}`));
-  expect(first.told().match(/do not arrive/g)).toHaveLength(1);
-  await until('the place to show it', async () => !(await list()).includes('do not arrive'));
+    const first = follow();
+    await until('the backup to begin', () => first.told().includes('following every change'));
+    door.shut();
+    const { revision } = (await client.put('k', 'behind the door')).header;
+    await until('the backup to say it', () => fault.test(first.told()));
+    expect(first.told()).toMatch(/the run keeps trying$/m);
+    await until('the place to show it', async () => fault.test(await list()));
+    expect(await list('-w', 'json')).toMatch(fault);
+    const { refused } = door;
+    await until('more attempts', () => door.refused > refused + 1);
+    door.isShut = false;
+    await until('the changes to arrive', () => first.told().includes(`the backup has all up to revision ${revision}`));
+    expect(first.told().match(/do not arrive/g)).toHaveLength(1);
+    await until('the place to show it', async () => !(await list()).includes('do not arrive'));
 
-  door.shut();
-  await client.put('k', 'never seen');
-  await until('the backup to say it again', () => first.told().match(/do not arrive/g)?.length === 2);
-  first.stop();
-  expect(await first.ended, first.told()).toBe(1);
-  expect(first.told()).toMatch(new RegExp(`Error: changes behind revision ${revision} do not arrive: .* may be missing$`, 'm'));
-  expect(await list()).toMatch(fault);
+    door.shut();
+    await client.put('k', 'never seen');
+    await until('the backup to say it again', () => first.told().match(/do not arrive/g)?.length === 2);
+    first.stop();
+    expect(await first.ended, first.told()).toBe(1);
+    expect(first.told()).toMatch(
+      new RegExp(`Error: changes behind revision ${revision} do not arrive: .* may be missing$`, 'm'),
+    );
+    expect(await list()).toMatch(fault);
 
-  door.isShut = false;
-  const second = follow();
-  await until('the next run to go on', () => second.told().includes('going on with every change'));
-  second.stop();
-  expect(await second.ended, second.told()).toBe(0);
-  expect(await list()).not.toContain('do not arrive');
-  const shown = await commandLine(['backup', 'show', 'k', '--from=place'], { cwd: place.dir });
-  expect(shown.stdout).toBe('k\nnever seen\n');
-  expect(readdirSync(join(place.dir, 'place')).filter((name) => name.endsWith('.db'))).toHaveLength(1);
-  door.close();
-  client.close();
-});
+    door.isShut = false;
+    const second = follow();
+    await until('the next run to go on', () => second.told().includes('going on with every change'));
+    second.stop();
+    expect(await second.ended, second.told()).toBe(0);
+    expect(await list()).not.toContain('do not arrive');
+    const shown = await commandLine(['backup', 'show', 'k', '--from=place'], { cwd: place.dir });
+    expect(shown.stdout).toBe('k\nnever seen\n');
+    expect(readdirSync(join(place.dir, 'place')).filter((name) => name.endsWith('.db'))).toHaveLength(1);
+    door.close();
+    client.close();
+  },
+);
 
 it('says that it needs a user now, although the watch goes on', { timeout: 60_000 }, async () => {
   const member = await oneMember();
   const client = connect({ endpoints: [member.endpoint] });
   const env = { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: place.dir };
-  const run = spawn(process.execPath, [program, 'backup', 'run', '--to=users', '--continuous'], { cwd: place.dir, env });
+  const run = spawn(process.execPath, [program, 'backup', 'run', '--to=users', '--continuous'], {
+    cwd: place.dir,
+    env,
+  });
   let told = '';
   for (const stream of [run.stdout, run.stderr]) stream.on('data', (d: Buffer) => (told += d.toString()));
   await until('the backup to begin', () => told.includes('following every change'));

@@ -26,22 +26,29 @@ const backup = (env: Readonly<Record<string, string>>, ...words: string[]): Prom
 const services = { versitygw: () => s3Server(place.dir), moto: motoServer };
 const programs = { versitygw: 'versitygw', moto: 'moto_server' };
 
-it.each(['versitygw', 'moto'] as const)('%s lists what was made below any prefix', { timeout: 120_000 }, async (kind) => {
-  if (reference(programs[kind]) === undefined) return;
-  const server = await services[kind]();
-  const env = server?.env ?? {};
-  const at = `s3://bucket/r&d o'b/100% "é"<+`;
-  try {
-    const first = await backup(env, 'run', `--to=${at}`);
-    expect(first, first.stderr).toMatchObject({ code: 0 });
-    const second = await backup(env, 'run', `--to=${at}`, '--keep=1h');
-    expect(second, second.stderr).toMatchObject({ code: 0, stderr: 'removed 1 old backup\n' });
-    expect(await backup(env, 'list', `--from=${at}`)).toMatchObject({ code: 0, stdout: second.stdout });
-    expect(await backup(env, 'verify', `--from=${at}`)).toMatchObject({ code: 0, stdout: `${second.stdout.split(',')[0]}: sound\n` });
-  } finally {
-    await server?.remove();
-  }
-});
+it.each(['versitygw', 'moto'] as const)(
+  '%s lists what was made below any prefix',
+  { timeout: 120_000 },
+  async (kind) => {
+    if (reference(programs[kind]) === undefined) return;
+    const server = await services[kind]();
+    const env = server?.env ?? {};
+    const at = `s3://bucket/r&d o'b/100% "é"<+`;
+    try {
+      const first = await backup(env, 'run', `--to=${at}`);
+      expect(first, first.stderr).toMatchObject({ code: 0 });
+      const second = await backup(env, 'run', `--to=${at}`, '--keep=1h');
+      expect(second, second.stderr).toMatchObject({ code: 0, stderr: 'removed 1 old backup\n' });
+      expect(await backup(env, 'list', `--from=${at}`)).toMatchObject({ code: 0, stdout: second.stdout });
+      expect(await backup(env, 'verify', `--from=${at}`)).toMatchObject({
+        code: 0,
+        stdout: `${second.stdout.split(',')[0]}: sound\n`,
+      });
+    } finally {
+      await server?.remove();
+    }
+  },
+);
 
 it('needs no right to remove', { timeout: 60_000 }, async () => {
   const service = new S3Service();

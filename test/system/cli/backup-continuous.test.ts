@@ -9,7 +9,13 @@ import { KV, Maintenance } from '../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { type Client, connect } from '../../../src/client/index.ts';
 import type { BackupChainState } from '../../../src/backup/continuous/chain-state.ts';
-import { parseSegmentFile, parseSegmentName, encodeSegmentFile, type ParsedSegmentName, formatSegmentName } from '../../../src/backup/continuous/segment.ts';
+import {
+  parseSegmentFile,
+  parseSegmentName,
+  encodeSegmentFile,
+  type ParsedSegmentName,
+  formatSegmentName,
+} from '../../../src/backup/continuous/segment.ts';
 import * as signals from '../../../src/commands/process/signals.ts';
 import { computeOfflineHashKv, createOfflineToolContext } from '../../../src/commands/util/offline.ts';
 import { Authority } from '../../support/certificates.ts';
@@ -33,8 +39,12 @@ class Following {
   constructor(dir: string, to: string | NodeJS.ProcessEnv, ...flags: string[]) {
     const where = typeof to === 'string' ? { ETCDCTL_ENDPOINTS: to } : to;
     const env = { ...process.env, ...where, NO_COLOR: '1', TMPDIR: dir };
-    this.child = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous', ...flags], { cwd: dir, env });
-    for (const stream of [this.child.stdout, this.child.stderr]) stream?.on('data', (d: Buffer) => (this.told += d.toString()));
+    this.child = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous', ...flags], {
+      cwd: dir,
+      env,
+    });
+    for (const stream of [this.child.stdout, this.child.stderr])
+      stream?.on('data', (d: Buffer) => (this.told += d.toString()));
     this.#ended = new Promise((resolve) => this.child.once('close', resolve));
   }
 
@@ -62,7 +72,16 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     const [clientPort = 0, tlsPort = 0] = await freePorts(2);
     const { cert, key } = authority.issue('member', { san: 'IP:127.0.0.1' });
     const urls = `http://127.0.0.1:${clientPort},https://127.0.0.1:${tlsPort}`;
-    const args = ['--listen-client-urls', urls, '--advertise-client-urls', urls, '--cert-file', cert, '--key-file', key];
+    const args = [
+      '--listen-client-urls',
+      urls,
+      '--advertise-client-urls',
+      urls,
+      '--cert-file',
+      cert,
+      '--key-file',
+      key,
+    ];
     member = await oneMember({ kind, clientPort, args });
     client = connect({ endpoints: [member.endpoint] });
     secure = { ETCDCTL_ENDPOINTS: `https://127.0.0.1:${tlsPort}`, ETCDCTL_CACERT: authority.ca };
@@ -76,7 +95,9 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
   /** Restores a moment, and returns the hash of what came of it. */
   async function hashOf(...flags: string[]): Promise<{ readonly hash: number; readonly revision: number }> {
     const dataDir = join(place.dir, `restored-${++restored}`);
-    const made = await commandLine(['backup', 'restore', '--from=place', `--data-dir=${dataDir}`, ...flags], { cwd: place.dir });
+    const made = await commandLine(['backup', 'restore', '--from=place', `--data-dir=${dataDir}`, ...flags], {
+      cwd: place.dir,
+    });
     expect(made.code, made.stderr).toBe(0);
     const { hash, hashRevision } = await computeOfflineHashKv(createOfflineToolContext(0), dataDir, 0);
     return { hash, revision: hashRevision };
@@ -99,10 +120,15 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     const transaction = (): MessageInit<RequestOp>[] => {
       const puts = new Map(Array.from({ length: below(6) }, put).map((op) => [String(op.requestPut?.key), op]));
       const from = below(12);
-      const removed = { requestDeleteRange: { key: Buffer.from(`gone/${from}`), rangeEnd: Buffer.from(`gone/${from + below(3)}z`) } };
+      const removed = {
+        requestDeleteRange: { key: Buffer.from(`gone/${from}`), rangeEnd: Buffer.from(`gone/${from + below(3)}z`) },
+      };
       const made = { requestPut: { key: Buffer.from(`gone/${below(20)}`), value: Buffer.from('x') } };
       if (below(8) === 0)
-        return [{ requestTxn: { success: [made] } }, { requestTxn: { success: [{ requestDeleteRange: made.requestPut }] } }];
+        return [
+          { requestTxn: { success: [made] } },
+          { requestTxn: { success: [{ requestDeleteRange: made.requestPut }] } },
+        ];
       const last = below(2) === 0 ? removed : made;
       return below(4) === 0 ? [{ requestTxn: { success: [...puts.values()] } }, last] : [last, ...puts.values()];
     };
@@ -139,7 +165,10 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     for (let i = 0; i < moments; i++) {
       const revision = i === 0 ? last : first + below(last - first);
       const { hash } = await client.call(Maintenance.hashKV, { revision });
-      expect(await hashOf(`--revision=${revision}`), `TSETCD_SEED=${seed}, revision ${revision}`).toEqual({ hash, revision });
+      expect(await hashOf(`--revision=${revision}`), `TSETCD_SEED=${seed}, revision ${revision}`).toEqual({
+        hash,
+        revision,
+      });
     }
   });
 
@@ -185,7 +214,8 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     await until('the next second', () => Date.now() > atMs + 1000);
     await client.put('outage', 'after');
     await (await follow('--to=outage')).end('SIGTERM');
-    const show = (at: string): ReturnType<typeof commandLine> => commandLine(['backup', 'show', 'outage', '--from=outage', at], options);
+    const show = (at: string): ReturnType<typeof commandLine> =>
+      commandLine(['backup', 'show', 'outage', '--from=outage', at], options);
     const shown = await show(`--at=${new Date(atMs).toISOString()}`);
     expect([shown.stdout, shown.stderr]).toEqual(['outage\nduring\n', expect.not.stringContaining('is older')]);
     expect((await show('--at=0s')).stdout).toBe('outage\nafter\n');
@@ -254,7 +284,10 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     };
     const [first, second] = revisions;
     const holed = await without(second);
-    expect([holed.code, holed.stderr]).toEqual([1, expect.stringContaining(`changes from revision ${second} to ${second} are missing`)]);
+    expect([holed.code, holed.stderr]).toEqual([
+      1,
+      expect.stringContaining(`changes from revision ${second} to ${second} are missing`),
+    ]);
     // This is what `--keep` leaves.
     const pruned = await without(first);
     expect([pruned.code, pruned.stderr]).toEqual([0, expect.stringContaining('later changes are not in it')]);
@@ -279,7 +312,9 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
   });
 
   it.each(['--backup', '--cluster-id'])('does not answer from the cluster when `history` is given %s', async (flag) => {
-    const past = await commandLine(['history', 'newest', `${flag}=abc`], { env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    const past = await commandLine(['history', 'newest', `${flag}=abc`], {
+      env: { ETCDCTL_ENDPOINTS: member.endpoint },
+    });
     expect([past.stdout, past.stderr]).toEqual(['', expect.stringContaining(`${flag} needs --from`)]);
   });
 
@@ -314,7 +349,8 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
 
   it('says that the changes are missing in a copy of the backups alone', async () => {
     await (await follow('--to=bare')).end('SIGTERM');
-    for (const name of readdirSync(join(place.dir, 'bare'))) if (/\.(changes|line)$/.test(name)) rmSync(join(place.dir, 'bare', name));
+    for (const name of readdirSync(join(place.dir, 'bare')))
+      if (/\.(changes|line)$/.test(name)) rmSync(join(place.dir, 'bare', name));
     for (const words of [
       ['backup', 'show', 'copied'],
       ['backup', 'verify'],
@@ -433,16 +469,23 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
 
   it('finds the changes of a backup that lost its entry and is listed again', async () => {
     const before = await backup('list', '-w', 'json');
-    for (const name of readdirSync(join(place.dir, 'place'))) if (name.endsWith('.json')) rmSync(join(place.dir, 'place', name));
+    for (const name of readdirSync(join(place.dir, 'place')))
+      if (name.endsWith('.json')) rmSync(join(place.dir, 'place', name));
     await backup('relist');
     const { continuous } = JSON.parse(await backup('list', '-w', 'json')) as { continuous: { to: number }[] };
-    expect(continuous.map(({ to }) => to)).toEqual((JSON.parse(before) as { continuous: { to: number }[] }).continuous.map(({ to }) => to));
+    expect(continuous.map(({ to }) => to)).toEqual(
+      (JSON.parse(before) as { continuous: { to: number }[] }).continuous.map(({ to }) => to),
+    );
   });
 
   it('says in words what cannot be restored, as it is built', async () => {
-    const { code, stderr } = await run(process.execPath, [program, 'backup', 'show', '--from=place', '--revision=999999'], {
-      cwd: place.dir,
-    });
+    const { code, stderr } = await run(
+      process.execPath,
+      [program, 'backup', 'show', '--from=place', '--revision=999999'],
+      {
+        cwd: place.dir,
+      },
+    );
     expect({ code, stderr }).toEqual({
       code: 1,
       stderr: expect.stringMatching(/^Error: no backup leads to revision 999999; .*\n$/) as string,
@@ -462,7 +505,9 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(await hashOf(`--revision=${before - 2}`)).toEqual({ revision: before - 2, hash });
     const { continuous } = JSON.parse(await backup('list', '-w', 'json')) as { continuous: { to: number }[] };
     expect(continuous.map(({ to }) => to)).toEqual([expect.any(Number), now]);
-    const past = await commandLine(['history', 'folder/a', '--from=place', '-w', 'jsonl', '--utf8'], { cwd: place.dir });
+    const past = await commandLine(['history', 'folder/a', '--from=place', '-w', 'jsonl', '--utf8'], {
+      cwd: place.dir,
+    });
     const changes = past.stdout
       .trim()
       .split('\n')
@@ -483,13 +528,19 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     const first = await follow('--to=unseen');
     const { revision } = (await client.put('unseen', '1')).header;
     expect(await first.end('SIGTERM'), first.told).toBe(0);
-    const told = async (key: string): Promise<string> => (await commandLine(['history', key, '--from=unseen'], { cwd: place.dir })).stderr;
+    const told = async (key: string): Promise<string> =>
+      (await commandLine(['history', key, '--from=unseen'], { cwd: place.dir })).stderr;
     expect(await told('unseen')).toBe('');
     await client.delete('unseen');
     await client.put('seen', '1');
     await client.call(KV.compact, { revision: revision + 2, physical: true });
-    await commandLine(['backup', 'run', '--to=unseen'], { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
-    expect(await told('unseen')).toBe(`the key was deleted by revision ${revision + 2}: no backup of this history has that change\n`);
+    await commandLine(['backup', 'run', '--to=unseen'], {
+      cwd: place.dir,
+      env: { ETCDCTL_ENDPOINTS: member.endpoint },
+    });
+    expect(await told('unseen')).toBe(
+      `the key was deleted by revision ${revision + 2}: no backup of this history has that change\n`,
+    );
     expect(await told('seen')).not.toContain('deleted');
     // Later tests continue the usual place, which the compaction has overtaken.
     await (await new Following(place.dir, member.endpoint).ready(/^following/m)).end('SIGTERM');
@@ -514,9 +565,14 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     // A whole backup is due at once.
     const second = await new Following(place.dir, member.endpoint, '--to=set-back', '--every=1s').ready(/^following/m);
     await second.end('SIGTERM');
-    expect(second.told).toMatch(/is not what it was: the cluster was restored or made anew; beginning anew with a full backup/);
+    expect(second.told).toMatch(
+      /is not what it was: the cluster was restored or made anew; beginning anew with a full backup/,
+    );
     const { stdout } = await commandLine(['backup', 'list', '--from=set-back', '-w', 'json'], { cwd: place.dir });
-    const { backups, continuous } = JSON.parse(stdout) as { backups: { name: string; line?: string }[]; continuous: { line: string }[] };
+    const { backups, continuous } = JSON.parse(stdout) as {
+      backups: { name: string; line?: string }[];
+      continuous: { line: string }[];
+    };
     const ofLost = backups.filter(({ line }) => line === continuous[0]?.line);
     expect(ofLost).toHaveLength(1);
     // The revision came twice: it is that of the cluster as it is now, and the other one is named.

@@ -22,10 +22,18 @@ it('begins, goes on and ends with all changes while a member is cut off', { time
   }
   // The log grows without new revisions: the member that is cut off looks like one of a restored cluster.
   for (let i = 0; i < 10; i++) await Promise.all(Array.from({ length: 40 }, () => client.delete('none')));
-  const env = { ...process.env, ETCDCTL_ENDPOINTS: cluster.members.map((m) => m.endpoint).join(','), NO_COLOR: '1', TMPDIR: place.dir };
+  const env = {
+    ...process.env,
+    ETCDCTL_ENDPOINTS: cluster.members.map((m) => m.endpoint).join(','),
+    NO_COLOR: '1',
+    TMPDIR: place.dir,
+  };
   for (const begun of [/^following every change/m, /^going on with every change/m]) {
     let told = '';
-    const run = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous'], { cwd: place.dir, env });
+    const run = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous'], {
+      cwd: place.dir,
+      env,
+    });
     for (const stream of [run.stdout, run.stderr]) stream.on('data', (d: Buffer) => (told += d.toString()));
     const ended = new Promise((resolve) => run.once('close', resolve));
     await until('the backup to begin', () => begun.test(told));

@@ -5,7 +5,16 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';
-import { freePorts, MemberProcess, oneMember, program, type Ran, reference, run, scratch } from '../../support/member.ts';
+import {
+  freePorts,
+  MemberProcess,
+  oneMember,
+  program,
+  type Ran,
+  reference,
+  run,
+  scratch,
+} from '../../support/member.ts';
 import { type S3Server, s3Server } from '../../support/s3.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
@@ -109,7 +118,9 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     });
     expect(await restored('secret', '--from=sealed', '--encryption-key-command=cat backup.key')).toBe('do not tell');
     expect(await backup('fetch', 'out.db', '--from=sealed', byFile)).toMatchObject({ code: 0, stdout: '' });
-    expect((await run(process.execPath, [program, 'util', 'snapshot', 'status', join(place.dir, 'out.db')])).code).toBe(0);
+    expect((await run(process.execPath, [program, 'util', 'snapshot', 'status', join(place.dir, 'out.db')])).code).toBe(
+      0,
+    );
     writeFileSync(join(place.dir, 'short.key'), 'password');
     expect(await backup('run', '--to=sealed', '--encryption-key-file=short.key')).toMatchObject({ code: 3 });
     expect((await backup('run', '--to=sealed', '--encryption-key-command=exit 3')).stderr).toBe(
@@ -135,7 +146,10 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
       `${c}: sound`,
     ]);
     expect(await backup('verify', c, '--from=damaged')).toMatchObject({ code: 0, stdout: `${c}: sound\n` });
-    expect(await backup('restore', '--from=damaged', `--backup=${a}`, '--data-dir=no')).toMatchObject({ code: 1, stdout: '' });
+    expect(await backup('restore', '--from=damaged', `--backup=${a}`, '--data-dir=no')).toMatchObject({
+      code: 1,
+      stdout: '',
+    });
     expect(readdirSync(place.dir)).not.toContain('no');
   });
 
@@ -160,7 +174,10 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const later = new MemberProcess({ kind, clientPort, peerPort, dataDir: join(place.dir, 'later') });
     const words = ['run', '--to=retried', '--every=1s', '--command-timeout=2s', `--endpoints=${later.endpoint}`];
-    const child = spawn(process.execPath, [program, 'backup', ...words], { cwd: place.dir, env: { ...process.env, NO_COLOR: '1' } });
+    const child = spawn(process.execPath, [program, 'backup', ...words], {
+      cwd: place.dir,
+      env: { ...process.env, NO_COLOR: '1' },
+    });
     let out = '';
     let told = '';
     child.stdout.on('data', (d: Buffer) => (out += d.toString()));
@@ -259,7 +276,13 @@ describe('in a bucket', { timeout: 120_000 }, () => {
     const silent = createServer((socket) => asked.push(socket.on('error', () => undefined)));
     await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
     const endpoint = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`;
-    const env = { ...process.env, AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'b', AWS_ENDPOINT_URL: endpoint, NO_COLOR: '1' };
+    const env = {
+      ...process.env,
+      AWS_ACCESS_KEY_ID: 'a',
+      AWS_SECRET_ACCESS_KEY: 'b',
+      AWS_ENDPOINT_URL: endpoint,
+      NO_COLOR: '1',
+    };
     const child = spawn(process.execPath, [program, 'backup', 'run', '--to=s3://bucket'], { env });
     let told = '';
     child.stderr.on('data', (d: Buffer) => (told += d.toString()));
@@ -282,7 +305,11 @@ describe('in a bucket', { timeout: 120_000 }, () => {
       [['list', '--from=s3://no-such-bucket'], {}, 's3://no-such-bucket: NoSuchBucket'],
       [['run', '--to=s3://no-such-bucket'], {}, 'NoSuchBucket'],
       [['list', '--from=s3://'], {}, 's3:// names no bucket'],
-      [[...list, `--s3-endpoint=http://127.0.0.1:${nobody}`], {}, `http://127.0.0.1:${nobody} does not answer: connect ECONNREFUSED`],
+      [
+        [...list, `--s3-endpoint=http://127.0.0.1:${nobody}`],
+        {},
+        `http://127.0.0.1:${nobody} does not answer: connect ECONNREFUSED`,
+      ],
     ];
     for (const [words, env, text] of wrong) {
       const r = await backup(words, env);
@@ -294,68 +321,80 @@ describe('in a bucket', { timeout: 120_000 }, () => {
 
 const places = ['a folder', 'a bucket'].filter((kind) => kind === 'a folder' || reference('versitygw') !== undefined);
 
-it.each(places)(`lists nothing in %s that is not whole after ${kills} kills`, { timeout: 90_000 + kills * 10_000 }, async (kind) => {
-  const place = scratch();
-  const s3 = kind === 'a bucket' ? await s3Server(place.dir) : undefined;
-  const member = await oneMember();
-  const client = connect({ endpoints: [member.endpoint] });
-  const dir = s3 === undefined ? join(place.dir, 'backups') : join(s3.bucketDir, 'backups');
-  const to = s3 === undefined ? dir : 's3://bucket/backups';
-  const key = join(place.dir, 'key');
-  writeFileSync(key, 'k'.repeat(32));
-  const env = { ...s3?.env, ETCDCTL_ENDPOINTS: member.endpoint, TMPDIR: place.dir };
-  const backup = (...words: string[]): Promise<Ran> =>
-    run(process.execPath, [program, 'backup', ...words], { env, timeoutMs: 60_000 + kills * 2000 });
-  // What counts as dead so soon must show life often: a slow machine gets some time for it.
-  const silence = '--silence=10s';
-  try {
-    for (let i = 0; i < 40; i++) await client.put(`fill/${i}`, Buffer.alloc(500_000, i));
-    const began = Date.now();
-    const first = await backup('run', '--to', to);
-    expect(first, first.stderr).toMatchObject({ code: 0 });
-    const wholeMs = Date.now() - began;
-    for (let i = 0; i < kills; i++) {
-      await client.put('killed', String(i));
-      const words = [program, 'backup', 'run', '--to', to, silence, ...(i % 2 === 0 ? [] : ['--encryption-key-file', key])];
-      if (i % 4 > 1) words.push('--whole-every=1h');
-      const child = spawn(process.execPath, words, { env: { ...process.env, ...env }, stdio: 'ignore' });
-      const ended = new Promise((resolve) => child.once('close', resolve));
-      // Wherever it is then; a little later than a whole run takes, so that some come to their end.
-      const timer = setTimeout(() => child.kill('SIGKILL'), Math.random() * wholeMs * 1.2);
-      await ended;
-      clearTimeout(timer);
+it.each(places)(
+  `lists nothing in %s that is not whole after ${kills} kills`,
+  { timeout: 90_000 + kills * 10_000 },
+  async (kind) => {
+    const place = scratch();
+    const s3 = kind === 'a bucket' ? await s3Server(place.dir) : undefined;
+    const member = await oneMember();
+    const client = connect({ endpoints: [member.endpoint] });
+    const dir = s3 === undefined ? join(place.dir, 'backups') : join(s3.bucketDir, 'backups');
+    const to = s3 === undefined ? dir : 's3://bucket/backups';
+    const key = join(place.dir, 'key');
+    writeFileSync(key, 'k'.repeat(32));
+    const env = { ...s3?.env, ETCDCTL_ENDPOINTS: member.endpoint, TMPDIR: place.dir };
+    const backup = (...words: string[]): Promise<Ran> =>
+      run(process.execPath, [program, 'backup', ...words], { env, timeoutMs: 60_000 + kills * 2000 });
+    // What counts as dead so soon must show life often: a slow machine gets some time for it.
+    const silence = '--silence=10s';
+    try {
+      for (let i = 0; i < 40; i++) await client.put(`fill/${i}`, Buffer.alloc(500_000, i));
+      const began = Date.now();
+      const first = await backup('run', '--to', to);
+      expect(first, first.stderr).toMatchObject({ code: 0 });
+      const wholeMs = Date.now() - began;
+      for (let i = 0; i < kills; i++) {
+        await client.put('killed', String(i));
+        const words = [
+          program,
+          'backup',
+          'run',
+          '--to',
+          to,
+          silence,
+          ...(i % 2 === 0 ? [] : ['--encryption-key-file', key]),
+        ];
+        if (i % 4 > 1) words.push('--whole-every=1h');
+        const child = spawn(process.execPath, words, { env: { ...process.env, ...env }, stdio: 'ignore' });
+        const ended = new Promise((resolve) => child.once('close', resolve));
+        // Wherever it is then; a little later than a whole run takes, so that some come to their end.
+        const timer = setTimeout(() => child.kill('SIGKILL'), Math.random() * wholeMs * 1.2);
+        await ended;
+        clearTimeout(timer);
+      }
+      const list = await backup('list', '--from', to);
+      expect(list.stderr.replace(/^.* is a differential backup: .*\n/gm, '')).toBe('');
+      const names = list.stdout.match(/^[^,]+/gm) ?? [];
+      const keys = ['--encryption-key-file', key, '--allow-unencrypted'];
+      const seen = await backup('verify', '--from', to, ...keys);
+      expect(seen.stdout).toBe(names.map((name) => `${name}: sound\n`).join(''));
+      for (const name of names) {
+        const dataDir = join(place.dir, 'restored');
+        const made = await backup('restore', '--from', to, '--backup', name, ...keys, '--data-dir', dataDir);
+        expect(made, made.stderr).toMatchObject({ code: 0 });
+        rmSync(dataDir, { recursive: true });
+      }
+      // When the killed ones have been silent for long enough, the next backup clears what they left.
+      await until(
+        'nothing but whole backups',
+        async () => {
+          await sleep(500);
+          // On a machine that stands still for seconds one may be given up.
+          if ((await backup('run', '--to', to, silence, '--keep=1y')).code !== 0) return false;
+          const { entries, uploads } = leftIn(dir);
+          return entries.length === 2 && uploads === 0;
+        },
+        60_000,
+      );
+    } finally {
+      client.close();
+      await member.remove();
+      await s3?.remove();
+      place.remove();
     }
-    const list = await backup('list', '--from', to);
-    expect(list.stderr.replace(/^.* is a differential backup: .*\n/gm, '')).toBe('');
-    const names = list.stdout.match(/^[^,]+/gm) ?? [];
-    const keys = ['--encryption-key-file', key, '--allow-unencrypted'];
-    const seen = await backup('verify', '--from', to, ...keys);
-    expect(seen.stdout).toBe(names.map((name) => `${name}: sound\n`).join(''));
-    for (const name of names) {
-      const dataDir = join(place.dir, 'restored');
-      const made = await backup('restore', '--from', to, '--backup', name, ...keys, '--data-dir', dataDir);
-      expect(made, made.stderr).toMatchObject({ code: 0 });
-      rmSync(dataDir, { recursive: true });
-    }
-    // When the killed ones have been silent for long enough, the next backup clears what they left.
-    await until(
-      'nothing but whole backups',
-      async () => {
-        await sleep(500);
-        // On a machine that stands still for seconds one may be given up.
-        if ((await backup('run', '--to', to, silence, '--keep=1y')).code !== 0) return false;
-        const { entries, uploads } = leftIn(dir);
-        return entries.length === 2 && uploads === 0;
-      },
-      60_000,
-    );
-  } finally {
-    client.close();
-    await member.remove();
-    await s3?.remove();
-    place.remove();
-  }
-});
+  },
+);
 
 /** Files of backups, and uploads that the server keeps for somebody to finish. */
 function leftIn(dir: string): { entries: string[]; uploads: number } {

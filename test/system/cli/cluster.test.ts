@@ -52,9 +52,13 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
       // Done is done: nothing is left that would let it go on, and a name that was never there is a mistake.
       const again = await run(process.execPath, words, { env });
       expect(again).toMatchObject({ code: 0, stdout: `it is new is in the place of ${name}\n` });
-      const typo = await run(process.execPath, [...words.slice(0, 3), 'm7', '--name=x', `--peer-urls=${url.slice(0, -1)}`, endpoints], {
-        env,
-      });
+      const typo = await run(
+        process.execPath,
+        [...words.slice(0, 3), 'm7', '--name=x', `--peer-urls=${url.slice(0, -1)}`, endpoints],
+        {
+          env,
+        },
+      );
       expect(typo.code).toBe(1);
       expect(typo.stderr).toMatch(/^Error: no member m7; the cluster has .*it is new/);
     } finally {
@@ -73,9 +77,20 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
       const [client, own = 0] = await freePorts(2);
       const url = `http://127.0.0.1:${await c.net?.add('new', own)}`;
       const endpoints = `--endpoints=${c.members.map((m) => m.endpoint).join(',')}`;
-      const words = [program, 'cluster', 'replace', old.options.name ?? '', '--name=new', `--peer-urls=${url}`, '--for=60s', endpoints];
+      const words = [
+        program,
+        'cluster',
+        'replace',
+        old.options.name ?? '',
+        '--name=new',
+        `--peer-urls=${url}`,
+        '--for=60s',
+        endpoints,
+      ];
       const replacing = run(process.execPath, words, { env });
-      const added = await until('the new member to be added', async () => (await asked.members()).find((m) => m.peerURLs[0] === url));
+      const added = await until('the new member to be added', async () =>
+        (await asked.members()).find((m) => m.peerURLs[0] === url),
+      );
       c.net?.know('new', added.ID);
       for (const m of others) c.net?.sever(m.options.name ?? '', 'new');
       const initial = (await asked.members()).map((m) => `${m.name || 'new'}=${m.peerURLs[0]}`).join(',');

@@ -33,7 +33,10 @@ describe('contexts', { timeout: 120_000 }, () => {
   afterAll(() => root.close());
 
   it('are used where nothing else names a cluster', async () => {
-    expect(await tsetcd(['context', 'add', 'other', `--endpoints=${other.endpoint}`])).toMatchObject({ code: 0, stdout: '' });
+    expect(await tsetcd(['context', 'add', 'other', `--endpoints=${other.endpoint}`])).toMatchObject({
+      code: 0,
+      stdout: '',
+    });
     expect(await tsetcd(['get', 'where', '--raw'])).toMatchObject({ code: 0, stdout: 'other', stderr: '' });
     expect(statSync(join(place.dir, 'config/tsetcd/contexts.json')).mode & 0o777).toBe(0o600);
     const added = await tsetcd([
@@ -46,10 +49,15 @@ describe('contexts', { timeout: 120_000 }, () => {
     ]);
     expect(added).toMatchObject({ code: 0, stderr: '' });
     expect((await tsetcd(['context', 'list'])).stdout).toBe(`* other\t${other.endpoint}\n  one\t${one.endpoint}\n`);
-    expect(await tsetcd(['get', 'where', '--raw'], { TSETCD_CONTEXT: 'one' })).toMatchObject({ code: 0, stdout: 'one' });
+    expect(await tsetcd(['get', 'where', '--raw'], { TSETCD_CONTEXT: 'one' })).toMatchObject({
+      code: 0,
+      stdout: 'one',
+    });
     expect(await tsetcd(['get', 'where', '--raw', '--context=one'])).toMatchObject({ code: 0, stdout: 'one' });
     expect(readFileSync(join(place.dir, 'asked'), 'utf8'), 'the token of the first login is kept').toBe('x\n');
-    expect(await tsetcd(['get', 'where'], { TSETCD_CONTEXT: 'one', ETCDCTL_USER: 'root:wrong' })).toMatchObject({ code: 2 });
+    expect(await tsetcd(['get', 'where'], { TSETCD_CONTEXT: 'one', ETCDCTL_USER: 'root:wrong' })).toMatchObject({
+      code: 2,
+    });
   });
 
   it('give no password to another cluster, and say what replaces them', async () => {
@@ -57,7 +65,11 @@ describe('contexts', { timeout: 120_000 }, () => {
     const elsewhere = await tsetcd(['get', 'where', '--raw'], { ETCDCTL_ENDPOINTS: other.endpoint });
     expect(elsewhere).toMatchObject({ code: 0, stdout: 'other', stderr: '' });
     const named = await tsetcd(['get', 'where', '--raw', '--context=one', `--endpoints=http://${one.endpoint}`]);
-    expect(named).toMatchObject({ code: 0, stdout: 'one', stderr: 'context one: what was given replaces its --endpoints\n' });
+    expect(named).toMatchObject({
+      code: 0,
+      stdout: 'one',
+      stderr: 'context one: what was given replaces its --endpoints\n',
+    });
     await tsetcd(['context', 'use', 'other']);
   });
 
@@ -69,7 +81,9 @@ describe('contexts', { timeout: 120_000 }, () => {
       expect((await tsetcd(['put', 'small', 'x', ...way])).code).toBe(0);
       expect((await tsetcd(['del', 'small', ...way])).stdout).toBe('1\n');
     }
-    const asked = new Terminal([process.execPath, program, 'del', 'app/', '--prefix', '--context=prod'], { env: env() });
+    const asked = new Terminal([process.execPath, program, 'del', 'app/', '--prefix', '--context=prod'], {
+      env: env(),
+    });
     await asked.see('Go on with prod? [y/N]');
     asked.type('n\n');
     expect(await asked.exit).toBe(0);
@@ -89,7 +103,10 @@ describe('contexts', { timeout: 120_000 }, () => {
   it('hold no password, and are refused when they are not the own', async () => {
     const refused = await tsetcd(['context', 'add', 'x', '--endpoints=a:1', '--user=root:geheim']);
     expect([refused.code, refused.stderr]).toEqual([128, expect.stringContaining('--password-file')]);
-    expect(await tsetcd(['get', 'a', '--context=nowhere'])).toMatchObject({ code: 128, stderr: expect.stringContaining('context list') });
+    expect(await tsetcd(['get', 'a', '--context=nowhere'])).toMatchObject({
+      code: 128,
+      stderr: expect.stringContaining('context list'),
+    });
     expect((await tsetcd(['__complete', 'get', '--context=o'])).stdout).toContain('--context=other');
     const file = join(place.dir, 'config/tsetcd/contexts.json');
     chmodSync(file, 0o666);

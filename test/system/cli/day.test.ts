@@ -37,7 +37,10 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     const revision = (await client.getOne('k'))?.modRevision ?? 0;
     expect(await tsetcd(['put', 'k', '2', `--if-rev=${revision}`])).toMatchObject({ code: 0 });
     const late = await tsetcd(['del', 'k', `--if-rev=${revision}`]);
-    expect([late.code, late.stderr]).toEqual([1, `Error: nothing was written: the key was changed at revision ${revision + 1}\n`]);
+    expect([late.code, late.stderr]).toEqual([
+      1,
+      `Error: nothing was written: the key was changed at revision ${revision + 1}\n`,
+    ]);
     expect(await client.getText('k')).toBe('2');
     expect(await tsetcd(['del', 'k', `--if-rev=${revision + 1}`])).toMatchObject({ code: 0, stdout: '1\n' });
     expect(await tsetcd(['put', 'k', '3', `--if-rev=${revision}`])).toMatchObject({
@@ -62,7 +65,11 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     const line = `"${process.execPath}" "${program}" get bytes --raw > out`;
     expect(await run('sh', ['-c', line], { cwd: place.dir, env: env() })).toMatchObject({ code: 0 });
     expect(readFileSync(join(place.dir, 'out')).equals(bytes)).toBe(true);
-    expect(await tsetcd(['get', 'nothing', '--raw'])).toMatchObject({ code: 1, stdout: '', stderr: 'Error: there is no such key\n' });
+    expect(await tsetcd(['get', 'nothing', '--raw'])).toMatchObject({
+      code: 1,
+      stdout: '',
+      stderr: 'Error: there is no such key\n',
+    });
   });
 
   it('edits a value, unless somebody else did meanwhile', async () => {
@@ -77,12 +84,18 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect(await tsetcd(['edit', 'conf/app.yaml'], { EDITOR: append })).toMatchObject({ code: 0, stdout: 'OK\n' });
     expect(await client.getText('conf/app.yaml')).toBe('a: 1\nb: 2\n');
     expect(readFileSync(join(place.dir, 'edited-name'), 'utf8')).toMatch(/\/app\.yaml\n$/);
-    expect(await tsetcd(['edit', 'conf/app.yaml'], { EDITOR: 'true' })).toMatchObject({ code: 0, stderr: 'nothing was changed\n' });
+    expect(await tsetcd(['edit', 'conf/app.yaml'], { EDITOR: 'true' })).toMatchObject({
+      code: 0,
+      stderr: 'nothing was changed\n',
+    });
     expect((await tsetcd(['edit', 'conf/app.yaml'], { EDITOR: 'false' })).code).toBe(1);
     expect(await tsetcd(['edit', 'conf/new'], { VISUAL: append, EDITOR: 'false' })).toMatchObject({ code: 0 });
     expect(await client.getText('conf/new')).toBe('b: 2\n');
     expect(readdirSync(place.dir).filter((name) => name.startsWith('tsetcd-edit-'))).toEqual([]);
-    const slow = editor('slow', `"${process.execPath}" "${program}" put conf/app.yaml theirs > /dev/null; echo mine > "$1"`);
+    const slow = editor(
+      'slow',
+      `"${process.execPath}" "${program}" put conf/app.yaml theirs > /dev/null; echo mine > "$1"`,
+    );
     const late = await tsetcd(['edit', 'conf/app.yaml'], { EDITOR: slow });
     expect(late.code).toBe(1);
     expect(await client.getText('conf/app.yaml')).toBe('theirs');
@@ -158,7 +171,11 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
       'would create 1, delete 1, change 1\n  ~ back/b\n  + back/gone\n  - back/new\n',
     );
     expect((await tsetcd(['rollback', 'back/', to])).stdout).toBe('created 1, deleted 1, changed 1\n');
-    expect((await client.get('back/', { prefix: true })).kvs.map((kv) => Buffer.from(kv.value).toString())).toEqual(['1', '1', 'x']);
+    expect((await client.get('back/', { prefix: true })).kvs.map((kv) => Buffer.from(kv.value).toString())).toEqual([
+      '1',
+      '1',
+      'x',
+    ]);
     expect((await tsetcd(['rollback', 'back/', to])).stdout).toBe('nothing to do\n');
     await client.delete('back/a');
     expect(await tsetcd(['undelete', 'back/a'])).toMatchObject({ code: 0, stdout: 'OK\n' });
@@ -176,11 +193,20 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     ] as const)
       await client.put(key, value);
     expect((await tsetcd(['find', '--name=find/*/port'])).stdout).toBe('find/a/port\nfind/b/port\n');
-    expect((await tsetcd(['find', 'find/', '--name=**/port', '--value=80'])).stdout).toBe('find/a/port\nfind/b/port\nfind/c/deep/port\n');
+    expect((await tsetcd(['find', 'find/', '--name=**/port', '--value=80'])).stdout).toBe(
+      'find/a/port\nfind/b/port\nfind/c/deep/port\n',
+    );
     expect((await tsetcd(['find', 'find/', '--larger=4k'])).stdout).toBe('find/b/name\n');
     expect((await tsetcd(['find', '--larger=big'])).code).toBe(128);
     expect((await tsetcd(['du', 'find/', '--now'])).stdout).toBe(
-      ['   now  keys', '5.0 kB     2  find/b/', '  18 B     1  find/c/', '  13 B     1  find/a/', '5.1 kB     4  total', ''].join('\n'),
+      [
+        '   now  keys',
+        '5.0 kB     2  find/b/',
+        '  18 B     1  find/c/',
+        '  13 B     1  find/a/',
+        '5.1 kB     4  total',
+        '',
+      ].join('\n'),
     );
     await client.put('find/c/deep/port', 'x'.repeat(9_000));
     await client.put('find/c/deep/port', '80');
@@ -205,7 +231,8 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     const seen = await tsetcd(['get', 'past', `--at=${between}`, '--raw']);
     expect([seen.code, seen.stdout]).toEqual(kind === 'etcd' ? [1, ''] : [0, 'then']);
     const back = await tsetcd(['rollback', 'past', `--to=${between}`]);
-    if (kind === 'etcd') return expect([back.code, back.stderr]).toEqual([1, expect.stringContaining('only those of tsetcd do')]);
+    if (kind === 'etcd')
+      return expect([back.code, back.stderr]).toEqual([1, expect.stringContaining('only those of tsetcd do')]);
     expect(back).toMatchObject({ code: 0, stdout: 'changed 1\n' });
     expect(await client.getText('past')).toBe('then');
     expect((await tsetcd(['rollback', 'past', '--to=10h'])).stderr).toMatch(/remember times since 20/);
@@ -233,8 +260,13 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     await client.put('apply/old', 'gone soon');
     await client.put('apply/port', '80');
     const planned = await tsetcd(['apply', '-f', folder, '--prune=apply/', '--dry-run']);
-    expect(planned.stdout).toBe('would create 2, delete 1, change 1\n  + apply/name\n  ~ apply/port\n  + apply_debug\n  - apply/old\n');
-    expect(await tsetcd(['apply', '-f', folder, '--prune=apply/'])).toMatchObject({ code: 0, stdout: 'created 2, deleted 1, changed 1\n' });
+    expect(planned.stdout).toBe(
+      'would create 2, delete 1, change 1\n  + apply/name\n  ~ apply/port\n  + apply_debug\n  - apply/old\n',
+    );
+    expect(await tsetcd(['apply', '-f', folder, '--prune=apply/'])).toMatchObject({
+      code: 0,
+      stdout: 'created 2, deleted 1, changed 1\n',
+    });
     expect((await client.get('apply', { prefix: true })).kvs.map((kv) => Buffer.from(kv.key).toString())).toEqual([
       'apply/name',
       'apply/port',
@@ -242,13 +274,22 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     ]);
     expect(await client.getText('apply/port')).toBe('0012');
     const { modRevision = 0 } = (await client.getOne('apply/port')) ?? {};
-    expect(await tsetcd(['apply', '-f', folder, '--prune=apply/'])).toMatchObject({ code: 0, stdout: 'nothing to do\n' });
+    expect(await tsetcd(['apply', '-f', folder, '--prune=apply/'])).toMatchObject({
+      code: 0,
+      stdout: 'nothing to do\n',
+    });
     expect((await client.getOne('apply/port'))?.modRevision).toBe(modRevision);
     writeFileSync(join(folder, 'more/c.yaml'), 'apply/port: 1\n');
     const twice = await tsetcd(['apply', '-f', folder]);
-    expect([twice.code, twice.stderr]).toEqual([3, expect.stringMatching(/more\/c.yaml:1: apply\/port stands in .*a.yaml:1 already/)]);
+    expect([twice.code, twice.stderr]).toEqual([
+      3,
+      expect.stringMatching(/more\/c.yaml:1: apply\/port stands in .*a.yaml:1 already/),
+    ]);
     const wrong = await tsetcd(['apply', '-f', join(folder, 'more/b.env'), '--prune=apply/']);
-    expect([wrong.code, wrong.stderr]).toEqual([128, expect.stringContaining('no key of the files begins with apply/')]);
+    expect([wrong.code, wrong.stderr]).toEqual([
+      128,
+      expect.stringContaining('no key of the files begins with apply/'),
+    ]);
   });
 });
 

@@ -91,7 +91,10 @@ function formatWords(dice: Dice): string[] {
   return dice.chance(70) ? ['-w', dice.of(['simple', 'json', 'fields', 'fields', 'table', 'protobuf', 'yamlish'])] : [];
 }
 
-const asFormat = (words: string[]): Step => ({ run: words, ...(words.includes('protobuf') ? { as: 'protobuf' as const } : {}) });
+const asFormat = (words: string[]): Step => ({
+  run: words,
+  ...(words.includes('protobuf') ? { as: 'protobuf' as const } : {}),
+});
 
 function putLine(dice: Dice): string[] {
   const out = ['put', dice.of(keyWords)];
@@ -226,7 +229,17 @@ const commandWords = (
   .split('|')
   .flatMap((w, i) => (i === 0 ? w.split(' ') : [w]));
 
-const utilWords = ['snapshot status', 'snapshot restore', 'snapshot', 'hashkv', 'defrag', 'migrate', 'version', 'completion', 'help'];
+const utilWords = [
+  'snapshot status',
+  'snapshot restore',
+  'snapshot',
+  'hashkv',
+  'defrag',
+  'migrate',
+  'version',
+  'completion',
+  'help',
+];
 
 /** What stops by itself only when somebody interrupts it. */
 const endless = /^(watch x1|lock x1|elect x1|lease keep-alive|make-mirror x1)/;
@@ -311,13 +324,26 @@ const badGlobals: Step[] = [
   '--discovery-srv=nowhere.invalid',
 ].flatMap((flags) =>
   ['get a', 'put a 1', 'version', 'member list', 'endpoint health'].map((command) => ({
-    run: [...command.split(' '), ...flags.replace(/^--endpoints= /, '--endpoints=%20').split(' ')].map((w) => w.replace('%20', ' ')),
+    run: [...command.split(' '), ...flags.replace(/^--endpoints= /, '--endpoints=%20').split(' ')].map((w) =>
+      w.replace('%20', ' '),
+    ),
     cmp: { stdout: 'nonempty' as const },
   })),
 );
 
 const commandFlags: Readonly<Record<string, readonly string[]>> = {
-  'get a': ['limit', 'rev', 'min-mod-rev', 'max-create-rev', 'consistency', 'sort-by', 'order', 'prefix', 'keys-only', 'stream'],
+  'get a': [
+    'limit',
+    'rev',
+    'min-mod-rev',
+    'max-create-rev',
+    'consistency',
+    'sort-by',
+    'order',
+    'prefix',
+    'keys-only',
+    'stream',
+  ],
   'del a': ['prefix', 'prev-kv', 'range', 'from-key'],
   'put a 1': ['lease', 'prev-kv', 'ignore-value', 'ignore-lease'],
   'compaction 1': ['physical'],
@@ -381,7 +407,10 @@ const fixed: Record<string, Scenario> = {
     server: false,
     steps: utilWords.flatMap((words) =>
       [0, 1, 2, 3].map((n) =>
-        util({ run: [...words.split(' '), ...Array.from({ length: n }, (_, i) => `x${i + 1}`)], cmp: { stdout: 'nonempty' } }),
+        util({
+          run: [...words.split(' '), ...Array.from({ length: n }, (_, i) => `x${i + 1}`)],
+          cmp: { stdout: 'nonempty' },
+        }),
       ),
     ),
   },
@@ -420,12 +449,19 @@ const fixed: Record<string, Scenario> = {
         '--version',
         '-v',
       ].map((w) => ({ ...line(w), cmp: { stdout: 'nonempty' as const } })),
-      ...['lease nope', 'lease gra', 'member nope x', 'user nope', 'role nope', 'endpoint nope', 'snapshot nope', 'alarm nope'].map(
-        (w) => ({
-          ...line(w),
-          cmp: { stdout: 'nonempty' as const },
-        }),
-      ),
+      ...[
+        'lease nope',
+        'lease gra',
+        'member nope x',
+        'user nope',
+        'role nope',
+        'endpoint nope',
+        'snapshot nope',
+        'alarm nope',
+      ].map((w) => ({
+        ...line(w),
+        cmp: { stdout: 'nonempty' as const },
+      })),
       ...['bash', 'zsh', 'fish', 'powershell', 'nope', 'bash zsh', 'bash --no-descriptions', 'bash -h'].map((w) => ({
         ...line(`completion ${w}`),
         cmp: { stdout: 'nonempty' as const },
@@ -433,7 +469,11 @@ const fixed: Record<string, Scenario> = {
       ...['get a b c d', 'get', 'put'].map(line),
     ],
   },
-  'bad-globals': { name: 'global flags with bad values', mask: [['^stty: .*\\n', '']], steps: [run('put', 'a', '1'), ...badGlobals] },
+  'bad-globals': {
+    name: 'global flags with bad values',
+    mask: [['^stty: .*\\n', '']],
+    steps: [run('put', 'a', '1'), ...badGlobals],
+  },
   'bad-values': { name: 'flags with bad values', steps: [run('put', 'a', '1'), ...badValues] },
   'member-urls': {
     name: 'peer URLs',
@@ -453,9 +493,14 @@ const fixed: Record<string, Scenario> = {
       { run: ['member', 'list'], capture: { me: '^([0-9a-f]+),' } },
       ...formatSteps('member', 'list'),
       ...formatSteps('member', 'update', '{me}', '--peer-urls=http://127.0.0.1:{freePort}'),
-      ...['member add', 'member add n http://a:1', 'member add n http://a:1 x', 'member add n', 'member update', 'member update x'].map(
-        line,
-      ),
+      ...[
+        'member add',
+        'member add n http://a:1',
+        'member add n http://a:1 x',
+        'member add n',
+        'member update',
+        'member update x',
+      ].map(line),
       ...[
         'member update 123 --peer-urls=http://a:1',
         'member remove 123',
@@ -463,11 +508,16 @@ const fixed: Record<string, Scenario> = {
         'member promote {me}',
         'member remove zz',
       ].map(line),
-      { run: ['member', 'add', 'n', '--learner', '--peer-urls=http://127.0.0.1:1'], capture: { n: '^Member +([0-9a-f]+) added' } },
+      {
+        run: ['member', 'add', 'n', '--learner', '--peer-urls=http://127.0.0.1:1'],
+        capture: { n: '^Member +([0-9a-f]+) added' },
+      },
       ...formatSteps('member', 'list'),
-      ...['member add n --learner --peer-urls=http://127.0.0.1:2', 'member add n --peer-urls=http://127.0.0.1:1', 'member promote {n}'].map(
-        line,
-      ),
+      ...[
+        'member add n --learner --peer-urls=http://127.0.0.1:2',
+        'member add n --peer-urls=http://127.0.0.1:1',
+        'member promote {n}',
+      ].map(line),
       ...formatSteps('member', 'promote', '{n}'),
       { run: ['member', 'remove', '{n}'] },
       { run: ['member', 'remove', '{n}'] },
@@ -508,8 +558,21 @@ const fixed: Record<string, Scenario> = {
       ...formatSteps('lease', 'revoke', '{l}'),
       { run: ['lease', 'revoke', '{l}'] },
       ...['lease grant -1', 'lease grant x', 'lease grant 1.5', 'lease grant 99999999999'].map(line),
-      ...['lease grant 9223372036854775808', 'lease grant 0x10', 'lease grant 1 2', 'lease grant', 'lease grant 1_0'].map(line),
-      ...['lease revoke xyz', 'lease revoke 0', 'lease revoke', 'lease revoke 1 2', 'lease timetolive xyz', 'lease timetolive 0'].map(line),
+      ...[
+        'lease grant 9223372036854775808',
+        'lease grant 0x10',
+        'lease grant 1 2',
+        'lease grant',
+        'lease grant 1_0',
+      ].map(line),
+      ...[
+        'lease revoke xyz',
+        'lease revoke 0',
+        'lease revoke',
+        'lease revoke 1 2',
+        'lease timetolive xyz',
+        'lease timetolive 0',
+      ].map(line),
       ...[
         'lease keep-alive --once xyz',
         'lease keep-alive --once 0',
@@ -532,9 +595,15 @@ const fixed: Record<string, Scenario> = {
       ...formatSteps('endpoint', 'hashkv', '--cluster'),
       ...formatSteps('endpoint', 'hashkv', '--rev=1'),
       ...['-1', '2', '3', '100'].map((r) => run('endpoint', 'hashkv', `--rev=${r}`)),
-      ...formats.map((f) => run('endpoint', 'health', '--endpoints={endpoint},127.0.0.1:{freePort}', '--command-timeout=1s', '-w', f)),
-      ...formats.map((f) => run('endpoint', 'status', '--endpoints=127.0.0.1:{freePort},{endpoint}', '--command-timeout=1s', '-w', f)),
-      ...formats.map((f) => run('endpoint', 'hashkv', '--endpoints={endpoint},127.0.0.1:{freePort}', '--command-timeout=1s', '-w', f)),
+      ...formats.map((f) =>
+        run('endpoint', 'health', '--endpoints={endpoint},127.0.0.1:{freePort}', '--command-timeout=1s', '-w', f),
+      ),
+      ...formats.map((f) =>
+        run('endpoint', 'status', '--endpoints=127.0.0.1:{freePort},{endpoint}', '--command-timeout=1s', '-w', f),
+      ),
+      ...formats.map((f) =>
+        run('endpoint', 'hashkv', '--endpoints={endpoint},127.0.0.1:{freePort}', '--command-timeout=1s', '-w', f),
+      ),
       run('endpoint', 'status', '--endpoints={endpoint},{endpoint}'),
       run('endpoint', 'health', '--endpoints=http://{endpoint}'),
       run('endpoint', 'status', '--endpoints=http://{endpoint}', '-w', 'json'),
@@ -556,8 +625,21 @@ const fixed: Record<string, Scenario> = {
       ...formatSteps('alarm', 'list'),
       ...formatSteps('alarm', 'disarm'),
       ...formatSteps('compaction', '2'),
-      ...['compaction 2', 'compaction 1', 'compaction 0', 'compaction -- -1', 'compaction 99', 'compaction x', 'compaction 1.5'].map(line),
-      ...['compaction 3 --physical', 'compaction 3 --physical -w json', 'compaction 99999999999999999999', 'compaction 0x3'].map(line),
+      ...[
+        'compaction 2',
+        'compaction 1',
+        'compaction 0',
+        'compaction -- -1',
+        'compaction 99',
+        'compaction x',
+        'compaction 1.5',
+      ].map(line),
+      ...[
+        'compaction 3 --physical',
+        'compaction 3 --physical -w json',
+        'compaction 99999999999999999999',
+        'compaction 0x3',
+      ].map(line),
       ...['get a --rev=1', 'get a --rev=2', 'get a --rev=99', 'get a --rev=1 -w json', 'watch a --rev=1'].map(line),
       ...['3.6', '3.6.0', '3.5', '3.7', '3.8', '4.0', 'x', '', '3', '3.6.1', 'v3.6', '3.6.0-rc.1', '3.06'].map((v) =>
         run('downgrade', 'validate', v),
@@ -565,7 +647,13 @@ const fixed: Record<string, Scenario> = {
       ...formatSteps('downgrade', 'validate', '3.6'),
       ...formatSteps('downgrade', 'enable', '3.6'),
       ...formatSteps('downgrade', 'cancel'),
-      ...['downgrade enable 3.5', 'downgrade enable', 'downgrade enable 3.6 x', 'downgrade cancel', 'downgrade cancel x'].map(line),
+      ...[
+        'downgrade enable 3.5',
+        'downgrade enable',
+        'downgrade enable 3.6 x',
+        'downgrade cancel',
+        'downgrade cancel x',
+      ].map(line),
       { run: ['member', 'list'], capture: { me: '^([0-9a-f]+),' } },
       ...formatSteps('move-leader', '{me}'),
       ...['move-leader', 'move-leader x', 'move-leader 123', 'move-leader 1 2', 'move-leader 0'].map(line),
@@ -611,7 +699,10 @@ const fixed: Record<string, Scenario> = {
       ...formatSteps('auth', 'status'),
       ...formatSteps('user', 'list'),
       ...formatSteps('role', 'list'),
-      ...formats.flatMap((f, i) => [asFormat(['user', 'add', `u${i}:p`, '-w', f]), asFormat(['role', 'add', `r${i}`, '-w', f])]),
+      ...formats.flatMap((f, i) => [
+        asFormat(['user', 'add', `u${i}:p`, '-w', f]),
+        asFormat(['role', 'add', `r${i}`, '-w', f]),
+      ]),
       ...formats.flatMap((f, i) => [
         asFormat(['user', 'grant-role', `u${i}`, `r${i}`, '-w', f]),
         asFormat(['role', 'grant-permission', `r${i}`, 'readwrite', 'k', 'z', '-w', f]),
@@ -784,8 +875,14 @@ const fixed: Record<string, Scenario> = {
       { run: ['watch'], env: { ETCDCTL_WATCH_RANGE_END: 'b' } },
       { run: ['watch', 'a'], env: { ETCDCTL_WATCH_KEY: 'a' } },
       { run: ['watch', '--rev=1', '--', 'false'], env: { ETCDCTL_WATCH_KEY: 'a' } },
-      { run: ['watch', '--rev=1', '--prefix', '--', 'false'], env: { ETCDCTL_WATCH_KEY: 'a', ETCDCTL_WATCH_RANGE_END: 'b' } },
-      { run: ['watch', '--rev=1', '--', 'sh', '-c', 'env | grep ETCD_WATCH | sort; exit 3'], env: { ETCDCTL_WATCH_KEY: 'a' } },
+      {
+        run: ['watch', '--rev=1', '--prefix', '--', 'false'],
+        env: { ETCDCTL_WATCH_KEY: 'a', ETCDCTL_WATCH_RANGE_END: 'b' },
+      },
+      {
+        run: ['watch', '--rev=1', '--', 'sh', '-c', 'env | grep ETCD_WATCH | sort; exit 3'],
+        env: { ETCDCTL_WATCH_KEY: 'a' },
+      },
     ],
   },
   'watch-lines': {
@@ -860,7 +957,13 @@ const fixed: Record<string, Scenario> = {
         cmp: { stdout: 'ignore' },
       })),
       { run: ['watch', '-i', 'a'], stdin: '' },
-      { run: ['watch', '-i', '-w', 'json'], stdin: 'watch ab --rev=1\n', stdin_open: true, background: 'ij', settle: true },
+      {
+        run: ['watch', '-i', '-w', 'json'],
+        stdin: 'watch ab --rev=1\n',
+        stdin_open: true,
+        background: 'ij',
+        settle: true,
+      },
       { expect: 'ij', lines: 1, quiet: 150 },
       { kill: 'ij' },
     ],
@@ -894,10 +997,32 @@ const fixed: Record<string, Scenario> = {
       ...formats.map((f) => util(run('snapshot', 'restore', 's.db', '--data-dir', `r-${f}`, '-w', f))),
       util(run('snapshot', 'restore', 's.db', '--data-dir', 'r-simple')),
       util(run('snapshot', 'restore', 's.db', '--data-dir', 'r1', '--name', 'n')),
-      util(run('snapshot', 'restore', 's.db', '--data-dir', 'r2', '--name', 'n', '--initial-cluster', 'n=http://127.0.0.1:1')),
       util(
         run(
-          ...['snapshot', 'restore', 's.db', '--data-dir', 'r3', '--name', 'n', '--initial-cluster', 'n=http://127.0.0.1:1'],
+          'snapshot',
+          'restore',
+          's.db',
+          '--data-dir',
+          'r2',
+          '--name',
+          'n',
+          '--initial-cluster',
+          'n=http://127.0.0.1:1',
+        ),
+      ),
+      util(
+        run(
+          ...[
+            'snapshot',
+            'restore',
+            's.db',
+            '--data-dir',
+            'r3',
+            '--name',
+            'n',
+            '--initial-cluster',
+            'n=http://127.0.0.1:1',
+          ],
           ...['--initial-advertise-peer-urls', 'http://127.0.0.1:1'],
         ),
       ),
@@ -1004,8 +1129,24 @@ const fixed: Record<string, Scenario> = {
       run('get', 'a', '--cert={clientCert}', '--key=nope'),
       run('get', 'a', '--cacert=nope'),
       run('endpoint', 'health', '--cacert={ca}', '--cert={clientCert}', '--key={clientKey}', '--endpoints={endpoint}'),
-      run('endpoint', 'health', '--cacert={ca}', '--cert={clientCert}', '--key={clientKey}', '--endpoints=http://{endpoint}'),
-      run('endpoint', 'status', '--cluster', '--cacert={ca}', '--cert={clientCert}', '--key={clientKey}', '-w', 'table'),
+      run(
+        'endpoint',
+        'health',
+        '--cacert={ca}',
+        '--cert={clientCert}',
+        '--key={clientKey}',
+        '--endpoints=http://{endpoint}',
+      ),
+      run(
+        'endpoint',
+        'status',
+        '--cluster',
+        '--cacert={ca}',
+        '--cert={clientCert}',
+        '--key={clientKey}',
+        '-w',
+        'table',
+      ),
       run('get', 'a', '--insecure-transport=false', '--endpoints={endpoint}'),
       run('get', 'a', '--insecure-transport=false', '--insecure-skip-tls-verify', '--endpoints={endpoint}'),
     ].map((s) => ({ ...s, run: [...(s.run ?? []), '--command-timeout=1s'] })),
@@ -1044,10 +1185,17 @@ const fixed: Record<string, Scenario> = {
     server: { second: true },
     steps: [
       ...seedKeys,
-      ...['make-mirror', 'make-mirror a b', 'make-mirror a --no-dest-prefix --dest-prefix=x', 'make-mirror a --rev=x'].map(line),
-      ...['make-mirror a --max-txn-ops=-1', 'make-mirror a --dest-cert=nope', 'make-mirror a --dest-user=x:y --command-timeout=1s'].map(
-        line,
-      ),
+      ...[
+        'make-mirror',
+        'make-mirror a b',
+        'make-mirror a --no-dest-prefix --dest-prefix=x',
+        'make-mirror a --rev=x',
+      ].map(line),
+      ...[
+        'make-mirror a --max-txn-ops=-1',
+        'make-mirror a --dest-cert=nope',
+        'make-mirror a --dest-user=x:y --command-timeout=1s',
+      ].map(line),
       ...[
         '{endpointDest}',
         '{endpointDest} --prefix=a --dest-prefix=m/',
@@ -1064,7 +1212,9 @@ const fixed: Record<string, Scenario> = {
         { kill: `m${i}` },
         run('get', '', '--prefix', '--keys-only', '--endpoints={endpointDest}'),
       ]),
-      ...['check perf --load=x', 'check datascale --load=', 'check perf --prefix=a', 'check datascale --prefix=a'].map(line),
+      ...['check perf --load=x', 'check datascale --load=', 'check perf --prefix=a', 'check datascale --prefix=a'].map(
+        line,
+      ),
       ...['check perf --auto-compact=x', 'check', 'check nope', 'check perf --load=s --prefix='].map(line),
     ],
   },
@@ -1108,7 +1258,9 @@ export const randomGroups = ['get', 'write', 'txn'] as const;
 export function cases(options: { readonly seeds: readonly number[]; readonly count: number }): Case[] {
   return [
     ...Object.entries(fixed).map(([group, scenario]) => ({ group, scenario })),
-    ...randomGroups.flatMap((group) => options.seeds.map((seed) => ({ group, scenario: random(group, seed, options.count) }))),
+    ...randomGroups.flatMap((group) =>
+      options.seeds.map((seed) => ({ group, scenario: random(group, seed, options.count) })),
+    ),
   ];
 }
 
@@ -1117,9 +1269,16 @@ export function txnLines(): Case {
   const steps = [
     ...compares.map((c): Step => ({ run: ['txn'], stdin: `${c}\n\nget a\n\nget b\n\n` })),
     ...requests.map((r): Step => ({ run: ['txn'], stdin: `\n${r}\n\nget b\n\n` })),
-    ...['', '\n', '\n\n', '\n\n\n', '\n\nget a\n\n', 'value("a") = "1"\n\nget a\n\nget b\n', '\nget a\nget b\n\n\n', '\r\n\r\n\r\n'].map(
-      (stdin): Step => ({ run: ['txn'], stdin }),
-    ),
+    ...[
+      '',
+      '\n',
+      '\n\n',
+      '\n\n\n',
+      '\n\nget a\n\n',
+      'value("a") = "1"\n\nget a\n\nget b\n',
+      '\nget a\nget b\n\n\n',
+      '\r\n\r\n\r\n',
+    ].map((stdin): Step => ({ run: ['txn'], stdin })),
     { run: ['txn', '-i'], stdin: 'value("a") = "1"\n\nget a\n\nget b\n\n' } as Step,
     { run: ['txn', '-i'], stdin: 'nope\n' } as Step,
     { run: ['txn', 'x'], stdin: '' } as Step,

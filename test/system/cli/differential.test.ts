@@ -5,7 +5,8 @@ import { cases } from './differential-cases.ts';
 import { ourPrograms, Replayer } from './replay.ts';
 
 const programs = referencePrograms();
-if (process.env['TSETCD_REQUIRE_REFERENCE'] === '1' && programs === undefined) throw new Error('the reference programs are not installed');
+if (process.env['TSETCD_REQUIRE_REFERENCE'] === '1' && programs === undefined)
+  throw new Error('the reference programs are not installed');
 
 /** About 200 command lines. */
 const sampled = ['leases', 'get', 'write', 'txn'];

@@ -15,7 +15,11 @@ export function referencePrograms(): Programs | undefined {
 }
 
 /** What ours says otherwise than theirs, for the same lines. */
-export async function differences(theirs: Replayer, ours: Replayer, { scenario }: Case): Promise<readonly Difference[]> {
+export async function differences(
+  theirs: Replayer,
+  ours: Replayer,
+  { scenario }: Case,
+): Promise<readonly Difference[]> {
   const recorded = await theirs.record(scenario);
   if (recorded.failures.length > 0) return recorded.failures.map((f) => ({ ...f, what: `reference: ${f.what}` }));
   return ours.replay(recorded.scenario);
@@ -37,7 +41,10 @@ export async function main(argv: readonly string[]): Promise<number> {
   const groups = argv.filter((a, i) => !a.startsWith('--') && !argv[i - 1]?.startsWith('--'));
   const theirs = new Replayer(programs);
   // Their server under our client tells the client's faults from the server's.
-  const ours = new Replayer({ ...ourPrograms, ...(option('server', 'tsetcd') === 'etcd' ? { server: programs.server } : {}) });
+  const ours = new Replayer({
+    ...ourPrograms,
+    ...(option('server', 'tsetcd') === 'etcd' ? { server: programs.server } : {}),
+  });
   const queue = [...cases({ seeds, count: Number(option('count', '100')) }), txnLines()].filter(
     (c) => groups.length === 0 || groups.includes(c.group),
   );
@@ -48,8 +55,11 @@ export async function main(argv: readonly string[]): Promise<number> {
       const found = await differences(theirs, ours, next);
       steps += next.scenario.steps.length;
       differing += found.length;
-      console.log(`${next.group}: ${next.scenario.name}: ${next.scenario.steps.length} steps, ${found.length} differences`);
-      for (const d of found) console.log(`  ${d.step}\n    ${d.what}\n      etcd: ${shown(d.want)}\n      ours: ${shown(d.got)}`);
+      console.log(
+        `${next.group}: ${next.scenario.name}: ${next.scenario.steps.length} steps, ${found.length} differences`,
+      );
+      for (const d of found)
+        console.log(`  ${d.step}\n    ${d.what}\n      etcd: ${shown(d.want)}\n      ours: ${shown(d.got)}`);
     }
   };
   await Promise.all(Array.from({ length: Number(option('jobs', '2')) }, worker));

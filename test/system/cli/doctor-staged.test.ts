@@ -49,7 +49,10 @@ async function look(c: ProcessCluster, flags = ''): Promise<Report & { readonly 
   expect(stderr).toBe('');
   const whole = JSON.parse(stdout) as Report;
   // These are the test machine's own troubles.
-  const report = { ...whole, findings: whole.findings.filter((f) => !/^(slow-|late-heartbeats|leader-changes)/.test(f.id)) };
+  const report = {
+    ...whole,
+    findings: whole.findings.filter((f) => !/^(slow-|late-heartbeats|leader-changes)/.test(f.id)),
+  };
   return {
     ...report,
     ids: report.findings
@@ -68,7 +71,12 @@ async function withUsers(c: ProcessCluster): Promise<void> {
 }
 
 describe('has nothing against', { timeout: 120_000 }, () => {
-  const healthy: readonly [name: string, options: ClusterOptions, flags?: string, stage?: (c: ProcessCluster) => Promise<void>][] = [
+  const healthy: readonly [
+    name: string,
+    options: ClusterOptions,
+    flags?: string,
+    stage?: (c: ProcessCluster) => Promise<void>,
+  ][] = [
     ['three members', many('tsetcd', 3)],
     ['one with users, by a password file', many('tsetcd', 1), '--user=root --password-file=password', withUsers],
     ['one member', many('tsetcd', 1)],
@@ -82,7 +90,10 @@ describe('has nothing against', { timeout: 120_000 }, () => {
   it.each(taken)('%s', async (_, options, flags = '', stage) => {
     const c = (cluster = await ProcessCluster.start(options));
     await stage?.(c);
-    await until('members to know each other', async () => (await look(c, flags)).spare === Math.floor((options.kinds.length - 1) / 2));
+    await until(
+      'members to know each other',
+      async () => (await look(c, flags)).spare === Math.floor((options.kinds.length - 1) / 2),
+    );
     expect(await look(c, flags)).toMatchObject({ ids: '' });
   });
 });
@@ -155,7 +166,12 @@ const troubles: readonly Trouble[] = [
     found: 'no-space',
     pasted: ['no-space', ''],
   },
-  { name: 'a member that is down', size: 3, stage: (c) => c.member(2).stop('SIGKILL'), found: 'quorum-at-risk refused' },
+  {
+    name: 'a member that is down',
+    size: 3,
+    stage: (c) => c.member(2).stop('SIGKILL'),
+    found: 'quorum-at-risk refused',
+  },
   {
     name: 'two of three down',
     size: 3,
@@ -226,7 +242,11 @@ describe.each(kinds)('with %s finds', { timeout: 180_000 }, (kind) => {
 it('the console finds two members that have lost each other while all serve', { timeout: 120_000 }, async () => {
   const c = (cluster = await ProcessCluster.start({ ...many('tsetcd', 3), network: true }));
   const access = new NetworkClusterAccess({ endpoints: c.members.map((m) => m.endpoint), connect: connectHttp2 });
-  const question = { access, clock: new RealClock(), signal: new AbortController().signal } as unknown as ConsoleRequest<'cluster'>;
+  const question = {
+    access,
+    clock: new RealClock(),
+    signal: new AbortController().signal,
+  } as unknown as ConsoleRequest<'cluster'>;
   const kinds = async (): Promise<string> => (await stateOf(question)).findings.map((f) => f.kind).join();
   try {
     expect(await kinds()).toBe('');

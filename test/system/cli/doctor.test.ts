@@ -26,7 +26,10 @@ const place = scratch();
 const tsetcd = (endpoints: readonly string[], ...words: readonly string[]) =>
   run(process.execPath, [program, 'doctor', `--endpoints=${endpoints.join(',')}`, ...words], { cwd: place.dir });
 
-async function report(endpoints: readonly string[], ...words: readonly string[]): Promise<Report & { readonly code: number | null }> {
+async function report(
+  endpoints: readonly string[],
+  ...words: readonly string[]
+): Promise<Report & { readonly code: number | null }> {
   const { code, stdout, stderr } = await tsetcd(endpoints, '-w=json', ...words);
   expect(stderr).toBe('');
   return { ...(JSON.parse(stdout) as Report), code };
@@ -34,7 +37,8 @@ async function report(endpoints: readonly string[], ...words: readonly string[])
 
 const idsOf = ({ findings }: Report): string[] => findings.map((f) => f.id).sort();
 /** Without the test machine's own troubles. */
-const stagedIn = (found: Report): string[] => idsOf(found).filter((id) => !/^(slow-|late-heartbeats|leader-changes)/.test(id));
+const stagedIn = (found: Report): string[] =>
+  idsOf(found).filter((id) => !/^(slow-|late-heartbeats|leader-changes)/.test(id));
 
 describe.each(kinds)('a cluster of %s', { timeout: 120_000 }, (kind) => {
   const cluster = async (size: number, work: (c: ProcessCluster) => Promise<void>): Promise<void> => {
@@ -50,7 +54,12 @@ describe.each(kinds)('a cluster of %s', { timeout: 120_000 }, (kind) => {
     cluster(3, async (c) => {
       const { endpoint } = c.member(0);
       expect(await tsetcd([endpoint])).toEqual({ code: 0, stdout: 'healthy: 3 members, 1 may fail\n', stderr: '' });
-      expect(await report([endpoint], '--deep')).toMatchObject({ code: 0, verdict: 'healthy', findings: [], unseen: [] });
+      expect(await report([endpoint], '--deep')).toMatchObject({
+        code: 0,
+        verdict: 'healthy',
+        findings: [],
+        unseen: [],
+      });
       const [free] = await freePorts(1);
       const learner = { peerURLs: [`http://127.0.0.1:${free}`], isLearner: true };
       // Members that have just met are not yet sure of each other.
@@ -80,19 +89,26 @@ describe.each(kinds)('a cluster of %s', { timeout: 120_000 }, (kind) => {
       await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
       await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
       await client.call(rpc.Maintenance.downgrade, { action: 1, version: '3.6' });
-      for (const alarm of [1, 2]) await client.call(rpc.Maintenance.alarm, { action: 1, memberID: await c.id(c.member(0)), alarm });
+      for (const alarm of [1, 2])
+        await client.call(rpc.Maintenance.alarm, { action: 1, memberID: await c.id(c.member(0)), alarm });
       const found = await report([endpoint]);
       expect([found.code, stagedIn(found)]).toEqual([2, ['auth-forgotten', 'corrupt', 'downgrade', 'no-space']]);
       // Remedies are there to be pasted. That for space would clear the other alarm as well, so that one comes first.
       for (const id of ['corrupt', 'no-space']) {
         const remedy = (await report([endpoint])).findings.find((f) => f.id === id)?.remedy ?? '';
-        expect(await run('sh', ['-c', remedy], { env: { PATH: `${dirname(program)}:${process.env['PATH']}` } })).toMatchObject({ code: 0 });
+        expect(
+          await run('sh', ['-c', remedy], { env: { PATH: `${dirname(program)}:${process.env['PATH']}` } }),
+        ).toMatchObject({ code: 0 });
         expect(stagedIn(await report([endpoint]))).toEqual(['auth-forgotten', 'downgrade']);
-        if (id === 'corrupt') await client.call(rpc.Maintenance.alarm, { action: 1, memberID: await c.id(c.member(0)), alarm: 1 });
+        if (id === 'corrupt')
+          await client.call(rpc.Maintenance.alarm, { action: 1, memberID: await c.id(c.member(0)), alarm: 1 });
       }
       // The port for other members is none for clients: it knows where that is.
       const peers = await report([`127.0.0.1:${options.peerPort}`]);
-      expect([stagedIn(peers), peers.findings[0]?.remedy]).toEqual([['peer-port'], `call it --endpoints=http://${endpoint}`]);
+      expect([stagedIn(peers), peers.findings[0]?.remedy]).toEqual([
+        ['peer-port'],
+        `call it --endpoints=http://${endpoint}`,
+      ]);
       expect(stagedIn(await report([`https://${endpoint}`]))).toEqual(['speaks-plain']);
     }));
 });
@@ -161,13 +177,22 @@ describe('an endpoint', { timeout: 120_000 }, () => {
     expect(await report([plain], ca)).toMatchObject({ code: 0, findings: [] });
     expect(idsOf(await report([plain.replace('https://', '')]))).toEqual(['needs-tls']);
     const stranger = await report([plain]);
-    expect([idsOf(stranger), stranger.findings[0]?.remedy]).toEqual([['certificate'], 'give the authority that signed it: --cacert=FILE']);
+    expect([idsOf(stranger), stranger.findings[0]?.remedy]).toEqual([
+      ['certificate'],
+      'give the authority that signed it: --cacert=FILE',
+    ]);
     const misnamed = await report([await member(authority.issue('elsewhere', { san: 'DNS:elsewhere' }), false)], ca);
-    expect([idsOf(misnamed), misnamed.findings[0]?.remedy]).toEqual([['certificate'], expect.stringContaining('call it by a name')]);
+    expect([idsOf(misnamed), misnamed.findings[0]?.remedy]).toEqual([
+      ['certificate'],
+      expect.stringContaining('call it by a name'),
+    ]);
     const strict = await member(own, true);
     expect(idsOf(await report([strict], ca))).toEqual(['client-certificate']);
     expect((await report([strict], ca, `--cert=${own.cert}`, `--key=${own.key}`)).code).toBe(0);
-    const expired = await report([await member(authority.issue('expired', { san: 'IP:127.0.0.1', days: -1 }), false)], ca);
+    const expired = await report(
+      [await member(authority.issue('expired', { san: 'IP:127.0.0.1', days: -1 }), false)],
+      ca,
+    );
     expect(expired.findings[0]?.what).toContain('expired');
     const other = authority.issue('other');
     const mismatch = await report([strict], ca, `--cert=${own.cert}`, `--key=${other.key}`);
@@ -249,7 +274,10 @@ describe('an endpoint', { timeout: 120_000 }, () => {
     const { code, stdout } = await tsetcd([endpoint]);
     expect([code, stdout.split('\n').slice(0, 2)]).toEqual([
       0,
-      ['healthy: 1 member, 0 may fail', `unseen    disk, network and history of ${endpoint}: it shows no metrics there`],
+      [
+        'healthy: 1 member, 0 may fail',
+        `unseen    disk, network and history of ${endpoint}: it shows no metrics there`,
+      ],
     ]);
   });
 });

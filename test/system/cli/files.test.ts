@@ -44,17 +44,23 @@ describe('import', { timeout: 120_000 }, () => {
   };
   const values = async (prefix: string): Promise<Record<string, string>> => {
     const { kvs } = await client.get(prefix, { prefix: true });
-    return Object.fromEntries(kvs.map((kv) => [Buffer.from(kv.key).toString().slice(prefix.length), Buffer.from(kv.value).toString()]));
+    return Object.fromEntries(
+      kvs.map((kv) => [Buffer.from(kv.key).toString().slice(prefix.length), Buffer.from(kv.value).toString()]),
+    );
   };
 
   it('takes scalars as they are written', async () => {
     const written = ['1.10', '0012', '0x1F', '12e3', 'True', '1_000', '12345678901234567890', '.5', 'yes'];
     expect(
-      await take(`keys:\n${written.map((v, i) => `- key: y/${i}\n  value: ${v}\n`).join('')}- {key: y/0042, value: ""}\n`),
+      await take(
+        `keys:\n${written.map((v, i) => `- key: y/${i}\n  value: ${v}\n`).join('')}- {key: y/0042, value: ""}\n`,
+      ),
     ).toMatchObject({ code: 0 });
     expect(await values('y/')).toEqual({ ...Object.fromEntries(written.map((v, i) => [String(i), v])), '0042': '' });
     expect(
-      await take('{"key":"j/a","value":12345678901234567890}\n{"key":"j/b","value":1.10}\n{"key":"j/c","value":true}\n'),
+      await take(
+        '{"key":"j/a","value":12345678901234567890}\n{"key":"j/b","value":1.10}\n{"key":"j/c","value":true}\n',
+      ),
     ).toMatchObject({ code: 0 });
     expect(await values('j/')).toEqual({ a: '12345678901234567890', b: '1.10', c: 'true' });
   });
@@ -81,7 +87,9 @@ describe('import', { timeout: 120_000 }, () => {
       expect(await take(content), what).toMatchObject({ code: 0, stderr: '' });
       expect(await values('m/'), what).toEqual(wanted);
     }
-    expect(await take('# of the service\nE_A=1.10\nexport E_B="two\\nlines"\nE_C=\'$x #\'\nE_D=\n')).toMatchObject({ code: 0 });
+    expect(await take('# of the service\nE_A=1.10\nexport E_B="two\\nlines"\nE_C=\'$x #\'\nE_D=\n')).toMatchObject({
+      code: 0,
+    });
     expect(await values('E_')).toEqual({ A: '1.10', B: 'two\nlines', C: '$x #', D: '' });
   });
 
@@ -118,9 +126,15 @@ describe('import', { timeout: 120_000 }, () => {
     expect(given(['txn'], '\ufeffversion("t/a") = "0"\n\nput t/a 1\n\n\n').status).toBe(0);
     expect(given(['shell'], '\ufeffput t/b 2').status).toBe(0);
     const wide = given(['txn'], Buffer.from('\ufeff\n\n\n', 'utf16le'));
-    expect([wide.status, String(wide.stderr)]).toEqual([3, 'Error: standard input is UTF-16: save the file as UTF-8\n']);
+    expect([wide.status, String(wide.stderr)]).toEqual([
+      3,
+      'Error: standard input is UTF-16: save the file as UTF-8\n',
+    ]);
     const cut = given(['txn'], '\n\nput t/a 3');
-    expect([cut.status, String(cut.stderr)]).toEqual([3, expect.stringContaining('each of the three sections ends with an empty line')]);
+    expect([cut.status, String(cut.stderr)]).toEqual([
+      3,
+      expect.stringContaining('each of the three sections ends with an empty line'),
+    ]);
     // A value is no text.
     expect(given(['put', 't/c'], '\ufeff').status).toBe(0);
     expect(String(given(['get', 't/', '--prefix', '--print-value-only'], '').stdout)).toBe('1\n2\n\ufeff\n');
@@ -133,7 +147,8 @@ describe('import', { timeout: 120_000 }, () => {
   });
 
   it('changes more keys than a transaction has comparisons', async () => {
-    const file = (value: string): string => Array.from({ length: 300 }, (_, i) => `{"key":"many/${i}","value":"${value}"}\n`).join('');
+    const file = (value: string): string =>
+      Array.from({ length: 300 }, (_, i) => `{"key":"many/${i}","value":"${value}"}\n`).join('');
     expect(await take(file('one'))).toMatchObject({ code: 0 });
     expect((await take(file('two'))).stdout).toContain('created 0, changed 300');
   });
@@ -158,13 +173,18 @@ describe('import', { timeout: 120_000 }, () => {
   it('goes on when the revision of its plan is compacted', async () => {
     const far = await farAway(member.endpoint, 20);
     const keys = 2000;
-    writeFileSync(join(place.dir, 'long'), Array.from({ length: keys }, (_, i) => `{"key":"long/${i}","value":"1"}\n`).join(''));
+    writeFileSync(
+      join(place.dir, 'long'),
+      Array.from({ length: keys }, (_, i) => `{"key":"long/${i}","value":"1"}\n`).join(''),
+    );
     let compacted: Promise<unknown> | undefined;
     const ran = await run(process.execPath, [program, 'import', join(place.dir, 'long')], {
       env: { ...env(), ETCDCTL_ENDPOINTS: far.endpoint },
       onLine: (line) => {
         if (line.startsWith('plan as of'))
-          compacted = client.put('long-ago', '').then(({ header }) => client.compact(header?.revision ?? 0, { physical: true }));
+          compacted = client
+            .put('long-ago', '')
+            .then(({ header }) => client.compact(header?.revision ?? 0, { physical: true }));
       },
     });
     await compacted;

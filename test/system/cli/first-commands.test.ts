@@ -102,7 +102,11 @@ it('dev leaves nothing behind when its file is refused', async () => {
 });
 
 describe('server', () => {
-  async function serve(name: string, ready: string, { flags = [] as string[], start = [...command, 'server'] } = {}): Promise<string> {
+  async function serve(
+    name: string,
+    ready: string,
+    { flags = [] as string[], start = [...command, 'server'] } = {},
+  ): Promise<string> {
     const [url, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
     const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`, `--listen-peer-urls=${peer}`];
     const t = type([`--data-dir=${name}`, ...urls, ...flags], {}, start);

@@ -33,7 +33,9 @@ async function fill(prefix: string, value: (i: number) => string): Promise<void>
 
 async function pairs(prefix: string): Promise<Map<string, string>> {
   const { kvs } = await client.get(prefix, { prefix: true });
-  return new Map(kvs.map((kv) => [Buffer.from(kv.key).toString().slice(prefix.length), Buffer.from(kv.value).toString()]));
+  return new Map(
+    kvs.map((kv) => [Buffer.from(kv.key).toString().slice(prefix.length), Buffer.from(kv.value).toString()]),
+  );
 }
 
 /** Starts a command; as soon as it has written for the `n`-th time it is killed. Resolves with whether it ended by itself before. */
@@ -46,7 +48,8 @@ async function killedAt(words: readonly string[], n: number): Promise<boolean> {
   const stop = new AbortController();
   void (async () => {
     let revisions = 0;
-    for await (const _ of client.watch('', { prefix: true, signal: stop.signal })) if (++revisions === n) child.kill('SIGKILL');
+    for await (const _ of client.watch('', { prefix: true, signal: stop.signal }))
+      if (++revisions === n) child.kill('SIGKILL');
   })().catch(() => undefined);
   const code = await ended;
   stop.abort();
@@ -78,7 +81,9 @@ it('rename, copy, apply and rollback end where they should', { timeout: 600_000 
   const file = join(place.dir, 'wanted.jsonl');
   const lines = Array.from({ length: keys }, (_, i) => JSON.stringify({ key: `c/${name(i + 500)}`, value: `w${i}` }));
   writeFileSync(file, lines.join('\n'));
-  await throughKills(['apply', '-f', file, '--prune=c/'], async () => expect((await pairs('c/')).size).toBeGreaterThanOrEqual(keys - 500));
+  await throughKills(['apply', '-f', file, '--prune=c/'], async () =>
+    expect((await pairs('c/')).size).toBeGreaterThanOrEqual(keys - 500),
+  );
   expect(await pairs('c/')).toEqual(new Map(lines.map((_, i) => [name(i + 500), `w${i}`])));
   await throughKills(['rollback', 'c/', `--to=${header?.revision}`], async () => {
     for (const [key, value] of await pairs('c/')) expect([wanted.get(key), `w${Number(key) - 500}`]).toContain(value);

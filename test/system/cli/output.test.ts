@@ -39,9 +39,15 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     await client.put('said/json', '{"n":12345678901234567890,"2":1,"1":2}');
     await client.put('said/pod', pod);
     await client.put('said/text', 'plain');
-    expect(await out('get', 'said/json', '--decode=json')).toBe('said/json\n{\n  "n": 12345678901234567890,\n  "2": 1,\n  "1": 2\n}\n');
-    expect(await out('get', 'said/pod', '--decode=auto', '--print-value-only')).toMatch(/^apiVersion: apps\/v1\nkind: Deployment\n/);
-    expect(await out('get', 'said/json', '--decode=auto', '-w', 'json')).toContain('"value":{"n":12345678901234567890,"2":1,"1":2}');
+    expect(await out('get', 'said/json', '--decode=json')).toBe(
+      'said/json\n{\n  "n": 12345678901234567890,\n  "2": 1,\n  "1": 2\n}\n',
+    );
+    expect(await out('get', 'said/pod', '--decode=auto', '--print-value-only')).toMatch(
+      /^apiVersion: apps\/v1\nkind: Deployment\n/,
+    );
+    expect(await out('get', 'said/json', '--decode=auto', '-w', 'json')).toContain(
+      '"value":{"n":12345678901234567890,"2":1,"1":2}',
+    );
     const lines = (await out('get', 'said/', '--prefix', '--decode=auto', '-w', 'jsonl')).trim().split('\n');
     expect(lines.map((line) => (JSON.parse(line) as { value: { kind?: string } }).value.kind)).toEqual([
       undefined,
@@ -73,7 +79,9 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
       128,
       'Error: shop.proto: the schema has several messages: name one of shop.Order, shop.Other\n',
     ]);
-    expect((await tsetcd(['get', 'order', '--proto-file=none.proto'])).stderr).toContain('none.proto: no such file or directory');
+    expect((await tsetcd(['get', 'order', '--proto-file=none.proto'])).stderr).toContain(
+      'none.proto: no such file or directory',
+    );
     expect((await tsetcd(['get', 'order', '--decode=proto'])).code).toBe(128);
   });
 
@@ -81,7 +89,17 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     await client.put('followed', '{"a":1}');
     await client.put('followed', '{"a":2}');
     await client.delete('followed');
-    const words = ['watch', 'followed', '--rev=1', '--prev-kv', '--count=3', '--for=30s', '--decode=auto', '-w', 'jsonl'];
+    const words = [
+      'watch',
+      'followed',
+      '--rev=1',
+      '--prev-kv',
+      '--count=3',
+      '--for=30s',
+      '--decode=auto',
+      '-w',
+      'jsonl',
+    ];
     const events = (await out(...words))
       .trim()
       .split('\n')
@@ -106,24 +124,42 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect([ran.code, ran.stdout]).toEqual([
       1,
       [
-        ...['~ list', '      {', '        "a": [', '          1,', '    -     2,', '    +     9,', '          3', '        ]', '      }'],
+        ...[
+          '~ list',
+          '      {',
+          '        "a": [',
+          '          1,',
+          '    -     2,',
+          '    +     9,',
+          '          3',
+          '        ]',
+          '      }',
+        ],
         ...['+ more', '    + one', '    + two', ''],
       ].join('\n'),
     ]);
     expect((await tsetcd(['diff', 'old/same', 'new/same', '--decode=json'])).code).toBe(0);
     await client.put('new/pod', Buffer.concat([pod, Buffer.from([0x7a, 0])]));
     await client.put('old/pod', pod);
-    expect((await tsetcd(['diff', 'old/pod', 'new/pod', '--decode=auto'])).stdout).toContain('only in bytes that are not decoded');
+    expect((await tsetcd(['diff', 'old/pod', 'new/pod', '--decode=auto'])).stdout).toContain(
+      'only in bytes that are not decoded',
+    );
   });
 
   it('edits what a value says', async () => {
     const change = editor('change', 'cp "$1" seen; sed -i s/1/7/ "$1"');
     await client.put('edited', '{"a":1,"b":[]}');
-    expect(await tsetcd(['edit', 'edited', '--decode=auto'], { EDITOR: change })).toMatchObject({ code: 0, stdout: 'OK\n' });
+    expect(await tsetcd(['edit', 'edited', '--decode=auto'], { EDITOR: change })).toMatchObject({
+      code: 0,
+      stdout: 'OK\n',
+    });
     expect(await client.getText('edited')).toBe('{"a":7,"b":[]}');
     expect(readFileSync(join(place.dir, 'seen'), 'utf8')).toBe('{\n  "a": 1,\n  "b": []\n}\n');
     const spoilt = await tsetcd(['edit', 'edited', '--decode=auto'], { EDITOR: editor('spoil', 'echo "{" > "$1"') });
-    expect([spoilt.code, spoilt.stderr]).toEqual([1, expect.stringMatching(/^Your text is in .*\nError: nothing was written: no JSON: /)]);
+    expect([spoilt.code, spoilt.stderr]).toEqual([
+      1,
+      expect.stringMatching(/^Your text is in .*\nError: nothing was written: no JSON: /),
+    ]);
     await client.put('edited-pod', pod);
     const refused = await tsetcd(['edit', 'edited-pod', '--decode=auto'], { EDITOR: change });
     expect([refused.code, refused.stderr]).toEqual([1, expect.stringContaining('kubectl edit')]);
@@ -142,13 +178,19 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
         ...[`row/a,'=1+1,1,${a},${a},`, `row/b,"x,\ty\n",1,${b},${b},`, `row/c,base64:/w==,1,${c},${c},`, ''],
       ].join('\n'),
     );
-    expect(await out('get', 'row/', '--prefix', '-w', 'csv', '--columns=size,key')).toBe('size,key\n4,row/a\n5,row/b\n1,row/c\n');
+    expect(await out('get', 'row/', '--prefix', '-w', 'csv', '--columns=size,key')).toBe(
+      'size,key\n4,row/a\n5,row/b\n1,row/c\n',
+    );
     expect(await out('get', 'row/', '--prefix', '--columns=key,mod_revision,value')).toBe(
       `row/a\t${a}\t=1+1\nrow/b\t${b}\t"x,\\ty\\n"\nrow/c\t${c}\t"\\xff"\n`,
     );
     expect(await out('get', 'row/a', '--columns=key,size', '-w', 'grid')).toMatch(/KEY +│ SIZE .*\n.*\n│ row\/a │ 4 /);
-    expect(await out('watch', 'row/', '--prefix', `--rev=${a}`, '--count=1', '-w', 'csv', '--columns=key')).toBe('event,key\nPUT,row/a\n');
-    expect(await out('endpoint', 'status', '-w', 'csv')).toMatch(/^endpoint,ID,version,.*\n127\.0\.0\.1:\d+,[0-9a-f]+,3\.[^\n]+\n$/);
+    expect(await out('watch', 'row/', '--prefix', `--rev=${a}`, '--count=1', '-w', 'csv', '--columns=key')).toBe(
+      'event,key\nPUT,row/a\n',
+    );
+    expect(await out('endpoint', 'status', '-w', 'csv')).toMatch(
+      /^endpoint,ID,version,.*\n127\.0\.0\.1:\d+,[0-9a-f]+,3\.[^\n]+\n$/,
+    );
     expect(await out('member', 'list', '-w', 'csv')).toContain(',started,default,');
     expect((await tsetcd(['get', 'row/a', '--columns=colour'])).stderr).toContain('createRevision, modRevision');
     expect((await tsetcd(['get', 'row/a', '--columns=key', '-w', 'json'])).code).toBe(4);
@@ -167,7 +209,11 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect((await tsetcd([...get, '--jsonpath={.kvs'])).code).toBe(128);
     const template = '{{range .kvs}}{{.key}} {{.value.port}}\n{{end}}{{.count}}';
     expect(await out(...get, '--decode=auto', `--template=${template}`)).toBe('part/a 80\npart/b 8080\n2');
-    expect(await out('endpoint', 'status', '-w', 'go-template={{range .}}{{.Status.version}}{{end}}')).toMatch(/^3\.\d+\.\d+$/);
-    expect((await tsetcd([...get, '--template={{nothing}}'])).stderr).toMatch(/^Error: --template: there is no function nothing: /);
+    expect(await out('endpoint', 'status', '-w', 'go-template={{range .}}{{.Status.version}}{{end}}')).toMatch(
+      /^3\.\d+\.\d+$/,
+    );
+    expect((await tsetcd([...get, '--template={{nothing}}'])).stderr).toMatch(
+      /^Error: --template: there is no function nothing: /,
+    );
   });
 });

@@ -17,7 +17,10 @@ describe('commands of our own', { timeout: 60_000 }, () => {
   });
 
   const tsetcd = (words: readonly string[]): Promise<Ran> =>
-    run(process.execPath, [program, ...words], { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1' } });
+    run(process.execPath, [program, ...words], {
+      cwd: place.dir,
+      env: { ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1' },
+    });
 
   it('export and snapshot save write into pipes and behind links, and replace neither', async () => {
     writeFileSync(file('real'), 'before');
@@ -39,7 +42,10 @@ describe('commands of our own', { timeout: 60_000 }, () => {
     expect(text).toContain('{"end":true}');
     expect(lstatSync(file('pipe')).isFIFO()).toBe(true);
     mkdirSync(file('folder'));
-    expect(await tsetcd(['export', '-o', 'folder'])).toMatchObject({ code: 6, stderr: 'Error: open folder: is a directory\n' });
+    expect(await tsetcd(['export', '-o', 'folder'])).toMatchObject({
+      code: 6,
+      stderr: 'Error: open folder: is a directory\n',
+    });
     expect(readdirSync(place.dir).filter((name) => name.endsWith('.part'))).toEqual([]);
   });
 
@@ -61,7 +67,10 @@ describe('commands of our own', { timeout: 60_000 }, () => {
       [['export', '-o', 'backup'], 6],
     ] as const) {
       const line = `ulimit -f 64; exec "${process.execPath}" "${program}" ${words.join(' ')}`;
-      const { code, stderr } = await run('bash', ['-c', line], { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+      const { code, stderr } = await run('bash', ['-c', line], {
+        cwd: place.dir,
+        env: { ETCDCTL_ENDPOINTS: member.endpoint },
+      });
       expect({ code, lines: stderr.split('\n').length, stderr }).toEqual({ code: exit, lines: 2, stderr });
       expect(readdirSync(place.dir).filter((name) => name.startsWith('backup'))).toEqual([]);
     }
@@ -96,15 +105,20 @@ describe('commands of our own', { timeout: 60_000 }, () => {
         [program, 'p/new'],
         [etcdctl, 'new'],
       ] as const) {
-        const mirror = spawn(process.execPath, [tool, 'make-mirror', '--prefix=p/', `--rev=${revision}`, other.endpoint], {
-          env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
-          stdio: 'ignore',
-        });
+        const mirror = spawn(
+          process.execPath,
+          [tool, 'make-mirror', '--prefix=p/', `--rev=${revision}`, other.endpoint],
+          {
+            env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
+            stdio: 'ignore',
+          },
+        );
         const get = ['get', '', '--prefix', '--keys-only', `--endpoints=${other.endpoint}`];
         const keys = await until(
           'the copy',
           async () =>
-            (await run(process.execPath, [program, ...get], { env: { ETCDCTL_ENDPOINTS: undefined } })).stdout.trim() || undefined,
+            (await run(process.execPath, [program, ...get], { env: { ETCDCTL_ENDPOINTS: undefined } })).stdout.trim() ||
+            undefined,
         );
         mirror.kill('SIGKILL');
         expect(keys).toBe(key);
@@ -138,11 +152,25 @@ describe('commands of our own', { timeout: 60_000 }, () => {
     expect((await tsetcd(['__complete', 'server', '--data-d'])).stdout).toContain('--data-dir=\t');
     expect((await tsetcd(['__complete', 'util', 'snap'])).stdout).toContain('snapshot\t');
     expect((await tsetcd(['__complete', 'get', 'a', '-w', 'gr'])).stdout).toContain('grid\t');
-    for (const [word, meant] of Object.entries({ ls: 'get PREFIX', rm: 'del', status: 'endpoint status', health: 'endpoint health' }))
+    for (const [word, meant] of Object.entries({
+      ls: 'get PREFIX',
+      rm: 'del',
+      status: 'endpoint status',
+      health: 'endpoint health',
+    }))
       expect((await tsetcd([word])).stderr, word).toContain(`Did you mean this?\n\t${meant}`);
     expect((await tsetcd(['serve'])).stderr).toContain('started by `tsetcd server');
     expect((await tsetcd(['lease', 'grant', '2m'])).stdout).toContain('TTL(120s)');
-    const held = ['lock', 'l', '--ttl', '2m', '--', 'sh', '-c', 'echo ${ETCD_LOCK_KEY#l/}; "$0" "$1" lease timetolive ${ETCD_LOCK_KEY#l/}'];
+    const held = [
+      'lock',
+      'l',
+      '--ttl',
+      '2m',
+      '--',
+      'sh',
+      '-c',
+      'echo ${ETCD_LOCK_KEY#l/}; "$0" "$1" lease timetolive ${ETCD_LOCK_KEY#l/}',
+    ];
     expect((await tsetcd([...held, process.execPath, program])).stdout).toContain('granted with TTL(120s)');
   });
 
@@ -158,7 +186,9 @@ describe('commands of our own', { timeout: 60_000 }, () => {
     };
     const [host = '', port = ''] = member.endpoint.split(':');
     const flag = ['--endpoints', '=', host, ':', port];
-    expect(await complete(`--endpoints=${member.endpoint} get ns:bl`, [...flag, 'get', 'ns', ':', 'bl'])).toEqual(['blue']);
+    expect(await complete(`--endpoints=${member.endpoint} get ns:bl`, [...flag, 'get', 'ns', ':', 'bl'])).toEqual([
+      'blue',
+    ]);
     expect(await complete(`--endpoints=${member.endpoint} sna`, [...flag, 'sna'])).toEqual(['snapshot']);
     expect(await complete('get --consistency=', ['get', '--consistency', '='])).toEqual(['l', 's']);
   });
@@ -175,10 +205,15 @@ describe('commands of our own', { timeout: 60_000 }, () => {
     expect(stdout.includes(Buffer.from([0x62, 0xff]))).toBe(true);
     // Names of users and roles are text: other bytes would arrive as others.
     for (const words of ['role add "$k"', 'user add "$k" --no-password', 'user add "u:$k"']) {
-      const { status, stderr } = spawnSync('bash', ['-c', `k=$(printf 'b\\377'); "$0" "$1" ${words}`, process.execPath, program], { env });
+      const { status, stderr } = spawnSync(
+        'bash',
+        ['-c', `k=$(printf 'b\\377'); "$0" "$1" ${words}`, process.execPath, program],
+        { env },
+      );
       expect({ status, stderr: String(stderr) }).toEqual({
         status: 1,
-        stderr: 'Error: rpc error: code = Internal desc = grpc: error while marshaling: string field contains invalid UTF-8\n',
+        stderr:
+          'Error: rpc error: code = Internal desc = grpc: error while marshaling: string field contains invalid UTF-8\n',
       });
     }
   });

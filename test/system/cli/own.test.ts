@@ -73,8 +73,12 @@ describe('commands of our own', { timeout: 120_000 }, () => {
       `+ half/a\n+ half/b\n${(await ok(['import', '--to=half/', '--dry-run'], text)).split('\n').at(-2)}\n`,
     );
     await ok(['put', 'half/a', '1']);
-    expect(await ok(['import', '--to=half/'], text)).toMatch(/create 1, change 0, unchanged 1, in the way 0\ncreated 1, changed 0\n$/);
-    expect(await ok(['import', '--to=half/'], text)).toMatch(/create 0, change 0, unchanged 2, in the way 0\ncreated 0, changed 0\n$/);
+    expect(await ok(['import', '--to=half/'], text)).toMatch(
+      /create 1, change 0, unchanged 1, in the way 0\ncreated 1, changed 0\n$/,
+    );
+    expect(await ok(['import', '--to=half/'], text)).toMatch(
+      /create 0, change 0, unchanged 2, in the way 0\ncreated 0, changed 0\n$/,
+    );
   });
 
   it('an import changes nothing that is in the way, unless told to', async () => {
@@ -106,11 +110,16 @@ describe('commands of our own', { timeout: 120_000 }, () => {
       ['keys: [\n', 'YAML'],
     ];
     for (const [text, why] of wrong) {
-      const { code, stderr } = await tsetcd(['import', '--to=worse/'].slice(0, text.includes('"export":1') ? 2 : 1), text);
+      const { code, stderr } = await tsetcd(
+        ['import', '--to=worse/'].slice(0, text.includes('"export":1') ? 2 : 1),
+        text,
+      );
       expect({ code, says: stderr.includes(why), stderr }).toEqual({ code: 3, says: true, stderr });
     }
     expect(await ok(['get', 'worse/', '--prefix'])).toBe('');
-    expect((await tsetcd(['import', 'no-such-file'])).stderr).toBe('Error: open no-such-file: no such file or directory\n');
+    expect((await tsetcd(['import', 'no-such-file'])).stderr).toBe(
+      'Error: open no-such-file: no such file or directory\n',
+    );
   });
 
   it('diff tells prefixes and revisions apart', async () => {
@@ -124,11 +133,16 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     ] as const)
       await ok(['put', k, v]);
     const different = await tsetcd(['diff', 'l/', 'r/']);
-    expect(different).toEqual({ code: 1, stderr: '', stdout: '+ new\n    + 1\n- only\n    - 1\n~ other\n    - old\n    + new\n' });
+    expect(different).toEqual({
+      code: 1,
+      stderr: '',
+      stdout: '+ new\n    + 1\n- only\n    - 1\n~ other\n    - old\n    + new\n',
+    });
     expect((await tsetcd(['diff', 'l/', 'r/', '--keys-only'])).stdout).toBe('+ new\n- only\n~ other\n');
     const json = (await tsetcd(['diff', 'l/', 'r/', '-w', 'jsonl', '--utf8'])).stdout.trimEnd().split('\n');
     expect(json.map((l) => (JSON.parse(l) as { change: string }).change)).toEqual(['added', 'removed', 'changed']);
-    const revision = (JSON.parse(await ok(['get', 'l/only', '-w', 'json'])) as { header: { revision: number } }).header.revision;
+    const revision = (JSON.parse(await ok(['get', 'l/only', '-w', 'json'])) as { header: { revision: number } }).header
+      .revision;
     await ok(['del', 'l/only']);
     expect((await tsetcd(['diff', 'l/', `--rev=${revision}`])).stdout).toBe('- only\n    - 1\n');
     expect((await tsetcd(['diff', 'l/', `--other-endpoints=${member.endpoint}`])).code).toBe(0);
@@ -155,7 +169,9 @@ describe('commands of our own', { timeout: 120_000 }, () => {
       [String(base + 2), 'delete'],
       [String(base + 3), 'put', 'version 1', 'three'],
     ]);
-    expect(rows(await ok(['history', 'h', '--limit=1', '--times']))).toEqual([[String(base + 3), 'put', 'version 1', time, 'three']]);
+    expect(rows(await ok(['history', 'h', '--limit=1', '--times']))).toEqual([
+      [String(base + 3), 'put', 'version 1', time, 'three'],
+    ]);
     expect(rows(await ok(['history', 'h', `--to-rev=${base}`]))).toHaveLength(1);
     expect(await ok(['history', 'never-was'])).toBe('');
     expect(await ok(['history', 'h', '-w', 'grid'])).toContain('REVISION');
@@ -171,13 +187,17 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     const lease = (await ok(['lease', 'grant', '600'])).split(' ')[1] ?? '';
     await ok(['put', 'dry/b', '1', `--lease=${lease}`]);
     expect(await ok(['del', 'dry/', '--prefix', '--dry-run'])).toBe('would delete 2 keys\n  dry/a\n  dry/b\n');
-    expect(await ok(['lease', 'revoke', lease, '--dry-run'])).toBe(`would end lease ${lease} and delete its 1 keys\n  dry/b\n`);
+    expect(await ok(['lease', 'revoke', lease, '--dry-run'])).toBe(
+      `would end lease ${lease} and delete its 1 keys\n  dry/b\n`,
+    );
     await ok(['user', 'add', 'dry:p']);
     expect(await ok(['user', 'delete', 'dry', '--dry-run'])).toBe('would delete user dry\n');
     await ok(['role', 'add', 'dry']);
     expect(await ok(['role', 'delete', 'dry', '--dry-run'])).toBe('would delete role dry with its 0 permissions\n');
     const id = (await ok(['member', 'list'])).split(',')[0] ?? '';
-    expect(await ok(['member', 'remove', id, '--dry-run'])).toContain(`would remove member ${id}, called default, from a cluster of 1\n`);
+    expect(await ok(['member', 'remove', id, '--dry-run'])).toContain(
+      `would remove member ${id}, called default, from a cluster of 1\n`,
+    );
     expect(await ok(['compaction', '2', '--dry-run'])).toContain('would forget history before revision 2');
     // Without a terminal nobody is asked.
     expect(await ok(['del', 'dry/a', '--confirm'])).toBe('1\n');
@@ -205,7 +225,8 @@ describe('commands of our own', { timeout: 120_000 }, () => {
   });
 
   it('lease grant takes times, and seconds as etcdctl does', async () => {
-    const ttl = async (text: string): Promise<string | undefined> => /TTL\((\d+)s\)/.exec(await ok(['lease', 'grant', text]))?.[1];
+    const ttl = async (text: string): Promise<string | undefined> =>
+      /TTL\((\d+)s\)/.exec(await ok(['lease', 'grant', text]))?.[1];
     expect([await ttl('5m'), await ttl('1h30m'), await ttl('90')]).toEqual(['300', '5400', '90']);
     for (const text of ['0x10', '5q', 'm']) {
       const parse = `Error: bad TTL (strconv.ParseInt: parsing "${text}": invalid syntax)\n`;
@@ -228,7 +249,10 @@ describe('commands of our own', { timeout: 120_000 }, () => {
 
   it('a shell runs a thousand lines of put over one connection, and commands find their input behind them', async () => {
     const puts = Array.from({ length: 1000 }, (_, i) => `put "shell/${i} ü" 'value ${i}'\n`).join('');
-    const out = await ok(['shell'], `# a comment\n\n${puts}txn\nmod("shell/0 ü") > "0"\n\nget "shell/999 ü"\n\n\nput shell/last x`);
+    const out = await ok(
+      ['shell'],
+      `# a comment\n\n${puts}txn\nmod("shell/0 ü") > "0"\n\nget "shell/999 ü"\n\n\nput shell/last x`,
+    );
     expect(out).toBe(`${'OK\n'.repeat(1000)}SUCCESS\n\nshell/999 ü\nvalue 999\nOK\n`);
     expect(await ok(['get', 'shell/last'])).toBe('shell/last\nx\n');
     const failed = await tsetcd(['shell'], 'put shell/x 1\nput\nput shell/never 1\n');
@@ -268,6 +292,9 @@ describe('commands of our own', { timeout: 120_000 }, () => {
       stderr: expect.stringMatching(/^Error: unknown flag: --version\n/) as string,
     });
     for (const format of ['grid', 'yaml', 'jsonl'])
-      expect(await etcdctl(['get', 'a', '-w', format]), format).toMatchObject({ code: 4, stderr: 'Error: unsupported output format\n' });
+      expect(await etcdctl(['get', 'a', '-w', format]), format).toMatchObject({
+        code: 4,
+        stderr: 'Error: unsupported output format\n',
+      });
   });
 });

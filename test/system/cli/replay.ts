@@ -4,7 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { command, run } from '../../support/member.ts';
 import { areas, type Scenario, type Step } from '../../conformance/cli/corpus.ts';
-import { makeCertificates, ScenarioRun, type Difference, type Programs, type Said } from '../../conformance/cli/scenario.ts';
+import {
+  makeCertificates,
+  ScenarioRun,
+  type Difference,
+  type Programs,
+  type Said,
+} from '../../conformance/cli/scenario.ts';
 
 export const ourPrograms: Programs = {
   control: command,
@@ -26,7 +32,10 @@ export class Replayer {
 
   async replay(scenario: Scenario): Promise<readonly Difference[]> {
     if (this.#settleMs === 0) this.#settleMs = await this.#measure();
-    return new ScenarioRun(this.#programs, scenario, { settleMs: this.#settleMs, certificates: () => this.#makeCertificates() }).run();
+    return new ScenarioRun(this.#programs, scenario, {
+      settleMs: this.#settleMs,
+      certificates: () => this.#makeCertificates(),
+    }).run();
   }
 
   /** The scenario with what the programs said at each step, and what went wrong. */
@@ -69,7 +78,8 @@ export async function main(argv: readonly string[]): Promise<number> {
     const at = argv.indexOf(`--${name}`);
     return at < 0 ? undefined : argv[at + 1];
   };
-  const words = (text: string | undefined, fallback: readonly string[]): readonly string[] => text?.split(' ') ?? fallback;
+  const words = (text: string | undefined, fallback: readonly string[]): readonly string[] =>
+    text?.split(' ') ?? fallback;
   const merged = option('utl') === undefined;
   const programs = {
     control: words(option('ctl'), ourPrograms.control),
@@ -79,7 +89,9 @@ export async function main(argv: readonly string[]): Promise<number> {
   };
   const only = new RegExp(option('only') ?? '');
   const queue = areas()
-    .flatMap(({ area, scenarios }) => scenarios.map((scenario) => ({ area, scenario, name: `${area}/${scenario.name}` })))
+    .flatMap(({ area, scenarios }) =>
+      scenarios.map((scenario) => ({ area, scenario, name: `${area}/${scenario.name}` })),
+    )
     .filter((s) => only.test(s.name) && (argv.includes('--slow') || s.scenario.slow !== true));
   const replayer = new Replayer(programs);
   const counts = new Map<string, { passed: number; failed: number }>();

@@ -3,7 +3,11 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { compareByNewestLog, countDivergentEntries, type SurvivingMember } from '../../../src/server/offline/survivor.ts';
+import {
+  compareByNewestLog,
+  countDivergentEntries,
+  type SurvivingMember,
+} from '../../../src/server/offline/survivor.ts';
 import { rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { freePorts, MemberProcess, program, reference, run } from '../../support/member.ts';
@@ -14,7 +18,9 @@ const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' |
 /** Names and bytes of all files. */
 function digest(dir: string): string {
   const hash = createHash('sha256');
-  for (const entry of readdirSync(dir, { recursive: true, withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1)))
+  for (const entry of readdirSync(dir, { recursive: true, withFileTypes: true }).sort((a, b) =>
+    a.name < b.name ? -1 : 1,
+  ))
     if (entry.isFile()) hash.update(entry.name).update(readFileSync(join(entry.parentPath, entry.name)));
   return hash.digest('hex');
 }
@@ -38,16 +44,22 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
       await two.stop('SIGKILL');
       await expect(c.client(leader).put('on its way', 'yes', { timeoutMs: 3000 })).rejects.toThrow();
       const running = await rescue(one.options.dataDir, two.options.dataDir, '--yes');
-      expect(running.stderr).toMatch(new RegExp(`^Error: (the cluster has a leader, says )?${leader.options.name} at http`));
+      expect(running.stderr).toMatch(
+        new RegExp(`^Error: (the cluster has a leader, says )?${leader.options.name} at http`),
+      );
       await leader.stop('SIGKILL');
 
       const dirs = c.members.map((m) => m.options.dataDir);
       const before = dirs.map(digest);
       const look = await rescue(...dirs, '--dry-run');
       expect(look).toMatchObject({ code: 0, stderr: '' });
-      expect(look.stdout).toMatch(new RegExp(`  ${leader.options.name}: log up to index \\d+ of term \\d+, the newest`));
+      expect(look.stdout).toMatch(
+        new RegExp(`  ${leader.options.name}: log up to index \\d+ of term \\d+, the newest`),
+      );
       expect(look.stdout).toContain('m0, m1, m2 are a majority');
-      expect(look.stdout).toMatch(/also its end \(\d+ entr(y|ies)\), of which it did not know yet whether a majority had it/);
+      expect(look.stdout).toMatch(
+        /also its end \(\d+ entr(y|ies)\), of which it did not know yet whether a majority had it/,
+      );
       const unasked = await rescue(...dirs);
       expect([unasked.code, unasked.stderr]).toEqual([
         1,
@@ -95,36 +107,51 @@ describe('a cluster that serves without the member whose directory is given', { 
   });
 });
 
-it.each(kinds)('a cluster of %s that moved while the member was away is left alone', { timeout: 120_000 }, async (kind) => {
-  const c = await ProcessCluster.start({ kinds: [kind, kind, kind] });
-  const moved: MemberProcess[] = [];
-  try {
-    const away = c.member(2);
-    await away.stop();
-    const staying = [c.member(0), c.member(1)];
-    const ports = await freePorts(4);
-    for (const [i, m] of staying.entries())
-      await c.client(m).call(rpc.Cluster.memberUpdate, { ID: await c.id(m), peerURLs: [`http://127.0.0.1:${ports[2 * i]}`] });
-    for (const [i, m] of staying.entries()) {
-      await m.stop();
-      const [peerPort = 0, clientPort = 0] = ports.slice(2 * i);
-      moved.push(new MemberProcess({ ...m.options, peerPort, advertisedPeerPort: peerPort, clientPort }));
+it.each(kinds)(
+  'a cluster of %s that moved while the member was away is left alone',
+  { timeout: 120_000 },
+  async (kind) => {
+    const c = await ProcessCluster.start({ kinds: [kind, kind, kind] });
+    const moved: MemberProcess[] = [];
+    try {
+      const away = c.member(2);
+      await away.stop();
+      const staying = [c.member(0), c.member(1)];
+      const ports = await freePorts(4);
+      for (const [i, m] of staying.entries())
+        await c
+          .client(m)
+          .call(rpc.Cluster.memberUpdate, { ID: await c.id(m), peerURLs: [`http://127.0.0.1:${ports[2 * i]}`] });
+      for (const [i, m] of staying.entries()) {
+        await m.stop();
+        const [peerPort = 0, clientPort = 0] = ports.slice(2 * i);
+        moved.push(new MemberProcess({ ...m.options, peerPort, advertisedPeerPort: peerPort, clientPort }));
+      }
+      for (const m of moved) m.spawn();
+      for (const m of moved) await m.ready();
+      const before = digest(away.options.dataDir);
+      const { code, stderr } = await rescue(away.options.dataDir, '--yes');
+      expect([code, digest(away.options.dataDir)]).toEqual([1, before]);
+      expect(stderr).toContain(`another member: somebody connects to http://127.0.0.1:${away.options.peerPort}`);
+    } finally {
+      for (const m of moved) await m.stop('SIGKILL');
+      await c.remove();
     }
-    for (const m of moved) m.spawn();
-    for (const m of moved) await m.ready();
-    const before = digest(away.options.dataDir);
-    const { code, stderr } = await rescue(away.options.dataDir, '--yes');
-    expect([code, digest(away.options.dataDir)]).toEqual([1, before]);
-    expect(stderr).toContain(`another member: somebody connects to http://127.0.0.1:${away.options.peerPort}`);
-  } finally {
-    for (const m of moved) await m.stop('SIGKILL');
-    await c.remove();
-  }
-});
+  },
+);
 
 describe('of several logs', () => {
   const log = (...terms: readonly number[]): SurvivingMember => ({
-    ...{ dataDir: '', memberId: 1n, clusterId: 1n, members: [], removed: new Set(), rescuedFrom: undefined, lost: undefined, commit: 0 },
+    ...{
+      dataDir: '',
+      memberId: 1n,
+      clusterId: 1n,
+      members: [],
+      removed: new Set(),
+      rescuedFrom: undefined,
+      lost: undefined,
+      commit: 0,
+    },
     lastTerm: terms.at(-1) ?? 0,
     lastIndex: terms.length,
     termAt: (index) => terms[index - 1],

@@ -127,7 +127,15 @@ describe(`${pairs} random pairs`, { timeout: 3_600_000 }, () => {
     writeFileSync(from, input);
     const { status, stderr } = spawnSync(
       'sh',
-      ['-c', `exec "$@" < "${from}" > "${to}"`, 'sh', process.execPath, program, '--max-request-bytes=67108864', ...words],
+      [
+        '-c',
+        `exec "$@" < "${from}" > "${to}"`,
+        'sh',
+        process.execPath,
+        program,
+        '--max-request-bytes=67108864',
+        ...words,
+      ],
       {
         env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint, ETCDCTL_COMMAND_TIMEOUT: '300s', NO_COLOR: '1' },
         encoding: 'utf8',
@@ -141,29 +149,44 @@ describe(`${pairs} random pairs`, { timeout: 3_600_000 }, () => {
   const below = async (prefix: string): Promise<Map<string, string>> => {
     const { kvs } = await client.get(prefix, { prefix: true });
     return new Map(
-      kvs.map((kv) => [`from/${Buffer.from(kv.key).toString('latin1').slice(prefix.length)}`, Buffer.from(kv.value).toString('hex')]),
+      kvs.map((kv) => [
+        `from/${Buffer.from(kv.key).toString('latin1').slice(prefix.length)}`,
+        Buffer.from(kv.value).toString('hex'),
+      ]),
     );
   };
-  const env = (): NodeJS.ProcessEnv => ({ ...process.env, ETCDCTL_ENDPOINTS: member.endpoint, ETCDCTL_COMMAND_TIMEOUT: '300s' });
+  const env = (): NodeJS.ProcessEnv => ({
+    ...process.env,
+    ETCDCTL_ENDPOINTS: member.endpoint,
+    ETCDCTL_COMMAND_TIMEOUT: '300s',
+  });
   const expected = new Map([...made].map(([key, value]) => [key, value.toString('hex')]));
   const same = async (prefix: string): Promise<void> => {
     const got = await below(prefix);
     const different = [...expected].filter(([key, value]) => got.get(key) !== value);
-    expect({ size: got.size, different: different.slice(0, 3) }, `seed ${seed}`).toEqual({ size: expected.size, different: [] });
+    expect({ size: got.size, different: different.slice(0, 3) }, `seed ${seed}`).toEqual({
+      size: expected.size,
+      different: [],
+    });
   };
 
   it('through export and import, as JSON lines by pipe and as YAML by file', async () => {
     ok(['import', '--to=jsonl/'], ok(['export', 'from/']));
     await same('jsonl/');
     expect(
-      spawnSync(process.execPath, [program, 'export', 'from/', '--format=yaml', '-o', 'pairs.yaml'], { cwd: place.dir, env: env() }).status,
+      spawnSync(process.execPath, [program, 'export', 'from/', '--format=yaml', '-o', 'pairs.yaml'], {
+        cwd: place.dir,
+        env: env(),
+      }).status,
     ).toBe(0);
     ok(['import', '--to=yaml/', 'pairs.yaml']);
     await same('yaml/');
   });
 
   const putLines = (prefix: string): string[] =>
-    [...made].map(([key, value]) => `put -- ${quote(Buffer.from(`${prefix}${key.slice(5)}`, 'latin1'))} ${quote(value)}\n`);
+    [...made].map(
+      ([key, value]) => `put -- ${quote(Buffer.from(`${prefix}${key.slice(5)}`, 'latin1'))} ${quote(value)}\n`,
+    );
   /** The bytes themselves, where a line can hold them: quoted they must not be escaped, unquoted they must hold no blank and no quote. */
   const raw = Buffer.from([0x61, 0xff, 0xfe, 0xc2, 0xa0, 0x62]);
 
@@ -184,7 +207,9 @@ describe(`${pairs} random pairs`, { timeout: 3_600_000 }, () => {
 
   it('through every format of get', () => {
     const get = (...flags: string[]): Buffer => ok(['get', 'from/', '--prefix', ...flags]);
-    const sorted = [...made].map(([key, value]) => [Buffer.from(key, 'latin1'), value] as const).sort(([a], [b]) => Buffer.compare(a, b));
+    const sorted = [...made]
+      .map(([key, value]) => [Buffer.from(key, 'latin1'), value] as const)
+      .sort(([a], [b]) => Buffer.compare(a, b));
     const newline = Buffer.from('\n');
     expect(get().equals(Buffer.concat(sorted.flatMap(([key, value]) => [key, newline, value, newline])))).toBe(true);
     expect(get('--print-value-only').equals(Buffer.concat(sorted.flatMap(([, value]) => [value, newline])))).toBe(true);
@@ -193,7 +218,9 @@ describe(`${pairs} random pairs`, { timeout: 3_600_000 }, () => {
     const plain = (kv: Pair): string[] => [kv.key ?? '', kv.value ?? ''];
     /** With --utf8 text is text, and other bytes are in a field of another name. */
     const text = (kv: Pair): string[] =>
-      (['key', 'value'] as const).map((name) => kv[`${name}_base64`] ?? Buffer.from(kv[name] ?? '', 'utf8').toString('base64'));
+      (['key', 'value'] as const).map(
+        (name) => kv[`${name}_base64`] ?? Buffer.from(kv[name] ?? '', 'utf8').toString('base64'),
+      );
     const json = (b: Buffer): Pair[] => (JSON.parse(b.toString()) as { kvs: Pair[] }).kvs;
     const lines = (b: Buffer): Pair[] =>
       b
@@ -213,14 +240,17 @@ describe(`${pairs} random pairs`, { timeout: 3_600_000 }, () => {
     const fields = get('-w', 'fields')
       .toString()
       .matchAll(/^"(?:Key|Value)" : (".*")$/gm);
-    expect(Array.from(fields, (m) => Buffer.from(argumentToBytes(unquoteWord(m[1] ?? ''))).toString('base64'))).toEqual(wanted.flat());
+    expect(Array.from(fields, (m) => Buffer.from(argumentToBytes(unquoteWord(m[1] ?? ''))).toString('base64'))).toEqual(
+      wanted.flat(),
+    );
   });
 
   it('through arguments and script variables', async () => {
     // A shell's arguments and variables hold no zero bytes.
     const able = [...made].filter(([key, value]) => !key.includes('\0') && !value.includes(0));
     const chosen = able.slice(0, Math.max(6, Math.min(300, able.length >> 6)));
-    const bash = (b: Buffer): string => `$'${[...b].map((byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('')}'`;
+    const bash = (b: Buffer): string =>
+      `$'${[...b].map((byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('')}'`;
     const script = `set -e
 t() { "${process.execPath}" "${program}" "$@"; }
 pair() {
@@ -252,7 +282,9 @@ ${chosen.map(([key, value]) => `pair ${bash(Buffer.from(key.slice(5), 'latin1'))
         const now = await view.getBytes('stm');
         view.put(Buffer.from(`stm/${key}`, 'latin1'), now ?? '');
       });
-      expect(Buffer.from((await client.getOne(Buffer.from(`stm/${key}`, 'latin1')))?.value ?? []).equals(value)).toBe(true);
+      expect(Buffer.from((await client.getOne(Buffer.from(`stm/${key}`, 'latin1')))?.value ?? []).equals(value)).toBe(
+        true,
+      );
       if (!isUtf8(value)) continue;
       await client.put('text', value.toString('utf8'));
       expect(await client.getText('text')).toBe(value.toString('utf8'));

@@ -20,12 +20,15 @@ describe('the shell', { timeout: 120_000 }, () => {
       env: { NO_COLOR: '1', TSETCD_CONFIRM: undefined, ETCDCTL_ENDPOINTS: undefined },
     });
 
-  it.each(['endpoint status', 'endpoint health', 'endpoint hashkv', 'defrag'])('%s goes to its endpoints', async (line) => {
-    const { code, stdout, stderr } = await shell(['--endpoints', told.endpoint], [line]);
-    expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
-    expect(stdout).toContain(told.endpoint);
-    expect(stdout).not.toContain('127.0.0.1:2379');
-  });
+  it.each(['endpoint status', 'endpoint health', 'endpoint hashkv', 'defrag'])(
+    '%s goes to its endpoints',
+    async (line) => {
+      const { code, stdout, stderr } = await shell(['--endpoints', told.endpoint], [line]);
+      expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
+      expect(stdout).toContain(told.endpoint);
+      expect(stdout).not.toContain('127.0.0.1:2379');
+    },
+  );
 
   it('its lines take its other flags too, and may give their own', async () => {
     const lines = [

@@ -57,7 +57,14 @@ describe('signals and children', { timeout: 60_000 }, () => {
   });
 
   it('a lock is held until its command is done, however often one asks', async () => {
-    const command = start(['lock', 'held', '--', 'sh', '-c', 'echo started; until [ -e go ]; do sleep 0.05; done; echo done']);
+    const command = start([
+      'lock',
+      'held',
+      '--',
+      'sh',
+      '-c',
+      'echo started; until [ -e go ]; do sleep 0.05; done; echo done',
+    ]);
     await until('the command', () => command.out.includes('started'));
     for (let i = 0; i < 3; i++) {
       command.child.kill('SIGTERM');
@@ -97,7 +104,10 @@ describe('signals and children', { timeout: 60_000 }, () => {
 
   it('commands behind lock and watch leave standard input to the script', async () => {
     const line = `printf 'a\\nb\\nc\\n' | while read x; do echo $x; "${process.execPath}" "${program}" lock l -- cat; done`;
-    expect(await run('sh', ['-c', line], { env: { ETCDCTL_ENDPOINTS: member.endpoint } })).toMatchObject({ code: 0, stdout: 'a\nb\nc\n' });
+    expect(await run('sh', ['-c', line], { env: { ETCDCTL_ENDPOINTS: member.endpoint } })).toMatchObject({
+      code: 0,
+      stdout: 'a\nb\nc\n',
+    });
     await client.put('w', '1');
     const watch = start(['watch', 'w', '--rev=1', '--', 'sh', '-c', 'cat; echo end of input']);
     await until('the command', () => watch.out.includes('end of input'));

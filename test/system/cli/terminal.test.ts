@@ -36,10 +36,18 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     open.push(terminal);
     return terminal;
   };
-  const tsetcd = (words: readonly string[], options: TerminalOptions = {}): Terminal => at([join(dir, 'tsetcd'), ...words], options);
+  const tsetcd = (words: readonly string[], options: TerminalOptions = {}): Terminal =>
+    at([join(dir, 'tsetcd'), ...words], options);
   const piped = (words: readonly string[], env: Record<string, string> = {}, name = 'tsetcd') =>
     run(process.execPath, [join(dir, name), ...words], {
-      env: { ETCDCTL_ENDPOINTS: member.endpoint, TERM: 'xterm', CI: undefined, NO_COLOR: undefined, FORCE_COLOR: undefined, ...env },
+      env: {
+        ETCDCTL_ENDPOINTS: member.endpoint,
+        TERM: 'xterm',
+        CI: undefined,
+        NO_COLOR: undefined,
+        FORCE_COLOR: undefined,
+        ...env,
+      },
     });
 
   it('rollback says first what it would change, and asks', async () => {
@@ -163,7 +171,8 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     const shown = async (): Promise<boolean> => (await piped(['get', 'n/2'])).stdout !== '';
     while (!(await shown())) await sleep(50);
     // Each copy that comes later than the last drawing is drawn.
-    for (let i = 0; !/make-mirror: \d+ keys?, \d+ keys?\/s/.test(t.text) && i < 200; i++) await piped(['put', `m/x${i}`, 'x']);
+    for (let i = 0; !/make-mirror: \d+ keys?, \d+ keys?\/s/.test(t.text) && i < 200; i++)
+      await piped(['put', `m/x${i}`, 'x']);
     expect(t.text).toMatch(/make-mirror: \d+ keys?, \d+ keys?\/s/);
     t.type(ctrlC);
     expect(await t.exit).toBe(130);
@@ -180,7 +189,9 @@ describe('at a terminal', { timeout: 120_000 }, () => {
 
   it('check perf shows how far it is', async () => {
     const t = tsetcd(['check', 'perf']);
-    await until('how far check perf is', () => /check perf: \d+ writes of 9000 writes \(\d+ %\), \d+ writes\/s/.test(t.text));
+    await until('how far check perf is', () =>
+      /check perf: \d+ writes of 9000 writes \(\d+ %\), \d+ writes\/s/.test(t.text),
+    );
     t.type(ctrlC);
     expect(await t.exit).toBe(130);
   });
@@ -223,7 +234,10 @@ describe('at a terminal', { timeout: 120_000 }, () => {
       const value = Buffer.alloc(1_500_000, 'x');
       for (let i = 0; i < 10; i++) await client.put(`large/${i}`, value);
       client.close();
-      expect(await piped(['snapshot', 'save', file], { ETCDCTL_ENDPOINTS: endpoint })).toMatchObject({ code: 0, stderr: '' });
+      expect(await piped(['snapshot', 'save', file], { ETCDCTL_ENDPOINTS: endpoint })).toMatchObject({
+        code: 0,
+        stderr: '',
+      });
     } finally {
       await remove();
     }

@@ -37,7 +37,14 @@ describe.each(kinds)('top before %s', { timeout: 120_000 }, (kind) => {
     expect(code).toBe(0);
     const load = JSON.parse(stdout) as {
       leases: number;
-      members: { role: string; requests: Record<string, number>; readMs: number; writeMs: number; syncMs: number; watchers: number }[];
+      members: {
+        role: string;
+        requests: Record<string, number>;
+        readMs: number;
+        writeMs: number;
+        syncMs: number;
+        watchers: number;
+      }[];
       changes: { keys: { name: string; changesPerSecond: number }[]; prefixes: { name: string }[] };
     };
     const [first] = load.members;

@@ -69,8 +69,27 @@ const soup = [
   ...['"a b"', "'c d'", '"q\\"r"', '\\t', '\\0', '--prev-kv', '0012', '1.10', '""', "''"],
 ];
 const flags = [
-  ...['--prev-kv', '--prefix', '--from-key', '--keys-only', '--count-only', '--limit=2', '--limit 3', '--rev=4', '--order=DESCEND'],
-  ...['--order=descend', '--sort-by VERSION', '--sort-by=modify', '--consistency=s', '--prefix=false', '--min-mod-rev=2', '--rev=-1', '--'],
+  ...[
+    '--prev-kv',
+    '--prefix',
+    '--from-key',
+    '--keys-only',
+    '--count-only',
+    '--limit=2',
+    '--limit 3',
+    '--rev=4',
+    '--order=DESCEND',
+  ],
+  ...[
+    '--order=descend',
+    '--sort-by VERSION',
+    '--sort-by=modify',
+    '--consistency=s',
+    '--prefix=false',
+    '--min-mod-rev=2',
+    '--rev=-1',
+    '--',
+  ],
 ];
 const oddFlags = [
   '--sort-by=MOD',
@@ -101,10 +120,14 @@ function makeInputs(seed: number, count: number): string[] {
   const request = (): string => {
     if (next() < 0.45) return `put k ${some(soup, 6)}`;
     const name = mostly(['put', 'get', 'del'], ['pu', 'g', 'd', 'PUT', 'delete', '']);
-    const own = name.startsWith('p') ? ['--prev-kv', '--ignore-lease', '--lease=1f', '--prev-kv=0', '--lease zz', '--ignore-value'] : flags;
+    const own = name.startsWith('p')
+      ? ['--prev-kv', '--ignore-lease', '--lease=1f', '--prev-kv=0', '--lease zz', '--ignore-value']
+      : flags;
     const first = next() < 0.2 ? mostly(own, oddFlags) : '';
     const rest = [some(own, 2, ' '), mostly(['', 'z', '"v w"', "'v'"], oddFlags)];
-    return [name, first, mostly(['k', '"k"', "'k'"], ['""', some(soup, 2)]), ...rest].join(pick([' ', ' ', '\t', '  ']));
+    return [name, first, mostly(['k', '"k"', "'k'"], ['""', some(soup, 2)]), ...rest].join(
+      pick([' ', ' ', '\t', '  ']),
+    );
   };
   const comparison = (): string => {
     const key = mostly(['"k"', '`k`', `"${pick(soup)}"`], ["'k'", 'k', '""', `"${some(soup, 3)}"`]);
@@ -123,7 +146,10 @@ function makeInputs(seed: number, count: number): string[] {
 function ours(input: string): Pick<Recorded, 'exit' | 'request'> {
   const lines = input.split('\n');
   try {
-    const request = readTxn({ next: () => (lines.length > 1 ? lines.shift() : undefined), unread: () => new Uint8Array(0) });
+    const request = readTxn({
+      next: () => (lines.length > 1 ? lines.shift() : undefined),
+      unread: () => new Uint8Array(0),
+    });
     return { exit: 0, request: Buffer.from(TxnRequest.encode(request)).toString('base64') };
   } catch (error) {
     if (error instanceof CommandError) return { exit: error.exit };
@@ -137,7 +163,12 @@ async function record(etcdctl: string, inputs: readonly string[]): Promise<Recor
   const server = new Server();
   const same = (b: Buffer): Buffer => b;
   const path = { path: '/etcdserverpb.KV/Txn', requestStream: false, responseStream: false, originalName: 'txn' };
-  const codec = { requestSerialize: same, requestDeserialize: same, responseSerialize: same, responseDeserialize: same };
+  const codec = {
+    requestSerialize: same,
+    requestDeserialize: same,
+    responseSerialize: same,
+    responseDeserialize: same,
+  };
   server.addService(
     { Txn: { ...path, ...codec } },
     {
@@ -148,16 +179,25 @@ async function record(etcdctl: string, inputs: readonly string[]): Promise<Recor
     },
   );
   const port = await new Promise<number>((resolve, reject) =>
-    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, p) => (error === null ? resolve(p) : reject(error))),
+    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, p) =>
+      error === null ? resolve(p) : reject(error),
+    ),
   );
   const out: Recorded[] = [];
   for (const input of inputs) {
     last = undefined;
-    const child = spawn(etcdctl, ['--endpoints', `127.0.0.1:${port}`, 'txn'], { stdio: ['pipe', 'ignore', 'ignore'], timeout: 20_000 });
+    const child = spawn(etcdctl, ['--endpoints', `127.0.0.1:${port}`, 'txn'], {
+      stdio: ['pipe', 'ignore', 'ignore'],
+      timeout: 20_000,
+    });
     child.stdin.on('error', () => undefined).end(argumentToBytes(input));
     const exit = await new Promise<number>((resolve) => child.once('close', (code) => resolve(code ?? ended)));
     const request = last as Buffer | undefined;
-    out.push({ input: bytesToArgument(argumentToBytes(input)), exit, ...(request === undefined ? {} : { request: request.toString('base64') }) });
+    out.push({
+      input: bytesToArgument(argumentToBytes(input)),
+      exit,
+      ...(request === undefined ? {} : { request: request.toString('base64') }),
+    });
   }
   server.forceShutdown();
   return out;

@@ -62,7 +62,10 @@ describe('PyPI etcd3', () => {
 
 describe('PyPI etcd3gw on the JSON gateway', () => {
   it.skipIf(!existsSync(python))('passes every check', async () => {
-    const r = await run(join(python, 'python'), [join(import.meta.dirname, 'python/check_gateway.py'), member.endpoint]);
+    const r = await run(join(python, 'python'), [
+      join(import.meta.dirname, 'python/check_gateway.py'),
+      member.endpoint,
+    ]);
     expect(lines(r, 'fail'), r.stdout + r.stderr).toEqual([]);
     expect(lines(r, 'ok').length).toBe(8);
   });
@@ -71,8 +74,20 @@ describe('PyPI etcd3gw on the JSON gateway', () => {
 // The same wire by three more implementations of gRPC: every kind of call, deadlines, cancellation, large and gzipped messages, metadata,
 // errors, 10,000 calls on one connection, an orderly end under load.
 describe.each([
-  ['grpc-core (PyPI grpcio)', existsSync(python), join(python, 'python'), [join(import.meta.dirname, 'python/check_grpc.py')], 11],
-  ['grpc-java (jetcd)', existsSync(java), 'java', ['-cp', join(java, '*'), join(import.meta.dirname, 'java/Check.java')], 14],
+  [
+    'grpc-core (PyPI grpcio)',
+    existsSync(python),
+    join(python, 'python'),
+    [join(import.meta.dirname, 'python/check_grpc.py')],
+    11,
+  ],
+  [
+    'grpc-java (jetcd)',
+    existsSync(java),
+    'java',
+    ['-cp', join(java, '*'), join(import.meta.dirname, 'java/Check.java')],
+    14,
+  ],
   ...(rustcheck === undefined ? [] : ([['tonic (crate etcd-client)', true, rustcheck, [], 10]] as const)),
 ] as const)('%s', (_name, here, program, args, checks) => {
   it.skipIf(!here)('passes every check, with an orderly restart under load', async () => {

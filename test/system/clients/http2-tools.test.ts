@@ -107,21 +107,25 @@ describe.each(['plain', 'TLS'] as const)('%s', (kind) => {
     expect(big.out).toBe(String(64 * 65_536));
   });
 
-  it.skipIf(benchmark === undefined && !required)('grpc-go makes 20,000 puts over 10 connections', { timeout: 120_000 }, async () => {
-    const before = server.seen.received;
-    const { code, out } = await run(benchmark ?? 'benchmark', [
-      '--endpoints',
-      url(''),
-      ...(secure ? ['--cacert', ca] : []),
-      '--conns=10',
-      '--clients=100',
-      'put',
-      '--total=20000',
-      '--key-size=8',
-      '--val-size=256',
-    ]);
-    expect(out).not.toContain('Error distribution');
-    expect(code).toBe(0);
-    expect(server.seen.received - before).toBe(20_000 * 256);
-  });
+  it.skipIf(benchmark === undefined && !required)(
+    'grpc-go makes 20,000 puts over 10 connections',
+    { timeout: 120_000 },
+    async () => {
+      const before = server.seen.received;
+      const { code, out } = await run(benchmark ?? 'benchmark', [
+        '--endpoints',
+        url(''),
+        ...(secure ? ['--cacert', ca] : []),
+        '--conns=10',
+        '--clients=100',
+        'put',
+        '--total=20000',
+        '--key-size=8',
+        '--val-size=256',
+      ]);
+      expect(out).not.toContain('Error distribution');
+      expect(code).toBe(0);
+      expect(server.seen.received - before).toBe(20_000 * 256);
+    },
+  );
 });

@@ -40,10 +40,15 @@ describe.each(['grpc-proxy', 'gateway'] as const)('through the %s', (kind) => {
   // Each program begins on a store without keys: what one left, or its first try, is none of the next one's.
   beforeEach(async () => {
     const all = JSON.stringify({ key: 'AA==', range_end: 'AA==' });
-    await until('the keys to be gone', async () => (await fetch(`${member.url}/v3/kv/deleterange`, { method: 'POST', body: all })).ok);
+    await until(
+      'the keys to be gone',
+      async () => (await fetch(`${member.url}/v3/kv/deleterange`, { method: 'POST', body: all })).ok,
+    );
   });
 
-  it.skipIf(clientcheck === undefined).each(['kv', 'ranges', 'txn', 'lease', 'lock', 'election', 'stm', 'watch', 'cancellation', 'resume'])(
+  it
+    .skipIf(clientcheck === undefined)
+    .each(['kv', 'ranges', 'txn', 'lease', 'lock', 'election', 'stm', 'watch', 'cancellation', 'resume'])(
     'Go clientv3 passes its check of %s',
     async (only) => {
       const r = await run(clientcheck ?? '', ['-endpoints', proxies[kind].endpoint, '-only', only], {
@@ -55,10 +60,14 @@ describe.each(['grpc-proxy', 'gateway'] as const)('through the %s', (kind) => {
   );
 
   it.skipIf(!existsSync(nodeClient))('npm etcd3 passes its checks', async () => {
-    const r = await run(process.execPath, [join(import.meta.dirname, 'node/check.mjs'), proxies[kind].endpoint, nodeClient], {
-      onLine: (line, child) => restarts(line, child, 'SIGTERM'),
-      timeoutMs: 300_000,
-    });
+    const r = await run(
+      process.execPath,
+      [join(import.meta.dirname, 'node/check.mjs'), proxies[kind].endpoint, nodeClient],
+      {
+        onLine: (line, child) => restarts(line, child, 'SIGTERM'),
+        timeoutMs: 300_000,
+      },
+    );
     // An orderly end of the member under load is the connection's own matter: between the client and the proxy nothing ends.
     const failed = lines(r, 'fail').filter((l) => !l.startsWith('fail goaway'));
     expect(failed, r.stdout + r.stderr).toEqual([]);
@@ -72,7 +81,8 @@ describe.each(['grpc-proxy', 'gateway'] as const)('through the %s', (kind) => {
   });
 
   it.skipIf(etcdctl === undefined)('etcdctl does its work, with users and passwords', async () => {
-    const ctl = async (...args: string[]): Promise<Ran> => run(etcdctl ?? '', [`--endpoints=${proxies[kind].endpoint}`, ...args]);
+    const ctl = async (...args: string[]): Promise<Ran> =>
+      run(etcdctl ?? '', [`--endpoints=${proxies[kind].endpoint}`, ...args]);
     const ok = async (...args: string[]): Promise<string> => {
       const r = await ctl(...args);
       expect(r.code, r.stderr).toBe(0);

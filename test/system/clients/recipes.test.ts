@@ -48,7 +48,8 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
       client.close();
       await member.close();
     });
-    const count = async (prefix: string): Promise<number> => (await client.get(prefix, { prefix: true, countOnly: true })).count;
+    const count = async (prefix: string): Promise<number> =>
+      (await client.get(prefix, { prefix: true, countOnly: true })).count;
 
     it('a queue: each takes what the other put, in order, and waits for it', async () => {
       const queue = new Queue(client, 'q');
@@ -58,7 +59,8 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
       const ours = queue.dequeue();
       await go.run('enqueue', 'q', 'from-go');
       expect((await ours).text).toBe('from-go');
-      for (const [i, put] of [(v: string) => queue.enqueue(v), (v: string) => go.run('enqueue', 'q', v)].entries()) await put(`v${i}`);
+      for (const [i, put] of [(v: string) => queue.enqueue(v), (v: string) => go.run('enqueue', 'q', v)].entries())
+        await put(`v${i}`);
       expect([await go.run('dequeue', 'q'), (await queue.dequeue()).text]).toEqual(['v0', 'v1']);
       // What somebody of ours works on is no item for Go.
       await queue.enqueue('taken');
@@ -77,7 +79,10 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
       ]);
       const order: number[] = [];
       for (let i = 0; i < 3; i++)
-        order.push(Number((await queue.dequeue()).text.slice(-1)), Number((await go.run('dequeue-by-priority', 'p')).slice(-1)));
+        order.push(
+          Number((await queue.dequeue()).text.slice(-1)),
+          Number((await go.run('dequeue-by-priority', 'p')).slice(-1)),
+        );
       expect(order).toEqual([0, 1, 1, 5, 5, 5]);
     });
 
@@ -146,7 +151,9 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
       // The member itself answers health checks.
       const address = member.endpoint;
       const registration = await registerService(client, 'ours', address, { metadata: { zone: 'a' } });
-      expect(JSON.parse(await go.run('list', 'ours'))).toEqual({ [`ours/${address}`]: { Addr: address, Metadata: { zone: 'a' } } });
+      expect(JSON.parse(await go.run('list', 'ours'))).toEqual({
+        [`ours/${address}`]: { Addr: address, Metadata: { zone: 'a' } },
+      });
       expect(await go.run('call', 'ours')).toBe('SERVING');
       await registration.close();
       expect(JSON.parse(await go.run('list', 'ours'))).toEqual({});
@@ -158,8 +165,14 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
           const same = (b: Buffer): Buffer => b;
           const options = { deadline: Date.now() + 30_000 };
           const metadata = new grpc.Metadata({ waitForReady: true });
-          caller.makeUnaryRequest('/grpc.health.v1.Health/Check', same, same, Buffer.alloc(0), metadata, options, (error, answer) =>
-            error === null ? resolve(answer!) : reject(error),
+          caller.makeUnaryRequest(
+            '/grpc.health.v1.Health/Check',
+            same,
+            same,
+            Buffer.alloc(0),
+            metadata,
+            options,
+            (error, answer) => (error === null ? resolve(answer!) : reject(error)),
           );
         });
       // Before anybody serves: the call waits for the first endpoint.

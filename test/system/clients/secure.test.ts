@@ -36,10 +36,30 @@ beforeAll(async () => {
       peerPort,
       args: [
         ...['--listen-client-urls', `http://127.0.0.1:${clientPort},https://127.0.0.1:${port}`],
-        ...['--listen-peer-urls', `https://127.0.0.1:${peerPort}`, '--initial-advertise-peer-urls', `https://127.0.0.1:${peerPort}`],
+        ...[
+          '--listen-peer-urls',
+          `https://127.0.0.1:${peerPort}`,
+          '--initial-advertise-peer-urls',
+          `https://127.0.0.1:${peerPort}`,
+        ],
         ...['--initial-cluster', `default=https://127.0.0.1:${peerPort}`, '--bcrypt-cost', '4'],
-        ...['--cert-file', file('m1.crt'), '--key-file', file('m1.key'), '--trusted-ca-file', file('ca.crt'), '--client-cert-auth'],
-        ...['--peer-cert-file', file('m1.crt'), '--peer-key-file', file('m1.key'), '--peer-trusted-ca-file', file('ca.crt')],
+        ...[
+          '--cert-file',
+          file('m1.crt'),
+          '--key-file',
+          file('m1.key'),
+          '--trusted-ca-file',
+          file('ca.crt'),
+          '--client-cert-auth',
+        ],
+        ...[
+          '--peer-cert-file',
+          file('m1.crt'),
+          '--peer-key-file',
+          file('m1.key'),
+          '--peer-trusted-ca-file',
+          file('ca.crt'),
+        ],
         '--peer-client-cert-auth',
       ],
     });
@@ -54,21 +74,44 @@ afterAll(async () => {
 
 describe('tsetcd cert', () => {
   it('finds nothing wrong with what it made, and says what is wrong with a swapped key', async () => {
-    const good = await tsetcd('cert', 'check', file('m1.crt'), file('m1.key'), '--ca', file('ca.crt'), '--host', '127.0.0.1');
+    const good = await tsetcd(
+      'cert',
+      'check',
+      file('m1.crt'),
+      file('m1.key'),
+      '--ca',
+      file('ca.crt'),
+      '--host',
+      '127.0.0.1',
+    );
     expect(good).toMatchObject({ code: 0, stdout: expect.stringMatching(/it will work\n$/) as unknown });
-    const bad = await tsetcd('cert', 'check', file('alice.crt'), file('root.key'), '--for', 'client', '--cn', 'bob', '-w', 'json');
+    const bad = await tsetcd(
+      'cert',
+      'check',
+      file('alice.crt'),
+      file('root.key'),
+      '--for',
+      'client',
+      '--cn',
+      'bob',
+      '-w',
+      'json',
+    );
     expect(bad.code).toBe(1);
     expect(JSON.parse(bad.stdout)).toMatchObject({ ok: false, certificate: { commonName: 'alice' } });
     expect(bad.stdout).toContain('the key is not the one of the certificate');
     expect((await tsetcd('cert', 'issue', 'm1', '--dir', pki, '--host', 'x')).stderr).toContain('is there already');
     expect((await tsetcd('cert', 'issue', 'x', '--dir', pki, '--for', 'everybody')).code).toBe(128);
     expect((await tsetcd('__complete', 'cert', '')).stdout).toMatch(/init\t[\s\S]*issue\t[\s\S]*check\t/);
-    expect((await tsetcd('__complete', 'cert', 'issue', '--for', '')).stdout).toMatch(/member[\s\S]*client[\s\S]*server/);
+    expect((await tsetcd('__complete', 'cert', 'issue', '--for', '')).stdout).toMatch(
+      /member[\s\S]*client[\s\S]*server/,
+    );
   });
 });
 
 describe.each(kinds)('a member of %s', (kind) => {
-  const at = (): { readonly strict: string; readonly open: string } => urls.get(kind) as { strict: string; open: string };
+  const at = (): { readonly strict: string; readonly open: string } =>
+    urls.get(kind) as { strict: string; open: string };
 
   it('takes the certificates, and users log in by them and by password', async () => {
     const { strict, open } = at();
@@ -97,8 +140,12 @@ describe.each(kinds)('a member of %s', (kind) => {
         code: 0,
         stdout: 'mine/a\n1\n',
       });
-      expect((await ctl('--endpoints', open, '--user', 'alice:looking-glass', 'get', 'mine/a')).stderr).toContain('authentication failed');
-      expect((await ctl(...flags(strict, 'root'), '--user', 'alice:wonderland', 'get', 'other')).stderr).toContain('permission denied');
+      expect((await ctl('--endpoints', open, '--user', 'alice:looking-glass', 'get', 'mine/a')).stderr).toContain(
+        'authentication failed',
+      );
+      expect((await ctl(...flags(strict, 'root'), '--user', 'alice:wonderland', 'get', 'other')).stderr).toContain(
+        'permission denied',
+      );
       expect((await ctl('--endpoints', open, 'get', 'mine/a')).stderr).toContain('user name is empty');
     }
   }, 120_000);

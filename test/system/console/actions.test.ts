@@ -164,7 +164,9 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await rename.click();
     await row(page, 'old/').waitFor();
     const pairs = { a: '1', 'b/c': '2', copy: '1' };
-    expect(await all()).toEqual(Object.fromEntries(['old/', 'test/'].flatMap((f) => Object.entries(pairs).map(([k, v]) => [f + k, v]))));
+    expect(await all()).toEqual(
+      Object.fromEntries(['old/', 'test/'].flatMap((f) => Object.entries(pairs).map(([k, v]) => [f + k, v]))),
+    );
     await at.done(opened);
   });
 

@@ -13,7 +13,13 @@ export const browserPath = (process.env['PATH'] ?? '')
   .find((path) => existsSync(path));
 
 /** Nothing but the page is to be asked for. */
-const quiet = ['--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync', '--no-first-run'];
+const quiet = [
+  '--disable-quic',
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
+  '--no-first-run',
+];
 
 export function openBrowser(): Promise<Browser> {
   return chromium.launch({ executablePath: browserPath ?? 'chromium', args: quiet });
@@ -25,7 +31,11 @@ export interface Ui {
 }
 
 /** `tsetcd ui`, with its address. */
-export async function startUi(endpoints: string, args: readonly string[] = [], globals: readonly string[] = []): Promise<Ui> {
+export async function startUi(
+  endpoints: string,
+  args: readonly string[] = [],
+  globals: readonly string[] = [],
+): Promise<Ui> {
   const child = spawn(process.execPath, [program, '--endpoints', endpoints, ...globals, 'ui', ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });
@@ -66,7 +76,8 @@ export async function openPage(browser: Browser, url: string, size = { width: 12
   });
   const { origin } = new URL(url);
   page.on('request', (request) => {
-    if (!/^(data|blob):/.test(request.url()) && new URL(request.url()).origin !== origin) problems.push(`request: ${request.url()}`);
+    if (!/^(data|blob):/.test(request.url()) && new URL(request.url()).origin !== origin)
+      problems.push(`request: ${request.url()}`);
   });
   await page.goto(url);
   return { page, problems };

@@ -8,7 +8,16 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
 import { Authority } from '../../support/certificates.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, type MemberProcess, oneMember, program, reference, run, scratch, top } from '../../support/member.ts';
+import {
+  freePorts,
+  type MemberProcess,
+  oneMember,
+  program,
+  reference,
+  run,
+  scratch,
+  top,
+} from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import { browserPath, exactly, openBrowser, openPage, row, startUi, type Ui, type Watched } from './browser.ts';
 
@@ -64,7 +73,9 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await row(page, 'config/').click();
     await row(page, 'app/').click();
     await row(page, 'limits.json').click();
-    await expect.poll(() => value(page).textContent()).toBe('{\n  "requests": 12345678901234567890,\n  "paths": [\n    "/a"\n  ]\n}');
+    await expect
+      .poll(() => value(page).textContent())
+      .toBe('{\n  "requests": 12345678901234567890,\n  "paths": [\n    "/a"\n  ]\n}');
     await page.getByLabel('Show as').selectOption('yaml');
     await expect.poll(() => value(page).textContent()).toContain('paths:\n  - /a');
     await page.getByLabel('Show as').selectOption('hex');
@@ -230,11 +241,16 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await expect.poll(() => value(page).textContent()).toContain('\\x07');
     expect(await page.locator('img, svg, iframe').count()).toBe(0);
     await row(page, 'odd/').getByRole('checkbox').click();
-    const [download] = await Promise.all([page.waitForEvent('download'), page.getByRole('button', { name: 'Export' }).click()]);
+    const [download] = await Promise.all([
+      page.waitForEvent('download'),
+      page.getByRole('button', { name: 'Export' }).click(),
+    ]);
     const lines = readFileSync(await download.path(), 'utf8')
       .trim()
       .split('\n');
-    const exported = lines.map((line) => JSON.parse(line) as { key?: string; value?: string }).filter((o) => o.key !== undefined);
+    const exported = lines
+      .map((line) => JSON.parse(line) as { key?: string; value?: string })
+      .filter((o) => o.key !== undefined);
     expect(exported.map((o) => [o.key, o.value]).sort()).toEqual([...odd].map(([k, v]) => [k, v]).sort());
     await page.getByRole('button', { name: 'Delete', exact: true }).first().click();
     await page.getByRole('dialog').getByText('Deletes 4 keys').waitFor();
@@ -252,7 +268,9 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await row(page, '\\xff\\x00\\x01\\x80\\x0a\\x0d').click();
     await expect.poll(() => value(page).textContent()).toContain('ff 00 01 80 0a 0d');
     const file = Buffer.from([1, 2, 0xfe, 13, 10]);
-    await page.locator('input[type=file]').setInputFiles({ name: 'x', mimeType: 'application/octet-stream', buffer: file });
+    await page
+      .locator('input[type=file]')
+      .setInputFiles({ name: 'x', mimeType: 'application/octet-stream', buffer: file });
     await page.getByText('The bytes differ').waitFor();
     await page.getByRole('button', { name: 'Save' }).click();
     await expect.poll(async () => Buffer.from((await client.getBytes(bytes)) ?? []).equals(file)).toBe(true);
@@ -267,7 +285,9 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await expect.poll(() => value(page).textContent()).toContain('one');
     await client.put('noticed', 'two');
     await page.getByText('Changed meanwhile').waitFor();
-    await page.locator('input[type=file]').setInputFiles({ name: 'x', mimeType: 'text/plain', buffer: Buffer.from('mine') });
+    await page
+      .locator('input[type=file]')
+      .setInputFiles({ name: 'x', mimeType: 'text/plain', buffer: Buffer.from('mine') });
     await page.getByText('Somebody changed this key').waitFor();
     await page.locator('.diff .removed', { hasText: 'two' }).waitFor();
     expect(await client.getText('noticed')).toBe('two');
@@ -290,7 +310,9 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await page.evaluate(`location.hash = '#keys/orders%2F1'`);
     await page.getByLabel('Show as').selectOption('proto');
     const schema = 'syntax = "proto3"; message Other { } message Order { string name = 1; int64 amount = 2; }';
-    await page.getByLabel('The .proto file').setInputFiles({ name: 'o.proto', mimeType: 'text/plain', buffer: Buffer.from(schema) });
+    await page
+      .getByLabel('The .proto file')
+      .setInputFiles({ name: 'o.proto', mimeType: 'text/plain', buffer: Buffer.from(schema) });
     await page.getByLabel('Message').selectOption('Order');
     await expect.poll(() => value(page).textContent()).toBe('name: Zoe\namount: 150\n');
     await client.delete('registry/pods/web');
@@ -346,7 +368,8 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
       await expect.poll(() => value(page).textContent()).toBe('postgres');
       expect(await row(page, 'services/').count()).toBe(0);
       // Nobody is offered what would be refused.
-      for (const name of ['Edit', 'Delete', 'New key']) expect(await page.getByRole('button', { name, exact: true }).count()).toBe(0);
+      for (const name of ['Edit', 'Delete', 'New key'])
+        expect(await page.getByRole('button', { name, exact: true }).count()).toBe(0);
       await page.getByRole('link', { name: 'Users' }).click();
       await page.getByText('Only users with the role root see this.').waitFor();
       await page.getByRole('button', { name: 'Log out' }).click();
@@ -381,39 +404,42 @@ describe.skipIf(browserPath === undefined)('a cluster that loses a member', () =
   });
 });
 
-describe.skipIf(browserPath === undefined)('a member that also advertises the address of another, as behind a load balancer,', () => {
-  it.each(kinds)('is not mistaken for it: %s', async (kind) => {
-    const cluster = await ProcessCluster.start({ kinds: [kind, kind] });
-    const [first] = cluster.members as [MemberProcess];
-    const add = async (url: string): Promise<void> => {
-      const added = { peerURLs: [url] };
-      // For its first seconds, etcd holds a cluster for unhealthy.
-      await until('a new member', () =>
-        cluster
-          .client(first)
-          .call(rpc.Cluster.memberAdd, added)
-          .catch(() => undefined),
-      );
-    };
-    let ui: Ui | undefined;
-    try {
-      const joined = await cluster.joiner('m2', kind, add, ['--advertise-client-urls', first.url]);
-      await joined.start();
-      ui = await startUi(cluster.members.map((m) => m.endpoint).join(','));
-      const { page } = await openPage(browser, ui.url);
-      await page.getByRole('link', { name: 'Cluster' }).click();
-      await page.getByText('Everything is well.').waitFor();
-      await joined.stop('SIGKILL');
-      await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is gone' }).waitFor();
-      await page.getByLabel('Actions: m2').selectOption('Remove');
-      await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
-      expect(await page.getByLabel('Actions: m2').getByText('Defragment').count()).toBe(0);
-    } finally {
-      await ui?.stop();
-      await cluster.remove();
-    }
-  });
-});
+describe.skipIf(browserPath === undefined)(
+  'a member that also advertises the address of another, as behind a load balancer,',
+  () => {
+    it.each(kinds)('is not mistaken for it: %s', async (kind) => {
+      const cluster = await ProcessCluster.start({ kinds: [kind, kind] });
+      const [first] = cluster.members as [MemberProcess];
+      const add = async (url: string): Promise<void> => {
+        const added = { peerURLs: [url] };
+        // For its first seconds, etcd holds a cluster for unhealthy.
+        await until('a new member', () =>
+          cluster
+            .client(first)
+            .call(rpc.Cluster.memberAdd, added)
+            .catch(() => undefined),
+        );
+      };
+      let ui: Ui | undefined;
+      try {
+        const joined = await cluster.joiner('m2', kind, add, ['--advertise-client-urls', first.url]);
+        await joined.start();
+        ui = await startUi(cluster.members.map((m) => m.endpoint).join(','));
+        const { page } = await openPage(browser, ui.url);
+        await page.getByRole('link', { name: 'Cluster' }).click();
+        await page.getByText('Everything is well.').waitFor();
+        await joined.stop('SIGKILL');
+        await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is gone' }).waitFor();
+        await page.getByLabel('Actions: m2').selectOption('Remove');
+        await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
+        expect(await page.getByLabel('Actions: m2').getByText('Defragment').count()).toBe(0);
+      } finally {
+        await ui?.stop();
+        await cluster.remove();
+      }
+    });
+  },
+);
 
 describe.skipIf(browserPath === undefined)('a proxy of etcd’s protocol', () => {
   // It lists itself in place of the members.
@@ -504,7 +530,14 @@ describe.skipIf(browserPath === undefined)('for others', () => {
     const member = await oneMember();
     const client = connect({ endpoints: [member.endpoint] });
     const files = new Authority(join(place.dir, 'authority')).issue('ui', { san: 'IP:127.0.0.1' });
-    const refused = await run(process.execPath, [program, '--endpoints', member.endpoint, 'ui', '--listen', '0.0.0.0:0']);
+    const refused = await run(process.execPath, [
+      program,
+      '--endpoints',
+      member.endpoint,
+      'ui',
+      '--listen',
+      '0.0.0.0:0',
+    ]);
     expect(refused.code).toBe(128);
     expect(refused.stderr).toContain('can be reached from other machines');
     const ui = await startUi(member.endpoint, ['--login', '--listen-cert', files.cert, '--listen-key', files.key]);
@@ -542,43 +575,48 @@ describe.skipIf(browserPath === undefined)('for others', () => {
 });
 
 describe.skipIf(browserPath === undefined)('for everybody', () => {
-  it.each(['light', 'dark'] as const)('each view is fit for screen readers, and can be read: %s', async (colorScheme) => {
-    const member = await oneMember();
-    const client = connect({ endpoints: [member.endpoint] });
-    const ui = await startUi(member.endpoint);
-    const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
-    try {
-      const { ID } = await client.grantLease(600);
-      await client.put('folder/leased', 'x', { lease: ID });
-      await client.call(rpc.Auth.userAdd, { name: 'ann', password: 'x' });
-      const { page, problems } = await openPage(browser, ui.url);
-      await page.emulateMedia({ colorScheme });
-      await row(page, 'leased').click();
-      await value(page).waitFor();
-      const look = async (view: string): Promise<void> => {
-        await page.evaluate(axe);
-        const found = (await page.evaluate('axe.run()')) as { violations: { id: string; nodes: { html: string }[] }[] };
-        expect(found.violations.map((v) => [view, v.id, ...v.nodes.map((n) => n.html)])).toEqual([]);
-      };
-      await look('Keys');
-      await page.getByRole('button', { name: 'Edit', exact: true }).click();
-      await look('Edit');
-      await page.keyboard.press('Escape');
-      for (const [view, ready] of [
-        ['Live', 'Changes appear here'],
-        ['Leases', '1 lease'],
-        ['Cluster', 'Everything is well.'],
-        ['Users', 'May this user'],
-      ] as const) {
-        await page.getByRole('link', { name: view }).click();
-        await page.getByText(ready).first().waitFor();
-        await look(view);
+  it.each(['light', 'dark'] as const)(
+    'each view is fit for screen readers, and can be read: %s',
+    async (colorScheme) => {
+      const member = await oneMember();
+      const client = connect({ endpoints: [member.endpoint] });
+      const ui = await startUi(member.endpoint);
+      const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+      try {
+        const { ID } = await client.grantLease(600);
+        await client.put('folder/leased', 'x', { lease: ID });
+        await client.call(rpc.Auth.userAdd, { name: 'ann', password: 'x' });
+        const { page, problems } = await openPage(browser, ui.url);
+        await page.emulateMedia({ colorScheme });
+        await row(page, 'leased').click();
+        await value(page).waitFor();
+        const look = async (view: string): Promise<void> => {
+          await page.evaluate(axe);
+          const found = (await page.evaluate('axe.run()')) as {
+            violations: { id: string; nodes: { html: string }[] }[];
+          };
+          expect(found.violations.map((v) => [view, v.id, ...v.nodes.map((n) => n.html)])).toEqual([]);
+        };
+        await look('Keys');
+        await page.getByRole('button', { name: 'Edit', exact: true }).click();
+        await look('Edit');
+        await page.keyboard.press('Escape');
+        for (const [view, ready] of [
+          ['Live', 'Changes appear here'],
+          ['Leases', '1 lease'],
+          ['Cluster', 'Everything is well.'],
+          ['Users', 'May this user'],
+        ] as const) {
+          await page.getByRole('link', { name: view }).click();
+          await page.getByText(ready).first().waitFor();
+          await look(view);
+        }
+        expect(problems).toEqual([]);
+      } finally {
+        await ui.stop();
+        client.close();
+        await member.remove();
       }
-      expect(problems).toEqual([]);
-    } finally {
-      await ui.stop();
-      client.close();
-      await member.remove();
-    }
-  });
+    },
+  );
 });

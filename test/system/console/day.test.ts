@@ -249,7 +249,9 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     const { page } = opened;
     await expect.poll(() => page.getByTestId('value').textContent()).toContain('ff 00');
     await page.keyboard.press('e');
-    await page.locator('input[type=file]').setInputFiles({ name: 'f', mimeType: 'text/plain', buffer: Buffer.from('text') });
+    await page
+      .locator('input[type=file]')
+      .setInputFiles({ name: 'f', mimeType: 'text/plain', buffer: Buffer.from('text') });
     await press(page, 'Save');
     await expect.poll(() => page.getByTestId('value').textContent()).toBe('text');
     expect(await page.getByRole('dialog').count()).toBe(0);
@@ -301,7 +303,9 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await press(page, 'Pause');
     await at.client.put('web/2', '');
     await at.client.put('other', '');
-    await expect.poll(async () => (await page.locator('.live').textContent())?.includes('0 a second'), patient).toBe(false);
+    await expect
+      .poll(async () => (await page.locator('.live').textContent())?.includes('0 a second'), patient)
+      .toBe(false);
     expect(await lines.count()).toBe(1);
     await press(page, 'Go on');
     await told('web/2');

@@ -95,7 +95,9 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
     await begin();
     await row(page, 'old/').getByRole('button').click();
     await page.getByRole('menuitem', { name: 'Delete' }).click();
-    await expect.poll(() => page.getByRole('dialog').locator('.names li').allTextContents()).toEqual(['old/a', 'old/b']);
+    await expect
+      .poll(() => page.getByRole('dialog').locator('.names li').allTextContents())
+      .toEqual(['old/a', 'old/b']);
     await press('Delete', page.getByRole('dialog'));
     await expect.poll(async () => (await at.client.get('old/', { prefix: true })).count).toBe(0);
   });
@@ -152,7 +154,10 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
     await begin();
     await page.getByRole('link', { name: 'Cluster' }).click();
     await page.getByLabel('Actions:').selectOption('Download snapshot');
-    const [download] = await Promise.all([page.waitForEvent('download'), press('Download snapshot', page.getByRole('dialog'))]);
+    const [download] = await Promise.all([
+      page.waitForEvent('download'),
+      press('Download snapshot', page.getByRole('dialog')),
+    ]);
     expect(readFileSync(await download.path()).length).toBeGreaterThan(1_000);
   });
 });

@@ -42,7 +42,9 @@ flags.push(
   '8000000000',
 );
 const [command, ...first] =
-  values.kind === 'etcd' ? [join(top, '.cache/reference/bin/etcd')] : [process.execPath, join(top, 'bin/tsetcd'), 'server'];
+  values.kind === 'etcd'
+    ? [join(top, '.cache/reference/bin/etcd')]
+    : [process.execPath, join(top, 'bin/tsetcd'), 'server'];
 const member = spawn(command, [...first, ...flags], { stdio: ['ignore', 'inherit', 'inherit'] });
 const db = connect({ endpoints: [client] });
 let browser;
@@ -50,14 +52,17 @@ let ui;
 try {
   // A tenth of the keys lie in one folder, the others in folders of a thousand.
   const total = Number(values.keys);
-  const nameOf = (i) => (i % 10 === 0 ? `large/${String(i).padStart(8, '0')}` : `apps/${String(i % 1000).padStart(4, '0')}/${i}`);
+  const nameOf = (i) =>
+    i % 10 === 0 ? `large/${String(i).padStart(8, '0')}` : `apps/${String(i % 1000).padStart(4, '0')}/${i}`;
   const operations = 100;
   let next = 0;
   const writer = async () => {
     while (next < total) {
       const from = next;
       next += operations;
-      const puts = Array.from({ length: Math.min(operations, total - from) }, (_, i) => op.put(nameOf(from + i), `value ${from + i}`));
+      const puts = Array.from({ length: Math.min(operations, total - from) }, (_, i) =>
+        op.put(nameOf(from + i), `value ${from + i}`),
+      );
       await db
         .txn()
         .then(...puts)
@@ -65,14 +70,21 @@ try {
     }
   };
   await Promise.all(Array.from({ length: 8 }, writer));
-  ui = spawn(process.execPath, [join(top, 'bin/tsetcd'), '--endpoints', client, 'ui'], { stdio: ['ignore', 'pipe', 'inherit'] });
+  ui = spawn(process.execPath, [join(top, 'bin/tsetcd'), '--endpoints', client, 'ui'], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   const url = await new Promise((resolve) => ui.stdout.once('data', (d) => resolve(String(d).trim())));
   browser = await chromium.launch({
     executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium',
     args: ['--disable-background-networking'],
   });
   const times = { view: [], folder: [], json: [], key: [] };
-  const items = Array.from({ length: 13_500 }, (_, id) => ({ id, name: `item ${id}`, tags: ['a', 'b'], nested: { x: id, big: 1 } }));
+  const items = Array.from({ length: 13_500 }, (_, id) => ({
+    id,
+    name: `item ${id}`,
+    tags: ['a', 'b'],
+    nested: { x: id, big: 1 },
+  }));
   await db.put('json', JSON.stringify(items));
   /** In the page: when the folder of the first view has been painted, ms after the address was opened. Asking from outside would slow it down. */
   const notePaint = () => {
@@ -99,7 +111,8 @@ try {
     const shownMs = await page.evaluate(async () => {
       const from = performance.now();
       [...document.querySelectorAll('.row')].find((row) => row.textContent.includes('json')).click();
-      while (!document.querySelector('[data-testid=value][aria-busy=false]')) await new Promise((next) => requestAnimationFrame(next));
+      while (!document.querySelector('[data-testid=value][aria-busy=false]'))
+        await new Promise((next) => requestAnimationFrame(next));
       return performance.now() - from;
     });
     times.json.push(Math.round(shownMs));
@@ -168,7 +181,9 @@ try {
     await new Promise((resolve) => setTimeout(resolve, Math.min(60_000, (minutes * 60_000) / 10)));
     await devtools.send('HeapProfiler.collectGarbage');
     const { usedSize } = await devtools.send('Runtime.getHeapUsage');
-    console.log(`after ${((Date.now() - began) / 60_000).toFixed(1)} min, ${sent} changes: ${(usedSize / 1e6).toFixed(1)} MB`);
+    console.log(
+      `after ${((Date.now() - began) / 60_000).toFixed(1)} min, ${sent} changes: ${(usedSize / 1e6).toFixed(1)} MB`,
+    );
   }
   clearInterval(load);
   await new Promise((resolve) => setTimeout(resolve, 3_000));

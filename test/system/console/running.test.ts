@@ -25,7 +25,8 @@ async function fill(client: Client, value: string): Promise<void> {
       .then(...Array.from({ length: keysOfEach }, (_, k) => op.put(`many/${i}/${k}`, value)))
       .commit();
 }
-const count = async (client: Client): Promise<number> => (await client.get('many/', { prefix: true, countOnly: true })).count;
+const count = async (client: Client): Promise<number> =>
+  (await client.get('many/', { prefix: true, countOnly: true })).count;
 
 const choose = async (page: Page, action: string): Promise<void> => {
   await row(page, 'many/').getByRole('button', { name: 'Actions' }).click();
@@ -219,43 +220,46 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
 });
 
 describe.skipIf(browserPath === undefined).each(kinds)('another %s cluster', (kind) => {
-  it.each(['its own id', 'the same id'])('with %s gets none of the changes that were meant for the first', async (id) => {
-    const [port = 0, otherPort = 0] = await freePorts(2);
-    const first = await oneMember({ kind, advertisedPeerPort: port });
-    const second = await oneMember({ kind, advertisedPeerPort: id === 'the same id' ? port : otherPort });
-    const [here, there] = [first, second].map(({ endpoint }) => connect({ endpoints: [endpoint] }));
-    if (here === undefined || there === undefined) throw new Error('unreachable');
-    const way = new Way();
-    let to = first.options.clientPort;
-    const server = createServer((near) => way.to(to)(near));
-    const ui = await startUi(`127.0.0.1:${await listen(server)}`);
-    try {
-      // One script has filled both.
-      for (const [client, value] of [
-        [here, 'staging'],
-        [there, 'production'],
-      ] as const) {
-        await client.put('config', value);
-        await fill(client, value);
+  it.each(['its own id', 'the same id'])(
+    'with %s gets none of the changes that were meant for the first',
+    async (id) => {
+      const [port = 0, otherPort = 0] = await freePorts(2);
+      const first = await oneMember({ kind, advertisedPeerPort: port });
+      const second = await oneMember({ kind, advertisedPeerPort: id === 'the same id' ? port : otherPort });
+      const [here, there] = [first, second].map(({ endpoint }) => connect({ endpoints: [endpoint] }));
+      if (here === undefined || there === undefined) throw new Error('unreachable');
+      const way = new Way();
+      let to = first.options.clientPort;
+      const server = createServer((near) => way.to(to)(near));
+      const ui = await startUi(`127.0.0.1:${await listen(server)}`);
+      try {
+        // One script has filled both.
+        for (const [client, value] of [
+          [here, 'staging'],
+          [there, 'production'],
+        ] as const) {
+          await client.put('config', value);
+          await fill(client, value);
+        }
+        const ids = await Promise.all([here, there].map(async (client) => (await client.status()).header?.clusterId));
+        expect(ids[0] === ids[1]).toBe(id === 'the same id');
+        const { page } = await openPage(browser, ui.url);
+        await row(page, 'many/').waitFor();
+        way.delayMs = slowMs;
+        await beginDeletion(page);
+        to = second.options.clientPort;
+        way.cut();
+        way.delayMs = 0;
+        await page.getByRole('dialog').getByText('reaches another cluster now: nothing was changed').waitFor();
+        expect(await count(there)).toBe(all);
+        await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
+        await page.getByRole('alert').filter({ hasText: 'another cluster' }).waitFor();
+      } finally {
+        await ui.stop();
+        way.close(server);
+        for (const client of [here, there]) client.close();
+        await Promise.all([first.remove(), second.remove()]);
       }
-      const ids = await Promise.all([here, there].map(async (client) => (await client.status()).header?.clusterId));
-      expect(ids[0] === ids[1]).toBe(id === 'the same id');
-      const { page } = await openPage(browser, ui.url);
-      await row(page, 'many/').waitFor();
-      way.delayMs = slowMs;
-      await beginDeletion(page);
-      to = second.options.clientPort;
-      way.cut();
-      way.delayMs = 0;
-      await page.getByRole('dialog').getByText('reaches another cluster now: nothing was changed').waitFor();
-      expect(await count(there)).toBe(all);
-      await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
-      await page.getByRole('alert').filter({ hasText: 'another cluster' }).waitFor();
-    } finally {
-      await ui.stop();
-      way.close(server);
-      for (const client of [here, there]) client.close();
-      await Promise.all([first.remove(), second.remove()]);
-    }
-  });
+    },
+  );
 });

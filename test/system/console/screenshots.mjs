@@ -44,12 +44,17 @@ const browser = await chromium.launch({
 const load = setInterval(() => void client.put('jobs/nightly/beat', String(Date.now())), 20);
 
 async function shot(name, view, { width, height }, colorScheme) {
-  const context = await browser.newContext({ viewport: { width, height }, colorScheme, deviceScaleFactor: folder === undefined ? 2 : 1 });
+  const context = await browser.newContext({
+    viewport: { width, height },
+    colorScheme,
+    deviceScaleFactor: folder === undefined ? 2 : 1,
+  });
   const page = await context.newPage();
   await page.goto(url);
   await page.locator('.row').nth(3).waitFor();
   if (view === 'keys' || view in opened) {
-    for (const text of ['config/', 'shop/', 'limits.json']) await page.locator('.row', { hasText: text }).first().click();
+    for (const text of ['config/', 'shop/', 'limits.json'])
+      await page.locator('.row', { hasText: text }).first().click();
     await page.getByTestId('value').waitFor();
     if (view in opened) await page.locator('.main').getByText(opened[view], { exact: true }).click();
   } else {
@@ -74,7 +79,8 @@ if (folder === undefined) {
   await shot('console-cluster', 'cluster', desk, 'dark');
 } else {
   for (const view of ['keys', ...Object.keys(opened), 'live', 'leases', 'cluster', 'users'])
-    for (const size of sizes) for (const colour of ['light', 'dark']) await shot(`${view}-${size.width}-${colour}`, view, size, colour);
+    for (const size of sizes)
+      for (const colour of ['light', 'dark']) await shot(`${view}-${size.width}-${colour}`, view, size, colour);
 }
 clearInterval(load);
 await browser.close();

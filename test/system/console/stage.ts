@@ -5,9 +5,12 @@ import { type Client, connect } from '../../../src/client/index.ts';
 import { type MemberProcess, oneMember, reference } from '../../support/member.ts';
 import { browserPath, openBrowser, openPage, startUi, type Ui, type Watched } from './browser.ts';
 
-if (process.env['TSETCD_REQUIRE_REFERENCE'] === '1' && browserPath === undefined) throw new Error('Chromium is not installed');
+if (process.env['TSETCD_REQUIRE_REFERENCE'] === '1' && browserPath === undefined)
+  throw new Error('Chromium is not installed');
 
-export const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+export const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || reference('etcd') !== undefined,
+);
 
 export interface Stage {
   readonly client: Client;
@@ -40,7 +43,8 @@ export function stage(kind: (typeof kinds)[number]): Stage {
     async open(key) {
       const opened = await openPage(browser, ui.url);
       await opened.page.getByRole('tree').waitFor();
-      if (key !== undefined) await opened.page.evaluate(`location.hash = ${JSON.stringify(`#keys/${encodeURIComponent(key)}`)}`);
+      if (key !== undefined)
+        await opened.page.evaluate(`location.hash = ${JSON.stringify(`#keys/${encodeURIComponent(key)}`)}`);
       return opened;
     },
     async done({ page, problems }) {

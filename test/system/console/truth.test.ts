@@ -184,7 +184,16 @@ describe.skipIf(browserPath === undefined)('a key that is open', () => {
       rmSync(dataDir, { recursive: true });
       const peer = `http://127.0.0.1:${peerPort}`;
       const sameCluster = ['--initial-cluster', `default=${peer}`, '--initial-advertise-peer-urls', peer];
-      await snapshots('restore', snapshot, '--data-dir', dataDir, ...sameCluster, '--bump-revision', '1000', '--mark-compacted');
+      await snapshots(
+        'restore',
+        snapshot,
+        '--data-dir',
+        dataDir,
+        ...sameCluster,
+        '--bump-revision',
+        '1000',
+        '--mark-compacted',
+      );
       await member.start();
       await page.getByText('Changed meanwhile').waitFor();
       await page.getByRole('button', { name: 'Show it' }).click();

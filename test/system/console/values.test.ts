@@ -7,7 +7,12 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
   const at = stage(kind);
 
   it('of a megabyte is there to its last line, and can be edited', async () => {
-    const items = Array.from({ length: 13_500 }, (_, id) => ({ id, name: `item ${id}`, tags: ['a', 'b'], nested: { x: id, big: 1 } }));
+    const items = Array.from({ length: 13_500 }, (_, id) => ({
+      id,
+      name: `item ${id}`,
+      tags: ['a', 'b'],
+      nested: { x: id, big: 1 },
+    }));
     const json = JSON.stringify(items);
     await at.client.put('large', json);
     const opened = await at.open('large');
@@ -31,14 +36,20 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     const opened = await at.open('exact');
     const { page } = opened;
     await page.getByLabel('Show as').selectOption('yaml');
-    await expect.poll(() => page.getByTestId('value').textContent()).toBe('id: 12345678901234567890\nhuge: 1e400\nlive: true\n');
+    await expect
+      .poll(() => page.getByTestId('value').textContent())
+      .toBe('id: 12345678901234567890\nhuge: 1e400\nlive: true\n');
     await page.getByRole('button', { name: 'Edit', exact: true }).click();
     const editor = page.getByRole('textbox', { name: 'Value' });
     await editor.fill('{\n  "id": 12345678901234567891,\n  "huge": 1e400,\n  "live": true\n}');
     await page.getByRole('button', { name: 'Review' }).click();
-    await expect.poll(() => page.locator('.diff mark').allTextContents()).toEqual(['12345678901234567890', '12345678901234567891']);
+    await expect
+      .poll(() => page.locator('.diff mark').allTextContents())
+      .toEqual(['12345678901234567890', '12345678901234567891']);
     await page.getByRole('button', { name: 'Save' }).click();
-    await expect.poll(() => at.client.getText('exact')).toBe('{"id": 12345678901234567891, "huge": 1e400, "live": true}\n');
+    await expect
+      .poll(() => at.client.getText('exact'))
+      .toBe('{"id": 12345678901234567891, "huge": 1e400, "live": true}\n');
     await at.done(opened);
   });
 
@@ -80,7 +91,9 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     const { page } = opened;
     await expect.poll(() => page.getByTestId('value').textContent()).toBe('a');
     await at.client.put('filed', 'theirs');
-    await page.locator('input[type=file]').setInputFiles({ name: 'f', mimeType: 'text/plain', buffer: Buffer.from('mine') });
+    await page
+      .locator('input[type=file]')
+      .setInputFiles({ name: 'f', mimeType: 'text/plain', buffer: Buffer.from('mine') });
     await page.getByText('Somebody changed this key').waitFor();
     await page.locator('.diff .removed', { hasText: 'theirs' }).waitFor();
     expect(await at.client.getText('filed')).toBe('theirs');

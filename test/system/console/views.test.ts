@@ -84,7 +84,10 @@ describe.skipIf(browserPath === undefined)('the tree', () => {
       const { page } = await openPage(browser, ui.url);
       await row(page, 'folder/').click();
       const place = (name: string): Promise<unknown> =>
-        row(page, name).evaluate((element) => [element.getAttribute('aria-posinset'), element.getAttribute('aria-setsize')]);
+        row(page, name).evaluate((element) => [
+          element.getAttribute('aria-posinset'),
+          element.getAttribute('aria-setsize'),
+        ]);
       await row(page, '07').waitFor();
       expect(await place('07')).toEqual(['8', '30']);
       expect(await place('folder/')).toEqual(['1', '2']);
@@ -129,7 +132,9 @@ describe.skipIf(browserPath === undefined)('a learner as the only endpoint', () 
     const client = cluster.client(cluster.member(0));
     await client.put('there', 'copied');
     const learner = await cluster.joiner('m1', kind, async (url) => {
-      await until('a learner', () => client.call(rpc.Cluster.memberAdd, { peerURLs: [url], isLearner: true }).catch(() => undefined));
+      await until('a learner', () =>
+        client.call(rpc.Cluster.memberAdd, { peerURLs: [url], isLearner: true }).catch(() => undefined),
+      );
     });
     learner.spawn();
     const copy = cluster.client(learner);

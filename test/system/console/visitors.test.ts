@@ -49,7 +49,10 @@ async function login(page: Page, name = 'root'): Promise<void> {
 /** Ends the session on the server. The page does not know it yet. */
 async function endSession(page: Page): Promise<void> {
   await page.evaluate(async () => {
-    const headers = { 'content-type': 'application/json', authorization: `Bearer ${sessionStorage.getItem('console-token')}` };
+    const headers = {
+      'content-type': 'application/json',
+      authorization: `Bearer ${sessionStorage.getItem('console-token')}`,
+    };
     await fetch('/api/logout', { method: 'POST', headers, body: '{}' });
   });
 }
@@ -71,7 +74,11 @@ describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
       expect(await stranger.page.getByLabel('Password').count()).toBe(0);
       const made = await stranger.page.evaluate(async () => {
         const headers = { 'content-type': 'application/json' };
-        const response = await fetch('/api/login', { method: 'POST', headers, body: '{"name":"nobody","password":"made up"}' });
+        const response = await fetch('/api/login', {
+          method: 'POST',
+          headers,
+          body: '{"name":"nobody","password":"made up"}',
+        });
         return [response.status, Object.keys((await response.json()) as object)];
       });
       expect(made).toEqual([401, ['error', 'reason']]);
@@ -451,13 +458,18 @@ describe.skipIf(browserPath === undefined)('behind a proxy', () => {
   /** Passes everything below a path on to a console, as proxies do. */
   async function proxyTo(target: string, path = '', more: Readonly<Record<string, string>> = {}): Promise<Server> {
     const proxy = createServer((request, response) => {
-      const page = (status: number): void => void response.writeHead(status, { 'content-type': 'text/html' }).end('<html>proxy</html>');
+      const page = (status: number): void =>
+        void response.writeHead(status, { 'content-type': 'text/html' }).end('<html>proxy</html>');
       if (request.url?.startsWith(`${path}/`) !== true) return page(404);
       const headers = { ...request.headers, 'x-forwarded-for': '10.0.0.1', ...more };
-      const onward = httpRequest(target + request.url.slice(path.length), { method: request.method, headers }, (answer) => {
-        response.writeHead(answer.statusCode ?? 500, answer.headers);
-        answer.pipe(response);
-      });
+      const onward = httpRequest(
+        target + request.url.slice(path.length),
+        { method: request.method, headers },
+        (answer) => {
+          response.writeHead(answer.statusCode ?? 500, answer.headers);
+          answer.pipe(response);
+        },
+      );
       onward.on('error', () => page(502));
       response.on('close', () => onward.destroy());
       request.pipe(onward);
@@ -473,25 +485,31 @@ describe.skipIf(browserPath === undefined)('behind a proxy', () => {
         response.writeHead(401, { 'www-authenticate': 'Basic realm="ops"' }).end();
         return;
       }
-      const onward = httpRequest(target + (request.url ?? ''), { method: request.method, headers: request.headers }, (answer) => {
-        const parts: Buffer[] = [];
-        const begin = (): void => void response.writeHead(answer.statusCode ?? 500, answer.headers);
-        if (answer.headers['x-accel-buffering'] === 'no') {
-          begin();
-          answer.pipe(response);
-          return;
-        }
-        answer.on('data', (part: Buffer) => parts.push(part));
-        answer.on('end', () => {
-          begin();
-          response.end(Buffer.concat(parts));
-        });
-      });
+      const onward = httpRequest(
+        target + (request.url ?? ''),
+        { method: request.method, headers: request.headers },
+        (answer) => {
+          const parts: Buffer[] = [];
+          const begin = (): void => void response.writeHead(answer.statusCode ?? 500, answer.headers);
+          if (answer.headers['x-accel-buffering'] === 'no') {
+            begin();
+            answer.pipe(response);
+            return;
+          }
+          answer.on('data', (part: Buffer) => parts.push(part));
+          answer.on('end', () => {
+            begin();
+            response.end(Buffer.concat(parts));
+          });
+        },
+      );
       onward.on('error', () => response.destroy());
       response.on('close', () => onward.destroy());
       request.pipe(onward);
     });
-    proxy.on('upgrade', (_request, socket) => socket.end('HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n'));
+    proxy.on('upgrade', (_request, socket) =>
+      socket.end('HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n'),
+    );
     await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
     return proxy;
   }

@@ -13,11 +13,15 @@ const sections = new Map(
 );
 /** What stands in the first column of a section's table. */
 const firstColumn = (title: string): string[] =>
-  [...(sections.get(title) ?? '').matchAll(/^\| ([^|]+) \|/gm)].slice(1).flatMap(([, cell = '']) => cell.trim().split(', '));
+  [...(sections.get(title) ?? '').matchAll(/^\| ([^|]+) \|/gm)]
+    .slice(1)
+    .flatMap(([, cell = '']) => cell.trim().split(', '));
 
 it('has every finding of doctor', () => {
   const folder = join(top, 'src/ops/doctor');
-  const sources = [...readdirSync(folder).map((f) => join(folder, f)), `${folder}.ts`].map((f) => readFileSync(f, 'utf8')).join('\n');
+  const sources = [...readdirSync(folder).map((f) => join(folder, f)), `${folder}.ts`]
+    .map((f) => readFileSync(f, 'utf8'))
+    .join('\n');
   const findings = new Set([...sources.matchAll(/\b(?:id: |case )'([a-z-]+)'/g)].map(([, id]) => `\`${id}\``));
   expect(findings.size).toBeGreaterThan(40);
   expect(firstColumn('Findings of doctor').sort()).toEqual([...findings].sort());

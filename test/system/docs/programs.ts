@@ -42,7 +42,9 @@ export function programOf(blocks: readonly Block[]): Program | undefined {
 export function run({ source }: Program, dir: string, env: NodeJS.ProcessEnv): string[] {
   const file = join(dir, 'program.mjs');
   writeFileSync(file, transformSync(source, { loader: 'ts', target: 'node20' }).code);
-  return execFileSync(process.execPath, [file], { cwd: dir, env, encoding: 'utf8', timeout: 60_000 }).split(`${border}\n`);
+  return execFileSync(process.execPath, [file], { cwd: dir, env, encoding: 'utf8', timeout: 60_000 }).split(
+    `${border}\n`,
+  );
 }
 
 /** What the compiler has against programs, under the options of a strict project. */
@@ -50,7 +52,10 @@ export function faultsOf(sources: ReadonlyMap<string, string>): string[] {
   const { config } = ts.readConfigFile(join(top, 'tsconfig.json'), (path) => ts.sys.readFile(path)) as {
     config: { compilerOptions: object };
   };
-  const { options } = ts.convertCompilerOptionsFromJson({ ...config.compilerOptions, incremental: false, noUnusedLocals: false }, top);
+  const { options } = ts.convertCompilerOptionsFromJson(
+    { ...config.compilerOptions, incremental: false, noUnusedLocals: false },
+    top,
+  );
   delete options.tsBuildInfoFile;
   const nameOf = (page: string): string => join(top, `test/system/docs/${page.replaceAll('/', '-')}.ts`);
   const files = new Map([...sources].map(([page, text]) => [nameOf(page), text]));

@@ -43,7 +43,11 @@ export class Session {
     for (const name of ['tsetcd', 'etcd', 'etcdctl', 'etcdutl']) symlinkSync(program, join(this.dir, 'bin', name));
     mkdirSync(join(this.dir, 'node_modules'));
     symlinkSync(top, join(this.dir, 'node_modules/tsetcd'));
-    const env = { PATH: [join(this.dir, 'bin'), process.env['PATH']].join(delimiter), HOME: this.dir, TMPDIR: this.dir };
+    const env = {
+      PATH: [join(this.dir, 'bin'), process.env['PATH']].join(delimiter),
+      HOME: this.dir,
+      TMPDIR: this.dir,
+    };
     this.#shell = spawn('bash', ['--noprofile', '--norc'], { cwd: this.dir, stdio: 'pipe', env });
     for (const stream of [this.#shell.stdout, this.#shell.stderr])
       stream?.setEncoding('utf8').on('data', (text: string) => (this.#said += text));
@@ -73,7 +77,8 @@ export class Session {
     const before = ready === 'counted' ? await this.#watchers() : 0;
     writeFileSync(file, `${this.#usual(text)}exec ${text}\n`);
     this.#shell.stdin?.write(`(. ${file}) </dev/null >${file}.log 2>&1 &\n`);
-    const isReady = async (): Promise<boolean> => (ready === 'counted' ? (await this.#watchers()) > before : ready.test(log()));
+    const isReady = async (): Promise<boolean> =>
+      ready === 'counted' ? (await this.#watchers()) > before : ready.test(log());
     await until(command, isReady).catch((error: unknown) => {
       throw new Error(log(), { cause: error });
     });
@@ -99,8 +104,8 @@ export class Session {
 
   /** Runs the programs of a page beside its member. @returns what each prints */
   run(program: Program): string[] {
-    return run({ ...program, source: this.#here(program.source) }, this.dir, { PATH: process.env['PATH'] }).map((text) =>
-      this.#there(text),
+    return run({ ...program, source: this.#here(program.source) }, this.dir, { PATH: process.env['PATH'] }).map(
+      (text) => this.#there(text),
     );
   }
 
@@ -115,7 +120,9 @@ export class Session {
   }
 
   #there(text: string): string {
-    return [...this.#ports].reduce((out, [page, own]) => out.replaceAll(`:${own}`, `:${page}`), text).replaceAll(this.dir, '.');
+    return [...this.#ports]
+      .reduce((out, [page, own]) => out.replaceAll(`:${own}`, `:${page}`), text)
+      .replaceAll(this.dir, '.');
   }
 
   #portOf(port: string): string {

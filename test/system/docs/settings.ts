@@ -59,7 +59,12 @@ export const settings: Readonly<Record<string, Setting>> = {
       ' ui.': ' pki/ui.',
       'https://console.example.org': 'https://127.0.0.1:8444',
     },
-    elsewhere: { 'tsetcd server --console-listen-urls': ['test/integration/server/start/console-server.test.ts', 'console-public-urls'] },
+    elsewhere: {
+      'tsetcd server --console-listen-urls': [
+        'test/integration/server/start/console-server.test.ts',
+        'console-public-urls',
+      ],
+    },
     // For others it is served to users alone.
     before: [
       ...['tsetcd cert init', 'tsetcd cert issue ui --host 127.0.0.1'],

@@ -54,10 +54,12 @@ describe('the manual', () => {
     '%s',
     async (page) => {
       const { here = {}, elsewhere = {}, before = [] } = settings[page] ?? {};
-      const local = (text: string): string => Object.entries(here).reduce((out, [there, own]) => out.replaceAll(there, own), text);
+      const local = (text: string): string =>
+        Object.entries(here).reduce((out, [there, own]) => out.replaceAll(there, own), text);
       const blocks = blocksOf(page).map((b) => ({ ...b, lines: b.lines.map(local) }));
       const commands = blocks.filter((b) => b.language === 'sh' || b.language === 'console').flatMap(commandsOf);
-      const isElsewhere = ({ command }: Typed): boolean => Object.keys(elsewhere).some((start) => command.startsWith(start));
+      const isElsewhere = ({ command }: Typed): boolean =>
+        Object.keys(elsewhere).some((start) => command.startsWith(start));
       const program = programOf(blocks);
       const typed = commands.filter((c) => !isElsewhere(c));
       if (typed.length === 0 && program === undefined) return;
@@ -70,7 +72,11 @@ describe('the manual', () => {
           const { goesOn, output } = await session.type(command);
           if (prints === undefined) expect(output(), command).not.toMatch(/\[exit code \d+\]$/);
           else if (!goesOn) expect(trimmed(output()), command).toMatch(patternOf(prints));
-          else late.push(async () => void (await until(`${command} to print\n${prints}`, () => patternOf(prints).test(trimmed(output())))));
+          else
+            late.push(
+              async () =>
+                void (await until(`${command} to print\n${prints}`, () => patternOf(prints).test(trimmed(output())))),
+            );
         }
         for (const check of late) await check();
         const printed = program === undefined ? [] : session.run(program);

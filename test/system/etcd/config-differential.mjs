@@ -415,7 +415,11 @@ async function outcome(kind, { flags, env = {}, file }) {
   const args = [...own, ...flags.map((f) => f.replace('LOGFILE', join(dir, 'log')))];
   const [command, ...first] = kind === 'etcd' ? [referenceEtcd] : [process.execPath, program, 'server'];
   const clean = Object.fromEntries(Object.entries(process.env).filter(([k]) => !k.startsWith('ETCD_')));
-  const child = spawn(command, [...first, ...args], { cwd: dir, env: { ...clean, ...env }, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(command, [...first, ...args], {
+    cwd: dir,
+    env: { ...clean, ...env },
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   let text = '';
   const all = (d) => (text += d);
   child.stdout.setEncoding('utf8').on('data', all);
@@ -491,7 +495,12 @@ const cases = [
   ...envCases.map((env) => ({ title: `env ${JSON.stringify(env)}`, flags: [], env })),
   { title: 'variable and flag', flags: ['--name', 'a'], env: { ETCD_NAME: 'b' } },
   { title: 'variable and flag alike', flags: ['--pre-vote=true'], env: { ETCD_PRE_VOTE: 'true' } },
-  { title: 'file, flag and variable', flags: ['--heartbeat-interval', '5000'], env: { ETCD_ELECTION_TIMEOUT: '1' }, file: 'PORTS' },
+  {
+    title: 'file, flag and variable',
+    flags: ['--heartbeat-interval', '5000'],
+    env: { ETCD_ELECTION_TIMEOUT: '1' },
+    file: 'PORTS',
+  },
   { title: 'file and bad flag', flags: ['--nosuch'], file: 'PORTS' },
   { title: 'file and bad value', flags: ['--heartbeat-interval', 'x'], file: 'PORTS' },
   ...fileCases.map((file) => ({ title: `file ${JSON.stringify(file)}`, flags: [], file })),

@@ -30,7 +30,14 @@ const { values } = parseArgs({
 });
 /** Runs in which our side has several lives, and how many members it has. */
 const members = { lives: 1, cluster: 3 };
-const kinds = { data: dataRun, lives: livesRun, cluster: livesRun, auth: authRun, session: sessionRun, gateway: gatewayRun };
+const kinds = {
+  data: dataRun,
+  lives: livesRun,
+  cluster: livesRun,
+  auth: authRun,
+  session: sessionRun,
+  gateway: gatewayRun,
+};
 const reportsMax = Number(values.reports);
 
 class Pair {
@@ -76,14 +83,17 @@ class Pair {
   report(name, message, d) {
     this.reports++;
     if (this.reports > reportsMax) return;
-    console.log(`DIFFERENCE in ${name} ${shown(message)}\n  at ${d.path}\n  etcd:   ${shown(d.reference)}\n  tsetcd: ${shown(d.ours)}`);
+    console.log(
+      `DIFFERENCE in ${name} ${shown(message)}\n  at ${d.path}\n  etcd:   ${shown(d.reference)}\n  tsetcd: ${shown(d.ours)}`,
+    );
     if (this.reports === 1) console.log(`  before it:\n    ${this.#recent.join('\n    ')}`);
   }
 
   #check(name, message, [a, b]) {
     const d = this.differ(a, b);
     if (d !== undefined) this.report(name, message, d);
-    for (const s of this.#servers) if (!s.alive) throw new Error(`${s.kind} has ended after ${name} ${shown(message)}:\n${s.logTail()}`);
+    for (const s of this.#servers)
+      if (!s.alive) throw new Error(`${s.kind} has ended after ${name} ${shown(message)}:\n${s.logTail()}`);
     return a;
   }
 
@@ -161,7 +171,9 @@ for (let seed = first; seed < first + Number(values.runs) && !failed; seed++) {
     if (kind in members) smallProgram ??= await makeSmallProgram();
     const servers = await Promise.all([
       startServer('etcd', flags),
-      kind in members ? OurSide.start({ members: members[kind], program: smallProgram, rng: new Rng(seed) }) : startServer('tsetcd', flags),
+      kind in members
+        ? OurSide.start({ members: members[kind], program: smallProgram, rng: new Rng(seed) })
+        : startServer('tsetcd', flags),
     ]);
     const pair = new Pair(servers);
     try {

@@ -20,9 +20,13 @@ describe.skipIf(reference('etcd') === undefined)('answers as etcd', () => {
   ])(
     '%s',
     async (kind, steps) => {
-      const { code, stdout, stderr } = await run(process.execPath, [script, '--seed', seed, '--steps', calls ?? steps, '--only', kind], {
-        timeoutMs,
-      });
+      const { code, stdout, stderr } = await run(
+        process.execPath,
+        [script, '--seed', seed, '--steps', calls ?? steps, '--only', kind],
+        {
+          timeoutMs,
+        },
+      );
       expect(`${stdout}${stderr}`).toContain(' 0 differences');
       expect(code).toBe(0);
     },

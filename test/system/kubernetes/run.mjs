@@ -4,7 +4,17 @@
 //
 // FOLDER keeps what was fetched and built for the next time. Needs Go.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { chmodSync, copyFileSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  copyFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,7 +26,10 @@ const here = dirname(fileURLToPath(import.meta.url));
 const top = join(here, '../../..');
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { dir: { type: 'string' }, server: { type: 'string', default: `${process.execPath} ${join(top, 'bin/tsetcd')} server` } },
+  options: {
+    dir: { type: 'string' },
+    server: { type: 'string', default: `${process.execPath} ${join(top, 'bin/tsetcd')} server` },
+  },
 });
 const dir = values.dir ?? mkdtempSync(join(tmpdir(), 'tsetcd-kubernetes-'));
 mkdirSync(dir, { recursive: true });

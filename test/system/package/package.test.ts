@@ -30,13 +30,16 @@ const env = {
   NO_COLOR: '1',
   FORCE_COLOR: undefined,
 };
-const manifest = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8')) as { dependencies: Record<string, string> };
+const manifest = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8')) as {
+  dependencies: Record<string, string>;
+};
 
 /** The tree without what is made from it. */
 function copyTree(): void {
   mkdirSync(clone);
   const skipped = new Set(['node_modules', 'dist', '.git', '.cache', 'test']);
-  for (const name of readdirSync(top)) if (!skipped.has(name)) cpSync(join(top, name), join(clone, name), { recursive: true });
+  for (const name of readdirSync(top))
+    if (!skipped.has(name)) cpSync(join(top, name), join(clone, name), { recursive: true });
   symlinkSync(join(top, 'node_modules'), join(clone, 'node_modules'));
 }
 
@@ -132,13 +135,19 @@ describe('a fresh clone', () => {
         ),
       );
       const npx = (...words: string[]): string =>
-        execFileSync('npx', ['--offline', 'tsetcd', ...words, `--endpoints=${url}`], { cwd: clone, env, encoding: 'utf8' });
+        execFileSync('npx', ['--offline', 'tsetcd', ...words, `--endpoints=${url}`], {
+          cwd: clone,
+          env,
+          encoding: 'utf8',
+        });
       expect(npx('put', 'foo', 'bar')).toBe('OK\n');
       expect(npx('get', 'foo')).toBe('foo\nbar\n');
       // By a link somewhere else, under etcd's name.
       const tool = join(place.dir, 'etcdctl');
       symlinkSync(join(clone, 'bin/tsetcd'), tool);
-      expect(execFileSync(tool, ['get', 'foo', '--print-value-only', `--endpoints=${url}`], { env, encoding: 'utf8' })).toBe('bar\n');
+      expect(
+        execFileSync(tool, ['get', 'foo', '--print-value-only', `--endpoints=${url}`], { env, encoding: 'utf8' }),
+      ).toBe('bar\n');
     } finally {
       member.kill('SIGKILL');
     }
@@ -150,8 +159,22 @@ describe('the packed package in an empty project', () => {
     execFileSync('npm', ['pack', '--pack-destination', place.dir], { cwd: clone, env, stdio: 'pipe' });
     const tarball = readdirSync(place.dir).find((n) => n.endsWith('.tgz')) ?? '';
     mkdirSync(join(project, 'node_modules/tsetcd'), { recursive: true });
-    execFileSync('tar', ['-xzf', join(place.dir, tarball), '-C', join(project, 'node_modules/tsetcd'), '--strip-components=1']);
-    for (const name of [...Object.keys(manifest.dependencies), '@types/node', 'typescript', 'vitest', 'vite', 'valibot']) link(name);
+    execFileSync('tar', [
+      '-xzf',
+      join(place.dir, tarball),
+      '-C',
+      join(project, 'node_modules/tsetcd'),
+      '--strip-components=1',
+    ]);
+    for (const name of [
+      ...Object.keys(manifest.dependencies),
+      '@types/node',
+      'typescript',
+      'vitest',
+      'vite',
+      'valibot',
+    ])
+      link(name);
     writeFileSync(join(project, 'package.json'), '{"name":"project","version":"1.0.0","type":"module","private":true}');
     cpSync(join(top, 'test/system/package/example'), join(project, 'src'), { recursive: true });
     // Not by its own name here, where the project's tests are looked for.
@@ -175,7 +198,9 @@ describe('the packed package in an empty project', () => {
     ])
       expect(inside).toContain(needed);
     expect(
-      inside.filter((n) => !n.startsWith('examples/') && /^(src|test|scripts|node_modules)\b|\.ts$/.test(n) && !n.endsWith('.d.ts')),
+      inside.filter(
+        (n) => !n.startsWith('examples/') && /^(src|test|scripts|node_modules)\b|\.ts$/.test(n) && !n.endsWith('.d.ts'),
+      ),
     ).toEqual([]);
     for (const n of inside.filter((f) => f.endsWith('.d.ts')))
       expect(readFileSync(join(project, 'node_modules/tsetcd', n), 'utf8'), n).not.toMatch(/from '\.[^']*\.ts'/);
@@ -188,7 +213,15 @@ describe('the packed package in an empty project', () => {
     'compiles under strict with its types (module %s, resolution %s)',
     (module, moduleResolution) => {
       const options = {
-        ...{ module, moduleResolution, target: 'ES2023', lib: ['ES2023'], types: ['node'], outDir: 'out', rootDir: 'src' },
+        ...{
+          module,
+          moduleResolution,
+          target: 'ES2023',
+          lib: ['ES2023'],
+          types: ['node'],
+          outDir: 'out',
+          rootDir: 'src',
+        },
         ...{ strict: true, noUncheckedIndexedAccess: true, exactOptionalPropertyTypes: true, skipLibCheck: false },
       };
       // Vitest's own types are no part of this.
@@ -225,7 +258,15 @@ void (async () => {
 })();
 `;
       writeFileSync(join(dir, 'main.ts'), source);
-      const options = { module, moduleResolution, target: 'ES2022', lib: ['ES2023'], types: ['node'], strict: true, skipLibCheck: false };
+      const options = {
+        module,
+        moduleResolution,
+        target: 'ES2022',
+        lib: ['ES2023'],
+        types: ['node'],
+        strict: true,
+        skipLibCheck: false,
+      };
       writeFileSync(join(dir, 'tsconfig.json'), JSON.stringify({ compilerOptions: options, files: ['main.ts'] }));
       expect(node(['node_modules/typescript/bin/tsc', '-p', dir])).toEqual({ status: 0, stdout: '', stderr: '' });
       expect(node([join(dir, 'main.js')])).toEqual({ status: 0, stdout: 'required\n', stderr: '' });
@@ -268,7 +309,9 @@ void (async () => {
           () => false,
         ),
       );
-      expect(execFileSync(program, ['put', 'foo', 'bar', `--endpoints=${url}`], { encoding: 'utf8', env })).toBe('OK\n');
+      expect(execFileSync(program, ['put', 'foo', 'bar', `--endpoints=${url}`], { encoding: 'utf8', env })).toBe(
+        'OK\n',
+      );
       expect(existsSync(join(project, 'default.etcd/member/wal'))).toBe(true);
       // The client as a project's own bundler leaves it, either way, and required.
       const bundler = join(top, 'node_modules/esbuild/bin/esbuild');
@@ -278,7 +321,10 @@ void (async () => {
         ['cjs', 'bundled.cjs'],
       ] as const) {
         const made = join(place.dir, out);
-        execFileSync(bundler, [source, '--bundle', '--platform=node', `--format=${format}`, `--outfile=${made}`], { env, stdio: 'pipe' });
+        execFileSync(bundler, [source, '--bundle', '--platform=node', `--format=${format}`, `--outfile=${made}`], {
+          env,
+          stdio: 'pipe',
+        });
         expect(node([made, url])).toEqual({ status: 0, stdout: 'bar\n', stderr: '' });
       }
       const required =

@@ -46,7 +46,9 @@ const entries = (): Entry[] =>
     .map((line) => JSON.parse(line) as Entry);
 const entry = (wanted: Entry): Promise<Entry> =>
   until(JSON.stringify(wanted), () =>
-    entries().find((e) => Object.entries(wanted).every(([name, value]) => JSON.stringify(e[name]) === JSON.stringify(value))),
+    entries().find((e) =>
+      Object.entries(wanted).every(([name, value]) => JSON.stringify(e[name]) === JSON.stringify(value)),
+    ),
   );
 
 it('has user, address, call, keys, revision and outcome', { timeout: 60_000 }, async () => {
@@ -73,7 +75,9 @@ it('has user, address, call, keys, revision and outcome', { timeout: 60_000 }, a
 it('tells from where somebody changed a key in the console', async () => {
   const ask = async (method: string, question: object, token = ''): Promise<{ readonly token?: string }> => {
     const headers = { 'content-type': 'application/json', authorization: `Bearer ${token}` };
-    return (await (await fetch(`${page}/api/${method}`, { method: 'POST', headers, body: JSON.stringify(question) })).json()) as object;
+    return (await (
+      await fetch(`${page}/api/${method}`, { method: 'POST', headers, body: JSON.stringify(question) })
+    ).json()) as object;
   };
   const { token } = await ask('login', { name: 'root', password: 'geheim' });
   await ask('save', { key: 'app/console', value: 'x', expected: 0 }, token);

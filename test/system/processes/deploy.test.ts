@@ -14,30 +14,38 @@ const place = scratch();
 const has = (tool: string, ...args: string[]): boolean => spawnSync(tool, args).status === 0;
 const deploy = (name: string): string => readFileSync(join(top, 'deploy', name), 'utf8');
 
-it.runIf(has('systemd-notify', '--version') && has('python3', '--version'))('tells systemd when it is ready', async () => {
-  const socket = join(place.dir, 'notify');
-  // Node has no datagram sockets of this kind: another program listens in systemd's place.
-  const listener = spawn('python3', [
-    '-c',
-    'import socket,sys\ns=socket.socket(socket.AF_UNIX,socket.SOCK_DGRAM)\ns.bind(sys.argv[1])\nprint("bound",flush=True)\n' +
-      'while True:\n  print(repr(s.recv(4096).decode()),flush=True)',
-    socket,
-  ]);
-  let heard = '';
-  listener.stdout.setEncoding('utf8').on('data', (d: string) => (heard += d));
-  const [clientPort = 0, peerPort = 0] = await freePorts(2);
-  const member = new MemberProcess({ dataDir: join(place.dir, 'notified'), clientPort, peerPort, env: { NOTIFY_SOCKET: socket } });
-  try {
-    await until('the listener', () => heard.includes('bound'));
-    await member.start();
-    await until('READY=1', () => heard.includes('READY=1'));
-    expect(heard).toContain(`MAINPID=${member.pid}`);
-    await until('a line in the log', () => member.log.includes('successfully notified init daemon'));
-  } finally {
-    listener.kill('SIGKILL');
-    await member.stop('SIGKILL');
-  }
-});
+it.runIf(has('systemd-notify', '--version') && has('python3', '--version'))(
+  'tells systemd when it is ready',
+  async () => {
+    const socket = join(place.dir, 'notify');
+    // Node has no datagram sockets of this kind: another program listens in systemd's place.
+    const listener = spawn('python3', [
+      '-c',
+      'import socket,sys\ns=socket.socket(socket.AF_UNIX,socket.SOCK_DGRAM)\ns.bind(sys.argv[1])\nprint("bound",flush=True)\n' +
+        'while True:\n  print(repr(s.recv(4096).decode()),flush=True)',
+      socket,
+    ]);
+    let heard = '';
+    listener.stdout.setEncoding('utf8').on('data', (d: string) => (heard += d));
+    const [clientPort = 0, peerPort = 0] = await freePorts(2);
+    const member = new MemberProcess({
+      dataDir: join(place.dir, 'notified'),
+      clientPort,
+      peerPort,
+      env: { NOTIFY_SOCKET: socket },
+    });
+    try {
+      await until('the listener', () => heard.includes('bound'));
+      await member.start();
+      await until('READY=1', () => heard.includes('READY=1'));
+      expect(heard).toContain(`MAINPID=${member.pid}`);
+      await until('a line in the log', () => member.log.includes('successfully notified init daemon'));
+    } finally {
+      listener.kill('SIGKILL');
+      await member.stop('SIGKILL');
+    }
+  },
+);
 
 it.each(['tsetcd.service', 'tsetcd-backup.service'])('has a unit file that systemd understands: %s', async (name) => {
   const unit = deploy(name);
@@ -61,24 +69,34 @@ it('has a configuration file that a member starts with', async () => {
     .replace('/var/lib/tsetcd/data', join(place.dir, 'configured'));
   const file = join(place.dir, 'etcd.conf.yml');
   writeFileSync(file, text);
-  const child = spawn(process.execPath, [program, 'server', '--config-file', file], { stdio: ['ignore', 'ignore', 'pipe'] });
+  const child = spawn(process.execPath, [program, 'server', '--config-file', file], {
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
   let said = '';
   child.stderr.setEncoding('utf8').on('data', (d: string) => (said += d));
   const exit = new Promise((resolve) => child.once('exit', resolve));
   try {
     await until('the member to serve', async () => {
       if (child.exitCode !== null) throw new Error(said);
-      return (await run(process.execPath, [program, '--endpoints', `127.0.0.1:${clientPort}`, 'endpoint', 'health'])).code === 0;
+      return (
+        (await run(process.execPath, [program, '--endpoints', `127.0.0.1:${clientPort}`, 'endpoint', 'health']))
+          .code === 0
+      );
     });
   } finally {
     child.kill('SIGKILL');
     await exit;
   }
   // What is commented out is right as well.
-  const whole = parse(text.replace(/^# (?=[a-z-]+-transport-security:|  [a-z]|listen-metrics-urls:)/gm, '')) as Record<string, unknown>;
+  const whole = parse(text.replace(/^# (?=[a-z-]+-transport-security:|  [a-z]|listen-metrics-urls:)/gm, '')) as Record<
+    string,
+    unknown
+  >;
   const known = new Set(serverFlagTable.map((flag) => flag.key));
   const keys = Object.entries(whole).flatMap(([key, value]) =>
-    typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.keys(value).map((inner) => `${key}.${inner}`) : [key],
+    typeof value === 'object' && value !== null && !Array.isArray(value)
+      ? Object.keys(value).map((inner) => `${key}.${inner}`)
+      : [key],
   );
   expect(keys).toContain('peer-transport-security.client-cert-auth');
   expect(keys).toContain('listen-metrics-urls');
@@ -92,7 +110,9 @@ it('has a Dockerfile that puts the single executable under each of its names', (
   // By the name that scripts/package.mjs gives it.
   writeFileSync(join(packages, 'tsetcd-linux-x64'), 'the program');
   const here = script.replaceAll('/packages', packages).replaceAll('/image', join(place.dir, 'image'));
-  expect(spawnSync('sh', ['-c', here], { env: { ...process.env, TARGETARCH: 'amd64' }, encoding: 'utf8' })).toMatchObject({
+  expect(
+    spawnSync('sh', ['-c', here], { env: { ...process.env, TARGETARCH: 'amd64' }, encoding: 'utf8' }),
+  ).toMatchObject({
     status: 0,
     stderr: '',
   });
@@ -106,7 +126,11 @@ it('npm run cluster starts three members and a proxy, and says how to talk to th
     return (await freeRow(first, 7)) ? first : undefined;
   });
   const args = [join(top, 'scripts/run.mjs'), 'cluster', '--base', String(base), '--dir', join(place.dir, 'cluster')];
-  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], cwd: place.dir, env: { ...process.env, INIT_CWD: '' } });
+  const child = spawn(process.execPath, args, {
+    stdio: ['ignore', 'pipe', 'pipe'],
+    cwd: place.dir,
+    env: { ...process.env, INIT_CWD: '' },
+  });
   let said = '';
   child.stdout.setEncoding('utf8').on('data', (d: string) => (said += d));
   child.stderr.setEncoding('utf8').on('data', (d: string) => (said += d));
@@ -115,9 +139,13 @@ it('npm run cluster starts three members and a proxy, and says how to talk to th
     await until('the cluster', () => said.includes('Ctrl-C ends all of them') || child.exitCode !== null, 120_000);
     expect(said).toContain('3 members and a proxy serve');
     const ctl = (...more: string[]) =>
-      run(process.execPath, [program, ...more], { env: { ETCDCTL_ENDPOINTS: /export ETCDCTL_ENDPOINTS=(\S+)/.exec(said)?.[1] } });
+      run(process.execPath, [program, ...more], {
+        env: { ETCDCTL_ENDPOINTS: /export ETCDCTL_ENDPOINTS=(\S+)/.exec(said)?.[1] },
+      });
     expect((await ctl('put', 'greeting', 'hello')).stdout).toBe('OK\n');
-    const through = await run(process.execPath, [program, 'get', 'greeting'], { env: { ETCDCTL_ENDPOINTS: `127.0.0.1:${base + 6}` } });
+    const through = await run(process.execPath, [program, 'get', 'greeting'], {
+      env: { ETCDCTL_ENDPOINTS: `127.0.0.1:${base + 6}` },
+    });
     expect(through.stdout, through.stderr).toBe('greeting\nhello\n');
     expect((await ctl('member', 'list')).stdout.split('\n').filter((l) => l.includes('started')).length).toBe(3);
   } finally {

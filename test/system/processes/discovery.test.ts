@@ -57,7 +57,10 @@ async function namesOf(member: MemberProcess): Promise<string[]> {
 async function proxy(args: readonly string[], ready: string, env: Readonly<Record<string, string>>): Promise<void> {
   const log = join(place(), 'log');
   const fd = openSync(log, 'a');
-  const child = spawn(process.execPath, [program, ...args], { stdio: ['ignore', fd, fd], env: { ...process.env, ...env } });
+  const child = spawn(process.execPath, [program, ...args], {
+    stdio: ['ignore', fd, fd],
+    env: { ...process.env, ...env },
+  });
   closeSync(fd);
   const exit = new Promise((resolve) => child.once('exit', resolve));
   ends.push(() => {
@@ -94,7 +97,11 @@ describe('SRV records', () => {
 
     const [gatewayPort, proxyPort] = await freePorts(2);
     const flags = ['--discovery-srv', 'cluster.test', '--insecure-discovery'];
-    await proxy(['gateway', 'start', ...flags, `--listen-addr=127.0.0.1:${gatewayPort}`], 'ready to proxy client requests', env);
+    await proxy(
+      ['gateway', 'start', ...flags, `--listen-addr=127.0.0.1:${gatewayPort}`],
+      'ready to proxy client requests',
+      env,
+    );
     await proxy(['grpc-proxy', 'start', ...flags, `--listen-addr=127.0.0.1:${proxyPort}`], 'started gRPC proxy', env);
     for (const port of [gatewayPort, proxyPort]) {
       const client = connect(`127.0.0.1:${port}`);

@@ -38,7 +38,8 @@ async function versions(wanted: string, target: string): Promise<void> {
       for (const m of cluster.members) {
         const status = await cluster.client(m).status();
         const shown = JSON.parse((await httpGet(`${m.url}/version`, 10_000)).body) as Record<string, unknown>;
-        if (status.version !== shown['etcdserver'] || status.storageVersion !== wanted || shown['storage'] !== wanted) return false;
+        if (status.version !== shown['etcdserver'] || status.storageVersion !== wanted || shown['storage'] !== wanted)
+          return false;
         if (shown['etcdcluster'] !== wanted || (status.downgradeInfo?.targetVersion ?? '') !== target) return false;
         if ((status.downgradeInfo?.enabled ?? false) !== (target !== '')) return false;
       }
@@ -82,12 +83,24 @@ it('enable, and cancel again', { timeout: 240_000 }, async () => {
   await versions('3.7.0', '');
   expect(await ask(cancel)).toBe('3.7');
 
-  const lines = cluster.members.flatMap((m) => m.log.split('\n').filter((l) => l.startsWith('{'))).map((l) => JSON.parse(l) as object);
+  const lines = cluster.members
+    .flatMap((m) => m.log.split('\n').filter((l) => l.startsWith('{')))
+    .map((l) => JSON.parse(l) as object);
   const has = (line: object): void => expect(lines).toContainEqual(expect.objectContaining(line));
   const forced = { 'prev-cluster-version': '3.7.0', 'new-cluster-version': '3.6.0' };
   has({ level: 'info', msg: 'Cluster version downgrade detected, forcing snapshot', ...forced });
-  has({ level: 'info', msg: 'cluster version differs from storage version.', 'cluster-version': '3.7.0', 'storage-version': '3.5.0' });
-  has({ level: 'info', msg: 'cluster version differs from storage version.', 'cluster-version': '3.6.0', 'storage-version': '3.7.0' });
+  has({
+    level: 'info',
+    msg: 'cluster version differs from storage version.',
+    'cluster-version': '3.7.0',
+    'storage-version': '3.5.0',
+  });
+  has({
+    level: 'info',
+    msg: 'cluster version differs from storage version.',
+    'cluster-version': '3.6.0',
+    'storage-version': '3.7.0',
+  });
   has({ level: 'info', msg: 'updating cluster version using v3 API', from: '3.7', to: '3.6' });
   has({ level: 'info', msg: 'cluster version is updated', 'cluster-version': '3.6' });
   has({ level: 'info', msg: 'updated cluster version', from: '3.7', to: '3.6' });

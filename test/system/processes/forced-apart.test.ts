@@ -97,7 +97,10 @@ it('a majority that was founded just before does not end either', async () => {
   const id = (await cluster.id(c)).toString(16);
   expect([code, JSON.parse(stdout)]).toMatchObject([
     2,
-    { spare: 0, findings: expect.arrayContaining([expect.objectContaining({ id: 'two-clusters', member: id })]) as unknown },
+    {
+      spare: 0,
+      findings: expect.arrayContaining([expect.objectContaining({ id: 'two-clusters', member: id })]) as unknown,
+    },
   ]);
 }, 300_000);
 
@@ -180,7 +183,11 @@ it('a rescued member does not start when they have come back before anything was
   renameSync(`${dataDir}.before-rescue`, dataDir);
   c.spawn();
   await c.ready();
-  expect(await Promise.all([a, b, c].map((m) => cluster.client(m).getText('new')))).toEqual(['value', 'value', 'value']);
+  expect(await Promise.all([a, b, c].map((m) => cluster.client(m).getText('new')))).toEqual([
+    'value',
+    'value',
+    'value',
+  ]);
 }, 300_000);
 
 it('a rescued directory does not start after its member has returned to them with the copy, although they are away again', async () => {
@@ -189,7 +196,9 @@ it('a rescued directory does not start after its member has returned to them wit
   const [file = '', ...words] = command;
   const { dataDir } = c.options;
   const copy = `${dataDir}.before-rescue`;
-  expect(await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members'])).toMatchObject({ code: 0 });
+  expect(await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members'])).toMatchObject({
+    code: 0,
+  });
   renameSync(dataDir, `${dataDir}.rescued`);
   renameSync(copy, dataDir);
   for (const m of [a, b, c]) m.spawn();

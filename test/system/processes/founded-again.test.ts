@@ -27,10 +27,16 @@ it('a member does not mix its data with that of a cluster founded again, and can
 
   last.spawn();
   expect(await last.exit).toEqual({ code: 20, signal: null });
-  expect(last.log).toContain(`the other members have founded this cluster again, without the data in ${last.options.dataDir}`);
-  const rescue = () => run(process.execPath, [program, 'cluster', 'rescue', last.options.dataDir, '--yes', `--endpoints=${a.endpoint}`]);
+  expect(last.log).toContain(
+    `the other members have founded this cluster again, without the data in ${last.options.dataDir}`,
+  );
+  const rescue = () =>
+    run(process.execPath, [program, 'cluster', 'rescue', last.options.dataDir, '--yes', `--endpoints=${a.endpoint}`]);
   const early = await rescue();
-  expect([early.code, early.stderr]).toEqual([1, expect.stringContaining(`founded again without the data in ${last.options.dataDir}`)]);
+  expect([early.code, early.stderr]).toEqual([
+    1,
+    expect.stringContaining(`founded again without the data in ${last.options.dataDir}`),
+  ]);
 
   // Without a leader, the longer log would win the election.
   for (const m of [a, b]) await m.stop();
@@ -55,7 +61,11 @@ it('members restored from a backup do not take up the log of one that still runs
   for (const { options } of [a, b]) {
     const { name = '', dataDir, initialCluster = '', peerPort } = options;
     rmSync(dataDir, { recursive: true });
-    const own = [`--name=${name}`, `--data-dir=${dataDir}`, `--initial-advertise-peer-urls=http://127.0.0.1:${peerPort}`];
+    const own = [
+      `--name=${name}`,
+      `--data-dir=${dataDir}`,
+      `--initial-advertise-peer-urls=http://127.0.0.1:${peerPort}`,
+    ];
     expect((await tool('snapshot', 'restore', snapshot, ...own, `--initial-cluster=${initialCluster}`)).code).toBe(0);
   }
   for (const m of [a, b]) m.spawn({ ETCD_INITIAL_CLUSTER_STATE: 'existing' });
@@ -75,10 +85,12 @@ it('the vote of an etcd that lost its data costs no write that it had acknowledg
   for (const m of [emptied, late]) await m.stop('SIGKILL');
   rmSync(emptied.options.dataDir, { recursive: true });
   for (const m of [emptied, behind]) m.spawn();
-  await until('the vote to come', () => Promise.resolve(behind.log.includes('another member has lost its data'))).catch((e: unknown) => {
-    for (const m of [emptied, behind]) console.log('=====', m.options.name, m.log);
-    throw e;
-  });
+  await until('the vote to come', () => Promise.resolve(behind.log.includes('another member has lost its data'))).catch(
+    (e: unknown) => {
+      for (const m of [emptied, behind]) console.log('=====', m.options.name, m.log);
+      throw e;
+    },
+  );
   late.spawn();
   for (const m of cluster.members) await m.ready();
   for (const m of cluster.members) expect(await keysOf(m)).toContain('new');
@@ -93,7 +105,10 @@ it('a forced start is not held up by a member without data that starts again and
   rmSync(emptied.options.dataDir, { recursive: true });
   // Nobody tells it who the members are, so it keeps starting.
   const held = new Set<Socket>();
-  const mute = createServer((socket) => void held.add(socket.on('error', () => undefined))).listen(gone.options.peerPort, '127.0.0.1');
+  const mute = createServer((socket) => void held.add(socket.on('error', () => undefined))).listen(
+    gone.options.peerPort,
+    '127.0.0.1',
+  );
   try {
     emptied.spawn({ ETCD_INITIAL_CLUSTER_STATE: 'existing' });
     const url = `http://127.0.0.1:${emptied.options.peerPort}/members`;

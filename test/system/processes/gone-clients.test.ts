@@ -27,7 +27,11 @@ beforeAll(async () => {
   const [clientPort = 0, peerPort = 0, tlsPort = 0] = await freePorts(3);
   [plain, secure] = [clientPort, tlsPort];
   const urls = `http://127.0.0.1:${clientPort},https://127.0.0.1:${tlsPort}`;
-  member = await oneMember({ clientPort, peerPort, args: ['--listen-client-urls', urls, '--cert-file', cert, '--key-file', key] });
+  member = await oneMember({
+    clientPort,
+    peerPort,
+    args: ['--listen-client-urls', urls, '--cert-file', cert, '--key-file', key],
+  });
   proxy = await startProxy('grpc-proxy', [member.endpoint]);
   client = new Client({ endpoints: [member.endpoint], connect: connectHttp2 });
 });
@@ -55,11 +59,14 @@ const ways: Readonly<Record<string, (question: Question) => Promise<() => void>>
   'HTTP/1.1': async ({ path, body }) => killed(spawn('curl', ['-s', '-d', body, `http://127.0.0.1:${plain}${path}`])),
   'HTTP/1.1 by TLS': async ({ path, body }) =>
     killed(spawn('curl', ['-sk', '--http1.1', '-d', body, `https://127.0.0.1:${secure}${path}`])),
-  'HTTP/2 by TLS': async ({ path, body }) => killed(spawn('curl', ['-sk', '--http2', '-d', body, `https://127.0.0.1:${secure}${path}`])),
+  'HTTP/2 by TLS': async ({ path, body }) =>
+    killed(spawn('curl', ['-sk', '--http2', '-d', body, `https://127.0.0.1:${secure}${path}`])),
   WebSocket: async ({ path, body }) => {
     const socket = connect(plain, '127.0.0.1');
     const key = randomBytes(16).toString('base64');
-    socket.write(`GET ${path} HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n`);
+    socket.write(
+      `GET ${path} HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n`,
+    );
     socket.write(`Sec-WebSocket-Key: ${key}\r\n\r\n`);
     await new Promise((resolve) => socket.once('data', resolve));
     socket.write(Buffer.concat([Buffer.from([0x81, 0x80 | body.length, 0, 0, 0, 0]), Buffer.from(body)]));

@@ -7,7 +7,16 @@ import { rpc, type Client } from '../../../src/client/index.ts';
 import { Authority } from '../../support/certificates.ts';
 import { type Kind, ProcessCluster } from '../../support/cluster.ts';
 import { PeerNet } from '../../support/peer-net.ts';
-import { freePorts, httpGet, type MemberOptions, MemberProcess, program, reference, run, scratch } from '../../support/member.ts';
+import {
+  freePorts,
+  httpGet,
+  type MemberOptions,
+  MemberProcess,
+  program,
+  reference,
+  run,
+  scratch,
+} from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const place = scratch();
@@ -135,7 +144,9 @@ it('gives no vote to a member that reaches only the leader, and says so', async 
   member.spawn();
   const added = await until('the learner', async () => (await client.members()).find((m) => m.isLearner));
   net?.know('late', added.ID);
-  await until('the missing link to be told', () => /does not reach m1 at .*, and m1 does not reach this member at /.test(member.log));
+  await until('the missing link to be told', () =>
+    /does not reach m1 at .*, and m1 does not reach this member at /.test(member.log),
+  );
   expect(await votes(client)).toBe(false);
   net?.heal();
   await until('its vote', () => votes(client));
@@ -167,7 +178,10 @@ describe('refuses, and the cluster stays as it is', () => {
 
     // Another one was added by hand and never started.
     const [free] = await freePorts(1);
-    const { member } = await client.call(rpc.Cluster.memberAdd, { peerURLs: [`http://127.0.0.1:${free}`], isLearner: true });
+    const { member } = await client.call(rpc.Cluster.memberAdd, {
+      peerURLs: [`http://127.0.0.1:${free}`],
+      isLearner: true,
+    });
     expect(await refusal(await joiner(there.endpoint))).toContain(`tsetcd member remove ${member?.ID.toString(16)}`);
     expect(await client.members()).toHaveLength(2);
   }, 120_000);
@@ -187,32 +201,77 @@ describe('refuses, and the cluster stays as it is', () => {
 it('asks a cluster with users and certificates by name and with its own certificate; the password is in no argument', async () => {
   const authority = new Authority(join(place.dir, 'ca'));
   const pair = authority.issue('member', { san: 'IP:127.0.0.1,DNS:localhost' });
-  const tls = ['--cert-file', pair.cert, '--key-file', pair.key, '--trusted-ca-file', authority.ca, '--client-cert-auth'];
+  const tls = [
+    '--cert-file',
+    pair.cert,
+    '--key-file',
+    pair.key,
+    '--trusted-ca-file',
+    authority.ca,
+    '--client-cert-auth',
+  ];
   const [clients = 0, peers = 0, clients2 = 0, peers2 = 0, plain = 0] = await freePorts(5);
   const flags = (name: string, client: number, peer: number): string[] => [
-    ...['server', '--name', name, '--data-dir', join(place.dir, `tls-${name}`), '--listen-client-urls', `https://127.0.0.1:${client}`],
+    ...[
+      'server',
+      '--name',
+      name,
+      '--data-dir',
+      join(place.dir, `tls-${name}`),
+      '--listen-client-urls',
+      `https://127.0.0.1:${client}`,
+    ],
     ...['--listen-peer-urls', `http://127.0.0.1:${peer}`, ...tls],
   ];
   const env = { ...process.env, TSETCD_JOIN_PASSWORD: 'secret' };
   const one = spawn(process.execPath, [
-    ...[program, ...flags('one', clients, peers), '--bcrypt-cost=4', '--advertise-client-urls', `https://127.0.0.1:${clients}`],
-    ...['--initial-advertise-peer-urls', `http://127.0.0.1:${peers}`, '--listen-metrics-urls', `http://127.0.0.1:${plain}`],
+    ...[
+      program,
+      ...flags('one', clients, peers),
+      '--bcrypt-cost=4',
+      '--advertise-client-urls',
+      `https://127.0.0.1:${clients}`,
+    ],
+    ...[
+      '--initial-advertise-peer-urls',
+      `http://127.0.0.1:${peers}`,
+      '--listen-metrics-urls',
+      `http://127.0.0.1:${plain}`,
+    ],
   ]);
   started.push({ remove: async () => one.kill('SIGKILL') });
   const ctl = (...words: string[]) =>
     run(process.execPath, [
-      ...[program, `--endpoints=https://127.0.0.1:${clients}`, `--cacert=${authority.ca}`, `--cert=${pair.cert}`, `--key=${pair.key}`],
+      ...[
+        program,
+        `--endpoints=https://127.0.0.1:${clients}`,
+        `--cacert=${authority.ca}`,
+        `--cert=${pair.cert}`,
+        `--key=${pair.key}`,
+      ],
       ...words,
     ]);
-  await until('the first', async () => (await httpGet(`http://127.0.0.1:${plain}/health`).catch(() => undefined))?.status === 200);
+  await until(
+    'the first',
+    async () => (await httpGet(`http://127.0.0.1:${plain}/health`).catch(() => undefined))?.status === 200,
+  );
   for (const words of ['user add root:secret', 'user grant-role root root', 'auth enable'])
     expect((await ctl(...words.split(' '))).code).toBe(0);
 
-  const two = (...more: string[]): string[] => [program, ...flags('two', clients2, peers2), '--join', `127.0.0.1:${clients}`, ...more];
+  const two = (...more: string[]): string[] => [
+    program,
+    ...flags('two', clients2, peers2),
+    '--join',
+    `127.0.0.1:${clients}`,
+    ...more,
+  ];
   const refused = await run(process.execPath, two());
   expect(refused.stderr).toContain('the cluster has users, and adding a member takes one with the root role');
   writeFileSync(join(place.dir, 'password'), 'wrong\n');
-  const wrong = await run(process.execPath, two('--join-user', 'root', '--join-password-file', join(place.dir, 'password')));
+  const wrong = await run(
+    process.execPath,
+    two('--join-user', 'root', '--join-password-file', join(place.dir, 'password')),
+  );
   expect([wrong.code, wrong.stderr]).toEqual([1, expect.stringContaining('authentication failed')]);
   const late = spawn(process.execPath, two('--join-user', 'root'), { env });
   started.push({ remove: async () => late.kill('SIGKILL') });

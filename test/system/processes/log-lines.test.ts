@@ -23,7 +23,9 @@ function check(log: string, wanted: readonly Wanted[]): void {
     .filter((l) => l.startsWith('{'))
     .map((l) => JSON.parse(l) as Record<string, unknown>);
   for (const [message, level, ...fields] of wanted) {
-    const found = lines.filter((l) => (typeof message === 'string' ? l['msg'] === message : message.test(String(l['msg']))));
+    const found = lines.filter((l) =>
+      typeof message === 'string' ? l['msg'] === message : message.test(String(l['msg'])),
+    );
     expect(found.length, String(message)).toBeGreaterThan(0);
     expect(found[0]?.['level'], String(message)).toBe(level);
     expect(
@@ -43,14 +45,27 @@ it('of one member', { timeout: 120_000 }, async () => {
   for (let i = 0; i < 5; i++) await client.put('k', `v${i}`);
   await client.call(rpc.KV.compact, { revision: 4, physical: true });
   await client.call(rpc.Maintenance.defragment, {});
-  const saved = await run(program, ['snapshot', 'save', `${member.options.dataDir}.snapshot`, '--endpoints', member.endpoint]);
+  const saved = await run(program, [
+    'snapshot',
+    'save',
+    `${member.options.dataDir}.snapshot`,
+    '--endpoints',
+    member.endpoint,
+  ]);
   expect(saved.code, saved.stderr).toBe(0);
   await client.call(rpc.Auth.userAdd, { name: 'root', password: 'a-long-password' });
   await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
   await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
   await client.call(rpc.Auth.roleAdd, { name: 'r' });
-  await client.call(rpc.Auth.roleGrantPermission, { name: 'r', perm: { permType: 2, key: utf8Bytes('secret'), rangeEnd: utf8Bytes('secreu') } });
-  await client.call(rpc.Auth.roleRevokePermission, { role: 'r', key: utf8Bytes('secret'), rangeEnd: utf8Bytes('secreu') });
+  await client.call(rpc.Auth.roleGrantPermission, {
+    name: 'r',
+    perm: { permType: 2, key: utf8Bytes('secret'), rangeEnd: utf8Bytes('secreu') },
+  });
+  await client.call(rpc.Auth.roleRevokePermission, {
+    role: 'r',
+    key: utf8Bytes('secret'),
+    rangeEnd: utf8Bytes('secreu'),
+  });
   await client.call(rpc.Auth.roleDelete, { role: 'r' });
   await client.call(rpc.Auth.userChangePassword, { name: 'root', password: 'another-password' });
   await client.call(rpc.Auth.userRevokeRole, { name: 'root', role: 'root' });
@@ -59,14 +74,23 @@ it('of one member', { timeout: 120_000 }, async () => {
   check(member.log, [
     [/^[0-9a-f]+ switched to configuration voters=\(\)$/, 'info'],
     [/^[0-9a-f]+ became follower at term \d+$/, 'info'],
-    [/^newRaft [0-9a-f]+ \[peers: \[\], term: \d+, commit: \d+, applied: \d+, lastindex: \d+, lastterm: \d+\]$/, 'info'],
+    [
+      /^newRaft [0-9a-f]+ \[peers: \[\], term: \d+, commit: \d+, applied: \d+, lastindex: \d+, lastterm: \d+\]$/,
+      'info',
+    ],
     [/^[0-9a-f]+ received MsgVoteResp from [0-9a-f]+ at term 2$/, 'info'],
     [/^[0-9a-f]+ has received 1 MsgVoteResp votes and 0 vote rejections$/, 'info'],
     ['set initial cluster version', 'info', 'cluster-id', 'local-member-id', 'cluster-version'],
     ['enabled capabilities for version', 'info', 'cluster-version'],
     ['cluster version differs from storage version.', 'info', 'cluster-version', 'storage-version'],
     ['updated storage version', 'info', 'new-storage-version'],
-    ['applied a configuration change through raft', 'info', 'local-member-id', 'raft-conf-change', 'raft-conf-change-node-id'],
+    [
+      'applied a configuration change through raft',
+      'info',
+      'local-member-id',
+      'raft-conf-change',
+      'raft-conf-change-node-id',
+    ],
     ['grpc service status changed', 'info', 'service', 'status'],
     ['finished scheduled compaction', 'info', 'compact-revision', 'took', 'number-of-keys-compacted', 'hash', ...size],
     ['storing new hash', 'info', 'hash', 'revision', 'compact-revision'],
@@ -75,7 +99,13 @@ it('of one member', { timeout: 120_000 }, async () => {
     [
       'finished defragmenting directory',
       'info',
-      ...['path', 'current-db-size-bytes-diff', 'current-db-size-bytes', 'current-db-size', 'current-db-size-in-use-bytes-diff'],
+      ...[
+        'path',
+        'current-db-size-bytes-diff',
+        'current-db-size-bytes',
+        'current-db-size',
+        'current-db-size-in-use-bytes-diff',
+      ],
       ...['current-db-size-in-use-bytes', 'current-db-size-in-use', 'took'],
     ],
     ['finished defragment', 'info'],
@@ -99,9 +129,17 @@ it('of one member', { timeout: 120_000 }, async () => {
     ['stopped serving peer traffic', 'info', 'address'],
   ]);
   expect(member.log).not.toContain('secre');
-  const start = JSON.parse(member.log.split('\n').find((l) => l.includes('"starting an etcd server"')) ?? '{}') as Record<string, unknown>;
+  const start = JSON.parse(
+    member.log.split('\n').find((l) => l.includes('"starting an etcd server"')) ?? '{}',
+  ) as Record<string, unknown>;
   expect(Object.keys(start).filter((k) => k.startsWith('discovery-'))).toEqual([
-    ...['discovery-token', 'discovery-endpoints', 'discovery-dial-timeout', 'discovery-request-timeout', 'discovery-keepalive-time'],
+    ...[
+      'discovery-token',
+      'discovery-endpoints',
+      'discovery-dial-timeout',
+      'discovery-request-timeout',
+      'discovery-keepalive-time',
+    ],
     ...[
       'discovery-keepalive-timeout',
       'discovery-insecure-transport',
@@ -115,11 +153,24 @@ it('of one member', { timeout: 120_000 }, async () => {
   await member.start();
   await member.stop();
   check(member.log, [
-    ['recovered v3 backend', 'info', 'backend-size-bytes', 'backend-size', 'backend-size-in-use-bytes', 'backend-size-in-use'],
+    [
+      'recovered v3 backend',
+      'info',
+      'backend-size-bytes',
+      'backend-size',
+      'backend-size-in-use-bytes',
+      'backend-size-in-use',
+    ],
     [
       'recovered/added member from store',
       'info',
-      ...['cluster-id', 'local-member-id', 'recovered-remote-peer-id', 'recovered-remote-peer-urls', 'recovered-remote-peer-is-learner'],
+      ...[
+        'cluster-id',
+        'local-member-id',
+        'recovered-remote-peer-id',
+        'recovered-remote-peer-urls',
+        'recovered-remote-peer-is-learner',
+      ],
     ],
     ['set cluster version from store', 'info', 'cluster-version'],
   ]);
@@ -150,7 +201,11 @@ it('of three members', { timeout: 180_000 }, async () => {
         ),
     60_000,
   );
-  await until('the removed member to have said so', () => third.log.includes('data-dir used by this member must be removed'), 60_000);
+  await until(
+    'the removed member to have said so',
+    () => third.log.includes('data-dir used by this member must be removed'),
+    60_000,
+  );
   await until('the others to have stopped talking to it', () => second.log.includes('"stopped remote peer"'), 60_000);
   check(all(), [
     [/^[0-9a-f]+ \[logterm: \d+, index: \d+\] sent MsgPreVote request to [0-9a-f]+ at term \d+$/, 'info'],
@@ -172,11 +227,20 @@ it('of three members', { timeout: 180_000 }, async () => {
     ['started stream reader with remote peer', 'info', 'stream-reader-type', 'local-member-id', 'remote-peer-id'],
     ['started remote peer', 'info', 'remote-peer-id'],
     ['leadership transfer finished', 'info', 'local-member-id', 'old-leader-member-id', 'new-leader-member-id', 'took'],
-    [/^[0-9a-f]+ \[term \d+\] received MsgTimeoutNow from [0-9a-f]+ and starts an election to get leadership\.$/, 'info'],
+    [
+      /^[0-9a-f]+ \[term \d+\] received MsgTimeoutNow from [0-9a-f]+ and starts an election to get leadership\.$/,
+      'info',
+    ],
     [
       'removed member',
       'info',
-      ...['cluster-id', 'local-member-id', 'removed-remote-peer-id', 'removed-remote-peer-urls', 'removed-remote-peer-is-learner'],
+      ...[
+        'cluster-id',
+        'local-member-id',
+        'removed-remote-peer-id',
+        'removed-remote-peer-urls',
+        'removed-remote-peer-is-learner',
+      ],
     ],
     ['stopping remote peer', 'info', 'remote-peer-id'],
     ['stopped TCP streaming connection with remote peer', 'info', 'stream-writer-type', 'remote-peer-id'],

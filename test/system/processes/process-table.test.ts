@@ -20,7 +20,8 @@ describe.skipIf(process.platform !== 'linux')('a member', () => {
       const own = shown.split('\n').find((line) => line.trim().startsWith(`${member.pid} `)) ?? '';
       // The first word is the program: kube-bench takes no other line.
       expect(own.trim().split(' ')[1]?.split('/').at(-1)).toBe(name);
-      for (const word of ['--data-dir', member.options.dataDir, '--listen-client-urls', member.url]) expect(own).toContain(word);
+      for (const word of ['--data-dir', member.options.dataDir, '--listen-client-urls', member.url])
+        expect(own).toContain(word);
       expect(readFileSync(`/proc/${member.pid}/environ`, 'latin1')).toContain('PATH=');
     } finally {
       await member.remove();
@@ -48,9 +49,13 @@ describe.skipIf(process.platform !== 'linux')('SIGHUP', () => {
     ['elect', 'a', 'me'],
   ])('ends %s, which must not outlive its script', async (...words) => {
     const member = await oneMember();
-    const ran = await run('sh', ['-c', 'exec env -u _ "$@" --endpoints ' + member.endpoint, 'sh', process.execPath, program, ...words], {
-      onLine: (_, child) => child.kill('SIGHUP'),
-    });
+    const ran = await run(
+      'sh',
+      ['-c', 'exec env -u _ "$@" --endpoints ' + member.endpoint, 'sh', process.execPath, program, ...words],
+      {
+        onLine: (_, child) => child.kill('SIGHUP'),
+      },
+    );
     expect([ran.code, ran.stdout]).toEqual([null, expect.stringMatching(/^a\//)]);
     await member.remove();
   });
@@ -70,7 +75,8 @@ describe.skipIf(process.platform !== 'linux')('SIGHUP', () => {
     let said = '';
     shell.stdout.setEncoding('utf8').on('data', (text: string) => (said += text));
     try {
-      const put = (): string => execFileSync(process.execPath, [...words.slice(1), 'put', 'a', 'b'], { encoding: 'utf8' });
+      const put = (): string =>
+        execFileSync(process.execPath, [...words.slice(1), 'put', 'a', 'b'], { encoding: 'utf8' });
       await until('the watch', () => put() === 'OK\n' && said.includes('PUT'));
       process.kill(Number.parseInt(said), 'SIGHUP');
       execFileSync(process.execPath, [...words.slice(1), 'put', 'a', 'after']);

@@ -23,10 +23,22 @@ describe.each([
   [[...proxy, '--resolver-ttl=5'], 'invalid resolver-prefix ""'],
   [[...proxy, '--resolver-prefix=p'], 'invalid resolver-ttl 0'],
   [[...proxy, '--resolver-prefix=p', '--resolver-ttl=1', '--advertise-client-url='], 'invalid advertise-client-url ""'],
-  [[...proxy, '--auto-tls', '--self-signed-cert-validity=0'], 'selfSignedCertValidity is invalid,it should be greater than 0'],
-  [[...proxy, '--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2'], 'min version (TLS1.3) is greater than max version (TLS1.2)'],
-  [[...proxy, '--tls-min-version=TLS1.0'], 'tls-min-version is invalid: unexpected TLS version "TLS1.0" (must be one of: TLS1.2, TLS1.3)'],
-  [[...proxy, '--tls-min-version=TLS1.3', '--listen-cipher-suites=A'], 'cipher suites cannot be configured when only TLS1.3 is enabled'],
+  [
+    [...proxy, '--auto-tls', '--self-signed-cert-validity=0'],
+    'selfSignedCertValidity is invalid,it should be greater than 0',
+  ],
+  [
+    [...proxy, '--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2'],
+    'min version (TLS1.3) is greater than max version (TLS1.2)',
+  ],
+  [
+    [...proxy, '--tls-min-version=TLS1.0'],
+    'tls-min-version is invalid: unexpected TLS version "TLS1.0" (must be one of: TLS1.2, TLS1.3)',
+  ],
+  [
+    [...proxy, '--tls-min-version=TLS1.3', '--listen-cipher-suites=A'],
+    'cipher suites cannot be configured when only TLS1.3 is enabled',
+  ],
   [['gateway', 'start', '--endpoints=abc'], 'error parsing endpoint "abc"'],
   [['gateway', 'start', '--listen-addr=abc'], 'failed to validate listen address: abc'],
   [
@@ -62,6 +74,9 @@ describe('by their own names', () => {
     const unknown = await own('gateway', 'start', '--bogus');
     expect([unknown.code, unknown.stderr.split('\n')[0]]).toEqual([1, 'Error: unknown flag: --bogus']);
     const policy = await own('grpc-proxy', 'start', '--balance=worst');
-    expect([policy.code, policy.stderr]).toEqual([1, 'invalid balance "worst" (must be one of: round-robin, random, least-pending)\n']);
+    expect([policy.code, policy.stderr]).toEqual([
+      1,
+      'invalid balance "worst" (must be one of: round-robin, random, least-pending)\n',
+    ]);
   });
 });

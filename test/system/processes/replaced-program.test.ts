@@ -17,7 +17,8 @@ it('a member outlives the files that it was started from', async () => {
   try {
     rmSync(join(dir, 'dist'), { recursive: true });
     // Many writes at once want the thread for the log, and a password wants the thread for hashes.
-    for (let round = 0; round < 10; round++) await Promise.all(Array.from({ length: 50 }, (_, i) => client.put(`k/${i}`, 'x'.repeat(200))));
+    for (let round = 0; round < 10; round++)
+      await Promise.all(Array.from({ length: 50 }, (_, i) => client.put(`k/${i}`, 'x'.repeat(200))));
     await client.call(Auth.userAdd, { name: 'root', password: 'secret' });
     expect((await client.get('k/', { prefix: true })).kvs).toHaveLength(50);
   } finally {

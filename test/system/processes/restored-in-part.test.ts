@@ -28,10 +28,16 @@ async function restoreFor(
   for (const m of cluster.members) rmSync(m.options.dataDir, { recursive: true });
   for (const i of restored) {
     const { kind, name, dataDir, initialCluster, peerPort } = cluster.member(i).options;
-    const flags = [`--name=${name}`, `--data-dir=${dataDir}`, `--initial-advertise-peer-urls=http://127.0.0.1:${peerPort}`];
+    const flags = [
+      `--name=${name}`,
+      `--data-dir=${dataDir}`,
+      `--initial-advertise-peer-urls=http://127.0.0.1:${peerPort}`,
+    ];
     const file = others[i] ?? own;
     const [tool = '', ...words] = kind === 'etcd' ? [join(referenceBin, 'etcdutl')] : command;
-    expect((await run(tool, [...words, 'snapshot', 'restore', file, ...flags, `--initial-cluster=${initialCluster}`])).code).toBe(0);
+    expect(
+      (await run(tool, [...words, 'snapshot', 'restore', file, ...flags, `--initial-cluster=${initialCluster}`])).code,
+    ).toBe(0);
   }
 }
 
@@ -47,7 +53,8 @@ const valueOn = async (m: MemberProcess, key: string): Promise<string | undefine
 
 async function expectOneStore(): Promise<void> {
   await cluster.client(cluster.member(0)).put('new', 'value');
-  for (const m of cluster.members) expect([await valueOn(m, 'old'), await valueOn(m, 'new')]).toEqual(['value', 'value']);
+  for (const m of cluster.members)
+    expect([await valueOn(m, 'old'), await valueOn(m, 'new')]).toEqual(['value', 'value']);
   await cluster.converged();
 }
 

@@ -66,9 +66,13 @@ const load = reference('load');
 it.skipIf(load === undefined)("under etcd's Go client", async () => {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const endpoints = cluster.members.map((m) => m.endpoint).join(',');
-  const child = spawn(load as string, ['-endpoints', endpoints, 'writers', '-clients', String(clients), '-pause', `${pauseMs}ms`], {
-    stdio: ['pipe', 'pipe', 'ignore'],
-  });
+  const child = spawn(
+    load as string,
+    ['-endpoints', endpoints, 'writers', '-clients', String(clients), '-pause', `${pauseMs}ms`],
+    {
+      stdio: ['pipe', 'pipe', 'ignore'],
+    },
+  );
   let out = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
   const ended = new Promise((resolve) => child.once('close', resolve));
@@ -82,7 +86,10 @@ it.skipIf(load === undefined)("under etcd's Go client", async () => {
   client.close();
   child.stdin.end();
   await ended;
-  const { done, errors } = JSON.parse(out.trim().split('\n').at(-1) ?? '') as { done: number; errors: Record<string, number> };
+  const { done, errors } = JSON.parse(out.trim().split('\n').at(-1) ?? '') as {
+    done: number;
+    errors: Record<string, number>;
+  };
   expect(errors).toEqual({});
   expect(done).toBeGreaterThan(clients);
 });

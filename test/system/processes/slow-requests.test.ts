@@ -31,7 +31,12 @@ async function lines(from: number, message: string, wanted: (line: Line) => bool
 
 const stats = async (from: number, path: string): Promise<Line> =>
   (await lines(from, 'request stats', (l) => l['response type'] === path))[0] as Line;
-const counts = (l: Line): unknown[] => [l['request count'], l['request size'], l['response count'], l['request content']];
+const counts = (l: Line): unknown[] => [
+  l['request count'],
+  l['request size'],
+  l['response count'],
+  l['request content'],
+];
 
 it('a put, a range, a delete, a txn and another call', async () => {
   let from = member.log.length;
@@ -45,7 +50,17 @@ it('a put, a range, a delete, a txn and another call', async () => {
   const range = await stats(from, '/etcdserverpb.KV/Range');
   expect(counts(range)).toEqual([0, 12, 2, 'key_size:3 range_end_size:3 limit:1']);
   expect(Object.keys(range).slice(4)).toEqual([
-    ...['start time', 'time spent', 'remote', 'response type', 'code', 'request count', 'request size', 'response count', 'response size'],
+    ...[
+      'start time',
+      'time spent',
+      'remote',
+      'response type',
+      'code',
+      'request count',
+      'request size',
+      'response count',
+      'response size',
+    ],
     'request content',
   ]);
   expect(range['start time']).toMatch(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z$/);
@@ -60,16 +75,25 @@ it('a put, a range, a delete, a txn and another call', async () => {
   from = member.log.length;
   await client.call(rpc.KV.txn, {
     compare: [],
-    success: [{ requestRange: { key: utf8Bytes('foo') } }, { requestRange: { key: utf8Bytes('foo2'), countOnly: true } }],
+    success: [
+      { requestRange: { key: utf8Bytes('foo') } },
+      { requestRange: { key: utf8Bytes('foo2'), countOnly: true } },
+    ],
     failure: [],
   });
   expect(counts(await stats(from, '/etcdserverpb.KV/Txn')).slice(0, 3)).toEqual([2, 17, 0]);
   const [slowTxn] = await lines(from, 'apply request took too long', (l) => l['prefix'] === 'read-only txn ');
   expect(slowTxn?.['response']).toMatch(/^responses:<range_response_count:1 range_response_count:0> size:\d+$/);
-  expect(slowTxn?.['request']).toBe('compare:0 success:<request_range:{key_size:3} request_range:{key_size:4 count_only:true}> failure:<>');
+  expect(slowTxn?.['request']).toBe(
+    'compare:0 success:<request_range:{key_size:3} request_range:{key_size:4 count_only:true}> failure:<>',
+  );
 
   from = member.log.length;
-  await client.call(rpc.KV.txn, { compare: [], success: [{ requestPut: { key: utf8Bytes('a'), value: utf8Bytes('b') } }], failure: [] });
+  await client.call(rpc.KV.txn, {
+    compare: [],
+    success: [{ requestPut: { key: utf8Bytes('a'), value: utf8Bytes('b') } }],
+    failure: [],
+  });
   expect(counts(await stats(from, '/etcdserverpb.KV/Txn')).slice(0, 3)).toEqual([1, 8, 0]);
 
   from = member.log.length;

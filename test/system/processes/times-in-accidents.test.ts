@@ -135,7 +135,8 @@ class Trial {
     for (let i = 0; i < 200; i++) {
       const atMs = firstMs + this.#pick(lastMs - firstMs);
       const earliest = Math.max(0, ...this.#writes.filter((w) => w.ackedMs <= atMs - errorMs).map((w) => w.revision));
-      const latest = Math.min(Infinity, ...this.#writes.filter((w) => w.sentMs > atMs + errorMs).map((w) => w.revision)) - 1;
+      const latest =
+        Math.min(Infinity, ...this.#writes.filter((w) => w.sentMs > atMs + errorMs).map((w) => w.revision)) - 1;
       for (const [k, member] of members.entries()) {
         if (member.options.kind === 'etcd') continue;
         const revision = await this.#ask(member, atMs);

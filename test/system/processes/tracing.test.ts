@@ -48,7 +48,12 @@ async function collector(): Promise<Collector> {
       // The bytes are views of what came over the socket.
       for (const s of r.scopeSpans)
         for (const x of s.spans)
-          spans.push({ ...x, traceId: x.traceId.slice(), spanId: x.spanId.slice(), parentSpanId: x.parentSpanId.slice() });
+          spans.push({
+            ...x,
+            traceId: x.traceId.slice(),
+            spanId: x.spanId.slice(),
+            parentSpanId: x.parentSpanId.slice(),
+          });
     }
     call.reply({ partialSuccess: undefined });
   });
@@ -66,7 +71,14 @@ async function collector(): Promise<Collector> {
 function channelTo(member: MemberProcess): Channel {
   const channel = connectHttp2(
     { text: member.endpoint, address: member.endpoint, secure: false, unix: false },
-    { tls: undefined, connectTimeoutMs: 30_000, keepaliveMs: 0, keepaliveTimeoutMs: 0, sendBytesMax: 1 << 20, receiveBytesMax: 1 << 20 },
+    {
+      tls: undefined,
+      connectTimeoutMs: 30_000,
+      keepaliveMs: 0,
+      keepaliveTimeoutMs: 0,
+      sendBytesMax: 1 << 20,
+      receiveBytesMax: 1 << 20,
+    },
   );
   undo.push(() => channel.close());
   return channel;
@@ -98,7 +110,9 @@ it('sends the spans of sampled calls, from the client down to WAL and apply', { 
   await channel.unary(KV.put, { key: utf8Bytes('silent'), value: utf8Bytes('1') }, unsampled);
   await channel.unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') }, sampled);
   await channel.unary(KV.range, { key: utf8Bytes('k') }, sampled);
-  await expect(channel.unary(KV.range, { key: utf8Bytes('k'), revision: 99 }, sampled)).rejects.toThrow('future revision');
+  await expect(channel.unary(KV.range, { key: utf8Bytes('k'), revision: 99 }, sampled)).rejects.toThrow(
+    'future revision',
+  );
   await channel.unary(Lease.leaseGrant, { ID: 7n, TTL: 60 }, sampled);
   const renewals = channel.stream(Lease.leaseKeepAlive, sampled);
   await new Promise<void>((resolve) => {
@@ -154,7 +168,9 @@ it('sends the spans of sampled calls, from the client down to WAL and apply', { 
   };
   const raft = within('raft', put);
   const [wal, apply] = [within('wal', raft), within('apply', put)];
-  expect([put, raft, wal, apply].map((s) => hex(s.parentSpanId))).toEqual([call, put, raft, put].map((s) => hex(s.spanId)));
+  expect([put, raft, wal, apply].map((s) => hex(s.parentSpanId))).toEqual(
+    [call, put, raft, put].map((s) => hex(s.spanId)),
+  );
   for (const [inner, outer] of [
     [put, call],
     [raft, put],
@@ -169,10 +185,20 @@ it('sends the spans of sampled calls, from the client down to WAL and apply', { 
 
   expect(byName('range')).toHaveLength(2);
   expect(byName('read index')).toHaveLength(2);
-  expect(byName('etcdserverpb.KV/Range').map((s) => attribute(s.attributes, 'rpc.response.status_code'))).toEqual(['OK', 'OUT_OF_RANGE']);
+  expect(byName('etcdserverpb.KV/Range').map((s) => attribute(s.attributes, 'rpc.response.status_code'))).toEqual([
+    'OK',
+    'OUT_OF_RANGE',
+  ]);
   expect(attribute(one('watch').attributes, 'key')).toBe('w');
-  for (const name of ['lease_grant', 'lease_renew', 'lease_revoke']) expect(attribute(one(name).attributes, 'id'), name).toBe(7n);
-  expect(one('range_streaming').attributes.map((a) => a.key)).toEqual(['range_begin', 'range_end', 'rev', 'limit', 'count_only']);
+  for (const name of ['lease_grant', 'lease_renew', 'lease_revoke'])
+    expect(attribute(one(name).attributes, 'id'), name).toBe(7n);
+  expect(one('range_streaming').attributes.map((a) => a.key)).toEqual([
+    'range_begin',
+    'range_end',
+    'rev',
+    'limit',
+    'count_only',
+  ]);
   expect(attribute(one('etcdserverpb.Watch/Watch').attributes, 'rpc.response.status_code')).toBe('CANCELLED');
 });
 
@@ -198,7 +224,9 @@ it('serves on while the collector fails, and stops in order', { timeout: 120_000
   const member = await traced(sink.port, '--distributed-tracing-sampling-rate', '1000000');
   const channel = channelTo(member);
   for (let i = 0; i < 30; i++)
-    await Promise.all(Array.from({ length: 50 }, () => channel.unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') })));
+    await Promise.all(
+      Array.from({ length: 50 }, () => channel.unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') })),
+    );
   await until('failed exports', () => sink.calls > 3);
   const lines = member.log.split('\n').filter((l) => l.includes('failed to export spans'));
   expect(lines).toHaveLength(1);

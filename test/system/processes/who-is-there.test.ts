@@ -39,7 +39,10 @@ describe.each(kinds)('of three members of %s', { timeout: 120_000 }, (kind) => {
       c.net?.cut(other, 'm2');
     }
     // If m2 led, the others have no leader for a moment.
-    await until('m2 alone to miss a leader', async () => (await seen([endpoint])).members.join() === 'm0 serves,m1 serves,m2 cut-off');
+    await until(
+      'm2 alone to miss a leader',
+      async () => (await seen([endpoint])).members.join() === 'm0 serves,m1 serves,m2 cut-off',
+    );
     expect((await seen([endpoint])).spare).toBe(0);
     c.net?.heal();
     await until('all to serve again', async () => (await seen([endpoint])).spare === 1);

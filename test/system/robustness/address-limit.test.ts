@@ -10,33 +10,44 @@ import { until } from '../../support/wait.mjs';
 
 const gibibyteInKiB = 1024 * 1024;
 
-it.runIf(process.platform === 'linux')('builds a lost index and serves with few addresses', { timeout: 120_000 }, async () => {
-  const member = await oneMember();
-  const client = connect({ endpoints: [member.endpoint] });
-  try {
-    // Enough for a separate thread to build the index.
-    for (let i = 0; i < 70; i++) await client.put(`big${i}`, Buffer.alloc(1_000_000, 'x'));
-    await member.stop('SIGKILL');
-    const { dataDir, peerPort } = member.options;
-    rmSync(join(dataDir, 'member/snap/db/index.ckpt'), { force: true });
-    const flags = ['--data-dir', dataDir, '--listen-client-urls', member.url, '--advertise-client-urls', member.url];
-    const line = `ulimit -v ${48 * gibibyteInKiB}; exec "$0" "$@"`;
-    const words = [process.execPath, program, 'server', ...flags, '--listen-peer-urls', `http://127.0.0.1:${peerPort}`];
-    const child = spawn('bash', ['-c', line, ...words], { stdio: ['ignore', 'ignore', 'pipe'] });
-    const exit = once(child, 'exit');
+it.runIf(process.platform === 'linux')(
+  'builds a lost index and serves with few addresses',
+  { timeout: 120_000 },
+  async () => {
+    const member = await oneMember();
+    const client = connect({ endpoints: [member.endpoint] });
     try {
-      let log = '';
-      child.stderr.setEncoding('utf8').on('data', (text: string) => (log += text));
-      await until('the member', () => log.includes('ready to serve'));
-      expect(await client.getText('big69')).toHaveLength(1_000_000);
-      const peak = Number(/^VmPeak:\s+(\d+)/m.exec(readFileSync(`/proc/${child.pid}/status`, 'utf8'))?.[1]);
-      expect(peak).toBeLessThan(6 * gibibyteInKiB);
+      // Enough for a separate thread to build the index.
+      for (let i = 0; i < 70; i++) await client.put(`big${i}`, Buffer.alloc(1_000_000, 'x'));
+      await member.stop('SIGKILL');
+      const { dataDir, peerPort } = member.options;
+      rmSync(join(dataDir, 'member/snap/db/index.ckpt'), { force: true });
+      const flags = ['--data-dir', dataDir, '--listen-client-urls', member.url, '--advertise-client-urls', member.url];
+      const line = `ulimit -v ${48 * gibibyteInKiB}; exec "$0" "$@"`;
+      const words = [
+        process.execPath,
+        program,
+        'server',
+        ...flags,
+        '--listen-peer-urls',
+        `http://127.0.0.1:${peerPort}`,
+      ];
+      const child = spawn('bash', ['-c', line, ...words], { stdio: ['ignore', 'ignore', 'pipe'] });
+      const exit = once(child, 'exit');
+      try {
+        let log = '';
+        child.stderr.setEncoding('utf8').on('data', (text: string) => (log += text));
+        await until('the member', () => log.includes('ready to serve'));
+        expect(await client.getText('big69')).toHaveLength(1_000_000);
+        const peak = Number(/^VmPeak:\s+(\d+)/m.exec(readFileSync(`/proc/${child.pid}/status`, 'utf8'))?.[1]);
+        expect(peak).toBeLessThan(6 * gibibyteInKiB);
+      } finally {
+        child.kill('SIGKILL');
+        await exit;
+      }
     } finally {
-      child.kill('SIGKILL');
-      await exit;
+      client.close();
+      await member.remove();
     }
-  } finally {
-    client.close();
-    await member.remove();
-  }
-});
+  },
+);

@@ -67,8 +67,16 @@ const requests: Readonly<Record<string, readonly [number, string, (c: Client) =>
         .if(compare.value('', '=', 'v'))
         .commit(),
   ],
-  'a value above --max-request-bytes': [3, 'etcdserver: request is too large', (c) => c.put('big', Buffer.alloc(1_600_000))],
-  'a message above what gRPC takes': [8, 'grpc: received message larger than max', (c) => c.put('big', Buffer.alloc(3_000_000))],
+  'a value above --max-request-bytes': [
+    3,
+    'etcdserver: request is too large',
+    (c) => c.put('big', Buffer.alloc(1_600_000)),
+  ],
+  'a message above what gRPC takes': [
+    8,
+    'grpc: received message larger than max',
+    (c) => c.put('big', Buffer.alloc(3_000_000)),
+  ],
   'too many ops': [
     3,
     'etcdserver: too many operations in txn request',
@@ -83,11 +91,31 @@ const requests: Readonly<Record<string, readonly [number, string, (c: Client) =>
     'etcdserver: duplicate key given in txn request',
     (c) => c.txn().then(op.put('d', '1'), op.put('d', '2')).commit(),
   ],
-  'a compacted revision': [11, 'etcdserver: mvcc: required revision has been compacted', (c) => c.get('k', { revision: 2 })],
-  'a future revision': [11, 'etcdserver: mvcc: required revision is a future revision', (c) => c.get('k', { revision: 10_000 })],
-  'compaction to a compacted revision': [11, 'etcdserver: mvcc: required revision has been compacted', (c) => c.compact(3)],
-  'compaction to the future': [11, 'etcdserver: mvcc: required revision is a future revision', (c) => c.compact(10_000)],
-  'compaction to a negative revision': [11, 'etcdserver: mvcc: required revision has been compacted', (c) => c.compact(-1)],
+  'a compacted revision': [
+    11,
+    'etcdserver: mvcc: required revision has been compacted',
+    (c) => c.get('k', { revision: 2 }),
+  ],
+  'a future revision': [
+    11,
+    'etcdserver: mvcc: required revision is a future revision',
+    (c) => c.get('k', { revision: 10_000 }),
+  ],
+  'compaction to a compacted revision': [
+    11,
+    'etcdserver: mvcc: required revision has been compacted',
+    (c) => c.compact(3),
+  ],
+  'compaction to the future': [
+    11,
+    'etcdserver: mvcc: required revision is a future revision',
+    (c) => c.compact(10_000),
+  ],
+  'compaction to a negative revision': [
+    11,
+    'etcdserver: mvcc: required revision has been compacted',
+    (c) => c.compact(-1),
+  ],
   'a put with an unknown lease': [5, 'etcdserver: requested lease not found', (c) => c.put('k', 'v', { lease: 123n })],
   'revoke of an unknown lease': [5, 'etcdserver: requested lease not found', (c) => c.revokeLease(123n)],
   'a lease with a TTL too large': [11, 'etcdserver: too large lease TTL', (c) => c.grantLease(9_000_000_001)],
@@ -96,9 +124,21 @@ const requests: Readonly<Record<string, readonly [number, string, (c: Client) =>
     'etcdserver: value is provided',
     (c) => c.call(rpc.KV.put, { key: Buffer.from('k'), value: Buffer.from('v'), ignoreValue: true }),
   ],
-  'ignore_value of no key': [3, 'etcdserver: key not found', (c) => c.call(rpc.KV.put, { key: Buffer.from('none'), ignoreValue: true })],
-  'a bad sort': [3, 'etcdserver: invalid sort option', (c) => c.call(rpc.KV.range, { key: Buffer.from('k'), sortOrder: 77 })],
-  'an unknown member to remove': [5, 'etcdserver: member not found', (c) => c.call(rpc.Cluster.memberRemove, { ID: 77n })],
+  'ignore_value of no key': [
+    3,
+    'etcdserver: key not found',
+    (c) => c.call(rpc.KV.put, { key: Buffer.from('none'), ignoreValue: true }),
+  ],
+  'a bad sort': [
+    3,
+    'etcdserver: invalid sort option',
+    (c) => c.call(rpc.KV.range, { key: Buffer.from('k'), sortOrder: 77 }),
+  ],
+  'an unknown member to remove': [
+    5,
+    'etcdserver: member not found',
+    (c) => c.call(rpc.Cluster.memberRemove, { ID: 77n }),
+  ],
   'HashKV of the future': [
     11,
     'etcdserver: mvcc: required revision is a future revision',
@@ -127,9 +167,20 @@ interface Answer {
 }
 
 /** One gRPC request by hand. */
-function post(session: ClientHttp2Session, path: string, body: Uint8Array, headers: Record<string, string> = {}): Promise<Answer> {
+function post(
+  session: ClientHttp2Session,
+  path: string,
+  body: Uint8Array,
+  headers: Record<string, string> = {},
+): Promise<Answer> {
   return new Promise((resolve, reject) => {
-    const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers', ...headers });
+    const stream = session.request({
+      ':method': 'POST',
+      ':path': path,
+      'content-type': 'application/grpc',
+      te: 'trailers',
+      ...headers,
+    });
     let http = 0;
     let code: string | undefined;
     let message: string | undefined;
@@ -184,7 +235,12 @@ describe('a malformed gRPC body', () => {
 
   it.each(Object.keys(malformed))('%s', async (name) => {
     const body = malformed[name]!;
-    for (const path of ['/etcdserverpb.KV/Range', '/etcdserverpb.KV/Txn', '/etcdserverpb.Lease/LeaseGrant', '/etcdserverpb.Watch/Watch']) {
+    for (const path of [
+      '/etcdserverpb.KV/Range',
+      '/etcdserverpb.KV/Txn',
+      '/etcdserverpb.Lease/LeaseGrant',
+      '/etcdserverpb.Watch/Watch',
+    ]) {
       const answer = await post(sessions[0]!, path, body);
       // A watch stream without a message waits for one, even when the client has half closed it.
       const silent = path.endsWith('Watch') && body.length < 5;
@@ -206,14 +262,17 @@ describe('a malformed gRPC body', () => {
   ])('to %s with %j', async (path, headers) => {
     const answer = await post(sessions[0]!, path, message([0x0a, 0x01, 0x41]), headers);
     expect(answer.code).not.toBe('0');
-    if (sessions[1] !== undefined) expect(answer).toEqual(await post(sessions[1], path, message([0x0a, 0x01, 0x41]), headers));
+    if (sessions[1] !== undefined)
+      expect(answer).toEqual(await post(sessions[1], path, message([0x0a, 0x01, 0x41]), headers));
   });
 
   it('of random bytes, to every method', async () => {
     const random = new SeededRandom(11);
     for (let round = 0; round < (full ? 200 : 6); round++) {
       const bodies = methods.map((m) => {
-        const body = Uint8Array.from({ length: random.u32() % 60 }, () => (random.u32() % 3 === 0 ? 0x0a : random.u32() % 256));
+        const body = Uint8Array.from({ length: random.u32() % 60 }, () =>
+          random.u32() % 3 === 0 ? 0x0a : random.u32() % 256,
+        );
         return { path: m.path, body: message(body) };
       });
       // A session of its own: cancelling many calls ends it.
@@ -256,7 +315,8 @@ describe('a connection', () => {
     for (let i = 0; i < (full ? 300 : 10); i++) await sent(garbage());
     for (let i = 0; i < (full ? 300 : 10); i++) await sent(preface, garbage());
     // After proper settings.
-    for (let i = 0; i < (full ? 300 : 10); i++) await sent(preface, Uint8Array.from([0, 0, 0, 4, 0, 0, 0, 0, 0]), garbage());
+    for (let i = 0; i < (full ? 300 : 10); i++)
+      await sent(preface, Uint8Array.from([0, 0, 0, 4, 0, 0, 0, 0, 0]), garbage());
   }, 600_000);
 
   const http1: Readonly<Record<string, string>> = {
@@ -310,7 +370,17 @@ describe('the JSON gateway', () => {
   const postJson = (path: string, body: string): Promise<number> =>
     fetch(`${ours.url}${path}`, { method: 'POST', body }).then((r) => r.status);
 
-  const bodies = ['{', '[]', '"x"', '{"key": 7}', '{"key": "***"}', '\xff\xfe', '{"key":{"a":1}}', '['.repeat(100_000), '{"limit":"x"}'];
+  const bodies = [
+    '{',
+    '[]',
+    '"x"',
+    '{"key": 7}',
+    '{"key": "***"}',
+    '\xff\xfe',
+    '{"key":{"a":1}}',
+    '['.repeat(100_000),
+    '{"limit":"x"}',
+  ];
   it('S-042: refuses what is not the JSON of the request', async () => {
     for (const body of [...bodies, 'null', '{"a":']) {
       const status = await postJson('/v3/kv/range', body);

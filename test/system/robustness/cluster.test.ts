@@ -19,7 +19,14 @@ describe(`three members (${kills} kills, seed ${seed})`, () => {
   beforeAll(async () => {
     cluster = await ProcessCluster.start({
       kinds: ['tsetcd', 'tsetcd', 'tsetcd'],
-      args: ['--snapshot-count', '300', '--snapshot-catchup-entries', '200', '--feature-gates', 'InitialCorruptCheck=true'],
+      args: [
+        '--snapshot-count',
+        '300',
+        '--snapshot-catchup-entries',
+        '200',
+        '--feature-gates',
+        'InitialCorruptCheck=true',
+      ],
     });
   }, 60_000);
 
@@ -57,7 +64,8 @@ describe(`three members (${kills} kills, seed ${seed})`, () => {
     const behind = cluster.members.find((m) => m !== leader) as MemberProcess;
     await behind.stop('SIGTERM');
     const client = cluster.client(leader);
-    for (let i = 0; i < 4; i++) await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`behind/${n}`, `${i}`)));
+    for (let i = 0; i < 4; i++)
+      await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`behind/${n}`, `${i}`)));
     await behind.start();
     await cluster.converged();
     expect(behind.log).toContain('"msg":"applied snapshot"');
@@ -103,7 +111,8 @@ describe(`three members (${kills} kills, seed ${seed})`, () => {
       for (let k = 0; k < kills; k++) {
         const floor = acked + 30;
         await until('some writes', () => acked >= floor);
-        const victim = random.float() < 0.5 ? await cluster.leader() : cluster.member(random.u32() % cluster.members.length);
+        const victim =
+          random.float() < 0.5 ? await cluster.leader() : cluster.member(random.u32() % cluster.members.length);
         await victim.stop('SIGKILL');
         const without = acked + 20;
         await until('writes without it', () => acked >= without);
@@ -189,7 +198,9 @@ describe(`three members (${kills} kills, seed ${seed})`, () => {
     });
     await replacement.start();
     await cluster.converged();
-    expect((await client.members()).map((m) => m.name).sort()).toEqual(cluster.members.map((m) => m.options.name).sort());
+    expect((await client.members()).map((m) => m.name).sort()).toEqual(
+      cluster.members.map((m) => m.options.name).sort(),
+    );
   }, 90_000);
 
   it('S-044: refuses garbage, strangers and wrong ids on the peer port, and serves on', async () => {
@@ -198,18 +209,44 @@ describe(`three members (${kills} kills, seed ${seed})`, () => {
     const id = (await cluster.id(target)).toString(16);
     const members = await post(port, 'GET', '/members', {});
     const cid = members.headers['x-etcd-cluster-id'] as string;
-    const headers = { 'X-Server-From': 'abc', 'X-Server-Version': '3.7.1', 'X-Min-Cluster-Version': '3.0.0', 'X-Etcd-Cluster-ID': cid };
+    const headers = {
+      'X-Server-From': 'abc',
+      'X-Server-Version': '3.7.1',
+      'X-Min-Cluster-Version': '3.0.0',
+      'X-Etcd-Cluster-ID': cid,
+    };
     const cases: [string, string, Record<string, string>, Buffer | undefined, number, string][] = [
       ['POST', '/raft', {}, Buffer.from('x'), 412, 'incompatible version\n'],
       ['POST', '/raft', { ...headers, 'X-Etcd-Cluster-ID': '1' }, Buffer.from('x'), 412, 'cluster ID mismatch\n'],
-      ['POST', '/raft', { ...headers, 'X-Min-Cluster-Version': '3.8.0' }, Buffer.from('x'), 412, 'incompatible version\n'],
+      [
+        'POST',
+        '/raft',
+        { ...headers, 'X-Min-Cluster-Version': '3.8.0' },
+        Buffer.from('x'),
+        412,
+        'incompatible version\n',
+      ],
       ['POST', '/raft', headers, Buffer.from([0xff, 0xff, 0xff]), 400, 'error unmarshalling raft message\n'],
-      ['POST', '/raft', headers, Buffer.from([8, 8, 16, 5]), 403, '{"message":"cannot process message to mismatch member"}'],
+      [
+        'POST',
+        '/raft',
+        headers,
+        Buffer.from([8, 8, 16, 5]),
+        403,
+        '{"message":"cannot process message to mismatch member"}',
+      ],
       ['GET', '/raft', headers, undefined, 405, 'Method Not Allowed\n'],
       ['GET', '/raft/stream/message/zz', { ...headers, 'X-Raft-To': id }, undefined, 404, 'invalid from\n'],
       ['GET', '/raft/stream/other/1', { ...headers, 'X-Raft-To': id }, undefined, 404, 'invalid path\n'],
       ['GET', '/raft/stream/message/abc', { ...headers, 'X-Raft-To': id }, undefined, 404, 'error sender not found\n'],
-      ['POST', '/raft/snapshot', headers, Buffer.from([0, 0, 0, 0, 0, 0, 0, 2, 8, 8]), 400, 'wrong raft message type\n'],
+      [
+        'POST',
+        '/raft/snapshot',
+        headers,
+        Buffer.from([0, 0, 0, 0, 0, 0, 0, 2, 8, 8]),
+        400,
+        'wrong raft message type\n',
+      ],
       ['GET', '/health', {}, undefined, 404, '404 page not found\n'],
     ];
     for (const [method, path, h, body, status, text] of cases) {

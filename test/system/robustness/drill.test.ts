@@ -21,7 +21,12 @@ it(`${count} drills from seed ${first}`, { timeout: count * 60_000, retry: 0 }, 
       );
     if (process.env['TSETCD_DRILL_TRACE'] !== undefined) console.log([told, ...doubtful].join('\n'));
   };
-  await drills({ count, first, stop: ({ fault }) => fault !== undefined && process.env['TSETCD_DRILL_STOP'] !== undefined, onResult });
+  await drills({
+    count,
+    first,
+    stop: ({ fault }) => fault !== undefined && process.env['TSETCD_DRILL_STOP'] !== undefined,
+    onResult,
+  });
   expect(faults.join('\n\n')).toBe('');
 });
 

@@ -26,7 +26,13 @@ describe('a client of three members', () => {
     // Far below the time to connect.
     expect(performance.now() - began).toBeLessThan(10_000);
     client.close();
-    const r = await tool(['--dial-timeout=20s', `--endpoints=${dead},${cluster.member(1).endpoint}`, 'get', 'k', '--print-value-only']);
+    const r = await tool([
+      '--dial-timeout=20s',
+      `--endpoints=${dead},${cluster.member(1).endpoint}`,
+      'get',
+      'k',
+      '--print-value-only',
+    ]);
     expect([r.code, r.stdout]).toEqual([0, '3\n']);
     expect(performance.now() - began).toBeLessThan(18_000);
   }, 120_000);
@@ -91,17 +97,18 @@ describe('a client of three members', () => {
     // Without the others it can only wait.
     for (const m of followers) m.child?.kill('SIGSTOP');
     const etcdctl = reference('etcdctl');
-    const [ours, theirs] = [[process.execPath, program], etcdctl === undefined ? undefined : [etcdctl]].map((command, i) =>
-      command === undefined
-        ? undefined
-        : run(command[0] ?? '', [
-            ...command.slice(1),
-            `--endpoints=${leader.endpoint}`,
-            '--command-timeout=20s',
-            'put',
-            `during/2${i}`,
-            'v',
-          ]),
+    const [ours, theirs] = [[process.execPath, program], etcdctl === undefined ? undefined : [etcdctl]].map(
+      (command, i) =>
+        command === undefined
+          ? undefined
+          : run(command[0] ?? '', [
+              ...command.slice(1),
+              `--endpoints=${leader.endpoint}`,
+              '--command-timeout=20s',
+              'put',
+              `during/2${i}`,
+              'v',
+            ]),
     );
     const tools = etcdctl === undefined ? 1 : 2;
     await until('the requests of the tools', async () => (await startedPuts(leader)) >= before + tools);

@@ -154,7 +154,9 @@ describe('a member with GOFAIL_HTTP', () => {
 });
 
 it('keeps its control off the network', async () => {
-  const r = await run(process.execPath, [program, 'server', '--data-dir', '/nonexistent/x'], { env: { GOFAIL_HTTP: '0.0.0.0:0' } });
+  const r = await run(process.execPath, [program, 'server', '--data-dir', '/nonexistent/x'], {
+    env: { GOFAIL_HTTP: '0.0.0.0:0' },
+  });
   expect(r.code).toBe(1);
   expect(r.stderr).toContain('is not a loopback address');
 });

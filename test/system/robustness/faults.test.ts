@@ -30,7 +30,10 @@ describe('a disk that fails (F-1)', () => {
     override thread(): DiskThread {
       const inner = super.thread();
       const failing = (op: DiskOp): boolean =>
-        this.broken !== undefined && 'file' in op && op.kind === this.broken.kind && this.broken.path.test(op.file.path);
+        this.broken !== undefined &&
+        'file' in op &&
+        op.kind === this.broken.kind &&
+        this.broken.path.test(op.file.path);
       return {
         submit: (ops, done) => {
           const bad = ops.findIndex(failing);
@@ -89,11 +92,27 @@ describe('a disk that fails (F-1)', () => {
       await member.stop();
       // Every write beyond 3,000 KiB of a file now fails with EFBIG.
       const o = member.options;
-      const flags = ['--data-dir', o.dataDir, '--listen-client-urls', member.url, '--advertise-client-urls', member.url];
+      const flags = [
+        '--data-dir',
+        o.dataDir,
+        '--listen-client-urls',
+        member.url,
+        '--advertise-client-urls',
+        member.url,
+      ];
       const command = `ulimit -f 3000; exec "$0" "$@"`;
       const child = spawn(
         'bash',
-        ['-c', command, process.execPath, program, 'server', ...flags, '--listen-peer-urls', `http://127.0.0.1:${o.peerPort}`],
+        [
+          '-c',
+          command,
+          process.execPath,
+          program,
+          'server',
+          ...flags,
+          '--listen-peer-urls',
+          `http://127.0.0.1:${o.peerPort}`,
+        ],
         { stdio: ['ignore', 'ignore', 'pipe'] },
       );
       let log = '';
@@ -137,10 +156,18 @@ describe('the data directory (D-14, F-12)', () => {
 
   const refused = async (dataDir: string): Promise<{ status: number | null; error: string }> => {
     const [client = 0, peer = 0] = await freePorts(2);
-    const urls = ['--listen-client-urls', `http://127.0.0.1:${client}`, '--advertise-client-urls', `http://127.0.0.1:${client}`];
+    const urls = [
+      '--listen-client-urls',
+      `http://127.0.0.1:${client}`,
+      '--advertise-client-urls',
+      `http://127.0.0.1:${client}`,
+    ];
     const args = [program, 'server', '--data-dir', dataDir, ...urls, '--listen-peer-urls', `http://127.0.0.1:${peer}`];
     const r = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 20_000 });
-    return { status: r.status, error: (JSON.parse(r.stderr.trim().split('\n').at(-1) ?? '') as { error: string }).error };
+    return {
+      status: r.status,
+      error: (JSON.parse(r.stderr.trim().split('\n').at(-1) ?? '') as { error: string }).error,
+    };
   };
 
   it('is one process’s: a second one is refused, in this process too, and changes nothing', async () => {
@@ -172,7 +199,13 @@ describe('the data directory (D-14, F-12)', () => {
     const disk: Disk = new RealDisk();
     // The stop has left etcd's file in the store's place.
     expect(reconcileDatabaseFile(disk, `${dir}/member/snap`)).toBe('store');
-    const backend = openBackend({ ...defaultBackendOptions, disk, clock, log: silentLog, dir: `${dir}/member/snap/db` });
+    const backend = openBackend({
+      ...defaultBackendOptions,
+      disk,
+      clock,
+      log: silentLog,
+      dir: `${dir}/member/snap/db`,
+    });
     backend.put('cluster', utf8Bytes('clusterVersion'), utf8Bytes('3.8.0'));
     await backend.close();
     expect(await refused(dir)).toEqual({ status: 20, error: expect.stringContaining('invalid downgrade') as string });
@@ -200,46 +233,56 @@ describe('a signal (F-14)', () => {
   it.each([
     ['SIGTERM', 143],
     ['SIGINT', 130],
-  ] as const)('%s ends streams and waiting calls with Unavailable, and the process by that signal', async (signal, code) => {
-    const member = await oneMember();
-    const client = connect({ endpoints: [member.endpoint] });
-    const lease = await client.grantLease(100);
-    const { stream: watch } = await client.connection.stream(rpc.Watch.watch);
-    const { stream: keep } = await client.connection.stream(rpc.Lease.leaseKeepAlive);
-    const ends: (number | undefined)[] = [];
-    const opened: unknown[] = [];
-    for (const s of [watch, keep]) {
-      s.onMessage = (m: unknown) => opened.push(m);
-      s.onEnd = (status) => ends.push(status?.code);
-    }
-    watch.send({ createRequest: { key: Buffer.from('k') } });
-    keep.send({ ID: lease.ID });
-    await until('both streams', () => opened.length === 2);
-    // A lock that waits.
-    await client.call(rpc.Lock.lock, { name: Buffer.from('l'), lease: lease.ID });
-    const other = await client.grantLease(100);
-    const waiting = client.call(rpc.Lock.lock, { name: Buffer.from('l'), lease: other.ID }).then(
-      () => 'locked',
-      (error: unknown) => (error as EtcdError).code,
-    );
-    const start = performance.now();
-    member.child?.kill(signal);
-    expect(await member.exit).toEqual({ code: null, signal });
-    expect(performance.now() - start).toBeLessThan(5000);
-    await until('the ends', () => ends.length === 2);
-    expect(ends).toEqual([Code.Unavailable, Code.Unavailable]);
-    expect(await waiting).toBe(Code.Unavailable);
-    client.close();
-    await member.remove();
-    expect({ SIGTERM: 143, SIGINT: 130 }[signal]).toBe(code);
-  });
+  ] as const)(
+    '%s ends streams and waiting calls with Unavailable, and the process by that signal',
+    async (signal, code) => {
+      const member = await oneMember();
+      const client = connect({ endpoints: [member.endpoint] });
+      const lease = await client.grantLease(100);
+      const { stream: watch } = await client.connection.stream(rpc.Watch.watch);
+      const { stream: keep } = await client.connection.stream(rpc.Lease.leaseKeepAlive);
+      const ends: (number | undefined)[] = [];
+      const opened: unknown[] = [];
+      for (const s of [watch, keep]) {
+        s.onMessage = (m: unknown) => opened.push(m);
+        s.onEnd = (status) => ends.push(status?.code);
+      }
+      watch.send({ createRequest: { key: Buffer.from('k') } });
+      keep.send({ ID: lease.ID });
+      await until('both streams', () => opened.length === 2);
+      // A lock that waits.
+      await client.call(rpc.Lock.lock, { name: Buffer.from('l'), lease: lease.ID });
+      const other = await client.grantLease(100);
+      const waiting = client.call(rpc.Lock.lock, { name: Buffer.from('l'), lease: other.ID }).then(
+        () => 'locked',
+        (error: unknown) => (error as EtcdError).code,
+      );
+      const start = performance.now();
+      member.child?.kill(signal);
+      expect(await member.exit).toEqual({ code: null, signal });
+      expect(performance.now() - start).toBeLessThan(5000);
+      await until('the ends', () => ends.length === 2);
+      expect(ends).toEqual([Code.Unavailable, Code.Unavailable]);
+      expect(await waiting).toBe(Code.Unavailable);
+      client.close();
+      await member.remove();
+      expect({ SIGTERM: 143, SIGINT: 130 }[signal]).toBe(code);
+    },
+  );
 
   it('is seen by a shell as 143 and 130; pid 1 exits with 0', async () => {
     const member = await oneMember();
     await member.stop();
     const o = member.options;
     const flags = ['--data-dir', o.dataDir, '--listen-client-urls', member.url, '--advertise-client-urls', member.url];
-    const args = [process.execPath, program, 'server', ...flags, '--listen-peer-urls', `http://127.0.0.1:${o.peerPort}`];
+    const args = [
+      process.execPath,
+      program,
+      'server',
+      ...flags,
+      '--listen-peer-urls',
+      `http://127.0.0.1:${o.peerPort}`,
+    ];
     for (const [signal, code] of [
       ['TERM', '143'],
       ['INT', '130'],
@@ -253,7 +296,10 @@ describe('a signal (F-14)', () => {
     const unshare = ['--fork', '--pid', '--kill-child', '--'];
     if (existsSync('/usr/bin/unshare') && spawnSync('unshare', [...unshare, 'true']).status === 0) {
       const script = `"$@" 2>/dev/null & child=$!; until curl -sf ${member.url}/health >/dev/null; do sleep 0.05; done; kill -TERM $(pgrep -P $child); wait $child; echo $?`;
-      const r = spawnSync('bash', ['-c', script, 'bash', 'unshare', ...unshare, ...args], { encoding: 'utf8', timeout: 30_000 });
+      const r = spawnSync('bash', ['-c', script, 'bash', 'unshare', ...unshare, ...args], {
+        encoding: 'utf8',
+        timeout: 30_000,
+      });
       expect(r.stdout.trim()).toBe('0');
     }
     await member.remove();
@@ -268,7 +314,9 @@ describe('a stalled thread pool', () => {
     const size = Number(process.env['UV_THREADPOOL_SIZE'] ?? 4);
     const iterations = await new Promise<number>((resolve) => {
       const start = performance.now();
-      pbkdf2('x', 'y', 200_000, 64, 'sha512', () => resolve(Math.round((200_000 * 3000) / (performance.now() - start))));
+      pbkdf2('x', 'y', 200_000, 64, 'sha512', () =>
+        resolve(Math.round((200_000 * 3000) / (performance.now() - start))),
+      );
     });
     let running = size;
     const start = performance.now();

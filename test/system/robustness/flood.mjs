@@ -61,7 +61,11 @@ const constant = (b) => () => () => b;
 const classes = {
   'rapid-reset': () =>
     streams(100, (id) =>
-      Buffer.concat([frame(1, 4, id, range), frame(0, 1, id, message(Buffer.from([0x0a, 1, 97]))), frame(3, 0, id, u32(8))]),
+      Buffer.concat([
+        frame(1, 4, id, range),
+        frame(0, 1, id, message(Buffer.from([0x0a, 1, 97]))),
+        frame(3, 0, id, u32(8)),
+      ]),
     ),
   settings: constant(batch(200, () => frame(4, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(65_535)])))),
   ping: constant(batch(200, () => frame(6, 0, 0, Buffer.alloc(8)))),
@@ -90,7 +94,10 @@ const classes = {
     let first = true;
     return () => {
       const more = batch(500, () => frame(0, 0, 1, Buffer.from([7])));
-      const head = Buffer.concat([frame(1, 4, 1, put), frame(0, 0, 1, Buffer.concat([Buffer.from([0]), u32(1_500_000)]))]);
+      const head = Buffer.concat([
+        frame(1, 4, 1, put),
+        frame(0, 0, 1, Buffer.concat([Buffer.from([0]), u32(1_500_000)])),
+      ]);
       const out = first ? Buffer.concat([head, more]) : more;
       first = false;
       return out;

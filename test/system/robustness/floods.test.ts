@@ -22,7 +22,8 @@ const probeRate = 200;
 let member: MemberProcess & { remove(): Promise<void> };
 let client: Client;
 
-const rssAnon = (): number => Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${member.pid}/status`, 'utf8'))?.[1]) * 1024;
+const rssAnon = (): number =>
+  Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${member.pid}/status`, 'utf8'))?.[1]) * 1024;
 
 /** Latencies in ms of puts and gets at a steady rate, until told to stop. */
 class Probe {
@@ -85,7 +86,9 @@ function flood(kind: string): Promise<{ connections: number; bytes: number; clos
     let out = '';
     child.stdout.setEncoding('utf8').on('data', (d: string) => (out += d));
     child.on('error', reject);
-    child.on('close', () => resolve(JSON.parse(out) as { connections: number; bytes: number; closed: number; goaways: number }));
+    child.on('close', () =>
+      resolve(JSON.parse(out) as { connections: number; bytes: number; closed: number; goaways: number }),
+    );
   });
 }
 
@@ -121,7 +124,12 @@ describe(`a flood of ${seconds} s`, () => {
       expect(sent.bytes).toBeGreaterThan(0);
       if (before !== undefined && after !== undefined) {
         const mib = ((peak - memory) / (1 << 20)).toFixed(1);
-        const row = [kind, `${sent.connections} conn`, `${(sent.bytes / (1 << 20)).toFixed(1)} MiB`, `${mib} MiB grown`];
+        const row = [
+          kind,
+          `${sent.connections} conn`,
+          `${(sent.bytes / (1 << 20)).toFixed(1)} MiB`,
+          `${mib} MiB grown`,
+        ];
         const ms = [before, during, after].map((p) => `${p.p(0.5).toFixed(2)}/${p.p(0.99).toFixed(2)}`);
         console.log(`FLOOD | ${[...row, ...ms].join(' | ')} |`);
       }

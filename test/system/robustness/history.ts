@@ -55,7 +55,10 @@ export class History {
     watcher.onBatch = (batch) => {
       for (const e of batch.events) {
         const kv = e.kv as KeyValue;
-        const change = { key: Buffer.from(kv.key).toString(), value: e.type === 1 ? undefined : Buffer.from(kv.value).toString() };
+        const change = {
+          key: Buffer.from(kv.key).toString(),
+          value: e.type === 1 ? undefined : Buffer.from(kv.value).toString(),
+        };
         const list = seen.get(kv.modRevision);
         if (list === undefined) seen.set(kv.modRevision, [change]);
         else list.push(change);
@@ -69,7 +72,8 @@ export class History {
       expect(there, `revision ${rev} has events`).toBeDefined();
       const acked = this.changes.get(rev);
       // A delete of a key that is not there leaves no event.
-      if (acked !== undefined) expect(acked.filter((c) => c.value !== undefined)).toEqual(there?.filter((c) => c.value !== undefined));
+      if (acked !== undefined)
+        expect(acked.filter((c) => c.value !== undefined)).toEqual(there?.filter((c) => c.value !== undefined));
       this.changes.set(rev, there as Change[]);
     }
     this.highest = end;
@@ -84,7 +88,9 @@ export class History {
       const next = this.#fed + 1;
       const changes = this.changes.get(next);
       expect(changes, `revision ${next} is known`).toBeDefined();
-      const ops = (changes as readonly Change[]).map((c) => (c.value === undefined ? op.delete(c.key) : op.put(c.key, c.value)));
+      const ops = (changes as readonly Change[]).map((c) =>
+        c.value === undefined ? op.delete(c.key) : op.put(c.key, c.value),
+      );
       const r = await client
         .txn()
         .then(...ops)

@@ -60,9 +60,12 @@ describe(`a member that dies at (seed ${seed})`, () => {
 
   const set = (name: string, terms: string): Promise<number> =>
     new Promise((resolve, reject) => {
-      const r = request({ method: 'PUT', path: `/${name}`, host: '127.0.0.1', port: control, agent: false }, (response) => {
-        response.resume().on('end', () => resolve(response.statusCode ?? 0));
-      });
+      const r = request(
+        { method: 'PUT', path: `/${name}`, host: '127.0.0.1', port: control, agent: false },
+        (response) => {
+          response.resume().on('end', () => resolve(response.statusCode ?? 0));
+        },
+      );
       r.on('error', reject);
       r.end(terms);
     });
@@ -116,7 +119,10 @@ describe(`a member that dies at (seed ${seed})`, () => {
       await until('some writes', () => history.highest > before + 150);
       expect(await set(point, random.u32() % 2 === 0 || what !== 'writes' ? 'panic' : '20*off->panic')).toBe(204);
       const triggered = trigger(what, client);
-      const exit = await Promise.race([member.exit, new Promise((resolve) => setTimeout(() => resolve('still there'), 20_000))]);
+      const exit = await Promise.race([
+        member.exit,
+        new Promise((resolve) => setTimeout(() => resolve('still there'), 20_000)),
+      ]);
       if (exit === 'still there') await member.stop('SIGKILL');
       await Promise.all([running.stop(), triggered]);
       client.close();

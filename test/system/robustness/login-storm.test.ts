@@ -21,7 +21,14 @@ const channels: Channel[] = [];
 const channel = (endpoint: string): Channel => {
   const c = connectHttp2(
     { text: endpoint, address: endpoint, secure: false, unix: false },
-    { tls: undefined, connectTimeoutMs: 30_000, keepaliveMs: 0, keepaliveTimeoutMs: 0, sendBytesMax: 1e9, receiveBytesMax: 1e9 },
+    {
+      tls: undefined,
+      connectTimeoutMs: 30_000,
+      keepaliveMs: 0,
+      keepaliveTimeoutMs: 0,
+      sendBytesMax: 1e9,
+      receiveBytesMax: 1e9,
+    },
   );
   channels.push(c);
   return c;
@@ -62,7 +69,11 @@ describe('a storm of logins', () => {
     const ours = channel(leader.endpoint);
     const stormy = channel(leader.endpoint);
     const guessing = channel(leader.endpoint);
-    const { token } = await ours.unary(Auth.authenticate, { name: 'root', password: 'long-enough' }, { timeoutMs: 30_000 });
+    const { token } = await ours.unary(
+      Auth.authenticate,
+      { name: 'root', password: 'long-enough' },
+      { timeoutMs: 30_000 },
+    );
     const options = { metadata: { token }, timeoutMs: 30_000 };
     const figure = async (name: string): Promise<number> =>
       Number(new RegExp(`^${name} (\\d+)$`, 'm').exec((await httpGet(`${leader.url}/metrics`, 20_000)).body)?.[1] ?? 0);
@@ -86,7 +97,11 @@ describe('a storm of logins', () => {
       const wrong = i % 7 === 0;
       if (!wrong) outcomes.right++;
       await (wrong ? guessing : stormy)
-        .unary(Auth.authenticate, { name: `u${i % 5}`, password: wrong ? 'wrong' : 'long-enough' }, { timeoutMs: 60_000 })
+        .unary(
+          Auth.authenticate,
+          { name: `u${i % 5}`, password: wrong ? 'wrong' : 'long-enough' },
+          { timeoutMs: 60_000 },
+        )
         .then(
           () => void outcomes.served++,
           (e: unknown) => {

@@ -17,7 +17,11 @@ const pairs = [
 ] as const;
 const started: MemberProcess[] = [];
 
-async function cluster(kinds: readonly ('tsetcd' | 'etcd')[], name: string, args: readonly string[]): Promise<MemberProcess[]> {
+async function cluster(
+  kinds: readonly ('tsetcd' | 'etcd')[],
+  name: string,
+  args: readonly string[],
+): Promise<MemberProcess[]> {
   const ports = await freePorts(kinds.length * 2);
   const peer = (i: number): string => `https://127.0.0.1:${ports[2 * i + 1]}`;
   const all = kinds.map((_, i) => `${name}${i}=${peer(i)}`).join(',');
@@ -30,7 +34,15 @@ async function cluster(kinds: readonly ('tsetcd' | 'etcd')[], name: string, args
         clientPort: ports[2 * i] ?? 0,
         peerPort: ports[2 * i + 1] ?? 0,
         // Later flags win.
-        args: ['--listen-peer-urls', peer(i), '--initial-advertise-peer-urls', peer(i), '--initial-cluster', all, ...args],
+        args: [
+          '--listen-peer-urls',
+          peer(i),
+          '--initial-advertise-peer-urls',
+          peer(i),
+          '--initial-cluster',
+          all,
+          ...args,
+        ],
       }),
   );
   for (const m of members) {
@@ -69,7 +81,14 @@ afterAll(async () => {
 describe('members that talk TLS to each other', () => {
   it('S-097: carry on through a rotation of certificates and a restart, and let no stranger in', async () => {
     const [a, b, c] = (await cluster(['tsetcd', 'tsetcd', reference('etcd') === undefined ? 'tsetcd' : 'etcd'], 'm', [
-      ...['--peer-cert-file', `${live}/peer.pem`, '--peer-key-file', `${live}/peer.key`, '--peer-trusted-ca-file', `${live}/ca.pem`],
+      ...[
+        '--peer-cert-file',
+        `${live}/peer.pem`,
+        '--peer-key-file',
+        `${live}/peer.key`,
+        '--peer-trusted-ca-file',
+        `${live}/ca.pem`,
+      ],
       ...['--peer-client-cert-auth', '--peer-cert-allowed-cn', 'member'],
     ])) as [MemberProcess, MemberProcess, MemberProcess];
     expect(await ask(a, pairs[0])).toBe(200);
@@ -77,11 +96,17 @@ describe('members that talk TLS to each other', () => {
       [undefined, "tls: client didn't provide a certificate"],
       [stranger.issue('s', { cn: 'member' }), 'x509: certificate signed by unknown authority'],
       [authority.issue('other'), 'client certificate authentication failed'],
-      [authority.issue('away', { cn: 'member', san: 'IP:10.9.8.7' }), 'x509: certificate is valid for 10.9.8.7, not 127.0.0.1'],
+      [
+        authority.issue('away', { cn: 'member', san: 'IP:10.9.8.7' }),
+        'x509: certificate is valid for 10.9.8.7, not 127.0.0.1',
+      ],
     ];
     for (const [pair, words] of others) {
       await expect(ask(a, pair)).rejects.toThrow();
-      await until('the refusal in the log', () => a.log.includes('"rejected connection on peer endpoint"') && a.log.includes(words));
+      await until(
+        'the refusal in the log',
+        () => a.log.includes('"rejected connection on peer endpoint"') && a.log.includes(words),
+      );
     }
 
     const client = connect({ endpoints: [a.endpoint], requestTimeoutMs: 5000 });

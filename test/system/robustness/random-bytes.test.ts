@@ -23,7 +23,8 @@ const seed = Number(process.env['TSETCD_SEED'] ?? 77);
 const growthMax = 64 << 20;
 /** Calls that change who may do what, or that wait: their bodies are sent to others. */
 const harmless = methods.filter(
-  (m) => !/Auth(Enable|Disable)|User|Role|Snapshot|Defragment|MoveLeader|Downgrade|Member|Alarm|Lock|Campaign/.test(m.path),
+  (m) =>
+    !/Auth(Enable|Disable)|User|Role|Snapshot|Defragment|MoveLeader|Downgrade|Member|Alarm|Lock|Campaign/.test(m.path),
 );
 
 const place = scratch();
@@ -35,7 +36,8 @@ let client: Client;
 let hello: Buffer;
 let rssBefore = 0;
 
-const rssAnon = (): number => Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${member.pid}/status`, 'utf8'))?.[1]) * 1024;
+const rssAnon = (): number =>
+  Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${member.pid}/status`, 'utf8'))?.[1]) * 1024;
 
 /** What a client of TLS says first, with a name of a server in it. */
 function clientHello(): Promise<Buffer> {
@@ -107,7 +109,13 @@ beforeAll(async () => {
   mkdirSync(pki);
   const made = { days: 30, nowMs: Date.now(), force: true };
   await createCa(pki, { name: 'random', ...made });
-  await issueCertificate(pki, { name: 'm', commonName: 'm', purpose: 'member', hosts: ['localhost', '127.0.0.1'], ...made });
+  await issueCertificate(pki, {
+    name: 'm',
+    commonName: 'm',
+    purpose: 'member',
+    hosts: ['localhost', '127.0.0.1'],
+    ...made,
+  });
   writeFileSync(join(place.dir, 'jwt'), secret);
   const [clientPort = 0, peerPort = 0, port = 0] = await freePorts(3);
   tlsPort = port;
@@ -116,7 +124,14 @@ beforeAll(async () => {
     clientPort,
     peerPort,
     args: [
-      ...['--listen-client-urls', `http://127.0.0.1:${clientPort},https://127.0.0.1:${port}`, '--log-level', 'error', '--bcrypt-cost', '4'],
+      ...[
+        '--listen-client-urls',
+        `http://127.0.0.1:${clientPort},https://127.0.0.1:${port}`,
+        '--log-level',
+        'error',
+        '--bcrypt-cost',
+        '4',
+      ],
       ...[
         '--cert-file',
         join(pki, 'm.crt'),
@@ -135,7 +150,12 @@ beforeAll(async () => {
   await setup.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
   await setup.call(rpc.Auth.authEnable, {});
   await setup.close();
-  client = connect({ endpoints: [member.endpoint], username: 'root', password: 'long-enough', requestTimeoutMs: 30_000 });
+  client = connect({
+    endpoints: [member.endpoint],
+    username: 'root',
+    password: 'long-enough',
+    requestTimeoutMs: 30_000,
+  });
   await client.put('k', 'v');
   hello = await clientHello();
 });
@@ -162,7 +182,10 @@ describe(`random bytes (${inputs} inputs, seed ${seed})`, () => {
       Buffer.from('POST /v3/kv/range HTTP/1.1\r\nHost: a\r\n'),
     ];
     await each(share(0.12), 16, () =>
-      send(member.options.clientPort, [first[r.u32() % first.length] as Buffer, Buffer.from(r.bytes(1 + (r.u32() % 2000)))]),
+      send(member.options.clientPort, [
+        first[r.u32() % first.length] as Buffer,
+        Buffer.from(r.bytes(1 + (r.u32() % 2000))),
+      ]),
     );
     await fine();
     // From here on nothing is new to the member.
@@ -197,7 +220,24 @@ describe(`random bytes (${inputs} inputs, seed ${seed})`, () => {
     const r = new SeededRandom(seed + 2);
     const agent = new Agent({ keepAlive: true, maxSockets: 16 });
     const routes = harmless.filter((m) => m.httpPath !== '' && !m.responseStream);
-    const alphabet = ['{', '}', '[', ']', '"', ':', ',', '1e9', '-', '\\u0000', 'null', 'true', 'key', 'AAAA', '\u{1f600}', '\\'];
+    const alphabet = [
+      '{',
+      '}',
+      '[',
+      ']',
+      '"',
+      ':',
+      ',',
+      '1e9',
+      '-',
+      '\\u0000',
+      'null',
+      'true',
+      'key',
+      'AAAA',
+      '\u{1f600}',
+      '\\',
+    ];
     const post = (path: string, body: string | Buffer): Promise<void> =>
       new Promise((resolve) => {
         const q = request({ host: '127.0.0.1', port: member.options.clientPort, path, method: 'POST', agent }, (a) => {
@@ -216,7 +256,10 @@ describe(`random bytes (${inputs} inputs, seed ${seed})`, () => {
           : mutated(
               r,
               Buffer.from(
-                messageToJson(m.request.typeName, m.request.decode(m.request.encode({ key: r.bytes(8), ID: 5n } as never)) as object),
+                messageToJson(
+                  m.request.typeName,
+                  m.request.decode(m.request.encode({ key: r.bytes(8), ID: 5n } as never)) as object,
+                ),
               ),
             );
       return post(m.httpPath, body);
@@ -252,7 +295,10 @@ describe(`random bytes (${inputs} inputs, seed ${seed})`, () => {
         for (let i = 0; i < n; i++) {
           const m = harmless[r.u32() % harmless.length] as (typeof harmless)[number];
           const id = 1 + 2 * i;
-          const body = r.float() < 0.5 ? Buffer.from(r.bytes(r.u32() % 60)) : mutated(r, m.request.encode({ key: r.bytes(6) } as never));
+          const body =
+            r.float() < 0.5
+              ? Buffer.from(r.bytes(r.u32() % 60))
+              : mutated(r, m.request.encode({ key: r.bytes(6) } as never));
           const whole = r.float() < 0.9 ? message(body) : mutated(r, message(body));
           const token = r.float() < 0.6 ? [['token', jwt()] as const] : [];
           frames.push(frame(1, 4, id, block(grpcFields(m.path, token))), frame(0, 1, id, whole));

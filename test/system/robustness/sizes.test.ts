@@ -32,7 +32,9 @@ describe('keys of 1, 1,000 and 100,000 bytes', () => {
       await client.delete(key(n, 'l'));
     }
     await until('all events', () => seen.length === 4 * sizes.length);
-    expect(seen).toEqual(sizes.flatMap((n) => [`0 ${n} one undefined`, `0 ${n} two ${n}`, `0 ${n} gone undefined`, `1 ${n}  ${n}`]));
+    expect(seen).toEqual(
+      sizes.flatMap((n) => [`0 ${n} one undefined`, `0 ${n} two ${n}`, `0 ${n} gone undefined`, `1 ${n}  ${n}`]),
+    );
     watcher.cancel();
 
     const check = async (): Promise<void> => {
@@ -48,13 +50,17 @@ describe('keys of 1, 1,000 and 100,000 bytes', () => {
       // From a long key on, and up to one.
       const [long, longer] = [key(1_000), key(100_000)];
       expect((await client.get(longer, { end: long, countOnly: true })).count).toBe(longer.compare(long) < 0 ? 1 : 0);
-      expect((await client.get(long, { fromKey: true, keysOnly: true })).kvs.map((kv) => kv.key.length)).toEqual([1_000, 2, 1]);
+      expect((await client.get(long, { fromKey: true, keysOnly: true })).kvs.map((kv) => kv.key.length)).toEqual([
+        1_000, 2, 1,
+      ]);
     };
     await check();
     const { header } = await client.get('a');
     await client.compact(header!.revision, { physical: true });
     await check();
-    await expect(client.get('a', { revision: 3 })).rejects.toMatchObject({ message: expect.stringContaining('compacted') as string });
+    await expect(client.get('a', { revision: 3 })).rejects.toMatchObject({
+      message: expect.stringContaining('compacted') as string,
+    });
     await client.call(rpc.Maintenance.defragment, {});
     await check();
     for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
@@ -86,10 +92,14 @@ describe.skipIf(reference('etcd') === undefined)('HashKV beside a real etcd with
     await theirs.stop('SIGKILL');
   });
 
-  const both = async <T>(send: (c: Client) => Promise<T>): Promise<[T, T]> => Promise.all(clients.map(send)) as unknown as Promise<[T, T]>;
+  const both = async <T>(send: (c: Client) => Promise<T>): Promise<[T, T]> =>
+    Promise.all(clients.map(send)) as unknown as Promise<[T, T]>;
   const hash = async (revision: number): Promise<void> => {
     const [a, b] = await both((c) => c.call(rpc.Maintenance.hashKV, { revision }));
-    expect({ hash: a.hash, compactRevision: a.compactRevision, hashRevision: a.hashRevision }, `at ${revision}`).toEqual({
+    expect(
+      { hash: a.hash, compactRevision: a.compactRevision, hashRevision: a.hashRevision },
+      `at ${revision}`,
+    ).toEqual({
       hash: b.hash,
       compactRevision: b.compactRevision,
       hashRevision: b.hashRevision,

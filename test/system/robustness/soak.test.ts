@@ -24,7 +24,9 @@ interface Sample {
 describe(`a soak of ${seconds} s`, () => {
   let member: Awaited<ReturnType<typeof oneMember>>;
   beforeAll(async () => {
-    member = await oneMember({ args: ['--auto-compaction-mode=revision', '--auto-compaction-retention=1000', '--snapshot-count=5000'] });
+    member = await oneMember({
+      args: ['--auto-compaction-mode=revision', '--auto-compaction-retention=1000', '--snapshot-count=5000'],
+    });
   });
 
   it(

@@ -76,7 +76,12 @@ class Place {
       random,
       log,
       hasher: new PasswordWorker(),
-      tokens: createTokenProvider(parseAuthTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile: noFiles }),
+      tokens: createTokenProvider(parseAuthTokenOptions('simple'), {
+        clock,
+        random,
+        simpleTtlMs: 300_000,
+        readFile: noFiles,
+      }),
       runtime: { name: 'test', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
       listen: true,
       sizes: {
@@ -110,7 +115,8 @@ async function leaderAndJoiner(rate: number): Promise<{ leader: Place; from: Cli
     `--snapshot-send-bytes-per-second=${rate}`,
   ]);
   const { client: from } = await leader.start();
-  for (let i = 0; i < keys; i += 100) await Promise.all(Array.from({ length: 100 }, (_, n) => from.put(`k${i + n}`, value)));
+  for (let i = 0; i < keys; i += 100)
+    await Promise.all(Array.from({ length: 100 }, (_, n) => from.put(`k${i + n}`, value)));
   await from.call(rpc.Cluster.memberAdd, { peerURLs: [b], isLearner: true });
   const joiner = new Place('b', [
     `--initial-cluster=a=${a},b=${b}`,
@@ -155,7 +161,9 @@ it('a member that joins knows when the changes were made that it gets after the 
   await until('the transfer', () => joiner.disk.stat('data/member/snap/tmp-store') !== undefined);
   const revision = (await from.put('meanwhile', 'x')).header?.revision ?? 0;
   const timeIn = async (client: Client): Promise<number | undefined> =>
-    (await fetchRevisionTimesAndUsers(client, Buffer.from('meanwhile'), [revision], { timeoutMs: 5000 })).get(revision)?.time?.getTime();
+    (await fetchRevisionTimesAndUsers(client, Buffer.from('meanwhile'), [revision], { timeoutMs: 5000 }))
+      .get(revision)
+      ?.time?.getTime();
   const { client } = await starting;
   expect(await until('the time', () => timeIn(client))).toBe(await timeIn(from));
 }, 60_000);
@@ -165,7 +173,9 @@ it('a member whose disk is full gets the store once there is room', async () => 
   joiner.disk.free = 1_000_000;
   const starting = joiner.start();
   await until('a refusal', () => leader.said('failed to send database snapshot').length > 0);
-  expect(leader.said('failed to send database snapshot')[0]?.['error']).toMatch(/^507 \d+ bytes are needed in .*, and 1000000 are free$/);
+  expect(leader.said('failed to send database snapshot')[0]?.['error']).toMatch(
+    /^507 \d+ bytes are needed in .*, and 1000000 are free$/,
+  );
   joiner.disk.free = 1e9;
   await expectAll(await starting, from);
   expect(leader.said('sent database snapshot')).toHaveLength(1);
@@ -173,7 +183,11 @@ it('a member whose disk is full gets the store once there is room', async () => 
 
 it('a received store that raft has not heard of goes at the next start, since the next one needs the room', async () => {
   const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
-  const place = new Place('a', [`--initial-cluster=a=${url}`, `--listen-peer-urls=${url}`, `--initial-advertise-peer-urls=${url}`]);
+  const place = new Place('a', [
+    `--initial-cluster=a=${url}`,
+    `--listen-peer-urls=${url}`,
+    `--initial-advertise-peer-urls=${url}`,
+  ]);
   const { server, client } = await place.start();
   await client.put('k', 'v');
   await server.stop();

@@ -58,11 +58,15 @@ function web(
   return new Promise((resolve, reject) => {
     const own = pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) };
     const method = options.body === undefined ? 'GET' : 'POST';
-    const r = request(`${url}${options.path}`, { agent: false, ca: readFileSync(authority.ca), method, ...own }, (response) => {
-      let body = '';
-      response.setEncoding('utf8').on('data', (d: string) => (body += d));
-      response.on('end', () => resolve({ status: response.statusCode ?? 0, body }));
-    });
+    const r = request(
+      `${url}${options.path}`,
+      { agent: false, ca: readFileSync(authority.ca), method, ...own },
+      (response) => {
+        let body = '';
+        response.setEncoding('utf8').on('data', (d: string) => (body += d));
+        response.on('end', () => resolve({ status: response.statusCode ?? 0, body }));
+      },
+    );
     r.on('error', reject);
     r.end(options.body);
   });
@@ -83,7 +87,14 @@ beforeAll(async () => {
     peerPort,
     args: [
       ...['--listen-client-urls', `${plain},${secureUrl},unixs://${socket}`, '--listen-metrics-urls', metricsUrl],
-      ...['--cert-file', `${live}/server.pem`, '--key-file', `${live}/server.key`, '--trusted-ca-file', `${live}/ca.pem`],
+      ...[
+        '--cert-file',
+        `${live}/server.pem`,
+        '--key-file',
+        `${live}/server.key`,
+        '--trusted-ca-file',
+        `${live}/ca.pem`,
+      ],
       ...['--client-cert-auth', '--client-crl-file', `${live}/crl`],
     ],
   });
@@ -145,18 +156,28 @@ describe('a member behind TLS', () => {
     const { port } = new URL(secureUrl);
     const hello = (options: object): Promise<string> =>
       new Promise((resolve) => {
-        const s: TLSSocket = connectTls({ host: '127.0.0.1', port: Number(port), rejectUnauthorized: false, ...options }, () => {
-          resolve(s.getProtocol() ?? '');
-          s.destroy();
-        });
+        const s: TLSSocket = connectTls(
+          { host: '127.0.0.1', port: Number(port), rejectUnauthorized: false, ...options },
+          () => {
+            resolve(s.getProtocol() ?? '');
+            s.destroy();
+          },
+        );
         s.on('error', (e) => resolve(e.message));
       });
     const alice = { cert: readFileSync(people.alice.cert), key: readFileSync(people.alice.key) };
     expect(await hello({ ...alice, minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' })).toBe('TLSv1.2');
     expect(await hello(alice)).toBe('TLSv1.3');
-    expect(await hello({ minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' })).toMatch(/alert|protocol version/);
-    expect(await hello({ maxVersion: 'TLSv1.2', ciphers: 'ECDHE-ECDSA-AES128-SHA:ECDHE-RSA-AES256-SHA' })).toMatch(/handshake failure/);
-    await until('both in the log', () => /only unsupported versions/.test(member.log) && /no cipher suite supported/.test(member.log));
+    expect(await hello({ minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' })).toMatch(
+      /alert|protocol version/,
+    );
+    expect(await hello({ maxVersion: 'TLSv1.2', ciphers: 'ECDHE-ECDSA-AES128-SHA:ECDHE-RSA-AES256-SHA' })).toMatch(
+      /handshake failure/,
+    );
+    await until(
+      'both in the log',
+      () => /only unsupported versions/.test(member.log) && /no cipher suite supported/.test(member.log),
+    );
     await expect(connectPlain(`http://127.0.0.1:${port}`)).rejects.toThrow();
   });
 
@@ -185,10 +206,13 @@ describe('a member behind TLS', () => {
     })();
     const shown = (): Promise<string> =>
       new Promise((resolve, reject) => {
-        const s = connectTls({ host: '127.0.0.1', port: Number(new URL(secureUrl).port), rejectUnauthorized: false }, () => {
-          resolve(s.getPeerX509Certificate()?.subject ?? '');
-          s.destroy();
-        });
+        const s = connectTls(
+          { host: '127.0.0.1', port: Number(new URL(secureUrl).port), rejectUnauthorized: false },
+          () => {
+            resolve(s.getPeerX509Certificate()?.subject ?? '');
+            s.destroy();
+          },
+        );
         s.on('error', reject);
       });
     try {
@@ -225,7 +249,9 @@ describe('a member behind TLS', () => {
       ['enable', {}],
     ];
     for (const [path, body] of steps)
-      expect(await web(secureUrl, people.root, { path: `/v3/auth/${path}`, body: JSON.stringify(body) })).toMatchObject({ status: 200 });
+      expect(await web(secureUrl, people.root, { path: `/v3/auth/${path}`, body: JSON.stringify(body) })).toMatchObject(
+        { status: 200 },
+      );
     const alice = client(people.alice);
     await alice.put('mine', 'v');
     await expect(alice.put('other', 'v')).rejects.toThrow('etcdserver: permission denied');
@@ -238,11 +264,24 @@ describe('a member behind TLS', () => {
     await expect(client(people.unknown).call(rpc.Auth.userList, {})).rejects.toThrow('etcdserver: user name not found');
     const key = Buffer.from('other').toString('base64');
     const answer = await web(secureUrl, people.root, { path: '/v3/kv/range', body: JSON.stringify({ key }) });
-    expect(answer).toMatchObject({ status: 400, body: expect.stringContaining('etcdserver: user name is empty') as unknown });
+    expect(answer).toMatchObject({
+      status: 400,
+      body: expect.stringContaining('etcdserver: user name is empty') as unknown,
+    });
     if (reference('etcdctl') !== undefined) {
       const ctl = (pair: Pair, ...args: string[]): ReturnType<typeof run> =>
         run(reference('etcdctl') as string, [
-          ...['--endpoints', secureUrl, '--cacert', authority.ca, '--cert', pair.cert, '--key', pair.key, '--command-timeout=2s'],
+          ...[
+            '--endpoints',
+            secureUrl,
+            '--cacert',
+            authority.ca,
+            '--cert',
+            pair.cert,
+            '--key',
+            pair.key,
+            '--command-timeout=2s',
+          ],
           ...args,
         ]);
       expect(await ctl(people.alice, 'put', 'mine', 'ctl')).toMatchObject({ code: 0, stdout: 'OK\n' });

@@ -42,7 +42,8 @@ describe('the WAL of a killed member', () => {
   });
 
   const wal = (): Uint8Array => Uint8Array.from(files.get(segment) ?? []);
-  const start = (bytes: Uint8Array): ReturnType<typeof startOn> => startOn(diskOf(new Map([...files, [segment, bytes]])));
+  const start = (bytes: Uint8Array): ReturnType<typeof startOn> =>
+    startOn(diskOf(new Map([...files, [segment, bytes]])));
 
   /** How many of the writes are there, in order and with their values. */
   const kept = async (bytes: Uint8Array): Promise<number> => {
@@ -75,7 +76,9 @@ describe('the WAL of a killed member', () => {
     const end = offsets.at(-1) as number;
     for (let sector = end - (end % 512); sector > end - 2500; sector -= 512) {
       const whole = offsets.filter((o) => o <= sector).length;
-      expect(await kept(wal().fill(0, sector)), `zero from ${sector}`).toBeGreaterThanOrEqual(writes - (offsets.length - whole));
+      expect(await kept(wal().fill(0, sector)), `zero from ${sector}`).toBeGreaterThanOrEqual(
+        writes - (offsets.length - whole),
+      );
     }
   });
 
@@ -97,7 +100,9 @@ describe('the WAL of a killed member', () => {
       if (outcome === 'started') expect(await kept(bytes), `bit at ${at} of ${end}`).toBe(writes);
       else {
         expect(outcome, `bit at ${at}`).toBeInstanceOf(WalError);
-        expect((outcome as WalError).message, `bit at ${at}`).toMatch(/0000000000000000-0000000000000000\.wal, offset \d+, record \d+\)/);
+        expect((outcome as WalError).message, `bit at ${at}`).toMatch(
+          /0000000000000000-0000000000000000\.wal, offset \d+, record \d+\)/,
+        );
         const place = (outcome as WalError).place.offset as number;
         expect(offsets, `bit at ${at}`).toContain(place);
         const hit = offsets.filter((o) => o <= at).length - 1;
@@ -124,10 +129,14 @@ describe('the WAL of a killed member', () => {
       '--advertise-client-urls',
       'http://127.0.0.1:1',
     ];
-    const r = spawnSync(process.execPath, [program, 'server', ...flags, '--listen-peer-urls', `http://127.0.0.1:${peer}`], {
-      encoding: 'utf8',
-      timeout: 20_000,
-    });
+    const r = spawnSync(
+      process.execPath,
+      [program, 'server', ...flags, '--listen-peer-urls', `http://127.0.0.1:${peer}`],
+      {
+        encoding: 'utf8',
+        timeout: 20_000,
+      },
+    );
     expect(r.status).toBe(20);
     const last = JSON.parse(r.stderr.trim().split('\n').at(-1) ?? '') as { level: string; error: string };
     expect(last.level).toBe('fatal');

@@ -5,63 +5,78 @@ import { ProcessCluster } from '../../support/cluster.ts';
 import { freePorts, MemberProcess, program, run } from '../../support/member.ts';
 import { sleep } from '../../support/wait.mjs';
 
-it('a member that lost its disk in a power failure helps nobody to lead without acknowledged writes', { timeout: 180_000 }, async () => {
-  const c = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
-  try {
-    const [complete, behind, emptied] = [c.member(0), c.member(1), c.member(2)];
-    await c.converged();
-    await behind.stop();
-    await c.client(complete).put('written', 'while one was away');
-    for (const m of [complete, emptied]) await m.stop('SIGKILL');
-    rmSync(emptied.options.dataDir, { recursive: true });
+it(
+  'a member that lost its disk in a power failure helps nobody to lead without acknowledged writes',
+  { timeout: 180_000 },
+  async () => {
+    const c = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
+    try {
+      const [complete, behind, emptied] = [c.member(0), c.member(1), c.member(2)];
+      await c.converged();
+      await behind.stop();
+      await c.client(complete).put('written', 'while one was away');
+      for (const m of [complete, emptied]) await m.stop('SIGKILL');
+      rmSync(emptied.options.dataDir, { recursive: true });
 
-    // It is the first to start, so that nobody can tell it yet.
-    emptied.spawn();
-    await sleep(1500);
-    behind.spawn();
-    expect(await emptied.exit).toEqual({ code: 20, signal: null });
-    expect(emptied.log).toContain('the others know this member as one that has served');
-    emptied.spawn();
-    expect(await emptied.exit).toEqual({ code: 20, signal: null });
-    emptied.child = undefined;
+      // It is the first to start, so that nobody can tell it yet.
+      emptied.spawn();
+      await sleep(1500);
+      behind.spawn();
+      expect(await emptied.exit).toEqual({ code: 20, signal: null });
+      expect(emptied.log).toContain('the others know this member as one that has served');
+      emptied.spawn();
+      expect(await emptied.exit).toEqual({ code: 20, signal: null });
+      emptied.child = undefined;
 
-    complete.spawn();
-    for (const m of [complete, behind]) await m.ready();
-    expect((await c.client(behind).get('written')).kvs).toHaveLength(1);
-  } finally {
-    await c.remove();
-  }
-});
-
-it('the founder of a cluster that has grown does not go on alone with an empty disk or an old copy', { timeout: 180_000 }, async () => {
-  const c = await ProcessCluster.start({ kinds: ['tsetcd'] });
-  const founder = c.member(0);
-  const { dataDir } = founder.options;
-  const [clientPort = 0, peerPort = 0] = await freePorts(2);
-  const args = ['--join', founder.endpoint];
-  const late = new MemberProcess({ name: 'late', dataDir: `${dataDir}-late`, clientPort, peerPort, initialCluster: '', args });
-  try {
-    await c.client(founder).put('written', 'while alone');
-    await founder.stop();
-    cpSync(dataDir, `${dataDir}-old`, { recursive: true });
-    await founder.start();
-    await late.start();
-    await founder.stop('SIGKILL');
-    for (const from of [undefined, `${dataDir}-old`]) {
-      rmSync(dataDir, { recursive: true });
-      if (from !== undefined) cpSync(from, dataDir, { recursive: true });
-      for (const _start of ['first', 'second']) {
-        founder.spawn();
-        expect(await founder.exit).toEqual({ code: 20, signal: null });
-      }
+      complete.spawn();
+      for (const m of [complete, behind]) await m.ready();
+      expect((await c.client(behind).get('written')).kvs).toHaveLength(1);
+    } finally {
+      await c.remove();
     }
-    expect(founder.log).toContain('the others know this member as one that has served');
-    founder.child = undefined;
-  } finally {
-    await late.stop('SIGKILL');
-    await c.remove();
-  }
-});
+  },
+);
+
+it(
+  'the founder of a cluster that has grown does not go on alone with an empty disk or an old copy',
+  { timeout: 180_000 },
+  async () => {
+    const c = await ProcessCluster.start({ kinds: ['tsetcd'] });
+    const founder = c.member(0);
+    const { dataDir } = founder.options;
+    const [clientPort = 0, peerPort = 0] = await freePorts(2);
+    const args = ['--join', founder.endpoint];
+    const late = new MemberProcess({
+      name: 'late',
+      dataDir: `${dataDir}-late`,
+      clientPort,
+      peerPort,
+      initialCluster: '',
+      args,
+    });
+    try {
+      await c.client(founder).put('written', 'while alone');
+      await founder.stop();
+      cpSync(dataDir, `${dataDir}-old`, { recursive: true });
+      await founder.start();
+      await late.start();
+      await founder.stop('SIGKILL');
+      for (const from of [undefined, `${dataDir}-old`]) {
+        rmSync(dataDir, { recursive: true });
+        if (from !== undefined) cpSync(from, dataDir, { recursive: true });
+        for (const _start of ['first', 'second']) {
+          founder.spawn();
+          expect(await founder.exit).toEqual({ code: 20, signal: null });
+        }
+      }
+      expect(founder.log).toContain('the others know this member as one that has served');
+      founder.child = undefined;
+    } finally {
+      await late.stop('SIGKILL');
+      await c.remove();
+    }
+  },
+);
 
 it('a restored member goes on alone when one of the former cluster returns', { timeout: 180_000 }, async () => {
   const c = await ProcessCluster.start({ kinds: ['tsetcd'] });
@@ -69,15 +84,38 @@ it('a restored member goes on alone when one of the former cluster returns', { t
   const { dataDir, name = 'default', peerPort: founderPort } = founder.options;
   const [clientPort = 0, peerPort = 0] = await freePorts(2);
   const args = ['--join', founder.endpoint];
-  const late = new MemberProcess({ name: 'late', dataDir: `${dataDir}-late`, clientPort, peerPort, initialCluster: '', args });
+  const late = new MemberProcess({
+    name: 'late',
+    dataDir: `${dataDir}-late`,
+    clientPort,
+    peerPort,
+    initialCluster: '',
+    args,
+  });
   try {
     await late.start();
     for (const m of [late, founder]) await m.stop('SIGKILL');
     cpSync(dataDir, `${dataDir}-old`, { recursive: true });
     rmSync(dataDir, { recursive: true });
     const url = `http://127.0.0.1:${founderPort}`;
-    const flags = ['--name', name, '--data-dir', dataDir, '--initial-cluster', `${name}=${url}`, '--initial-advertise-peer-urls', url];
-    const restored = await run(program, ['util', 'snapshot', 'restore', `${dataDir}-old/member/snap/db`, '--skip-hash-check', ...flags]);
+    const flags = [
+      '--name',
+      name,
+      '--data-dir',
+      dataDir,
+      '--initial-cluster',
+      `${name}=${url}`,
+      '--initial-advertise-peer-urls',
+      url,
+    ];
+    const restored = await run(program, [
+      'util',
+      'snapshot',
+      'restore',
+      `${dataDir}-old/member/snap/db`,
+      '--skip-hash-check',
+      ...flags,
+    ]);
     expect(restored.code).toBe(0);
     await founder.start();
     await c.client(founder).put('written', 'since the restore');

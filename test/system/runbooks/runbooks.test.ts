@@ -54,7 +54,9 @@ describe('fifty mixed commands under set -e', () => {
     async (kind, etcdctl) => {
       const member = await oneMember({ kind: kind === 'etcd' ? 'etcd' : 'tsetcd' });
       try {
-        const r = await run('bash', [join(top, 'test/system/cli/mixed.sh'), etcdctl, member.endpoint], { timeoutMs: 280_000 });
+        const r = await run('bash', [join(top, 'test/system/cli/mixed.sh'), etcdctl, member.endpoint], {
+          timeoutMs: 280_000,
+        });
         expect(r.code, `${r.stdout}\n${r.stderr}`).toBe(0);
         expect(r.stdout).toBe('all said what etcdctl says\n');
       } finally {

@@ -27,10 +27,17 @@ describe('a client', () => {
     await admin.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
     await admin.call(rpc.Auth.authEnable, {});
     await admin.close();
-    const client = connect({ endpoints: [m.endpoint], username: 'root', password: 'long-enough', requestTimeoutMs: 30_000 });
+    const client = connect({
+      endpoints: [m.endpoint],
+      username: 'root',
+      password: 'long-enough',
+      requestTimeoutMs: 30_000,
+    });
     // One more was hashed when the user was made.
     const logins = async (): Promise<number> =>
-      Number(/^tsetcd_auth_passwords_checked_total (\d+)$/m.exec((await httpGet(`${m.url}/metrics`, 20_000)).body)?.[1] ?? 0) - 1;
+      Number(
+        /^tsetcd_auth_passwords_checked_total (\d+)$/m.exec((await httpGet(`${m.url}/metrics`, 20_000)).body)?.[1] ?? 0,
+      ) - 1;
     const seconds = 4;
     const start = Date.now();
     for (let i = 0; Date.now() - start < seconds * 1000; i++) {
@@ -46,13 +53,18 @@ describe('a client', () => {
 
   it('S-123: a password that is asked for is on no command line and in no environment', async () => {
     const m = await member();
-    const child = spawn(process.execPath, [program, '--endpoints', m.endpoint, 'user', 'add', 'bob', '--interactive=false'], {
-      stdio: 'pipe',
-    });
+    const child = spawn(
+      process.execPath,
+      [program, '--endpoints', m.endpoint, 'user', 'add', 'bob', '--interactive=false'],
+      {
+        stdio: 'pipe',
+      },
+    );
     const secret = 'pw-Lr09-of-bob';
     // It waits for its standard input: as long as it does, others see what there is to see.
     await until('the program to be up', () => readFileSync(`/proc/${child.pid}/cmdline`, 'latin1').includes('user'));
-    for (const file of ['cmdline', 'environ']) expect(readFileSync(`/proc/${child.pid}/${file}`, 'latin1').includes(secret)).toBe(false);
+    for (const file of ['cmdline', 'environ'])
+      expect(readFileSync(`/proc/${child.pid}/${file}`, 'latin1').includes(secret)).toBe(false);
     child.stdin.end(`${secret}\n`);
     let out = '';
     child.stdout.setEncoding('utf8').on('data', (d: string) => (out += d));

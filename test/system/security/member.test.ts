@@ -16,7 +16,12 @@ import { until } from '../../support/wait.mjs';
 
 const place = scratch();
 const dataDir = join(place.dir, 'data');
-const secrets = { password: 'pw-Zq81-of-alice', second: 'pw-Kx42-of-alice', wrong: 'pw-Wn13-wrong', root: 'pw-Rt77-of-root' };
+const secrets = {
+  password: 'pw-Zq81-of-alice',
+  second: 'pw-Kx42-of-alice',
+  wrong: 'pw-Wn13-wrong',
+  root: 'pw-Rt77-of-root',
+};
 let member: MemberProcess;
 let client: Client;
 let channel: Channel;
@@ -50,7 +55,8 @@ function http(
   });
 }
 
-const files = (dir: string): string[] => readdirSync(dir, { recursive: true, withFileTypes: true }).map((e) => join(e.parentPath, e.name));
+const files = (dir: string): string[] =>
+  readdirSync(dir, { recursive: true, withFileTypes: true }).map((e) => join(e.parentPath, e.name));
 const token = async (name: string, password: string): Promise<string> => {
   const { token: t } = await channel.unary(Auth.authenticate, { name, password }, { timeoutMs: 30_000 });
   tokens.push(t);
@@ -76,7 +82,14 @@ beforeAll(async () => {
   client = connect({ endpoints: [member.endpoint], requestTimeoutMs: 30_000 });
   channel = connectGrpcJs(
     { text: member.endpoint, address: member.endpoint, secure: false, unix: false },
-    { tls: undefined, connectTimeoutMs: 30_000, keepaliveMs: 0, keepaliveTimeoutMs: 0, sendBytesMax: 1e9, receiveBytesMax: 1e9 },
+    {
+      tls: undefined,
+      connectTimeoutMs: 30_000,
+      keepaliveMs: 0,
+      keepaliveTimeoutMs: 0,
+      sendBytesMax: 1e9,
+      receiveBytesMax: 1e9,
+    },
   );
 });
 afterAll(async () => {
@@ -139,21 +152,40 @@ describe('pages and origins', () => {
   it('S-119: only these pages are there without a password', async () => {
     const open = ['/health', '/livez', '/readyz', '/metrics', '/version', '/debug/vars'];
     for (const path of open) expect((await http(path)).status, path).toBe(200);
-    for (const path of ['/', '/debug/requests', '/v2/keys', '/config', '/members', '/raft', '/leases', '/metrics/x', '/favicon.ico'])
+    for (const path of [
+      '/',
+      '/debug/requests',
+      '/v2/keys',
+      '/config',
+      '/members',
+      '/raft',
+      '/leases',
+      '/metrics/x',
+      '/favicon.ico',
+    ])
       expect((await http(path)).status, path).toBe(404);
-    expect(Object.keys(JSON.parse((await http('/version')).body) as object).sort()).toEqual(['etcdcluster', 'etcdserver', 'storage']);
+    expect(Object.keys(JSON.parse((await http('/version')).body) as object).sort()).toEqual([
+      'etcdcluster',
+      'etcdserver',
+      'storage',
+    ]);
   });
 });
 
 describe('what is sent', () => {
   it('S-072: names that clients make up do not become series of metrics', async () => {
-    const series = async (): Promise<number> => (await httpGet(`${member.url}/metrics`, 20_000)).body.split('\n').length;
+    const series = async (): Promise<number> =>
+      (await httpGet(`${member.url}/metrics`, 20_000)).body.split('\n').length;
     const unknown = (i: number) => ({ ...KV.range, path: `/etcdserverpb.KV/Range${i}`, name: `Range${i}` });
     await channel.unary(unknown(0), {}, { timeoutMs: 30_000 }).catch(() => undefined);
     const before = await series();
     for (let i = 1; i < 200; i++)
       await expect(
-        channel.unary(unknown(i), {}, { timeoutMs: 30_000, metadata: { 'client-api-version': `v${i}`, 'user-agent': `u${i}` } }),
+        channel.unary(
+          unknown(i),
+          {},
+          { timeoutMs: 30_000, metadata: { 'client-api-version': `v${i}`, 'user-agent': `u${i}` } },
+        ),
       ).rejects.toThrow('unknown method');
     // Others may add a line of their own meanwhile; 199 names and agents do not.
     expect(await series()).toBeLessThan(before + 50);
@@ -170,13 +202,18 @@ describe('what is sent', () => {
       expect((await client.call(rpc.Auth.userGet, { name })).roles).toEqual([name]);
     }
     const bodies = names.map(
-      (n) => `{"key":"YQ==","${n}":{"polluted":"yes"},"__proto__":{"polluted":"yes"},"constructor":{"prototype":{"polluted":"yes"}}}`,
+      (n) =>
+        `{"key":"YQ==","${n}":{"polluted":"yes"},"__proto__":{"polluted":"yes"},"constructor":{"prototype":{"polluted":"yes"}}}`,
     );
     for (const body of bodies) {
       expect((await http('/v3/kv/range', { method: 'POST', body })).status).toBe(200);
       expect(
-        (await http('/v3/kv/txn', { method: 'POST', body: `{"success":[{"request_range":${body},"__proto__":{"request_put":{}}}]}` }))
-          .status,
+        (
+          await http('/v3/kv/txn', {
+            method: 'POST',
+            body: `{"success":[{"request_range":${body},"__proto__":{"request_put":{}}}]}`,
+          })
+        ).status,
       ).toBe(200);
     }
     // What would have been polluted shows in every answer.
@@ -210,7 +247,11 @@ describe('what is sent', () => {
     for (let i = 0; i < 5_000; i++) body = wrap(0x12, wrap(0x22, body));
     const raw = {
       ...KV.txn,
-      request: { ...KV.txn.request, encode: () => body, write: (_m: unknown, w: { raw(b: Uint8Array): void }) => w.raw(body) },
+      request: {
+        ...KV.txn.request,
+        encode: () => body,
+        write: (_m: unknown, w: { raw(b: Uint8Array): void }) => w.raw(body),
+      },
     };
     await expect(channel.unary(raw as typeof KV.txn, {}, { timeoutMs: 30_000 })).rejects.toThrow(RpcError);
     for (const json of ['['.repeat(100_000), '{"success":['.repeat(20_000), '{"compare":'.repeat(20_000)])
@@ -233,10 +274,14 @@ describe('what is sent', () => {
     await expect(put(fits + 1)).rejects.toThrow('etcdserver: request is too large');
     const ops = (n: number) => Array.from({ length: n }, (_, i) => ({ requestPut: { key: Buffer.from(`op/${i}`) } }));
     await client.call(KV.txn, { success: ops(128) });
-    await expect(client.call(KV.txn, { success: ops(129) })).rejects.toThrow('etcdserver: too many operations in txn request');
+    await expect(client.call(KV.txn, { success: ops(129) })).rejects.toThrow(
+      'etcdserver: too many operations in txn request',
+    );
     const nested = { success: [{ requestTxn: { success: ops(127) } }] };
     await client.call(KV.txn, nested);
-    await expect(client.call(KV.txn, { success: [{ requestTxn: { success: ops(128) } }] })).rejects.toThrow('too many operations');
+    await expect(client.call(KV.txn, { success: [{ requestTxn: { success: ops(128) } }] })).rejects.toThrow(
+      'too many operations',
+    );
   }, 60_000);
 });
 
@@ -245,7 +290,14 @@ describe('ports', () => {
     const port = member.options.peerPort;
     const peer = connectGrpcJs(
       { text: `127.0.0.1:${port}`, address: `127.0.0.1:${port}`, secure: false, unix: false },
-      { tls: undefined, connectTimeoutMs: 2_000, keepaliveMs: 0, keepaliveTimeoutMs: 0, sendBytesMax: 1e9, receiveBytesMax: 1e9 },
+      {
+        tls: undefined,
+        connectTimeoutMs: 2_000,
+        keepaliveMs: 0,
+        keepaliveTimeoutMs: 0,
+        sendBytesMax: 1e9,
+        receiveBytesMax: 1e9,
+      },
     );
     await expect(peer.unary(KV.range, { key: Buffer.from('a') }, { timeoutMs: 3_000 })).rejects.toThrow();
     peer.close();
@@ -257,7 +309,9 @@ describe('ports', () => {
     const port = member.options.peerPort;
     const headers = { 'X-Server-From': 'abc', 'X-Server-Version': '3.7.1', 'X-Min-Cluster-Version': '3.0.0' };
     const members = await new Promise<string>((resolve, reject) =>
-      request({ host: '127.0.0.1', port, path: '/members', agent: false }, (r) => resolve(String(r.resume().headers['x-etcd-cluster-id'])))
+      request({ host: '127.0.0.1', port, path: '/members', agent: false }, (r) =>
+        resolve(String(r.resume().headers['x-etcd-cluster-id'])),
+      )
         .on('error', reject)
         .end(),
     );
@@ -292,7 +346,8 @@ describe('ports', () => {
         if (first.length > 0) r.write(first);
         more();
       });
-    const rss = (): number => Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${member.pid}/status`, 'utf8'))?.[1]) * 1024;
+    const rss = (): number =>
+      Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${member.pid}/status`, 'utf8'))?.[1]) * 1024;
     const before = rss();
     for (const path of ['/leases', '/leases/internal']) expect(await sent(path, 64 << 20), path).toBeLessThan(16 << 20);
     // A snapshot whose message announces 2^60 bytes is refused by its first eight.
@@ -344,17 +399,30 @@ describe('secrets', () => {
     await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
     await client.call(rpc.Auth.userAdd, { name: 'alice', password: secrets.password });
     await client.call(rpc.Auth.roleAdd, { name: 'r' });
-    await client.call(rpc.Auth.roleGrantPermission, { name: 'r', perm: { permType: 2, key: Buffer.from('key-Hd28-secret') } });
+    await client.call(rpc.Auth.roleGrantPermission, {
+      name: 'r',
+      perm: { permType: 2, key: Buffer.from('key-Hd28-secret') },
+    });
     await client.call(rpc.Auth.userGrantRole, { user: 'alice', role: 'r' });
     await client.call(rpc.Auth.authEnable, {});
     const root = { metadata: { token: await token('root', secrets.root) }, timeoutMs: 30_000 };
     const alice = { metadata: { token: await token('alice', secrets.password) }, timeoutMs: 30_000 };
     const errors: string[] = [];
     const failed = (e: unknown): void => void errors.push(String((e as Error).stack));
-    await channel.unary(Auth.authenticate, { name: 'alice', password: secrets.wrong }, { timeoutMs: 30_000 }).catch(failed);
-    await channel.unary(Auth.authenticate, { name: 'nobody', password: secrets.wrong }, { timeoutMs: 30_000 }).catch(failed);
-    await channel.unary(KV.put, { key: Buffer.from('key-Hd28-secret'), value: Buffer.from('value-Bm64-secret') }, alice);
-    await channel.unary(KV.put, { key: Buffer.from('key-Ox19-other'), value: Buffer.from('value-Bm64-secret') }, alice).catch(failed);
+    await channel
+      .unary(Auth.authenticate, { name: 'alice', password: secrets.wrong }, { timeoutMs: 30_000 })
+      .catch(failed);
+    await channel
+      .unary(Auth.authenticate, { name: 'nobody', password: secrets.wrong }, { timeoutMs: 30_000 })
+      .catch(failed);
+    await channel.unary(
+      KV.put,
+      { key: Buffer.from('key-Hd28-secret'), value: Buffer.from('value-Bm64-secret') },
+      alice,
+    );
+    await channel
+      .unary(KV.put, { key: Buffer.from('key-Ox19-other'), value: Buffer.from('value-Bm64-secret') }, alice)
+      .catch(failed);
     await channel.unary(Auth.userChangePassword, { name: 'alice', password: secrets.second }, root);
     await channel.unary(KV.range, { key: Buffer.from('key-Hd28-secret') }, alice).catch(failed);
     await http('/v3/auth/authenticate', { method: 'POST', body: `{"name":"alice","password":"${secrets.second}"}` });
@@ -366,13 +434,20 @@ describe('secrets', () => {
     expect(errors.length).toBeGreaterThanOrEqual(3);
     const metrics = (await httpGet(`${member.url}/metrics`, 20_000)).body + (await http('/debug/vars')).body;
     const shown = [member.log, metrics, ...errors].join('\n');
-    for (const secret of [...Object.values(secrets), ...tokens, 'key-Hd28-secret', 'key-Ox19-other', 'value-Bm64-secret'])
+    for (const secret of [
+      ...Object.values(secrets),
+      ...tokens,
+      'key-Hd28-secret',
+      'key-Ox19-other',
+      'value-Bm64-secret',
+    ])
       expect(shown.includes(secret), secret).toBe(false);
     // Keys and values are what the store is for; passwords and whole tokens are not.
     for (const file of files(dataDir)) {
       if (!statSync(file).isFile()) continue;
       const bytes = readFileSync(file);
-      for (const secret of [...Object.values(secrets), ...tokens]) expect(bytes.includes(secret), `${secret} in ${file}`).toBe(false);
+      for (const secret of [...Object.values(secrets), ...tokens])
+        expect(bytes.includes(secret), `${secret} in ${file}`).toBe(false);
     }
     // Who failed, from where and why is told (S-012).
     const failures = member.log.split('\n').filter((l) => l.includes('"invalid authentication was requested"'));
@@ -390,12 +465,18 @@ describe('secrets', () => {
     await member.stop('SIGKILL');
     await member.start();
     const t = await token('alice', secrets.second);
-    const got = await channel.unary(KV.range, { key: Buffer.from('key-Hd28-secret') }, { metadata: { token: t }, timeoutMs: 30_000 });
-    expect(got.count).toBe(1);
-    await expect(channel.unary(KV.range, { key: Buffer.from('a') }, { metadata: { token: t }, timeoutMs: 30_000 })).rejects.toThrow(
-      'permission denied',
+    const got = await channel.unary(
+      KV.range,
+      { key: Buffer.from('key-Hd28-secret') },
+      { metadata: { token: t }, timeoutMs: 30_000 },
     );
-    await expect(channel.unary(KV.range, { key: Buffer.from('a') }, { timeoutMs: 30_000 })).rejects.toThrow('user name is empty');
+    expect(got.count).toBe(1);
+    await expect(
+      channel.unary(KV.range, { key: Buffer.from('a') }, { metadata: { token: t }, timeoutMs: 30_000 }),
+    ).rejects.toThrow('permission denied');
+    await expect(channel.unary(KV.range, { key: Buffer.from('a') }, { timeoutMs: 30_000 })).rejects.toThrow(
+      'user name is empty',
+    );
   }, 60_000);
 
   it('S-091: guessing is slowed down, and holds up nobody else', async () => {
@@ -438,11 +519,29 @@ describe('files', () => {
     const peer = `http://127.0.0.1:${peerPort}`;
     const logFile = join(place.dir, 'strict.log');
     const log = openSync(logFile, 'a');
-    const flags = ['--data-dir', join(place.dir, 'strict'), '--listen-client-urls', url, '--advertise-client-urls', url];
-    const peers = ['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', `default=${peer}`];
-    const child = spawn(process.execPath, ['--disallow-code-generation-from-strings', program, 'server', ...flags, ...peers], {
-      stdio: ['ignore', log, log],
-    });
+    const flags = [
+      '--data-dir',
+      join(place.dir, 'strict'),
+      '--listen-client-urls',
+      url,
+      '--advertise-client-urls',
+      url,
+    ];
+    const peers = [
+      '--listen-peer-urls',
+      peer,
+      '--initial-advertise-peer-urls',
+      peer,
+      '--initial-cluster',
+      `default=${peer}`,
+    ];
+    const child = spawn(
+      process.execPath,
+      ['--disallow-code-generation-from-strings', program, 'server', ...flags, ...peers],
+      {
+        stdio: ['ignore', log, log],
+      },
+    );
     closeSync(log);
     try {
       await until('it to serve', async () => (await httpGet(`${url}/health`).catch(() => undefined))?.status === 200);
@@ -451,7 +550,9 @@ describe('files', () => {
       await c.call(rpc.Auth.userAdd, { name: 'u', password: 'long-enough' });
       expect((await c.get('a')).kvs).toHaveLength(1);
       await c.close();
-      expect(await http('/v3/kv/range', { port: clientPort, method: 'POST', body: '{"key":"YQ=="}' })).toMatchObject({ status: 200 });
+      expect(await http('/v3/kv/range', { port: clientPort, method: 'POST', body: '{"key":"YQ=="}' })).toMatchObject({
+        status: 200,
+      });
     } finally {
       child.kill('SIGKILL');
     }
@@ -461,7 +562,13 @@ describe('files', () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const name = '../../S-122';
     const dir = join(place.dir, 'a/b/named');
-    const named = new MemberProcess({ name, dataDir: dir, clientPort, peerPort, logFile: join(place.dir, 'named.log') });
+    const named = new MemberProcess({
+      name,
+      dataDir: dir,
+      clientPort,
+      peerPort,
+      logFile: join(place.dir, 'named.log'),
+    });
     await named.start().catch(() => undefined);
     await named.stop('SIGKILL');
     expect(files(place.dir).filter((f) => f.includes('S-122'))).toEqual([]);

@@ -35,7 +35,11 @@ function diskOf(image: Image, clock: FakeClock): MemoryDisk {
 }
 
 /** A small directory; `how` says what it went through. */
-async function make(seed: number, changes: number, how: 'closed' | 'rewritten' | 'killed'): Promise<{ image: Image; ops: Op[] }> {
+async function make(
+  seed: number,
+  changes: number,
+  how: 'closed' | 'rewritten' | 'killed',
+): Promise<{ image: Image; ops: Op[] }> {
   const random = new SeededRandom(seed);
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
@@ -71,7 +75,13 @@ interface Tally {
   earlier: number;
 }
 
-function flipAll(image: Image, ops: readonly Op[], only: (name: string) => boolean, mayBeEarlier: boolean, step = 1): Tally {
+function flipAll(
+  image: Image,
+  ops: readonly Op[],
+  only: (name: string) => boolean,
+  mayBeEarlier: boolean,
+  step = 1,
+): Tally {
   const clock = new FakeClock();
   const tally: Tally = { refused: 0, rebuilt: 0, same: 0, earlier: 0 };
   const models = new Map<number, Model>();
@@ -115,12 +125,16 @@ describe('every bit flipped', () => {
     expect(t.refused).toBeGreaterThan(0);
     expect(t.rebuilt).toBeGreaterThan(0);
   });
-  it('index pages after a clean stop (some bits; each bit of a page is in page-store.test.ts)', { timeout: 300_000 }, async () => {
-    const { image, ops } = await make(2, 30, 'rewritten');
-    const t = flipAll(image, ops, (n) => n.endsWith('.pages'), false, 41);
-    expect(t.refused).toBe(0);
-    expect(t.rebuilt).toBeGreaterThan(0);
-  });
+  it(
+    'index pages after a clean stop (some bits; each bit of a page is in page-store.test.ts)',
+    { timeout: 300_000 },
+    async () => {
+      const { image, ops } = await make(2, 30, 'rewritten');
+      const t = flipAll(image, ops, (n) => n.endsWith('.pages'), false, 41);
+      expect(t.refused).toBe(0);
+      expect(t.rebuilt).toBeGreaterThan(0);
+    },
+  );
   it('log and checkpoint after rewrites', { timeout: 300_000 }, async () => {
     const { image, ops } = await make(3, 24, 'rewritten');
     expect([...image.keys()].some((n) => /-000[1-9]\.seg$/.test(n))).toBe(true);
@@ -129,11 +143,15 @@ describe('every bit flipped', () => {
     const t = flipAll(image, ops, (n) => !n.endsWith('.pages'), false, step);
     expect(t.refused).toBeGreaterThan(0);
   });
-  it('log and checkpoint after a kill: what is missing is at the end, and the WAL has it', { timeout: 300_000 }, async () => {
-    const { image, ops } = await make(4, 10, 'killed');
-    const t = flipAll(image, ops, (n) => !n.endsWith('.pages'), true);
-    expect(t.refused).toBeGreaterThan(0);
-  });
+  it(
+    'log and checkpoint after a kill: what is missing is at the end, and the WAL has it',
+    { timeout: 300_000 },
+    async () => {
+      const { image, ops } = await make(4, 10, 'killed');
+      const t = flipAll(image, ops, (n) => !n.endsWith('.pages'), true);
+      expect(t.refused).toBeGreaterThan(0);
+    },
+  );
 });
 
 describe('lost files', () => {

@@ -1,7 +1,13 @@
 // The wire format at its borders: what other programs may write, though our codecs never do, and what nobody may.
 import { describe, expect, it } from 'vitest';
 import { PutRequest, TxnRequest } from '../../../src/api/gen/etcdserverpb.ts';
-import { ProtoDecodeError, ProtoReader, protoNestingDepthMax, uint64FromHalves, ProtoWriter } from '../../../src/api/proto-io.ts';
+import {
+  ProtoDecodeError,
+  ProtoReader,
+  protoNestingDepthMax,
+  uint64FromHalves,
+  ProtoWriter,
+} from '../../../src/api/proto-io.ts';
 
 const bytes = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 const reader = (hex: string): ProtoReader => new ProtoReader(bytes(hex));
@@ -57,7 +63,11 @@ describe('a field that is not known', () => {
 
 describe('numbers', () => {
   it('of 32 bits are cut from longer ones, as in Go', () => {
-    expect([reader('7f').varint32(), reader('8001').varint32(), reader('ffffffff0f').varint32()]).toEqual([127, 128, 2 ** 32 - 1]);
+    expect([reader('7f').varint32(), reader('8001').varint32(), reader('ffffffff0f').varint32()]).toEqual([
+      127,
+      128,
+      2 ** 32 - 1,
+    ]);
     expect(reader('ffffffff1f').varint32()).toBe(2 ** 32 - 1);
     const negative = reader(`${allOnes}05`);
     expect([negative.int32(), negative.pos]).toEqual([-1, 10]);
@@ -111,15 +121,9 @@ describe('numbers', () => {
   });
 
   it('stand for true unless they are 0, however long', () => {
-    expect(['00', '01', '02', '8000', '8001', '80808080808001', '80808080808000'].map((hex) => reader(hex).bool())).toEqual([
-      false,
-      true,
-      true,
-      false,
-      true,
-      true,
-      false,
-    ]);
+    expect(
+      ['00', '01', '02', '8000', '8001', '80808080808001', '80808080808000'].map((hex) => reader(hex).bool()),
+    ).toEqual([false, true, true, false, true, true, false]);
   });
 
   it('of a fixed length come back', () => {
@@ -129,7 +133,12 @@ describe('numbers', () => {
     w.fixed64(2n ** 63n + 5n);
     w.fixed64(-1n);
     const r = new ProtoReader(w.finish());
-    expect([r.fixed32(), r.fixed32(), r.fixed64(), r.fixed64()]).toEqual([0xfedcba98, 2 ** 32 - 1, 2n ** 63n + 5n, 2n ** 64n - 1n]);
+    expect([r.fixed32(), r.fixed32(), r.fixed64(), r.fixed64()]).toEqual([
+      0xfedcba98,
+      2 ** 32 - 1,
+      2n ** 63n + 5n,
+      2n ** 64n - 1n,
+    ]);
     expect(() => r.fixed32()).toThrow('unexpected EOF');
   });
 });
@@ -234,5 +243,8 @@ it.each(['with a new buffer', 'with one that was used before'])('an encoder may 
     key: Buffer.from('outer'),
   };
   const message = PutRequest.decode(PutRequest.encode(outer));
-  expect([message.key, PutRequest.decode(message.value).key].map((b) => Buffer.from(b).toString())).toEqual(['outer', 'inner']);
+  expect([message.key, PutRequest.decode(message.value).key].map((b) => Buffer.from(b).toString())).toEqual([
+    'outer',
+    'inner',
+  ]);
 });

@@ -5,7 +5,9 @@ import protobuf from 'protobufjs';
 import { describe, expect, it } from 'vitest';
 import { loadRoot } from '../../../scripts/generate-api.mjs';
 
-const recorded = protobuf.Root.fromJSON(JSON.parse(readFileSync(join(import.meta.dirname, '../../data/wire/etcd-3.7.1.json'), 'utf8')));
+const recorded = protobuf.Root.fromJSON(
+  JSON.parse(readFileSync(join(import.meta.dirname, '../../data/wire/etcd-3.7.1.json'), 'utf8')),
+);
 recorded.resolveAll();
 const ours: protobuf.Root = loadRoot();
 
@@ -16,7 +18,10 @@ function describeAll(root: protobuf.Root): Map<string, unknown> {
       if (t instanceof protobuf.Type) {
         out.set(t.fullName, {
           fields: Object.fromEntries(
-            t.fieldsArray.map((f) => [f.name, [f.id, f.resolvedType?.fullName ?? f.type, f.repeated, f.partOf?.name ?? '']]),
+            t.fieldsArray.map((f) => [
+              f.name,
+              [f.id, f.resolvedType?.fullName ?? f.type, f.repeated, f.partOf?.name ?? ''],
+            ]),
           ),
         });
         walk(t);

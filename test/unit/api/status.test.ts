@@ -3,17 +3,24 @@ import { Code, grpcCodeName, errors, RpcError, formatGrpcStatus } from '../../..
 
 it('codes have the names that Go gives them', () => {
   expect([0, 5, 16, 17, -1].map(grpcCodeName)).toEqual(['OK', 'NotFound', 'Unauthenticated', 'Code(17)', 'Code(-1)']);
-  expect(formatGrpcStatus(errors.memberNotFound)).toBe('rpc error: code = NotFound desc = etcdserver: member not found');
+  expect(formatGrpcStatus(errors.memberNotFound)).toBe(
+    'rpc error: code = NotFound desc = etcdserver: member not found',
+  );
 });
 
 it('an error is a status, and may have been sent unless it says otherwise', () => {
   const cause = new Error('why');
   const error = new RpcError(errors.noLeader, { cause });
-  expect([error.name, error.message, error.code, error.cause]).toEqual(['RpcError', errors.noLeader.message, Code.Unavailable, cause]);
-  expect(error.status).toEqual(errors.noLeader);
-  expect([error.unsent, new RpcError(errors.noLeader).unsent, new RpcError(errors.noLeader, { unsent: true }).unsent]).toEqual([
-    false,
-    false,
-    true,
+  expect([error.name, error.message, error.code, error.cause]).toEqual([
+    'RpcError',
+    errors.noLeader.message,
+    Code.Unavailable,
+    cause,
   ]);
+  expect(error.status).toEqual(errors.noLeader);
+  expect([
+    error.unsent,
+    new RpcError(errors.noLeader).unsent,
+    new RpcError(errors.noLeader, { unsent: true }).unsent,
+  ]).toEqual([false, false, true]);
 });

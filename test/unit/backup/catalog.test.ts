@@ -18,7 +18,11 @@ import type { BackupStorage, StorageFileInfo } from '../../../src/backup/storage
 import { BackupRunHeartbeat, cleanUpKilledBackupRuns } from '../../../src/backup/run-heartbeat.ts';
 import { choose, lastBefore, olderButFurther } from '../../support/restore-plans.ts';
 
-const stems = ['etcd-20260102T030405Z-0000000a', 'etcd-20260102T040405Z-0000000b', 'etcd-20260103T030405Z-0000000c'] as const;
+const stems = [
+  'etcd-20260102T030405Z-0000000a',
+  'etcd-20260102T040405Z-0000000b',
+  'etcd-20260103T030405Z-0000000c',
+] as const;
 const [a, b, c] = stems;
 const entry = (stem: string, more: Partial<Manifest> = {}): Omit<Manifest, 'format' | 'timeMs'> => ({
   name: backupDataFileName(stem),
@@ -57,7 +61,10 @@ class Listed {
 
   add(name: string, text: Uint8Array | string | number, changedMs = 0): this {
     const bytes = typeof text === 'number' ? text : text.length;
-    this.files.set(name, { stored: { name, bytes, changedMs }, text: typeof text === 'number' ? Buffer.alloc(0) : Buffer.from(text) });
+    this.files.set(name, {
+      stored: { name, bytes, changedMs },
+      text: typeof text === 'number' ? Buffer.alloc(0) : Buffer.from(text),
+    });
     return this;
   }
 }
@@ -66,7 +73,12 @@ it('a backup is named after its time, and its files after it', () => {
   const stem = newBackupId(Date.UTC(2026, 0, 2, 3, 4, 5, 678));
   expect(stem).toMatch(/^etcd-20260102T030405Z-[0-9a-f]{8}$/);
   expect(newBackupId(0)).not.toBe(newBackupId(0));
-  expect([`${a}.db`, `${a}.json`, `${a}.run`, `${a}.db.part`].map((name) => parseBackupFileName(name)?.kind)).toEqual(['db', 'json', 'run', 'db.part']);
+  expect([`${a}.db`, `${a}.json`, `${a}.run`, `${a}.db.part`].map((name) => parseBackupFileName(name)?.kind)).toEqual([
+    'db',
+    'json',
+    'run',
+    'db.part',
+  ]);
   expect(parseBackupFileName(manifestFileName(a))?.stem).toBe(a);
   for (const other of [`x${a}.db`, `${a}.db.part.part`, `${a}.txt`, `${a}.dbx`, `${a}0.db`, a])
     expect(parseBackupFileName(other), other).toBeUndefined();
@@ -90,12 +102,16 @@ describe('an entry', () => {
 
   it('shows that it was altered', () => {
     const text = Buffer.from(encodeManifest(entry(a))).toString('utf8');
-    expect(parseManifest(manifestFileName(a), Buffer.from(text.replace('"revision": 7', '"revision": 5')))).toMatchObject({
+    expect(
+      parseManifest(manifestFileName(a), Buffer.from(text.replace('"revision": 7', '"revision": 5'))),
+    ).toMatchObject({
       revision: 5,
       isAltered: true,
     });
     // Another program may lay it out otherwise.
-    expect(parseManifest(manifestFileName(a), Buffer.from(JSON.stringify(JSON.parse(text))))).not.toHaveProperty('isAltered');
+    expect(parseManifest(manifestFileName(a), Buffer.from(JSON.stringify(JSON.parse(text))))).not.toHaveProperty(
+      'isAltered',
+    );
   });
 
   it('of a newer version is not understood', () => {
@@ -122,13 +138,15 @@ describe('an entry', () => {
   });
 
   it('is no other text', () => {
-    for (const text of ['', 'null', '1', '{']) expect(() => parseManifest(manifestFileName(a), Buffer.from(text)), text).toThrow(none);
+    for (const text of ['', 'null', '1', '{'])
+      expect(() => parseManifest(manifestFileName(a), Buffer.from(text)), text).toThrow(none);
   });
 });
 
 it('a place lists what is whole, the newest first, and says what is not', async () => {
   const held = new Listed();
-  for (const stem of [a, c, b]) held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
+  for (const stem of [a, c, b])
+    held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
   held.add('etcd-notes.json', '{').add(`${a}.json.part`, '{');
   expect((await readBackupCatalog(held.place)).entries.map((e) => e.name)).toEqual([c, b, a].map(backupDataFileName));
   held.add(backupDataFileName(a), 99).add(manifestFileName(b), '{');
@@ -150,26 +168,41 @@ it('a backup is left out with the damaged whole one that it needs', async () => 
   const held = new Listed();
   held.add(manifestFileName(a), encodeManifest(entry(a))).add(backupDataFileName(a), 100);
   held.add(manifestFileName(b), encodeManifest(entry(b))).add(backupDataFileName(b), 99);
-  held.add(manifestFileName(c), encodeManifest(entry(c, { since: backupDataFileName(b) }))).add(backupDataFileName(c), 100);
+  held
+    .add(manifestFileName(c), encodeManifest(entry(c, { since: backupDataFileName(b) })))
+    .add(backupDataFileName(c), 100);
   const { entries, problems, incomplete } = await readBackupCatalog(held.place);
-  expect([entries, incomplete].map((of) => of?.map((e) => e.name))).toEqual([[backupDataFileName(a)], [backupDataFileName(c)]]);
-  expect(problems).toEqual([`${b}.db is 99 bytes long instead of 100`, `${c}.db needs ${b}.db, which is 99 bytes long instead of 100`]);
+  expect([entries, incomplete].map((of) => of?.map((e) => e.name))).toEqual([
+    [backupDataFileName(a)],
+    [backupDataFileName(c)],
+  ]);
+  expect(problems).toEqual([
+    `${b}.db is 99 bytes long instead of 100`,
+    `${c}.db needs ${b}.db, which is 99 bytes long instead of 100`,
+  ]);
   // Of many, only the newest is named.
   const d = 'etcd-20260104T030405Z-0000000d';
-  held.add(manifestFileName(d), encodeManifest(entry(d, { since: backupDataFileName(b) }))).add(backupDataFileName(d), 100);
-  expect((await readBackupCatalog(held.place)).problems[1]).toMatch(`${d}.db and 1 before it need ${b}.db, which is 99 bytes long`);
+  held
+    .add(manifestFileName(d), encodeManifest(entry(d, { since: backupDataFileName(b) })))
+    .add(backupDataFileName(d), 100);
+  expect((await readBackupCatalog(held.place)).problems[1]).toMatch(
+    `${d}.db and 1 before it need ${b}.db, which is 99 bytes long`,
+  );
   for (const name of [manifestFileName(d), backupDataFileName(d)]) held.files.delete(name);
   // The whole one may lie there without its entry.
   held.files.delete(manifestFileName(b));
   expect((await readBackupCatalog(held.place)).entries).toHaveLength(2);
   const slow = { name: backupDataFileName(b), bytes: 100, changedMs: 0, fault: 'it was archived' };
   held.files.set(backupDataFileName(b), { stored: slow, text: Buffer.alloc(0) });
-  expect((await readBackupCatalog(held.place)).problems).toContain(`${c}.db needs ${b}.db, which cannot be read: it was archived`);
+  expect((await readBackupCatalog(held.place)).problems).toContain(
+    `${c}.db needs ${b}.db, which cannot be read: it was archived`,
+  );
 });
 
 it('an entry that cannot be read costs no other backup', async () => {
   const held = new Listed();
-  for (const stem of stems) held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
+  for (const stem of stems)
+    held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
   const refusals: Record<string, Error> = {
     [manifestFileName(a)]: new BackupError(`s3://b, ${manifestFileName(a)}: InvalidObjectState`),
     [manifestFileName(b)]: Object.assign(new Error('EIO: i/o error, read'), { code: 'EIO', syscall: 'read' }),
@@ -181,8 +214,12 @@ it('an entry that cannot be read costs no other backup', async () => {
   const place = { ...held.place, read } as BackupStorage;
   const { entries, problems } = await readBackupCatalog(place);
   expect(entries.map((e) => e.name)).toEqual([backupDataFileName(c)]);
-  expect([...problems].sort()).toEqual([`${manifestFileName(b)} cannot be read: EIO: i/o error, read`, `s3://b, ${manifestFileName(a)}: InvalidObjectState`]);
-  for (const name of [backupDataFileName(c), manifestFileName(c), c, `/mnt/backups/${backupDataFileName(c)}`]) expect((await readManifestByName(place, name)).name).toBe(backupDataFileName(c));
+  expect([...problems].sort()).toEqual([
+    `${manifestFileName(b)} cannot be read: EIO: i/o error, read`,
+    `s3://b, ${manifestFileName(a)}: InvalidObjectState`,
+  ]);
+  for (const name of [backupDataFileName(c), manifestFileName(c), c, `/mnt/backups/${backupDataFileName(c)}`])
+    expect((await readManifestByName(place, name)).name).toBe(backupDataFileName(c));
   await expect(readManifestByName(place, backupDataFileName(a))).rejects.toThrow('InvalidObjectState');
   // A mistake of the program is no problem of the place.
   refusals[manifestFileName(a)] = new TypeError('no');
@@ -193,16 +230,23 @@ it('a backup without its entry is named, unless somebody is making it', async ()
   const held = new Listed().add(backupDataFileName(a), 100).add(backupDataFileName(b), 100).add(`${b}.run`, 1);
   const why = `${backupDataFileName(a)} has no ${manifestFileName(a)}; \`backup relist\` makes it anew`;
   expect(await readBackupCatalog(held.place)).toEqual({ entries: [], problems: [why] });
-  await expect(readManifestByName(held.place, backupDataFileName(a))).rejects.toThrow('has no entry in the place; `backup relist` makes it anew');
+  await expect(readManifestByName(held.place, backupDataFileName(a))).rejects.toThrow(
+    'has no entry in the place; `backup relist` makes it anew',
+  );
   await expect(readManifestByName(held.place, backupDataFileName(c))).rejects.toThrow('no backup');
-  await expect(readManifestByName(held.place, 'notes')).rejects.toThrow('no backup notes in the place; `backup list` shows what is there');
+  await expect(readManifestByName(held.place, 'notes')).rejects.toThrow(
+    'no backup notes in the place; `backup list` shows what is there',
+  );
 });
 
 it('a place of many backups lists all of them', async () => {
   const held = new Listed();
   const many = Array.from({ length: 33 }, (_, i) => `etcd-20260102T030405Z-000000${(i + 16).toString(16)}`);
-  for (const stem of many) held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
-  expect((await readBackupCatalog(held.place)).entries.map((e) => e.name)).toEqual(many.reverse().map(backupDataFileName));
+  for (const stem of many)
+    held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
+  expect((await readBackupCatalog(held.place)).entries.map((e) => e.name)).toEqual(
+    many.reverse().map(backupDataFileName),
+  );
 });
 
 describe('the one that is meant', () => {
@@ -227,9 +271,13 @@ describe('the one that is meant', () => {
       entry(a, { sha256: 'a'.repeat(64), revision: 9, contains: 'b'.repeat(16) }),
     ];
     expect(choose(of(latest, middle, further), 'x', wanted).name).toBe(backupDataFileName(a));
-    expect(choose(of(latest, middle, further), 'x', { ...wanted, atMs: Date.parse(latest.time) }).name).toBe(backupDataFileName(c));
+    expect(choose(of(latest, middle, further), 'x', { ...wanted, atMs: Date.parse(latest.time) }).name).toBe(
+      backupDataFileName(c),
+    );
     // An older state that was restored went on, and the backup made of it is the newest.
-    expect(choose(of({ ...latest, contains: 'b'.repeat(16) }, { ...middle, contains: '' }, further), 'x', wanted).name).toBe(backupDataFileName(c));
+    expect(
+      choose(of({ ...latest, contains: 'b'.repeat(16) }, { ...middle, contains: '' }, further), 'x', wanted).name,
+    ).toBe(backupDataFileName(c));
   });
 
   it('is the one that contains the latest, also when it has no more than other users', () => {
@@ -249,13 +297,18 @@ describe('the one that is meant', () => {
     const now = entry(b, { sha256: 'b'.repeat(64), history: 'now', revision: 3 });
     expect(choose(of(latest, now, lost), 'x', wanted).name).toBe(backupDataFileName(b));
     // It was restored from a backup that had the one with the wrong time.
-    expect(choose(of(latest, { ...now, contains: 'c'.repeat(16) }, lost), 'x', wanted).name).toBe(backupDataFileName(b));
+    expect(choose(of(latest, { ...now, contains: 'c'.repeat(16) }, lost), 'x', wanted).name).toBe(
+      backupDataFileName(b),
+    );
   });
 
   it('has no time that has not come yet, when one of the same history goes further', () => {
     // As early versions listed them, which left no proof.
     const trace = { term: 2, index: 9, compacted: 0, below: 0, keys: '', tail: '' };
-    const [ahead, now] = [entry(c, { sha256: 'c'.repeat(64) }), entry(b, { sha256: 'b'.repeat(64), revision: 8, trace })];
+    const [ahead, now] = [
+      entry(c, { sha256: 'c'.repeat(64) }),
+      entry(b, { sha256: 'b'.repeat(64), revision: 8, trace }),
+    ];
     const nowMs = Date.parse(now.time);
     expect(choose(of(ahead, now), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(b));
     expect(choose(of(ahead, now), 'x', wanted).name).toBe(backupDataFileName(c));
@@ -269,7 +322,10 @@ describe('the one that is meant', () => {
   });
 
   it('is asked for by the newest of each cluster, whatever a clock said of another one', () => {
-    const [latest, further] = [entry(c, { sha256: 'c'.repeat(64) }), entry(a, { sha256: 'a'.repeat(64), contains: 'c'.repeat(16) })];
+    const [latest, further] = [
+      entry(c, { sha256: 'c'.repeat(64) }),
+      entry(a, { sha256: 'a'.repeat(64), contains: 'c'.repeat(16) }),
+    ];
     const all = of(latest, entry(b, { sha256: 'b'.repeat(64), clusterId: 'c2' }), further);
     const answer = (atMs?: number): string => {
       try {
@@ -279,7 +335,9 @@ describe('the one that is meant', () => {
       }
     };
     const of1 = `--cluster-id=c1 \\(${backupDataFileName(a)} by here\\)`;
-    expect(answer()).toMatch(new RegExp(`choose one: --cluster-id=c2 \\(${backupDataFileName(b)} by here\\) or ${of1}$`));
+    expect(answer()).toMatch(
+      new RegExp(`choose one: --cluster-id=c2 \\(${backupDataFileName(b)} by here\\) or ${of1}$`),
+    );
     // The second cluster has no backup yet.
     expect(answer(Date.parse(further.time))).toMatch(new RegExp(`choose one that had a backup at that time: ${of1}$`));
     expect(answer(0)).toMatch(/the oldest is of/);
@@ -302,7 +360,11 @@ describe('the one that is meant', () => {
       of(
         ...[...histories].map((history, i) => {
           const hour = String(23 - i).padStart(2, '0');
-          return entry(`etcd-20260102T${hour}0000Z-0000000${i}`, { history, host: `host-${history}`, sha256: `${i}`.repeat(64) });
+          return entry(`etcd-20260102T${hour}0000Z-0000000${i}`, {
+            history,
+            host: `host-${history}`,
+            sha256: `${i}`.repeat(64),
+          });
         }),
       );
     expect(() => choose(turns('xyxyxy'), 'x', wanted)).toThrow(
@@ -338,7 +400,8 @@ it('the last backup of a lost cluster is known beside those of the one that took
     entries: entries.map((more, i) => ({ ...entry(stems[2 - i] ?? ''), format: 1, timeMs: 10 - i, ...more })),
     problems: [],
   });
-  const before = (catalogue: BackupCatalog): string | undefined => lastBefore(catalogue, catalogue.entries[0] as Manifest)?.entry.name;
+  const before = (catalogue: BackupCatalog): string | undefined =>
+    lastBefore(catalogue, catalogue.entries[0] as Manifest)?.entry.name;
   expect(before(all({ history: 'x' }, { history: 'x' }, { history: 'y' }))).toBe(backupDataFileName(a));
   expect(before(all({ history: 'x' }, { history: 'x' }))).toBeUndefined();
   expect(before(all({ history: 'x' }, { history: 'y', clusterId: 'c2' }))).toBeUndefined();
@@ -351,7 +414,9 @@ it('the last backup of a lost cluster is known beside those of the one that took
   // Named twice by machines that began at the same moment.
   const trace = { term: 2, index: 9, compacted: 0, below: 0, keys: '', tail: '' };
   expect(before(all({ history: 'x', trace, contains: 'ab' }, { history: 'y', trace }))).toBeUndefined();
-  expect(before(all({ history: 'x', trace: { ...trace, index: 5 } }, { history: 'y', trace }))).toBe(backupDataFileName(b));
+  expect(before(all({ history: 'x', trace: { ...trace, index: 5 } }, { history: 'y', trace }))).toBe(
+    backupDataFileName(b),
+  );
   const forced = { history: 'x', trace: { ...trace, term: 3 } };
   expect(before(all(forced, { history: 'y', trace: trace }))).toBe(backupDataFileName(b));
 });
@@ -362,7 +427,9 @@ it('a backup that may not be removed stays as it was', async () => {
     if (name === manifestFileName(a)) throw new BackupError('AccessDenied');
     await held.place.remove(name);
   };
-  await expect(removeBackup({ ...held.place, remove }, { ...entry(a), format: 1, timeMs: 0 })).rejects.toThrow('AccessDenied');
+  await expect(removeBackup({ ...held.place, remove }, { ...entry(a), format: 1, timeMs: 0 })).rejects.toThrow(
+    'AccessDenied',
+  );
   expect([...held.files.keys()]).toEqual([backupDataFileName(a), manifestFileName(a)]);
 });
 
@@ -372,7 +439,9 @@ it('a backup whose removal was cut off is cleared later', async () => {
     if (name === backupDataFileName(a)) throw new BackupError('killed');
     await held.place.remove(name);
   };
-  await expect(removeBackup({ ...held.place, remove }, { ...entry(a), format: 1, timeMs: 0 })).rejects.toThrow('killed');
+  await expect(removeBackup({ ...held.place, remove }, { ...entry(a), format: 1, timeMs: 0 })).rejects.toThrow(
+    'killed',
+  );
   expect((await readBackupCatalog(held.place)).problems).toEqual([expect.stringContaining(backupDataFileName(b))]);
   expect(await cleanUpKilledBackupRuns(held.place, await held.place.list(), 5000, 1000)).toHaveLength(1);
   expect([...held.files.keys()]).toEqual([backupDataFileName(b)]);
@@ -407,7 +476,8 @@ describe('what is cleared', () => {
     const left = [`${a}.json.0a1b2c3d.part`, `${a}.5-7.changes.0a1b2c3d.part`, `${line}.line.0a1b2c3d.part`];
     const held = new Listed();
     for (const name of [...left, `${a}.5-7.changes`, `${line}.line`, 'etcd-notes.part']) held.add(name, 1, 0);
-    for (const nowMs of [1000, 1001]) expect(await cleanUpKilledBackupRuns(held.place, await held.place.list(), nowMs, 1000)).toEqual([]);
+    for (const nowMs of [1000, 1001])
+      expect(await cleanUpKilledBackupRuns(held.place, await held.place.list(), nowMs, 1000)).toEqual([]);
     expect(held.removed.sort()).toEqual(left.sort());
   });
 
@@ -434,11 +504,16 @@ describe('what is cleared', () => {
       throw new BackupError('AccessDenied');
     };
     const clear = async (): Promise<unknown> =>
-      cleanUpKilledBackupRuns({ ...held.place, remove } as BackupStorage, await held.place.list(), 5000, 1000, (line) => told.push(line));
+      cleanUpKilledBackupRuns({ ...held.place, remove } as BackupStorage, await held.place.list(), 5000, 1000, (line) =>
+        told.push(line),
+      );
     // Signs of life alone do no harm.
     expect([await clear(), told, asked]).toEqual([[], [], 3]);
     held.add(`${b}.run`, 1, 0).add(backupDataFileName(b), 1, 0);
-    expect([await clear(), told]).toEqual([[], ['what 1 unfinished backup had left could not be removed: AccessDenied']]);
+    expect([await clear(), told]).toEqual([
+      [],
+      ['what 1 unfinished backup had left could not be removed: AccessDenied'],
+    ]);
   });
 });
 
@@ -492,6 +567,8 @@ describe('the sign of life of a backup', () => {
   it('has to be seen there', async () => {
     const held = new Listed();
     const blind = { ...held.place, stat: async () => undefined } as BackupStorage;
-    await expect(new BackupRunHeartbeat(blind, a, 10_000).begin()).rejects.toThrow('the place does not show a file that was just written');
+    await expect(new BackupRunHeartbeat(blind, a, 10_000).begin()).rejects.toThrow(
+      'the place does not show a file that was just written',
+    );
   });
 });

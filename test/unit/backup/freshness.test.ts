@@ -19,5 +19,7 @@ it.each([
   ['an old backup and one from the future', [backup(-500), backup(900)], [], false],
   ['only a backup from the future', [backup(-500)], [], false],
 ])('%s', (_, entries, spans, isOk) => {
-  expect(describeBackupFreshness(assessBackupFreshness(entries, spans, nowMs), { nowMs, ageMsMax: 100 }).isOk).toBe(isOk);
+  expect(describeBackupFreshness(assessBackupFreshness(entries, spans, nowMs), { nowMs, ageMsMax: 100 }).isOk).toBe(
+    isOk,
+  );
 });

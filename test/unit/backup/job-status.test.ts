@@ -4,7 +4,11 @@ import { BackupJobStatus } from '../../../src/backup/job-status.ts';
 
 const minute = 60_000;
 
-function job(isContinuous: boolean): { status: BackupJobStatus; time: { ms: number }; backup: (more?: Partial<Manifest>) => Manifest } {
+function job(isContinuous: boolean): {
+  status: BackupJobStatus;
+  time: { ms: number };
+  backup: (more?: Partial<Manifest>) => Manifest;
+} {
   const time = { ms: Date.UTC(2026, 0, 2) };
   const status = new BackupJobStatus({ wall: () => time.ms }, { everyMs: 60 * minute, isContinuous });
   return { status, time, backup: (more) => ({ timeMs: time.ms, revision: 7, bytes: 100, ...more }) as Manifest };

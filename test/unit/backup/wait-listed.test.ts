@@ -18,5 +18,7 @@ it('waits for a list that comes late, and not for ever', async () => {
   const late = slow(3);
   await waitUntilFilesListed(late as unknown as BackupStorage, ['a'], wait);
   expect([late.looked, waits]).toEqual([4, [1000, 1000, 1000]]);
-  await expect(waitUntilFilesListed(slow(Infinity) as unknown as BackupStorage, ['a'], wait)).rejects.toThrow('there has a, but does not list it');
+  await expect(waitUntilFilesListed(slow(Infinity) as unknown as BackupStorage, ['a'], wait)).rejects.toThrow(
+    'there has a, but does not list it',
+  );
 });

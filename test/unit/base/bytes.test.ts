@@ -31,11 +31,11 @@ it.each([
 it('keys are ordered by unsigned bytes, the shorter first', () => {
   const keys = ['', 'a', 'a\0', 'ab', 'b', '\x7f', '\x80', '\xff'];
   expect(keys.toReversed().map(latin1ToBytes).sort(compareBytes).map(bytesToLatin1)).toEqual(keys);
-  expect([equalBytes(utf8Bytes('ab'), utf8Bytes('ab')), equalBytes(utf8Bytes('ab'), utf8Bytes('ac')), equalBytes(utf8Bytes('ab'), utf8Bytes('a'))]).toEqual([
-    true,
-    false,
-    false,
-  ]);
+  expect([
+    equalBytes(utf8Bytes('ab'), utf8Bytes('ab')),
+    equalBytes(utf8Bytes('ab'), utf8Bytes('ac')),
+    equalBytes(utf8Bytes('ab'), utf8Bytes('a')),
+  ]).toEqual([true, false, false]);
 });
 
 it('texts are ordered by their UTF-8 bytes, with characters beyond U+FFFF last', () => {

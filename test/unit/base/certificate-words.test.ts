@@ -1,7 +1,12 @@
 // What is said of a certificate that OpenSSL refused, which refusals are looked at again, and what came along with one.
 import type { X509Certificate } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { opensslErrorToGoText, shouldReverifyByGoRules, hostnameMismatchText, peerCertificateChain } from '../../../src/base/certificate-chain.ts';
+import {
+  opensslErrorToGoText,
+  shouldReverifyByGoRules,
+  hostnameMismatchText,
+  peerCertificateChain,
+} from '../../../src/base/certificate-chain.ts';
 
 const now = Date.UTC(2026, 0, 2, 3, 4, 5, 678);
 const certificate = (more: object): X509Certificate => more as unknown as X509Certificate;
@@ -15,8 +20,14 @@ it.each([
 });
 
 it('a time that is none is unknown; other refusals have words of their own', () => {
-  expect(opensslErrorToGoText('CERT_HAS_EXPIRED', certificate({ validFrom: 'x', validTo: 'x' }), now)).toContain(' is after unknown');
-  expect(['INVALID_CA', 'PATH_LENGTH_EXCEEDED', 'CERT_SIGNATURE_FAILURE', undefined].map((code) => opensslErrorToGoText(code, valid, now))).toEqual([
+  expect(opensslErrorToGoText('CERT_HAS_EXPIRED', certificate({ validFrom: 'x', validTo: 'x' }), now)).toContain(
+    ' is after unknown',
+  );
+  expect(
+    ['INVALID_CA', 'PATH_LENGTH_EXCEEDED', 'CERT_SIGNATURE_FAILURE', undefined].map((code) =>
+      opensslErrorToGoText(code, valid, now),
+    ),
+  ).toEqual([
     'x509: invalid certificate authority in the chain',
     'x509: invalid certificate authority in the chain',
     'x509: certificate signed by unknown authority',
@@ -54,6 +65,11 @@ it('a name that a certificate does not stand for is told beside those that it do
   expect(hostnameMismatchText(both, address)).toBe('x509: certificate is valid for 10.0.0.2, not 10.0.0.1');
   const addresses = certificate({ subjectAltName: 'IP Address:10.0.0.2', subject: 'O=x\nCN=h' });
   const neither = 'x509: certificate is not valid for any names, but wanted to match h';
-  expect([hostnameMismatchText(addresses, host), hostnameMismatchText(certificate({ subject: 'O=x' }), host)]).toEqual([neither, neither]);
-  expect(hostnameMismatchText(certificate({ subject: 'O=x\nCN=h' }), host)).toContain('relies on legacy Common Name field');
+  expect([hostnameMismatchText(addresses, host), hostnameMismatchText(certificate({ subject: 'O=x' }), host)]).toEqual([
+    neither,
+    neither,
+  ]);
+  expect(hostnameMismatchText(certificate({ subject: 'O=x\nCN=h' }), host)).toContain(
+    'relies on legacy Common Name field',
+  );
 });

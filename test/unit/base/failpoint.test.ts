@@ -1,5 +1,11 @@
 import { afterEach, expect, it } from 'vitest';
-import { failpoint, awaitFailpoint, areFailpointsEnabled, failpointWithCallback, setFailpoints } from '../../../src/base/failpoint.ts';
+import {
+  failpoint,
+  awaitFailpoint,
+  areFailpointsEnabled,
+  failpointWithCallback,
+  setFailpoints,
+} from '../../../src/base/failpoint.ts';
 import { InvariantError, invariant, mustExist } from '../../../src/base/invariant.ts';
 
 afterEach(() => setFailpoints(undefined));
@@ -7,7 +13,12 @@ afterEach(() => setFailpoints(undefined));
 it('a point is passed at once while nobody controls them', async () => {
   const passed: unknown[] = [];
   failpointWithCallback('a', (value) => passed.push(value));
-  expect([areFailpointsEnabled(), failpoint('a'), passed, await awaitFailpoint('a')]).toEqual([false, undefined, [undefined], undefined]);
+  expect([areFailpointsEnabled(), failpoint('a'), passed, await awaitFailpoint('a')]).toEqual([
+    false,
+    undefined,
+    [undefined],
+    undefined,
+  ]);
 });
 
 it('a point is the controller’s to pass', async () => {

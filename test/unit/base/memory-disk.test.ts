@@ -45,7 +45,10 @@ it.each<[string, (disk: MemoryDisk) => unknown, unknown]>([
 
 it('a name that is taken stands for what came there last', () => {
   disk.rename('/other', '/file');
-  expect([disk.list('/'), disk.stat('/file')]).toEqual([['dir', 'empty', 'file'], { bytes: 6, isDirectory: false, mode: 0o640 }]);
+  expect([disk.list('/'), disk.stat('/file')]).toEqual([
+    ['dir', 'empty', 'file'],
+    { bytes: 6, isDirectory: false, mode: 0o640 },
+  ]);
   expect(disk.stat('/file/x')).toBeUndefined();
   expect(disk.stat('./empty/.')).toEqual({ bytes: 0, isDirectory: true, mode: 0o750 });
   expect(disk.freeBytes()).toBe(2 ** 40);

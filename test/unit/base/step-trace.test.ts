@@ -4,7 +4,10 @@ import type { Log } from '../../../src/base/log.ts';
 import { logTraceIfSlow, type SlowRequestTrace, formatLogTimestamp } from '../../../src/base/step-trace.ts';
 
 const lines: Record<string, unknown>[] = [];
-const log = { info: (_: string, fields: Record<string, unknown>) => lines.push(fields), drops: () => false } as unknown as Log;
+const log = {
+  info: (_: string, fields: Record<string, unknown>) => lines.push(fields),
+  drops: () => false,
+} as unknown as Log;
 /** The monotonic clock began at 1 s past midnight. */
 const clock = { mono: () => 5000, wall: () => Date.UTC(2026, 0, 1) + 6000 };
 function told(trace: Partial<SlowRequestTrace>): Record<string, unknown> | undefined {

@@ -19,14 +19,17 @@ const edges = [
   Number.MAX_SAFE_INTEGER,
 ];
 
-it.each([...edges, ...edges.slice(1).map((n) => -n)])('%d is written in as many bytes as were reckoned, and read again', (value) => {
-  const buf = Buffer.alloc(16);
-  const end = writeVarint(buf, 3, value);
-  expect(end - 3).toBe(varintSize(value));
-  expect(new ProtoReader(buf.subarray(3, end)).int64()).toBe(value);
-  expect(writeBigVarint(Buffer.alloc(16), 3, BigInt(value))).toBe(end);
-  expect(bigVarintSize(BigInt(value))).toBe(end - 3);
-  const writer = new ProtoWriter(1);
-  writer.int64(value);
-  expect(Buffer.from(writer.finish())).toEqual(buf.subarray(3, end));
-});
+it.each([...edges, ...edges.slice(1).map((n) => -n)])(
+  '%d is written in as many bytes as were reckoned, and read again',
+  (value) => {
+    const buf = Buffer.alloc(16);
+    const end = writeVarint(buf, 3, value);
+    expect(end - 3).toBe(varintSize(value));
+    expect(new ProtoReader(buf.subarray(3, end)).int64()).toBe(value);
+    expect(writeBigVarint(Buffer.alloc(16), 3, BigInt(value))).toBe(end);
+    expect(bigVarintSize(BigInt(value))).toBe(end - 3);
+    const writer = new ProtoWriter(1);
+    writer.int64(value);
+    expect(Buffer.from(writer.finish())).toEqual(buf.subarray(3, end));
+  },
+);

@@ -1,7 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { compareMinorVersions, compareVersions, isPreviousMinorVersion, majorMinorVersion, tsetcdVersion } from '../../../src/base/version.ts';
+import {
+  compareMinorVersions,
+  compareVersions,
+  isPreviousMinorVersion,
+  majorMinorVersion,
+  tsetcdVersion,
+} from '../../../src/base/version.ts';
 
 it('orders versions by number, and by minor alone', () => {
   expect(['3.10.0', '3.6.1', '3.7.0', '3.6.10'].sort(compareVersions)).toEqual(['3.6.1', '3.6.10', '3.7.0', '3.10.0']);
@@ -26,14 +32,16 @@ it.each([
 
 it('knows the minor version before another', () => {
   expect(isPreviousMinorVersion('3.6', '3.7.1')).toBe(true);
-  expect([isPreviousMinorVersion('3.5.0', '3.7.0'), isPreviousMinorVersion('3.7.0', '3.7.0'), isPreviousMinorVersion('2.6.0', '3.7.0')]).toEqual([
-    false,
-    false,
-    false,
-  ]);
+  expect([
+    isPreviousMinorVersion('3.5.0', '3.7.0'),
+    isPreviousMinorVersion('3.7.0', '3.7.0'),
+    isPreviousMinorVersion('2.6.0', '3.7.0'),
+  ]).toEqual([false, false, false]);
 });
 
 it('names the release of the package', () => {
-  const { version } = JSON.parse(readFileSync(join(import.meta.dirname, '../../../package.json'), 'utf8')) as { version: string };
+  const { version } = JSON.parse(readFileSync(join(import.meta.dirname, '../../../package.json'), 'utf8')) as {
+    version: string;
+  };
   expect(tsetcdVersion).toBe(version);
 });

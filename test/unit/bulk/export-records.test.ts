@@ -15,6 +15,10 @@ it('a head names the prefix, unless it is every key', () => {
 it('a pair has its lease as sixteen digits, with the seconds it was granted for', () => {
   const plain = { key: 'ü', value_base64: '/w==', create_revision: 1, mod_revision: 2, version: 3 };
   expect(exportKeyValueRecord(pair, 60)).toEqual(plain);
-  expect(exportKeyValueRecord({ ...pair, lease: 0xabcn }, 60)).toEqual({ ...plain, lease: '0000000000000abc', ttl: 60 });
+  expect(exportKeyValueRecord({ ...pair, lease: 0xabcn }, 60)).toEqual({
+    ...plain,
+    lease: '0000000000000abc',
+    ttl: 60,
+  });
   expect(exportKeyValueRecord({ ...pair, lease: -1n }, 60)).toMatchObject({ lease: 'ffffffffffffffff' });
 });

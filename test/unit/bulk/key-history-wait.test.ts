@@ -10,7 +10,8 @@ let script: ScriptLayer<WatchRequest, WatchResponse>;
 let abort: AbortController;
 let seen: string[];
 let outcome: Promise<unknown>;
-const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+const answer = (message: MessageInit<WatchResponse>): void =>
+  script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
 const change = (revision: number, type = 0): void =>
   answer({ header: { revision }, events: [{ type, kv: { key: Buffer.from('k'), modRevision: revision } }] });
 

@@ -16,7 +16,9 @@ class Endpoint {
 
   connect(): Promise<void> {
     this.dials++;
-    return this.ready ? Promise.resolve() : new Promise((resolve, reject) => this.#connecting.push({ resolve, reject }));
+    return this.ready
+      ? Promise.resolve()
+      : new Promise((resolve, reject) => this.#connecting.push({ resolve, reject }));
   }
   arrive(): void {
     this.ready = true;
@@ -46,7 +48,8 @@ const make = (policy: Policy, ...names: string[]): void => {
   balancer.setEndpoints(names);
 };
 const at = (name: string): Endpoint => endpoints.get(name) as Endpoint;
-const pick = (avoid?: ReadonlySet<BalancerEndpoint>): BalancerEndpoint => balancer.pick(avoid, Infinity) as BalancerEndpoint;
+const pick = (avoid?: ReadonlySet<BalancerEndpoint>): BalancerEndpoint =>
+  balancer.pick(avoid, Infinity) as BalancerEndpoint;
 const picks = (n: number): string[] => Array.from({ length: n }, () => pick().endpoint.text);
 
 beforeEach(() => {

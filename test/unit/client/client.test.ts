@@ -59,7 +59,9 @@ describe('keys', () => {
       ['Range', { ...range, sortOrder: 1, sortTarget: 4 }],
     ]);
     await expect(client.get('a', { limit: Number.NaN })).rejects.toThrow('the limit must be a number');
-    await expect(client.get('a', { revision: 'x' as never })).rejects.toThrow('the revision must be a number, not string');
+    await expect(client.get('a', { revision: 'x' as never })).rejects.toThrow(
+      'the revision must be a number, not string',
+    );
   });
 
   it('are written and deleted as the options say', async () => {
@@ -84,7 +86,11 @@ describe('keys', () => {
     expect(await client.getJson('a')).toEqual({ a: 1 });
     answer('{');
     await expect(client.getJson('a')).rejects.toThrow(SyntaxError);
-    expect([await client.getText('a'), await client.getBytes('a'), await client.getJson('a')]).toEqual([undefined, undefined, undefined]);
+    expect([await client.getText('a'), await client.getBytes('a'), await client.getJson('a')]).toEqual([
+      undefined,
+      undefined,
+      undefined,
+    ]);
     sent();
     await client.putJson('a', [1]);
     expect(sent()).toMatchObject([['Put', { value: b('[1]') }]]);
@@ -101,7 +107,11 @@ describe('keys', () => {
     const refused = new EtcdError(new RpcError(errors.permissionDenied), 'script');
     script.answers.push({ ID: 9n }, refused, new Error('away'));
     await expect(client.put('a', 'v', { ttl: 60, signal })).rejects.toBe(refused);
-    expect(script.called.at(-1)).toMatchObject({ method: 'LeaseRevoke', request: { ID: 9n }, options: { timeoutMs: 1000 } });
+    expect(script.called.at(-1)).toMatchObject({
+      method: 'LeaseRevoke',
+      request: { ID: 9n },
+      options: { timeoutMs: 1000 },
+    });
     expect(script.called.at(-1)?.options?.signal).toBeUndefined();
     // Perhaps the key hangs on the new lease now: ending that would delete it.
     const silent = new EtcdError(new RpcError(errors.contextDeadlineExceeded), 'script');
@@ -121,7 +131,16 @@ describe('keys', () => {
     await vi.waitFor(() => expect(script.last.sent.length).toBe(3));
     client.requestWatchProgress();
     expect(script.last.sent).toMatchObject([
-      { createRequest: { key: b('a'), rangeEnd: b('b'), startRevision: 4, prevKv: true, progressNotify: true, filters: [0] } },
+      {
+        createRequest: {
+          key: b('a'),
+          rangeEnd: b('b'),
+          startRevision: 4,
+          prevKv: true,
+          progressNotify: true,
+          filters: [0],
+        },
+      },
       { createRequest: { rangeEnd: none, startRevision: 0, filters: [1] } },
       { createRequest: { filters: [] } },
       { progressRequest: {} },
@@ -142,7 +161,9 @@ describe('transactions', () => {
       .txn()
       .if(compare.version('a', '=', 1))
       .if(compare.createRevision('a', '>', 2), compare.modRevision('a', '<', 3));
-    txn.if(compare.value('a', '!=', 'v'), compare.lease('a', '=', 4n)).then(op.put('a', 'v', { lease: 5n, prevKv: true }));
+    txn
+      .if(compare.value('a', '!=', 'v'), compare.lease('a', '=', 4n))
+      .then(op.put('a', 'v', { lease: 5n, prevKv: true }));
     txn.then(op.get('a', { prefix: true, limit: 1 })).else(op.delete('a', { fromKey: true, prevKv: true }));
     await txn.else(op.txn(client.txn().then(op.get('b')))).commit({ timeoutMs: 5 });
     expect(script.called[0]?.options).toEqual({ timeoutMs: 5 });
@@ -158,7 +179,10 @@ describe('transactions', () => {
             { key, result: 3, target: 3, value: b('v') },
             { key, result: 0, target: 4, lease: 4n },
           ],
-          success: [{ requestPut: { key, value: b('v'), lease: 5n, prevKv: true } }, { requestRange: { key, rangeEnd: b('b'), limit: 1 } }],
+          success: [
+            { requestPut: { key, value: b('v'), lease: 5n, prevKv: true } },
+            { requestRange: { key, rangeEnd: b('b'), limit: 1 } },
+          ],
           failure: [
             { requestDeleteRange: { key, rangeEnd: zero, prevKv: true } },
             { requestTxn: { success: [{ requestRange: { key: b('b') } }] } },
@@ -187,7 +211,8 @@ describe('leases', () => {
     ]);
     script.answers.push({ leases: [{ ID: 1n }, { ID: 2n }] });
     expect(await client.leases()).toEqual([1n, 2n]);
-    for (const wrong of [Number.NaN, '5', undefined]) await expect(client.grantLease(wrong as number)).rejects.toThrow(TypeError);
+    for (const wrong of [Number.NaN, '5', undefined])
+      await expect(client.grantLease(wrong as number)).rejects.toThrow(TypeError);
   });
 
   it('that are kept are told when the client is closed', () => {

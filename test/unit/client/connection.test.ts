@@ -32,7 +32,13 @@ const make = (options: Partial<ClientOptions> = {}): FailoverConnection => {
     connect: (target, given) => {
       channelOptions = given;
       const ask = (method: MethodDef, request: unknown, asWanted: CallOptions): void =>
-        void asked.push({ endpoint: target.text, method: method.name, request, options: asWanted, at: performance.now() });
+        void asked.push({
+          endpoint: target.text,
+          method: method.name,
+          request,
+          options: asWanted,
+          at: performance.now(),
+        });
       return {
         ready: true,
         get bytesRead() {
@@ -42,7 +48,8 @@ const make = (options: Partial<ClientOptions> = {}): FailoverConnection => {
           ask(method, request, asWanted);
           const answer = (await answers.shift()) ?? {};
           if (answer instanceof Error) throw answer;
-          if ('code' in (answer as object)) throw new RpcError(answer as Status, { unsent: 'unsent' in (answer as object) });
+          if ('code' in (answer as object))
+            throw new RpcError(answer as Status, { unsent: 'unsent' in (answer as object) });
           return answer;
         },
         stream: (method: MethodDef, asWanted: CallOptions) => ask(method, undefined, asWanted),
@@ -107,7 +114,14 @@ describe('a connection', () => {
       receiveBytesMax: 2_147_483_647,
     });
     expect([connection.reachTimeoutMs, connection.endpoints, connection.closed]).toEqual([Infinity, ['a'], false]);
-    const given = { connectTimeoutMs: 1, keepaliveMs: 2, keepaliveTimeoutMs: 3, sendBytesMax: 4, receiveBytesMax: 5, failFast: true };
+    const given = {
+      connectTimeoutMs: 1,
+      keepaliveMs: 2,
+      keepaliveTimeoutMs: 3,
+      sendBytesMax: 4,
+      receiveBytesMax: 5,
+      failFast: true,
+    };
     make({ ...given, keepaliveWithoutCalls: true, reachTimeoutMs: 6 });
     expect(channelOptions).toEqual({ ...given, keepaliveWithoutCalls: true });
     expect(connection.reachTimeoutMs).toBe(6);
@@ -118,7 +132,10 @@ describe('a connection', () => {
     await read();
     connection.close();
     expect([methods(), connection.closed, closed]).toEqual([['b Range'], true, ['b']]);
-    expect(await failure(connection.stream(Watch.watch))).toMatchObject({ message: channelClosedStatus.message, unsent: true });
+    expect(await failure(connection.stream(Watch.watch))).toMatchObject({
+      message: channelClosedStatus.message,
+      unsent: true,
+    });
     make().endpoints = [];
     await expect(connection.stream(Watch.watch)).rejects.toThrow(TypeError);
   });
@@ -203,7 +220,11 @@ describe('a call', () => {
     answers = Array.from({ length: 9 }, () => away);
     const error = failure(read({ timeoutMs: 50 }));
     await vi.advanceTimersByTimeAsync(1000);
-    expect(await error).toMatchObject({ reason: 'contextDeadlineExceeded', endpoint: 'a', cause: { cause: { message: 'away' } } });
+    expect(await error).toMatchObject({
+      reason: 'contextDeadlineExceeded',
+      endpoint: 'a',
+      cause: { cause: { message: 'away' } },
+    });
     expect(asked.map(({ options }) => options.timeoutMs)).toEqual([50, 27, 4]);
   });
 
@@ -212,14 +233,24 @@ describe('a call', () => {
     const abort = new AbortController();
     answers = [away];
     const other = new Error('other');
-    expect(await failure(read({ signal: AbortSignal.abort(other) }))).toMatchObject({ reason: 'contextCanceled', cause: other });
+    expect(await failure(read({ signal: AbortSignal.abort(other) }))).toMatchObject({
+      reason: 'contextCanceled',
+      cause: other,
+    });
     answers = [away];
     abort.abort('enough');
-    expect(await failure(read({ signal: abort.signal }))).toMatchObject({ reason: 'contextCanceled', cause: 'enough', endpoint: 'a' });
+    expect(await failure(read({ signal: abort.signal }))).toMatchObject({
+      reason: 'contextCanceled',
+      cause: 'enough',
+      endpoint: 'a',
+    });
     const late = new Error('late');
     late.name = 'TimeoutError';
     answers = [away];
-    expect(await failure(read({ signal: AbortSignal.abort(late) }))).toMatchObject({ reason: 'contextDeadlineExceeded', cause: late });
+    expect(await failure(read({ signal: AbortSignal.abort(late) }))).toMatchObject({
+      reason: 'contextDeadlineExceeded',
+      cause: late,
+    });
     expect(asked.length).toBe(3);
     expect(takesMany(abort.signal)).toBe(true);
   });
@@ -290,11 +321,19 @@ describe('a call', () => {
 describe('a login', () => {
   it('comes before the first call, once for all who wait, and its token is kept', async () => {
     const saved: string[] = [];
-    make({ ...login, password: async () => 'asked', tokens: { load: () => undefined, save: (token) => saved.push(token) } });
+    make({
+      ...login,
+      password: async () => 'asked',
+      tokens: { load: () => undefined, save: (token) => saved.push(token) },
+    });
     answers = [{ token: 't1' }];
     await Promise.all([read(), read(), connection.stream(Watch.watch)]);
     expect(methods()).toEqual(['a Authenticate', 'a Range', 'a Range', 'a Watch']);
-    expect([asked[0]?.request, tokens().slice(1), saved]).toEqual([{ name: 'root', password: 'asked' }, ['t1', 't1', 't1'], ['t1']]);
+    expect([asked[0]?.request, tokens().slice(1), saved]).toEqual([
+      { name: 'root', password: 'asked' },
+      ['t1', 't1', 't1'],
+      ['t1'],
+    ]);
     expect(asked[0]?.options.timeoutMs).toBeUndefined();
   });
 
@@ -324,7 +363,11 @@ describe('a login', () => {
     let answer = (_: object): void => {};
     answers = [new Promise((resolve) => (answer = resolve))];
     const abort = new AbortController();
-    const [hurried, leaving, patient] = [failure(read({ timeoutMs: 50 })), failure(read({ signal: abort.signal })), read()];
+    const [hurried, leaving, patient] = [
+      failure(read({ timeoutMs: 50 })),
+      failure(read({ signal: abort.signal })),
+      read(),
+    ];
     abort.abort('enough');
     expect(await leaving).toMatchObject({ reason: 'contextCanceled', cause: 'enough', unsent: true });
     await vi.advanceTimersByTimeAsync(50);
@@ -431,7 +474,8 @@ describe('a login', () => {
 
 describe('a member that hangs', () => {
   const never = new Promise(() => undefined);
-  const noSign = (): Promise<unknown> => new Promise((resolve) => setTimeout(() => resolve(errors.contextDeadlineExceeded), 5000));
+  const noSign = (): Promise<unknown> =>
+    new Promise((resolve) => setTimeout(() => resolve(errors.contextDeadlineExceeded), 5000));
 
   it('gives no sign of life: a read goes to another one, and so does what follows', async () => {
     make({ endpoints: ['a', 'b'] });
@@ -457,7 +501,10 @@ describe('a member that hangs', () => {
 
   it('is not one that is slow, and answers what asks for nothing', async () => {
     make({ endpoints: ['a', 'b'] });
-    answers = [new Promise((resolve) => setTimeout(() => resolve({ late: true }), 9000)), { code: Code.Unimplemented, message: 'unknown' }];
+    answers = [
+      new Promise((resolve) => setTimeout(() => resolve({ late: true }), 9000)),
+      { code: Code.Unimplemented, message: 'unknown' },
+    ];
     const reading = read();
     await vi.advanceTimersByTimeAsync(9000);
     expect([await reading, asked.length]).toEqual([{ late: true }, 2]);

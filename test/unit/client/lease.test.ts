@@ -79,7 +79,11 @@ it('one that is stopped is neither renewed nor lost', async () => {
 it('a single renewal goes on over lost members and an old token, and ends with what the member says', async () => {
   script.endpoints = ['learner', 'voter'];
   const answer = keeper.once(9n);
-  const ends = [errors.notSupportedForLearner, errors.invalidAuthToken, { code: Code.Unavailable, message: 'connection reset' }];
+  const ends = [
+    errors.notSupportedForLearner,
+    errors.invalidAuthToken,
+    { code: Code.Unavailable, message: 'connection reset' },
+  ];
   for (const status of ends) {
     await vi.advanceTimersByTimeAsync(100);
     script.last.onEnd?.(status);
@@ -345,7 +349,10 @@ describe('a single renewal', () => {
 
   it('is tried again, too, when nobody is reached at first, or a learner refuses the login', async () => {
     script.endpoints = ['learner', 'voter'];
-    script.refusals.push(new EtcdError(new RpcError(away), 'voter'), new EtcdError(new RpcError(errors.notSupportedForLearner), 'learner'));
+    script.refusals.push(
+      new EtcdError(new RpcError(away), 'voter'),
+      new EtcdError(new RpcError(errors.notSupportedForLearner), 'learner'),
+    );
     const answer = keeper.once(9n);
     await vi.advanceTimersByTimeAsync(100);
     renew(9n);
@@ -353,7 +360,10 @@ describe('a single renewal', () => {
   });
 
   /** Each stream ends at once; what the call ends with. */
-  async function failing(status: Status, options?: Parameters<LeaseKeeper['once']>[1]): Promise<{ error: unknown; tries: number }> {
+  async function failing(
+    status: Status,
+    options?: Parameters<LeaseKeeper['once']>[1],
+  ): Promise<{ error: unknown; tries: number }> {
     const before = script.asked.length;
     let error: unknown;
     void keeper.once(9n, options).catch((e: unknown) => (error = e));

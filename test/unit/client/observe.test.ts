@@ -19,7 +19,9 @@ it('a compaction is no end: who leads is read again, and told if that is news', 
   for (const [i, last] of [5, 42].entries()) {
     await vi.waitFor(() => expect(script.streams[i]?.sent.length).toBe(1));
     leads(last);
-    script.last.answer(WatchResponse.decode(WatchResponse.encode({ created: true, canceled: true, compactRevision: 60 })));
+    script.last.answer(
+      WatchResponse.decode(WatchResponse.encode({ created: true, canceled: true, compactRevision: 60 })),
+    );
   }
   expect(String((await next).value?.value)).toBe('v42');
   await seen.return();

@@ -15,12 +15,14 @@ let version: string | Error;
 beforeEach(() => {
   script = new ScriptLayer();
   version = '3.7.4';
-  const versionOf = (): Promise<string> => (version instanceof Error ? Promise.reject(version) : Promise.resolve(version));
+  const versionOf = (): Promise<string> =>
+    version instanceof Error ? Promise.reject(version) : Promise.resolve(version);
   client = new WatchClient(Object.assign(script.layer, { versionOf }));
 });
 afterEach(() => client.close());
 
-const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+const answer = (message: MessageInit<WatchResponse>): void =>
+  script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
 const notify = (revision: number): void => answer({ header: { revision }, watchId: -1 });
 const event = (watchId: number, modRevision: number): void =>
   answer({ header: { revision: 9 }, watchId, events: [{ kv: { modRevision } }] });
@@ -82,5 +84,9 @@ it.each([
 });
 
 it('are in order from 3.4.25 and 3.5.8 on', () => {
-  expect(['3.3.27', '3.4.24', '3.4.25', '3.5.0', '3.5.7', '3.5.8', '3.6.0'].filter(sendsProgressAfterEvents)).toEqual(['3.4.25', '3.5.8', '3.6.0']);
+  expect(['3.3.27', '3.4.24', '3.4.25', '3.5.0', '3.5.7', '3.5.8', '3.6.0'].filter(sendsProgressAfterEvents)).toEqual([
+    '3.4.25',
+    '3.5.8',
+    '3.6.0',
+  ]);
 });

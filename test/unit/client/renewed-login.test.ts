@@ -7,19 +7,26 @@ import type { ClientOptions, TokenStore } from '../../../src/client/options.ts';
 import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 
 /** A member that answers only calls with a token issued since it was restored. */
-function restored(tokens?: TokenStore): { readonly connection: FailoverConnection; readonly logins: () => number; restore: () => void } {
+function restored(tokens?: TokenStore): {
+  readonly connection: FailoverConnection;
+  readonly logins: () => number;
+  restore: () => void;
+} {
   let [logins, oldest] = [0, 0];
   const unary = (method: MethodDef, _: unknown, { metadata }: CallOptions = {}): Promise<unknown> => {
     if (method.path === Auth.authenticate.path) return Promise.resolve({ token: `t${++logins}` });
     const token = metadata?.['token'] as string;
-    return Number(token.slice(1)) > oldest ? Promise.resolve({}) : Promise.reject(new RpcError(errors.contextDeadlineExceeded));
+    return Number(token.slice(1)) > oldest
+      ? Promise.resolve({})
+      : Promise.reject(new RpcError(errors.contextDeadlineExceeded));
   };
   const options: ClientOptions = {
     endpoints: ['a'],
     username: 'root',
     password: 'secret',
     tokens,
-    connect: () => ({ ready: true, connect: () => Promise.resolve(), unary, close: () => undefined }) as unknown as Channel,
+    connect: () =>
+      ({ ready: true, connect: () => Promise.resolve(), unary, close: () => undefined }) as unknown as Channel,
   };
   return { connection: new FailoverConnection(options), logins: () => logins, restore: () => (oldest = logins) };
 }

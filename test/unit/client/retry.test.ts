@@ -9,7 +9,8 @@ import { isWriteRequest, isCallRetryable, isAuthErrorRetryable } from '../../../
 import type { Channel } from '../../../src/wire/channel.ts';
 import { sleep } from '../../support/wait.mjs';
 
-const away = (unsent: boolean): RpcError => new RpcError({ code: Code.Unavailable, message: 'connection error' }, { unsent });
+const away = (unsent: boolean): RpcError =>
+  new RpcError({ code: Code.Unavailable, message: 'connection error' }, { unsent });
 
 /** A connection whose endpoints answer by the script of their name. */
 function connection(scripts: Record<string, (call: number) => unknown>): { made: FailoverConnection; calls: string[] } {
@@ -67,7 +68,9 @@ describe('failover', () => {
     await made.call(KV.put, { key: Buffer.from('k') });
     expect(calls).toEqual(['a Put', 'b Put']);
     const alone = connection({ a: () => refused });
-    expect((await failure(alone.made.call(KV.put, { key: Buffer.from('k') }))).code).toBe(errors.notSupportedForLearner.code);
+    expect((await failure(alone.made.call(KV.put, { key: Buffer.from('k') }))).code).toBe(
+      errors.notSupportedForLearner.code,
+    );
     expect(alone.calls.length).toBe(1);
   });
 
@@ -91,7 +94,10 @@ describe('failover', () => {
 
   describe('among endpoints that are not connected yet', () => {
     /** `come`: after so many ms the connection is there; undefined: never, and that is told after the time to connect. */
-    function dialled(come: Record<string, number | undefined>, connectTimeoutMs = 60): { made: FailoverConnection; calls: string[] } {
+    function dialled(
+      come: Record<string, number | undefined>,
+      connectTimeoutMs = 60,
+    ): { made: FailoverConnection; calls: string[] } {
       const calls: string[] = [];
       const made = new FailoverConnection({
         endpoints: Object.keys(come),
@@ -190,23 +196,42 @@ it('these calls change nothing, and all others do', () => {
     'Hash',
     'HashKV',
   ]);
-  for (const name of ['Snapshot', 'AuthStatus', 'Authenticate', 'UserGet', 'UserList', 'RoleGet', 'RoleList', 'Leader', 'Watch'])
+  for (const name of [
+    'Snapshot',
+    'AuthStatus',
+    'Authenticate',
+    'UserGet',
+    'UserList',
+    'RoleGet',
+    'RoleList',
+    'Leader',
+    'Watch',
+  ])
     reads.add(name);
   const services = [rpc.KV, rpc.Lease, rpc.Cluster, rpc.Maintenance, rpc.Auth, rpc.Lock, rpc.Election, rpc.Watch];
-  const methods = services.flatMap((service) => Object.values(service) as { readonly name: string; readonly path: string }[]);
-  expect(methods.filter((m) => m.name !== 'Txn' && isWriteRequest(m as never, {}) === reads.has(m.name)).map((m) => m.path)).toEqual([]);
+  const methods = services.flatMap(
+    (service) => Object.values(service) as { readonly name: string; readonly path: string }[],
+  );
+  expect(
+    methods.filter((m) => m.name !== 'Txn' && isWriteRequest(m as never, {}) === reads.has(m.name)).map((m) => m.path),
+  ).toEqual([]);
   expect(methods.length).toBeGreaterThan(40);
 });
 
 it('a call is sent again where that does no harm', () => {
-  const again = (error: unknown, write: boolean, endpoints: number): boolean => isCallRetryable(error, write, endpoints);
-  expect([again(away(false), false, 1), again(away(false), true, 1), again(away(true), true, 1)]).toEqual([true, false, true]);
+  const again = (error: unknown, write: boolean, endpoints: number): boolean =>
+    isCallRetryable(error, write, endpoints);
+  expect([again(away(false), false, 1), again(away(false), true, 1), again(away(true), true, 1)]).toEqual([
+    true,
+    false,
+    true,
+  ]);
   const learner = new RpcError(errors.notSupportedForLearner);
   expect([again(learner, true, 2), again(learner, true, 1)]).toEqual([true, false]);
-  expect([again(new RpcError(errors.permissionDenied, { unsent: true }), false, 2), again(new Error('x'), false, 2)]).toEqual([
-    false,
-    false,
-  ]);
+  expect([
+    again(new RpcError(errors.permissionDenied, { unsent: true }), false, 2),
+    again(new Error('x'), false, 2),
+  ]).toEqual([false, false]);
 });
 
 it.each([
@@ -216,6 +241,10 @@ it.each([
   ['permissionDenied', false, false, false],
 ] as const)('%s: another login, a token that was given, a certificate', (name, password, token, none) => {
   const error = new RpcError(errors[name]);
-  expect((['password', 'token', 'none'] as const).map((kind) => isAuthErrorRetryable(error, kind))).toEqual([password, token, none]);
+  expect((['password', 'token', 'none'] as const).map((kind) => isAuthErrorRetryable(error, kind))).toEqual([
+    password,
+    token,
+    none,
+  ]);
   expect(isAuthErrorRetryable(new Error(error.message), 'password')).toBe(false);
 });

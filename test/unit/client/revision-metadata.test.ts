@@ -7,7 +7,9 @@ it('tells the user of a revision also when its time is unknown', async () => {
     { revision: 3, time: 0, user: 'ann' },
     { revision: 4, time: 0, user: '' },
   ];
-  const client = { call: () => Promise.resolve({ written }) } as unknown as Parameters<typeof fetchRevisionTimesAndUsers>[0];
+  const client = { call: () => Promise.resolve({ written }) } as unknown as Parameters<
+    typeof fetchRevisionTimesAndUsers
+  >[0];
   expect([...(await fetchRevisionTimesAndUsers(client, new Uint8Array([1]), [2, 3, 4], { timeoutMs: 1000 }))]).toEqual([
     [2, { time: new Date(1_700_000_000_000), user: '' }],
     [3, { time: undefined, user: 'ann' }],

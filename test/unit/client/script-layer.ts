@@ -38,7 +38,8 @@ export class ScriptLayer<Req, Res> {
   /** When streams were asked for, of `performance.now`, and what for. */
   readonly asked: { readonly at: number; readonly path: string; readonly options: CallOptions | undefined }[] = [];
   /** Calls other than streams, and what they end with; empty answers when there is none. */
-  readonly called: { readonly method: string; readonly request: unknown; readonly options: CallOptions | undefined }[] = [];
+  readonly called: { readonly method: string; readonly request: unknown; readonly options: CallOptions | undefined }[] =
+    [];
   readonly answers: unknown[] = [];
   reachTimeoutMs: number | undefined;
   endpoints: readonly string[] = ['script'];
@@ -68,7 +69,9 @@ export class ScriptLayer<Req, Res> {
       call: (method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions) => {
         this.called.push({ method: method.name, request, options });
         const answer = this.answers.shift();
-        return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer ?? method.response.decode(new Uint8Array(0)));
+        return answer instanceof Error
+          ? Promise.reject(answer)
+          : Promise.resolve(answer ?? method.response.decode(new Uint8Array(0)));
       },
       get reachTimeoutMs() {
         return script.reachTimeoutMs;

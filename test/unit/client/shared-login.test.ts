@@ -9,7 +9,10 @@ import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 type Login = 'hangs' | Status | { readonly token: string };
 
 /** Members by name, and what each answers to a login. */
-function cluster(logins: Readonly<Record<string, Login>>): { readonly options: ClientOptions; readonly asked: string[] } {
+function cluster(logins: Readonly<Record<string, Login>>): {
+  readonly options: ClientOptions;
+  readonly asked: string[];
+} {
   const asked: string[] = [];
   const options: ClientOptions = {
     endpoints: Object.keys(logins),
@@ -41,7 +44,12 @@ it('asks the next member when one holds the login, and when one fails', async ()
     d: { token: 'u' },
   });
   const { client, refused } = await loginToAnyMember(options, 60_000);
-  expect([client.token, client.username, refused, [...new Set(asked)]]).toEqual(['t', undefined, undefined, ['a', 'b', 'c']]);
+  expect([client.token, client.username, refused, [...new Set(asked)]]).toEqual([
+    't',
+    undefined,
+    undefined,
+    ['a', 'b', 'c'],
+  ]);
 });
 
 it('a refusal is final', async () => {

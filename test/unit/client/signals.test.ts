@@ -24,7 +24,11 @@ it('a released one neither fires nor stays', () => {
 });
 
 it('takes a signal of another class, as test runners have them', () => {
-  const foreign = { aborted: false, addEventListener: () => undefined, removeEventListener: () => undefined } as unknown as AbortSignal;
+  const foreign = {
+    aborted: false,
+    addEventListener: () => undefined,
+    removeEventListener: () => undefined,
+  } as unknown as AbortSignal;
   combineAbortSignals(foreign).release();
 });
 

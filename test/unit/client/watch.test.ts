@@ -26,7 +26,8 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+const answer = (message: MessageInit<WatchResponse>): void =>
+  script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
 const created = (revision: number): void => answer({ header: { revision }, watchId: 0, created: true });
 /** Events `key@revision`. */
 function events(list: readonly string[], more: MessageInit<WatchResponse> = {}): void {
@@ -39,7 +40,8 @@ function events(list: readonly string[], more: MessageInit<WatchResponse> = {}):
 const settled = (): Promise<unknown> => vi.advanceTimersByTimeAsync(1);
 async function watch(startRevision = 0): Promise<Watcher> {
   const watcher = client.watch({ key: Buffer.from('k'), startRevision });
-  watcher.onBatch = (batch) => seen.push(batch.events.map((e) => `${String(e.kv?.key)}@${String(e.kv?.modRevision)}`).join(' '));
+  watcher.onBatch = (batch) =>
+    seen.push(batch.events.map((e) => `${String(e.kv?.key)}@${String(e.kv?.modRevision)}`).join(' '));
   await settled();
   return watcher;
 }
@@ -204,7 +206,8 @@ function named(
   const watcher = client.watch({ key: Buffer.from(name), startRevision: options.startRevision }, options);
   const [ends, got]: [unknown[], string[]] = [[], []];
   watcher.onEnd = (error) => ends.push(error);
-  watcher.onBatch = ({ events, revision }) => got.push(events.map((e) => String(e.kv?.key)).join() || `mark ${revision}`);
+  watcher.onBatch = ({ events, revision }) =>
+    got.push(events.map((e) => String(e.kv?.key)).join() || `mark ${revision}`);
   return { watcher, ends, got };
 }
 
@@ -215,7 +218,9 @@ describe('one stream', () => {
     client.watch({ key: Buffer.from('b') });
     await settled();
     client.watch({ key: Buffer.from('c') });
-    expect(script.asked).toMatchObject([{ path: '/etcdserverpb.Watch/Watch', options: { metadata: { hasleader: 'true' } } }]);
+    expect(script.asked).toMatchObject([
+      { path: '/etcdserverpb.Watch/Watch', options: { metadata: { hasleader: 'true' } } },
+    ]);
     expect(requests()).toEqual(['a', 'b', 'c']);
     expect(script.last.sent[0]).toEqual({
       createRequest: { key: Buffer.from('a'), prevKv: true, progressNotify: true, startRevision: 3, watchId: 0 },
@@ -540,7 +545,8 @@ describe('a watch that overlaps', () => {
 
   it('does without when only the revision that nobody wants is compacted, once', async () => {
     const { watcher, ends } = named('a', { startRevision: 9, overlap: true });
-    const compacted = (compactRevision: number): void => answer({ header: { revision: 50 }, watchId: 0, canceled: true, compactRevision });
+    const compacted = (compactRevision: number): void =>
+      answer({ header: { revision: 50 }, watchId: 0, canceled: true, compactRevision });
     await settled();
     confirm(0);
     compacted(9);
@@ -663,11 +669,20 @@ describe('a slow consumer', () => {
   const mebibytes = (n: number): Uint8Array => ({ length: n * 2 ** 20 }) as Uint8Array;
   const none = mebibytes(0);
   /** Events whose bytes are only claimed. */
-  const heavy = (watchId: number, revision: number, size: { key?: Uint8Array; value?: Uint8Array; before?: Uint8Array }): void => {
+  const heavy = (
+    watchId: number,
+    revision: number,
+    size: { key?: Uint8Array; value?: Uint8Array; before?: Uint8Array },
+  ): void => {
     const { key = none, value = none, before } = size;
     const pair = { key, value, modRevision: revision, createRevision: 1, version: 1, lease: 0n };
     const event = { type: 0, kv: pair, prevKv: before === undefined ? undefined : { ...pair, value: before } };
-    script.last.answer({ ...WatchResponse.decode(new Uint8Array(0)), header: { revision } as never, watchId, events: [event as never] });
+    script.last.answer({
+      ...WatchResponse.decode(new Uint8Array(0)),
+      header: { revision } as never,
+      watchId,
+      events: [event as never],
+    });
   };
 
   it.each(['key', 'value', 'before'])('rests from 64 MiB on, counted by %s, and goes on at the half', async (part) => {

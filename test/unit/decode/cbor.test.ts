@@ -30,6 +30,8 @@ it.each(['', '18', '9bffffffffffffffff', '9f01', '0101', '1c', 'ff', '61ff', '7f
 it.each(['auto', 'kubernetes'] as const)('%s recognises what an API server stores as CBOR, or encrypted', (form) => {
   const decode = (text: string) => createValueDecoder(form)(Buffer.from(text, 'latin1'));
   expect(decode('\xd9\xd9\xf7\xa1\x44kind\x46Widget').text()).toBe('kind: Widget');
-  expect(JSON.parse(decode('k8s:enc:aescbc:v1:key1:\xff\0:').json())).toEqual({ encrypted: { provider: 'aescbc', key: 'key1', bytes: 3 } });
+  expect(JSON.parse(decode('k8s:enc:aescbc:v1:key1:\xff\0:').json())).toEqual({
+    encrypted: { provider: 'aescbc', key: 'key1', bytes: 3 },
+  });
   expect(decode('k8s:enc:kms:v2:vault:\n\xff').form).toBe('encrypted');
 });

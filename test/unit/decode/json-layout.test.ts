@@ -1,7 +1,13 @@
 // JSON laid out for people, and back in the form that it had.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { compactJson, indentedJson, indentedJsonChunks, restoreJsonWhitespace, spacedJson } from '../../../src/decode/json-layout.ts';
+import {
+  compactJson,
+  indentedJson,
+  indentedJsonChunks,
+  restoreJsonWhitespace,
+  spacedJson,
+} from '../../../src/decode/json-layout.ts';
 
 const loose = (text: string): string => `{ ${text.slice(1, -1)} }\n`;
 
@@ -18,11 +24,16 @@ describe('a JSON text', () => {
 
   it('is stored in the form that it had, whatever was changed', () => {
     fc.assert(
-      fc.property(fc.json({ maxDepth: 3 }), fc.json({ maxDepth: 3 }), fc.constantFrom(compactJson, spacedJson), (one, other, style) => {
-        const original = style(JSON.stringify([1, { a: 1, b: [JSON.parse(one)] }, 2]));
-        const changed = indentedJson(JSON.stringify([1, { a: 1, b: [JSON.parse(other)] }, 2]));
-        expect(restoreJsonWhitespace(original, indentedJson(original), changed)).toBe(style(changed));
-      }),
+      fc.property(
+        fc.json({ maxDepth: 3 }),
+        fc.json({ maxDepth: 3 }),
+        fc.constantFrom(compactJson, spacedJson),
+        (one, other, style) => {
+          const original = style(JSON.stringify([1, { a: 1, b: [JSON.parse(one)] }, 2]));
+          const changed = indentedJson(JSON.stringify([1, { a: 1, b: [JSON.parse(other)] }, 2]));
+          expect(restoreJsonWhitespace(original, indentedJson(original), changed)).toBe(style(changed));
+        },
+      ),
       { seed: 32, numRuns: 500 },
     );
   });

@@ -28,7 +28,9 @@ describe('JSON as YAML', () => {
     const text = fc.oneof(
       fc.string({ unit: 'binary' }),
       fc
-        .array(fc.constantFrom('a', ' ', '\n', '\t', ':', '#', '-', '"', 'é', '\u2028', '1', 'no', '\\', '\r'), { maxLength: 8 })
+        .array(fc.constantFrom('a', ' ', '\n', '\t', ':', '#', '-', '"', 'é', '\u2028', '1', 'no', '\\', '\r'), {
+          maxLength: 8,
+        })
         .map((l) => l.join('')),
     );
     const { tree } = fc.letrec<{ tree: unknown }>((tie) => ({

@@ -31,7 +31,8 @@ describe('an object of Kubernetes', () => {
   it('reads as well with the line end that a command has printed behind it', () => {
     const stored = readFileSync(join(data, 'deployment.bin'));
     const printed = Buffer.concat([stored, Buffer.from('\n')]);
-    for (const form of ['auto', 'kubernetes'] as const) expect(createValueDecoder(form)(printed).json()).toBe(createValueDecoder(form)(stored).json());
+    for (const form of ['auto', 'kubernetes'] as const)
+      expect(createValueDecoder(form)(printed).json()).toBe(createValueDecoder(form)(stored).json());
   });
 
   it('of an unknown kind is refused by name', () => {
@@ -44,13 +45,20 @@ describe('a field whose name in protobuf is another', () => {
   const field = (number: number, ...parts: (string | Buffer)[]): Buffer => {
     const body = Buffer.concat(parts.map((part) => Buffer.from(part)));
     const tag = (number << 3) | 2;
-    return Buffer.concat([Buffer.from(tag < 128 ? [tag, body.length] : [(tag & 127) | 128, tag >> 7, body.length]), body]);
+    return Buffer.concat([
+      Buffer.from(tag < 128 ? [tag, body.length] : [(tag & 127) | 128, tag >> 7, body.length]),
+      body,
+    ]);
   };
   const decoded = (apiVersion: string, kind: string, body: Buffer): unknown =>
-    decodeKubernetes(Buffer.concat([Buffer.from('k8s\0'), field(1, field(1, apiVersion), field(2, kind)), field(2, body)]));
+    decodeKubernetes(
+      Buffer.concat([Buffer.from('k8s\0'), field(1, field(1, apiVersion), field(2, kind)), field(2, body)]),
+    );
 
   it("has the API's name", () => {
-    expect(decoded('admissionregistration.k8s.io/v1', 'ValidatingWebhookConfiguration', field(2, field(1, 'a')))).toMatchObject({
+    expect(
+      decoded('admissionregistration.k8s.io/v1', 'ValidatingWebhookConfiguration', field(2, field(1, 'a'))),
+    ).toMatchObject({
       webhooks: [{ name: 'a' }],
     });
     expect(decoded('networking.k8s.io/v1', 'IngressClass', field(2, field(2, field(1, 'g'))))).toMatchObject({
@@ -62,9 +70,19 @@ describe('a field whose name in protobuf is another', () => {
   });
 
   it('has it in the schema of a custom resource, too', () => {
-    const schema = Buffer.concat([field(3, 'r'), field(24, field(1, field(5, 'string'))), field(30, Buffer.from([8, 0]))]);
-    expect(decoded('apiextensions.k8s.io/v1', 'CustomResourceDefinition', field(2, field(7, field(4, field(1, schema)))))).toMatchObject({
-      spec: { versions: [{ schema: { openAPIV3Schema: { $ref: 'r', items: { type: 'string' }, additionalProperties: false } } }] },
+    const schema = Buffer.concat([
+      field(3, 'r'),
+      field(24, field(1, field(5, 'string'))),
+      field(30, Buffer.from([8, 0])),
+    ]);
+    expect(
+      decoded('apiextensions.k8s.io/v1', 'CustomResourceDefinition', field(2, field(7, field(4, field(1, schema))))),
+    ).toMatchObject({
+      spec: {
+        versions: [
+          { schema: { openAPIV3Schema: { $ref: 'r', items: { type: 'string' }, additionalProperties: false } } },
+        ],
+      },
     });
   });
 });

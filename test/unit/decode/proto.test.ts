@@ -92,7 +92,15 @@ it('options with braces of their own are passed over', () => {
 
 it('the types that every library brings are known, and of others the bytes are shown', () => {
   const fields = [
-    ...['Timestamp at', 'Duration took', 'StringValue note', 'BoolValue on', 'Struct more', 'FieldMask mask', 'Int32Value none'],
+    ...[
+      'Timestamp at',
+      'Duration took',
+      'StringValue note',
+      'BoolValue on',
+      'Struct more',
+      'FieldMask mask',
+      'Int32Value none',
+    ],
     ...['Timestamp before', 'Duration back'],
   ];
   const text = `message A { ${fields.map((f, i) => `google.protobuf.${f} = ${i + 1};`).join(' ')} other.B b = 20; repeated other.Kind kinds = 21; }`;
@@ -106,7 +114,12 @@ it('the types that every library brings are known, and of others the bytes are s
     [2, bytesOf('Duration', { seconds: 90 })],
     [3, bytesOf('StringValue', { value: 'x' })],
     [4, bytesOf('BoolValue', {})],
-    [5, bytesOf('Struct', { fields: { a: { list_value: { values: [{ number_value: 1.5 }, { null_value: 0 }, { bool_value: true }] } } } })],
+    [
+      5,
+      bytesOf('Struct', {
+        fields: { a: { list_value: { values: [{ number_value: 1.5 }, { null_value: 0 }, { bool_value: true }] } } },
+      }),
+    ],
     [6, bytesOf('FieldMask', { paths: ['a.b', 'c'] })],
     [7, new Uint8Array(0)],
     [8, bytesOf('Timestamp', { seconds: -1 })],
@@ -116,7 +129,11 @@ it('the types that every library brings are known, and of others the bytes are s
   ];
   const value = Buffer.concat(
     values.map(([n, bytes]) =>
-      Buffer.concat([Buffer.from(n < 16 ? [(n << 3) | 2] : [((n << 3) & 127) | 130, 1]), Buffer.from([bytes.length]), bytes]),
+      Buffer.concat([
+        Buffer.from(n < 16 ? [(n << 3) | 2] : [((n << 3) & 127) | 130, 1]),
+        Buffer.from([bytes.length]),
+        bytes,
+      ]),
     ),
   );
   expect(decodeProto(value, text, 'A')).toEqual({

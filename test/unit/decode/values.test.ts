@@ -26,7 +26,9 @@ describe('JSON', () => {
       '{\n  "z": 12345678901234567890,\n  "10": [],\n  "2": {\n    "a\\"b, c: d": [\n      1,\n      -0.5,\n      {}\n    ]\n  },\n  "__proto__": null\n}',
     );
     expect(compactJson(indented)).toBe(long);
-    expect(spacedJson(long)).toBe('{"z": 12345678901234567890, "10": [], "2": {"a\\"b, c: d": [1, -0.5, {}]}, "__proto__": null}');
+    expect(spacedJson(long)).toBe(
+      '{"z": 12345678901234567890, "10": [], "2": {"a\\"b, c: d": [1, -0.5, {}]}, "__proto__": null}',
+    );
     expect(stringifyDecodedJson(parseJsonTree(indented))).toBe(long);
   });
 
@@ -54,17 +56,21 @@ describe('MessagePack', () => {
     ['d7ff 0000000400000001', '"1970-01-01T00:00:01.000000001Z"'],
     ['c70cff 00000001 ffffffffffffffff', '"1969-12-31T23:59:59.000000001Z"'],
   ])('%s', (hex, json) => {
-    const all = '[127,-1,128,65535,4294967295,18446744073709551615,-128,-32768,-2147483648,-9223372036854775808,null,false]';
+    const all =
+      '[127,-1,128,65535,4294967295,18446744073709551615,-128,-32768,-2147483648,-9223372036854775808,null,false]';
     expect(stringifyDecodedJson(decodeMsgpack(bytes(hex)))).toBe(json ?? all);
   });
 
   it('is written in its shortest form', () => {
     const texts = ['x'.repeat(31), 'x'.repeat(32), 'x'.repeat(256), 'x'.repeat(65_536)];
-    const numbers = '[0,127,128,255,256,65535,65536,4294967296,18446744073709551615,-1,-32,-33,-128,-129,-32769,-2147483649,0.5]';
+    const numbers =
+      '[0,127,128,255,256,65535,65536,4294967296,18446744073709551615,-1,-32,-33,-128,-129,-32769,-2147483649,0.5]';
     const map = `{${Array.from({ length: 20 }, (_, i) => `"${20 - i}":${i}`).join(',')}}`;
     for (const json of [numbers, map, JSON.stringify(texts), '{"a":{"b":[null,true,false]}}'])
       expect(stringifyDecodedJson(decodeMsgpack(encodeMsgpack(parseJsonTree(json))))).toBe(json);
-    expect(Buffer.from(encodeMsgpack(parseJsonTree('[1,-33,200,"a",-2147483649]'))).toString('hex')).toBe('9501d0dfccc8a161d3ffffffff7fffffff');
+    expect(Buffer.from(encodeMsgpack(parseJsonTree('[1,-33,200,"a",-2147483649]'))).toString('hex')).toBe(
+      '9501d0dfccc8a161d3ffffffff7fffffff',
+    );
     expect(() => encodeMsgpack(2n ** 64n)).toThrow(ProtoDecodeError);
   });
 
@@ -81,7 +87,10 @@ describe('what a value is', () => {
     expect(shown('auto', ` ${long}\n`)).toEqual(['json', long]);
     expect(shown('auto', '{no json}')).toEqual(['text', '"{no json}"']);
     expect(shown('auto', '42')).toEqual(['text', '"42"']);
-    expect(shown('auto', 'a: 12345678901234567890\n"2": [x]\n1: ~\n')).toEqual(['yaml', '{"a":12345678901234567890,"2":["x"],"1":null}']);
+    expect(shown('auto', 'a: 12345678901234567890\n"2": [x]\n1: ~\n')).toEqual([
+      'yaml',
+      '{"a":12345678901234567890,"2":["x"],"1":null}',
+    ]);
     expect(shown('auto', 'note: one\n  two: [')).toEqual(['text', '"note: one\\n  two: ["']);
     expect(shown('auto', encodeMsgpack(parseJsonTree('{"n":200}')))).toEqual(['msgpack', '{"n":200}']);
     expect(() => shown('auto', bytes('91ff'))).toThrow(ProtoDecodeError);
@@ -92,7 +101,10 @@ describe('what a value is', () => {
   it('YAML with anchors is followed as far as is reasonable', () => {
     expect(shown('yaml', 'a: &a {x: 1}\nb: {<<: *a, y: 2}\n')).toEqual(['yaml', '{"a":{"x":1},"b":{"x":1,"y":2}}']);
     expect(shown('yaml', 'a: 1\n---\nb: 2\n')).toEqual(['yaml', '[{"a":1},{"b":2}]']);
-    const laughs = ['a0: &a0 x', ...Array.from({ length: 30 }, (_, i) => `a${i + 1}: &a${i + 1} [${`*a${i},`.repeat(9)}]`)].join('\n');
+    const laughs = [
+      'a0: &a0 x',
+      ...Array.from({ length: 30 }, (_, i) => `a${i + 1}: &a${i + 1} [${`*a${i},`.repeat(9)}]`),
+    ].join('\n');
     expect(() => shown('yaml', laughs)).toThrow(ProtoDecodeError);
     expect(() => shown('yaml', '&a [*a, *a]')).toThrow(ProtoDecodeError);
   });

@@ -7,10 +7,30 @@ import { random } from '../../support/random.ts';
 
 it('every mixture of blanks, line ends and a letter', () => {
   const next = random(3);
-  const pieces = [' ', ' ', '\n', '\n', '\t', '\r', '\u00a0', '\u2028', '\u0085', '\ufeff', 'a', '#', '- ', ': ', '"', '\\', '---\n'];
+  const pieces = [
+    ' ',
+    ' ',
+    '\n',
+    '\n',
+    '\t',
+    '\r',
+    '\u00a0',
+    '\u2028',
+    '\u0085',
+    '\ufeff',
+    'a',
+    '#',
+    '- ',
+    ': ',
+    '"',
+    '\\',
+    '---\n',
+  ];
   const texts = [' \n', '  \n\n', ' \n \n', ' '.repeat(50) + '\n', `${' \n'.repeat(40)}`];
   for (let i = 0; i < 400; i++)
-    texts.push(Array.from({ length: 1 + Math.floor(next() * 8) }, () => pieces[Math.floor(next() * pieces.length)]).join(''));
+    texts.push(
+      Array.from({ length: 1 + Math.floor(next() * 8) }, () => pieces[Math.floor(next() * pieces.length)]).join(''),
+    );
   for (const text of texts) {
     const o = [{ key: text, value: text }];
     expect(parse(stringifyYamlDocument(new Document(o)))).toEqual(o);

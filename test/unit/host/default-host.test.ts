@@ -6,7 +6,8 @@ const head = 'Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\t
 const v4 = (name: string, destination = '00000000', mask = '00000000'): string =>
   `${name}\t${destination}\t010200C0\t0003\t0\t0\t0\t${mask}\t0\t0\t0`;
 const zeros = '0'.repeat(32);
-const v6 = (name: string, flags = '00000003'): string => `${zeros} 00 ${zeros} 00 ${zeros} 00000400 00000001 00000000 ${flags}     ${name}`;
+const v6 = (name: string, flags = '00000003'): string =>
+  `${zeros} 00 ${zeros} 00 ${zeros} 00000400 00000001 00000000 ${flags}     ${name}`;
 const interfaces = {
   lo: [{ family: 'IPv4', address: '127.0.0.1' }],
   eth0: [
@@ -18,7 +19,10 @@ const interfaces = {
 };
 
 function found(routes: readonly string[], routes6: readonly string[] = []): string | undefined {
-  const files: Readonly<Record<string, readonly string[]>> = { '/proc/net/route': [head, ...routes], '/proc/net/ipv6_route': routes6 };
+  const files: Readonly<Record<string, readonly string[]>> = {
+    '/proc/net/route': [head, ...routes],
+    '/proc/net/ipv6_route': routes6,
+  };
   return findDefaultRouteAddress({ readFile: (path) => `${files[path]?.join('\n')}\n`, interfaces: () => interfaces });
 }
 

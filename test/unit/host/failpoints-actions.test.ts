@@ -2,7 +2,13 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { afterEach, expect, it, vi } from 'vitest';
-import { FailpointError, Failpoints, parseLoopbackAddress, parseFailpoints, parseFailpointTerms } from '../../../src/host/failpoints.ts';
+import {
+  FailpointError,
+  Failpoints,
+  parseLoopbackAddress,
+  parseFailpoints,
+  parseFailpointTerms,
+} from '../../../src/host/failpoints.ts';
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -82,7 +88,11 @@ it('a panic ends the process as Go’s does, and lets nobody write or close anyt
   const points = new Failpoints();
   points.enable('walBeforeSync', 'panic');
   expect(() => points.hit('walBeforeSync')).toThrow('exit 2');
-  expect([lines, gone.mock.calls, exit.mock.calls.length]).toEqual([['2: panic: failpoint panic: {}\n'], [['exit']], 1]);
+  expect([lines, gone.mock.calls, exit.mock.calls.length]).toEqual([
+    ['2: panic: failpoint panic: {}\n'],
+    [['exit']],
+    1,
+  ]);
 });
 
 it('names are listed in order, and this machine has one', () => {

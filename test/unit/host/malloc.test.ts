@@ -8,7 +8,10 @@ it('free memory stays small, and goes back when it is asked for', () => {
     dlopen: (path, functions) => {
       expect([path, Object.keys(functions)]).toEqual([null, ['mallopt', 'malloc_trim']]);
       return {
-        functions: { mallopt: (parameter, value) => asked.push([parameter, value]), malloc_trim: (keep) => asked.push(keep) },
+        functions: {
+          mallopt: (parameter, value) => asked.push([parameter, value]),
+          malloc_trim: (keep) => asked.push(keep),
+        },
       };
     },
   };

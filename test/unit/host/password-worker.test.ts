@@ -7,8 +7,13 @@ let worker: PasswordWorker | undefined;
 afterEach(() => {
   worker?.close();
 });
-const make = (queueMax?: number): PasswordWorker => (worker = new PasswordWorker(queueMax === undefined ? {} : { queueMax }));
-const hash = (w: PasswordWorker, password: string, cost = 4): Promise<{ failure: PasswordJobFailure | undefined; hash: string }> =>
+const make = (queueMax?: number): PasswordWorker =>
+  (worker = new PasswordWorker(queueMax === undefined ? {} : { queueMax }));
+const hash = (
+  w: PasswordWorker,
+  password: string,
+  cost = 4,
+): Promise<{ failure: PasswordJobFailure | undefined; hash: string }> =>
   new Promise((done) => {
     w.hash(password, cost, (failure, made) => {
       done({ failure, hash: made });

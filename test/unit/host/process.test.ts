@@ -3,7 +3,13 @@ import { syncBuiltinESMExports } from 'node:module';
 import tty from 'node:tty';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { HostLog } from '../../../src/host/log/log.ts';
-import { flushLogAndExit, disableDebuggerSignal, onStopSignal, exitOnUncaughtError, signalDebounceMs } from '../../../src/host/process.ts';
+import {
+  flushLogAndExit,
+  disableDebuggerSignal,
+  onStopSignal,
+  exitOnUncaughtError,
+  signalDebounceMs,
+} from '../../../src/host/process.ts';
 
 let lines: string[];
 const log = {
@@ -131,7 +137,10 @@ describe('what nobody caught', () => {
   ])('ends the process (%s), with a code for it', (event, error, shown) => {
     exitOnUncaughtError(log, (e) => (e === error ? 22 : 1));
     added(event)[0]?.(error);
-    expect([lines[0]?.startsWith('fatal: stopping after an error that nobody handled'), lines[0]?.includes(shown)]).toEqual([true, true]);
+    expect([
+      lines[0]?.startsWith('fatal: stopping after an error that nobody handled'),
+      lines[0]?.includes(shown),
+    ]).toEqual([true, true]);
     expect(exit).toHaveBeenCalledExactlyOnceWith(22);
   });
 

@@ -77,7 +77,11 @@ describe('a single timer', () => {
     const clock = new RealClock();
     const count = (): number => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
     const before = count();
-    const timers = [clock.after(60_000, () => undefined), clock.every(60_000, () => undefined), clock.after(most + 1, () => undefined)];
+    const timers = [
+      clock.after(60_000, () => undefined),
+      clock.every(60_000, () => undefined),
+      clock.after(most + 1, () => undefined),
+    ];
     expect(count()).toBe(before);
     for (const timer of timers) timer.cancel();
   });

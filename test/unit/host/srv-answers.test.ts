@@ -28,7 +28,9 @@ it.each([
   ['EREFUSED', 'querySrv EREFUSED x'],
 ])('%s is %s', async (code, words) => {
   resolveSrv.mockRejectedValue(failure(code));
-  await expect(lookupSrv('etcd-server', 'test')).rejects.toThrow(`lookup _etcd-server._tcp.test on 192.0.2.1:54: ${words}`);
+  await expect(lookupSrv('etcd-server', 'test')).rejects.toThrow(
+    `lookup _etcd-server._tcp.test on 192.0.2.1:54: ${words}`,
+  );
 });
 
 it.each([
@@ -42,7 +44,11 @@ it.each([
 });
 
 it('within a priority the dice say who comes first, by weight', async () => {
-  const record = (name: string, priority: number, weight: number): { name: string; port: number; priority: number; weight: number } => ({
+  const record = (
+    name: string,
+    priority: number,
+    weight: number,
+  ): { name: string; port: number; priority: number; weight: number } => ({
     name,
     port: 1,
     priority,
@@ -72,7 +78,9 @@ it('one kind of endpoints is enough, and a failure of one kind alone is none', a
       ? Promise.reject(failure('ESERVFAIL'))
       : Promise.resolve([{ name: 'a', port: 7, priority: 3, weight: 4 }]),
   );
-  expect(await discoverClients('d', '')).toEqual([{ url: 'http://a:7', record: { target: 'a', port: 7, priority: 3, weight: 4 } }]);
+  expect(await discoverClients('d', '')).toEqual([
+    { url: 'http://a:7', record: { target: 'a', port: 7, priority: 3, weight: 4 } },
+  ]);
   resolveSrv.mockResolvedValue([]);
   expect(await discoverClients('d', '')).toEqual([]);
 });

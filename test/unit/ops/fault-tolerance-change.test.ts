@@ -9,12 +9,24 @@ const members = (text: string): QuorumParticipant[] =>
   [...text].map((c) => ({ learner: c === 'l', takesPart: c === '?' ? undefined : c === '+' || c === 'l' }));
 
 it.each([
-  ['a voter more', '+', '+-', '0 of 1 voters may fail now, nothing can be written afterwards: too few of 2 voters take part', true],
+  [
+    'a voter more',
+    '+',
+    '+-',
+    '0 of 1 voters may fail now, nothing can be written afterwards: too few of 2 voters take part',
+    true,
+  ],
   ['a voter more, beside a learner', '+l', '+l-', 'nothing can be written', true],
   ['a voter more', '++', '++-', '0 of 2 voters may fail now, 0 of 3 afterwards', false],
   ['a voter more', '+++', '+++-', '1 of 3 voters may fail now, 0 of 4 afterwards', true],
   ['a voter more', '+++++', '+++++-', '2 of 5 voters may fail now, 1 of 6 afterwards', true],
-  ['a voter more, one is away', '++-', '++--', 'nothing can be written afterwards: too few of 4 voters take part', true],
+  [
+    'a voter more, one is away',
+    '++-',
+    '++--',
+    'nothing can be written afterwards: too few of 4 voters take part',
+    true,
+  ],
   ['the dead one goes', '++-', '++', '0 of 3 voters may fail now, 0 of 2 afterwards', false],
   ['one that serves goes', '+++', '++', '1 of 3 voters may fail now, 0 of 2 afterwards', true],
   ['the wrong one goes', '++-', '+-', 'nothing can be written afterwards: too few of 2 voters take part', true],

@@ -21,16 +21,21 @@ test.each([
   [2, 2, true],
   [2, 3, true],
   [3, 3, true],
-])('with %i entries applied and %i committed, the second of them a change, a member campaigns: %s', (applied, commit, may) => {
-  const initial = initialWith([entry(1, 1), change(2), entry(3, 1)], applied, commit);
-  const { node } = new OneMember(voters(1, 2), { initial });
-  node.campaign();
-  expect(node.state).toBe(may ? StateType.Candidate : StateType.Follower);
-});
+])(
+  'with %i entries applied and %i committed, the second of them a change, a member campaigns: %s',
+  (applied, commit, may) => {
+    const initial = initialWith([entry(1, 1), change(2), entry(3, 1)], applied, commit);
+    const { node } = new OneMember(voters(1, 2), { initial });
+    node.campaign();
+    expect(node.state).toBe(may ? StateType.Candidate : StateType.Follower);
+  },
+);
 
 test('a committed change is found behind any number of bytes', () => {
   const large = entry(1, 1, new Uint8Array(1 << 20));
-  const { node } = new OneMember(voters(1, 2), { initial: initialWith([large, { ...large, Index: 2 }, change(3)], 0, 3) });
+  const { node } = new OneMember(voters(1, 2), {
+    initial: initialWith([large, { ...large, Index: 2 }, change(3)], 0, 3),
+  });
   node.campaign();
   expect(node.state).toBe(StateType.Follower);
 });
@@ -39,7 +44,10 @@ test.each([
   ['that the leader asks to campaign does so', true],
   ['that would campaign by itself does not', false],
 ])('a member %s when it has applied the changes that are committed', (_, asked) => {
-  const member = new OneMember(voters(1, 2, 3), { preVote: true, initial: initialWith([entry(1, 1), change(2)], 0, 2) });
+  const member = new OneMember(voters(1, 2, 3), {
+    preVote: true,
+    initial: initialWith([entry(1, 1), change(2)], 0, 2),
+  });
   const { node } = member;
   node.appendDone(node.ready().token);
   if (asked) expect(member.step(T.MsgTimeoutNow, 2)).toBe('ok');

@@ -170,23 +170,26 @@ test.each([
   // 20 bytes an entry: what is full at the border, and what is let through with a byte to spare.
   [40, [[1, 2], [], [3, 4], []]],
   [41, [[1, 2], [3], [4], [5]]],
-])('with %i bytes at most in the hands of the state machine, room is made by whole batches', (maxCommittedBytes, expected) => {
-  const log = new RaftLog({
-    entries: [1, 2, 3, 4, 5].map((i) => entry(i, 1, new Uint8Array(4))),
-    snapshotIndex: 0,
-    snapshotTerm: 0,
-    committed: 5,
-    applied: 0,
-    maxCommittedBytes,
-  });
-  const taken = [log.takeCommitted(99), log.takeCommitted(99)];
-  expect(log.hasCommitted(99)).toBe(false);
-  log.appliedTo(1);
-  expect(log.hasCommitted(99)).toBe(false);
-  log.appliedTo(2);
-  taken.push(log.takeCommitted(99), log.takeCommitted(99));
-  expect(taken.map(indexes)).toEqual(expected);
-});
+])(
+  'with %i bytes at most in the hands of the state machine, room is made by whole batches',
+  (maxCommittedBytes, expected) => {
+    const log = new RaftLog({
+      entries: [1, 2, 3, 4, 5].map((i) => entry(i, 1, new Uint8Array(4))),
+      snapshotIndex: 0,
+      snapshotTerm: 0,
+      committed: 5,
+      applied: 0,
+      maxCommittedBytes,
+    });
+    const taken = [log.takeCommitted(99), log.takeCommitted(99)];
+    expect(log.hasCommitted(99)).toBe(false);
+    log.appliedTo(1);
+    expect(log.hasCommitted(99)).toBe(false);
+    log.appliedTo(2);
+    taken.push(log.takeCommitted(99), log.takeCommitted(99));
+    expect(taken.map(indexes)).toEqual(expected);
+  },
+);
 
 test('the commit index never goes back; the one that a restart would find goes with the writes', () => {
   const log = logOf(1, [1, 1, 1, 1], { committed: 1, applied: 1 });
@@ -212,8 +215,16 @@ test('the commit index never goes back; the one that a restart would find goes w
 
 test('of two received snapshots the newer one is written as well, and waited for', () => {
   const log = logOf(1, [1]);
-  const snapshots = [10, 20].map((index): Snapshot => ({ data: new Uint8Array(0), metadata: { index, term: 1, confState: voters(1) } }));
-  const open = (): unknown[] => [log.hasUnwrittenSnapshot, log.hasUnwritten, log.pendingSnapshot?.metadata?.index, log.stable];
+  const snapshots = [10, 20].map((index): Snapshot => ({
+    data: new Uint8Array(0),
+    metadata: { index, term: 1, confState: voters(1) },
+  }));
+  const open = (): unknown[] => [
+    log.hasUnwrittenSnapshot,
+    log.hasUnwritten,
+    log.pendingSnapshot?.metadata?.index,
+    log.stable,
+  ];
   log.restore(snapshots[0]!, 10, 1);
   expect(open()).toEqual([true, true, 10, 0]);
   log.beginWrite(1);
@@ -260,7 +271,8 @@ test('the durable border equals a model of the disk over any schedule of writes 
         log.endWrite(write.token);
       }
       // Everything up to `stable` is on disk as it is in memory, and it is no lower than what the finished writes allow.
-      for (let i = 1; i <= log.stable; i++) if (disk[i - 1]?.Term !== log.termAt(i)) expect.fail(`${i} is not durable in round ${round}`);
+      for (let i = 1; i <= log.stable; i++)
+        if (disk[i - 1]?.Term !== log.termAt(i)) expect.fail(`${i} is not durable in round ${round}`);
       const pending = writes.reduce((least, w) => Math.min(least, w.entries[0]?.Index ?? Infinity), log.lastIndex + 1);
       const unwritten = log.unwritten()[0]?.Index ?? Infinity;
       const allowed = Math.min(pending - 1, unwritten - 1, log.lastIndex);

@@ -35,7 +35,13 @@ test('each kind of message is for the network, for the member itself, an answer,
     'MsgStorageApply',
     'MsgStorageApplyResp',
   ]);
-  expect(namesOf(isResponseMessage)).toEqual(['MsgAppResp', 'MsgVoteResp', 'MsgHeartbeatResp', 'MsgReadIndexResp', 'MsgPreVoteResp']);
+  expect(namesOf(isResponseMessage)).toEqual([
+    'MsgAppResp',
+    'MsgVoteResp',
+    'MsgHeartbeatResp',
+    'MsgReadIndexResp',
+    'MsgPreVoteResp',
+  ]);
   expect(namesOf(isForwardedMessage)).toEqual(['MsgProp', 'MsgTransferLeader', 'MsgReadIndex']);
   expect([messageTypeName(3), messageTypeName(99)]).toEqual(['MsgApp', '99']);
 });
@@ -64,8 +70,12 @@ test.each<[string, Partial<Message>, boolean]>([
 });
 
 test('a snapshot has a place in a log, no later than its sender’s term', () => {
-  const sound = (snapshot: Snapshot | undefined): boolean => isWellFormedMessage(message(T.MsgSnap, 2, 1, { term: 3, snapshot }));
-  const at = (index: number, term: number): Snapshot => ({ data: new Uint8Array(0), metadata: { index, term, confState: voters(1) } });
+  const sound = (snapshot: Snapshot | undefined): boolean =>
+    isWellFormedMessage(message(T.MsgSnap, 2, 1, { term: 3, snapshot }));
+  const at = (index: number, term: number): Snapshot => ({
+    data: new Uint8Array(0),
+    metadata: { index, term, confState: voters(1) },
+  });
   expect([at(1, 3), at(termOrIndexMax, 0)].map(sound)).toEqual([true, true]);
   const bad = [
     undefined,

@@ -46,7 +46,9 @@ export class OneMember {
     while (node.hasReady()) {
       const ready = node.ready();
       out.push(...ready.messages.map((m) => textOfMessage(m)));
-      out.push(...ready.readStates.map(({ index, context }) => `${String.fromCharCode(...context)} may be read at ${index}`));
+      out.push(
+        ...ready.readStates.map(({ index, context }) => `${String.fromCharCode(...context)} may be read at ${index}`),
+      );
       node.appendDone(ready.token);
       out.push(...ready.messagesAfterAppend.map((m) => textOfMessage(m)));
       if (ready.snapshot?.metadata !== undefined) node.applied(ready.snapshot.metadata.index);
@@ -65,7 +67,9 @@ export function leaderOf(confState: ConfState, settings: Settings = {}): OneMemb
   const member = new OneMember(confState, settings);
   member.node.campaign();
   member.run();
-  const others = [...confState.voters, ...confState.votersOutgoing, ...confState.learners].map(Number).filter((id) => id !== 1);
+  const others = [...confState.voters, ...confState.votersOutgoing, ...confState.learners]
+    .map(Number)
+    .filter((id) => id !== 1);
   for (const id of others) member.step(MessageType.MsgVoteResp, id);
   member.run();
   for (const id of others) member.step(MessageType.MsgAppResp, id, { index: 1 });

@@ -11,7 +11,9 @@ const empty = new Uint8Array(0);
 
 test('a new term forgets all that belonged to the last one, a new leader in the same term keeps the vote', () => {
   const hardState = { term: 1, vote: 1n, commit: 0 };
-  const r = new Raft(configOf(voters(1, 2, 3), { random: steadyRandom(13), initial: { hardState, entries: entries(1, 1, 1) } }));
+  const r = new Raft(
+    configOf(voters(1, 2, 3), { random: steadyRandom(13), initial: { hardState, entries: entries(1, 1, 1) } }),
+  );
   const old = {
     electionElapsed: 5,
     heartbeatElapsed: 3,
@@ -56,11 +58,9 @@ test('a new term forgets all that belonged to the last one, a new leader in the 
   begin(2, 0n);
   expect(r.vote).toBe(3n);
   const unknown = { match: 0, next: 4, state: 'probe', recentActive: false, vote: undefined };
-  expect(r.tracker.members.map(({ match, next, state, recentActive, vote }) => ({ match, next, state, recentActive, vote }))).toEqual([
-    { ...unknown, match: 2 },
-    unknown,
-    unknown,
-  ]);
+  expect(
+    r.tracker.members.map(({ match, next, state, recentActive, vote }) => ({ match, next, state, recentActive, vote })),
+  ).toEqual([{ ...unknown, match: 2 }, unknown, unknown]);
 });
 
 const inTerm5 = { hardState: { term: 5, vote: 0n, commit: 0 }, entries: entries(1, 4, 5) };
@@ -86,9 +86,30 @@ test.each<[string, { vote?: bigint; follows?: boolean }, number, Partial<Message
   ['not to one with a shorter log', {}, T.MsgVote, { index: 1 }, 'MsgVoteResp term=5 REJECT', 0n],
   ['not to one with an older log', {}, T.MsgVote, { index: 9, logTerm: 4 }, 'MsgVoteResp term=5 REJECT', 0n],
   ['a later term has a vote of its own', { vote: 3n, follows: true }, T.MsgVote, { term: 6 }, 'MsgVoteResp term=6', 2n],
-  ['a later term is entered without a vote as well', { vote: 3n }, T.MsgVote, { term: 6, index: 1 }, 'MsgVoteResp term=6 REJECT', 0n],
-  ['a pre-vote for the next term costs nothing', { vote: 3n, follows: true }, T.MsgPreVote, { term: 6 }, 'MsgPreVoteResp term=6', 3n],
-  ['a pre-vote is refused in the own term', {}, T.MsgPreVote, { term: 6, index: 1 }, 'MsgPreVoteResp term=5 REJECT', 0n],
+  [
+    'a later term is entered without a vote as well',
+    { vote: 3n },
+    T.MsgVote,
+    { term: 6, index: 1 },
+    'MsgVoteResp term=6 REJECT',
+    0n,
+  ],
+  [
+    'a pre-vote for the next term costs nothing',
+    { vote: 3n, follows: true },
+    T.MsgPreVote,
+    { term: 6 },
+    'MsgPreVoteResp term=6',
+    3n,
+  ],
+  [
+    'a pre-vote is refused in the own term',
+    {},
+    T.MsgPreVote,
+    { term: 6, index: 1 },
+    'MsgPreVoteResp term=5 REJECT',
+    0n,
+  ],
   ['a pre-vote for this term is as good as a vote', {}, T.MsgPreVote, {}, 'MsgPreVoteResp term=5', 0n],
   ['a pre-vote for a term whose vote is given', { vote: 3n }, T.MsgPreVote, {}, 'MsgPreVoteResp term=5 REJECT', 3n],
 ])('%s', (_, { vote = 0n, follows = false }, type, over, answer, voteAfter) => {
@@ -155,7 +176,10 @@ test('a follower forgets its leader when that one is removed, and only then', ()
     return r.lead;
   };
   r.becomeFollower(1, 2n);
-  expect([apply(ConfChangeType.ConfChangeRemoveNode, 3n), apply(ConfChangeType.ConfChangeRemoveNode, 2n)]).toEqual([2n, 0n]);
+  expect([apply(ConfChangeType.ConfChangeRemoveNode, 3n), apply(ConfChangeType.ConfChangeRemoveNode, 2n)]).toEqual([
+    2n,
+    0n,
+  ]);
   // A leader may be new here: its change has yet to be applied.
   r.becomeFollower(1, 9n);
   expect([apply(ConfChangeType.ConfChangeAddNode, 3n), apply(ConfChangeType.ConfChangeAddNode, 9n)]).toEqual([9n, 9n]);
@@ -166,7 +190,9 @@ test('a committed change that cannot be made changes nothing', () => {
   const { config } = r.tracker;
   const leave = { transition: 0, changes: [], context: empty };
   expect(r.applyConfChange(leave)).toEqual(voters(1, 2));
-  expect(r.applyConfChange({ id: 0n, type: ConfChangeType.ConfChangeAddNode, nodeId: 0n, context: empty })).toEqual(voters(1, 2));
+  expect(r.applyConfChange({ id: 0n, type: ConfChangeType.ConfChangeAddNode, nodeId: 0n, context: empty })).toEqual(
+    voters(1, 2),
+  );
   expect(r.tracker.config).toBe(config);
 });
 
@@ -176,7 +202,15 @@ test.each<[string, number, number, ConfState | undefined, boolean, number, numbe
   ['whose entry is another one replaces the log', 3, 2, voters(1, 2), true, 3, 3],
   ['ahead of the log replaces it', 9, 2, voters(1, 2), true, 9, 9],
   ['with this member as a learner is good', 9, 2, confStateWith({ voters: [2n], learners: [1n] }), true, 9, 9],
-  ['with this member as a voter that goes is good', 9, 2, confStateWith({ voters: [2n], votersOutgoing: [1n] }), true, 9, 9],
+  [
+    'with this member as a voter that goes is good',
+    9,
+    2,
+    confStateWith({ voters: [2n], votersOutgoing: [1n] }),
+    true,
+    9,
+    9,
+  ],
   ['without this member is ignored', 9, 2, voters(2, 3), false, 2, 3],
   ['without members is ignored', 9, 2, undefined, false, 2, 3],
   ['with members that cannot be is ignored', 9, 2, confStateWith({ voters: [1n], learners: [1n] }), false, 2, 3],
@@ -184,7 +218,11 @@ test.each<[string, number, number, ConfState | undefined, boolean, number, numbe
   const hardState = { term: 2, vote: 0n, commit: 2 };
   const r = new Raft(configOf(voters(1, 2, 3), { initial: { hardState, entries: entries(1, 1, 1, 1) } }));
   expect(r.restoreSnapshot({ data: empty, metadata: { index, term, confState } }, index, term)).toBe(taken);
-  expect([r.log.committed, r.log.lastIndex, r.log.pendingSnapshot !== undefined]).toEqual([committed, lastIndex, taken]);
+  expect([r.log.committed, r.log.lastIndex, r.log.pendingSnapshot !== undefined]).toEqual([
+    committed,
+    lastIndex,
+    taken,
+  ]);
   expect(r.tracker.confState()).toEqual(taken ? confState : voters(1, 2, 3));
   // Until it is in place this member must not lead.
   expect(r.isPromotable).toBe(!taken);

@@ -147,7 +147,8 @@ export class RandomCluster {
       const leader = this.#members.find((m) => m.node?.state === StateType.Leader && isMemberIn(newest, m.id));
       if (leader?.node === undefined) continue;
       // The transport owes a report for every snapshot; those lost in the storm get theirs now.
-      for (const [id, p] of leader.node.status().progress) if (p.state === 'snapshot') leader.node.reportSnapshot(id, false);
+      for (const [id, p] of leader.node.status().progress)
+        if (p.state === 'snapshot') leader.node.reportSnapshot(id, false);
       if (round % 20 === 0) leader.node.propose(new Uint8Array([1]));
       this.#settle();
       const goal = leader.node.commit;
@@ -156,7 +157,8 @@ export class RandomCluster {
       if (round > 100 && behind.length === 0 && leader.machine.applied === goal) return true;
     }
     const { confState } = this.#newest();
-    if (!this.#members.some((m) => isVoterIn(confState, m.id) && equalConfState(m.machine.confState, confState))) return false;
+    if (!this.#members.some((m) => isVoterIn(confState, m.id) && equalConfState(m.machine.confState, confState)))
+      return false;
     const view = this.#members.map((m) => {
       const s = m.node?.status();
       return `${m.id}: ${JSON.stringify({ state: s?.state, term: s?.term, lead: String(s?.lead), commit: s?.commit, applied: m.machine.applied, last: s?.lastIndex, voters: s?.confState.voters.map(String), out: s?.confState.votersOutgoing.map(String), progress: [...(s?.progress ?? [])].map(([id, p]) => `${id}:${p.state} ${p.match}/${p.next} ${p.recentActive}`) })}`;
@@ -346,7 +348,8 @@ export class RandomCluster {
     const side = this.#members.map(() => this.#random.u32() % 2 === 0);
     const oneWay = this.#random.u32() % 4 === 0;
     for (const [i, a] of this.#members.entries()) {
-      for (const [j, b] of this.#members.entries()) if (side[i] !== side[j] && !(oneWay && side[i])) this.#cut.add(`${a.id}>${b.id}`);
+      for (const [j, b] of this.#members.entries())
+        if (side[i] !== side[j] && !(oneWay && side[i])) this.#cut.add(`${a.id}>${b.id}`);
     }
   }
 
@@ -392,7 +395,9 @@ export class RandomCluster {
       }
       for (const read of ready.readStates) {
         const id = new DataView(read.context.buffer, read.context.byteOffset).getUint32(0);
-        expect(read.index, 'a read sees what was committed before it').toBeGreaterThanOrEqual(this.#readFloor.get(id) ?? Infinity);
+        expect(read.index, 'a read sees what was committed before it').toBeGreaterThanOrEqual(
+          this.#readFloor.get(id) ?? Infinity,
+        );
         this.answeredReads++;
       }
       this.#check(member, node);
@@ -408,7 +413,8 @@ export class RandomCluster {
       if (known === undefined) {
         this.#leaderOf.set(node.term, who);
         this.elections++;
-        for (let i = node.firstIndex; i <= this.committed; i++) same(node.termAt(i), this.#committedTerm[i], 'leader completeness');
+        for (let i = node.firstIndex; i <= this.committed; i++)
+          same(node.termAt(i), this.#committedTerm[i], 'leader completeness');
       } else same(who, known, `election safety in term ${node.term}`);
     }
     for (let i = Math.max(member.commitSeen + 1, node.firstIndex - 1); i <= node.commit; i++) {
@@ -457,13 +463,24 @@ function bootstrapDisk(count: number, machine: Machine): Disk {
     Type: EntryType.EntryConfChange,
     Term: 1,
     Index: i + 1,
-    Data: encodeConfChange({ id: 0n, type: ConfChangeType.ConfChangeAddNode, nodeId: BigInt(i + 1), context: new Uint8Array(0) }),
+    Data: encodeConfChange({
+      id: 0n,
+      type: ConfChangeType.ConfChangeAddNode,
+      nodeId: BigInt(i + 1),
+      context: new Uint8Array(0),
+    }),
   }));
   return { ...emptyDisk(machine), hardState: { term: 1, vote: noMemberId, commit: count }, entries };
 }
 
 function emptyDisk(machine: Machine): Disk {
-  return { hardState: { term: 0, vote: noMemberId, commit: 0 }, entries: [], snapshotIndex: 0, snapshotTerm: 0, machine };
+  return {
+    hardState: { term: 0, vote: noMemberId, commit: 0 },
+    entries: [],
+    snapshotIndex: 0,
+    snapshotTerm: 0,
+    machine,
+  };
 }
 
 function machineIn(snapshot: Snapshot): Machine {

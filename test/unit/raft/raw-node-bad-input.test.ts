@@ -68,7 +68,11 @@ test('S-045: random messages, in every role', () => {
     );
     node.snapshotSource = () => ({
       data: bytes(),
-      metadata: { index: node.status().applied, term: node.termAt(node.status().applied) ?? 0, confState: node.status().confState },
+      metadata: {
+        index: node.status().applied,
+        term: node.termAt(node.status().applied) ?? 0,
+        confState: node.status().confState,
+      },
     });
     let applied = 0;
     for (let step = 0; step < 120; step++) {

@@ -119,7 +119,10 @@ test.each<[string, () => OneMember, object]>([
   [
     'a campaign that is over',
     () => {
-      const member = new OneMember(voters(1, 2, 3), { preVote: true, initial: { hardState: { term: 1, vote: 0n, commit: 0 } } });
+      const member = new OneMember(voters(1, 2, 3), {
+        preVote: true,
+        initial: { hardState: { term: 1, vote: 0n, commit: 0 } },
+      });
       member.node.campaign();
       member.run();
       for (const id of [2, 3]) member.step(T.MsgPreVoteResp, id, { reject: true });
@@ -137,7 +140,9 @@ test.each<[string, () => OneMember, object]>([
 
 test('the commit index of a change is synced, that of other entries is not', () => {
   const member = follower();
-  member.step(T.MsgApp, 2, { entries: [entry(1, 1), entry(2, 1, new Uint8Array(0), 1), entry(3, 1), entry(4, 1, new Uint8Array(0), 2)] });
+  member.step(T.MsgApp, 2, {
+    entries: [entry(1, 1), entry(2, 1, new Uint8Array(0), 1), entry(3, 1), entry(4, 1, new Uint8Array(0), 2)],
+  });
   member.run();
   const synced = [1, 2, 3, 4].map((commit) => {
     member.step(T.MsgHeartbeat, 2, { commit });

@@ -69,7 +69,12 @@ test('bootstraps from committed configuration entries, with or without the voter
           hardState: { term: 1, vote: 0n, commit: 1 },
           confState: { voters: known, learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false },
           entries: [
-            { Type: EntryType.EntryConfChange, Term: 1, Index: 1, Data: encodeConfChange({ id: 0n, type: 0, nodeId: 1n, context: empty }) },
+            {
+              Type: EntryType.EntryConfChange,
+              Term: 1,
+              Index: 1,
+              Data: encodeConfChange({ id: 0n, type: 0, nodeId: 1n, context: empty }),
+            },
           ],
           snapshotIndex: 0,
           snapshotTerm: 0,

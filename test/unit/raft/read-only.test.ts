@@ -43,10 +43,17 @@ test('a new leadership counts anew, and knows of no answer', () => {
   for (let i = 0; i < 2; i++) reads.add({ from: 1n, context: context(i) }, 1);
   reads.answered(2n, reads.context() ?? new Uint8Array(0));
   reads.clear();
-  expect([reads.size, reads.context(), reads.ackedSequence(1n, 1n), reads.ackedSequence(2n, 1n)]).toEqual([0, undefined, 0, 0]);
+  expect([reads.size, reads.context(), reads.ackedSequence(1n, 1n), reads.ackedSequence(2n, 1n)]).toEqual([
+    0,
+    undefined,
+    0,
+    0,
+  ]);
   reads.add({ from: 3n, context: context(7) }, 5);
   expect([...(reads.context() ?? [])]).toEqual([0, 0, 0, 0, 0, 0, 0, 1]);
   // As it lies in a message.
   expect(reads.answered(2n, new Uint8Array([9, 0, 0, 0, 0, 0, 0, 0, 1]).subarray(1))).toBe(true);
-  expect(reads.confirm(reads.ackedSequence(2n, 1n))).toEqual([{ from: 3n, context: context(7), index: 5, sequence: 1 }]);
+  expect(reads.confirm(reads.ackedSequence(2n, 1n))).toEqual([
+    { from: 3n, context: context(7), index: 5, sequence: 1 },
+  ]);
 });

@@ -23,7 +23,10 @@ function leaderWithShortLog(): OneMember {
   leader.node.reportUnreachable(2n);
   return leader;
 }
-const snapshotAt = (index: number): Snapshot => ({ data: new Uint8Array(0), metadata: { index, term: 1, confState: voters(1, 2, 3) } });
+const snapshotAt = (index: number): Snapshot => ({
+  data: new Uint8Array(0),
+  metadata: { index, term: 1, confState: voters(1, 2, 3) },
+});
 
 test.each([
   ['from which the log does not go on', 2, false],
@@ -42,7 +45,12 @@ test.each([
 });
 
 test.each<[string, (leader: OneMember) => void, string[], string]>([
-  ['it has arrived', (l) => l.step(T.MsgAppResp, 2, { index: 4 }), ['1→2 MsgApp term=1 log=4@1 commit=4 [5@1 "a"]'], 'replicate 4/6'],
+  [
+    'it has arrived',
+    (l) => l.step(T.MsgAppResp, 2, { index: 4 }),
+    ['1→2 MsgApp term=1 log=4@1 commit=4 [5@1 "a"]'],
+    'replicate 4/6',
+  ],
   [
     'it has got the entries before our log from elsewhere',
     (l) => l.step(T.MsgAppResp, 2, { index: 3 }),
@@ -78,7 +86,10 @@ test.each<[string, ReturnType<typeof voters>, 'at once' | 'when it is durable']>
     node.appendDone(token);
     for (const entry of committedEntries) node.applied(entry.Index);
     const toTwo = (m: Message): boolean => m.type === T.MsgApp && m.to === 2n;
-    return [...messages.filter(toTwo).map(() => 'at once'), ...messagesAfterAppend.filter(toTwo).map(() => 'when it is durable')];
+    return [
+      ...messages.filter(toTwo).map(() => 'at once'),
+      ...messagesAfterAppend.filter(toTwo).map(() => 'when it is durable'),
+    ];
   };
   expect(sent()).toEqual([when]);
   // Once that entry is applied, so is whatever came before it.
@@ -121,7 +132,12 @@ test('a member is told of a commit index once, by an append or by a heartbeat', 
 
 test('a new member hears of the log at once', () => {
   const leader = leaderOf(voters(1, 2));
-  leader.node.proposeConfChange({ id: 0n, type: ConfChangeType.ConfChangeAddLearnerNode, nodeId: 3n, context: new Uint8Array(0) });
+  leader.node.proposeConfChange({
+    id: 0n,
+    type: ConfChangeType.ConfChangeAddLearnerNode,
+    nodeId: 3n,
+    context: new Uint8Array(0),
+  });
   leader.run();
   leader.step(T.MsgAppResp, 2, { index: 2 });
   const lines = leader.run();

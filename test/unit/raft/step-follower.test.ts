@@ -38,7 +38,11 @@ test('own requests are in the own name', () => {
 test('an answer to a read names one', () => {
   const member = follower();
   const answers = [[], [request('a'), request('b')], [request('a')]];
-  expect(answers.map((list) => member.step(T.MsgReadIndexResp, 2, { index: 7, entries: list }))).toEqual(['dropped', 'dropped', 'ok']);
+  expect(answers.map((list) => member.step(T.MsgReadIndexResp, 2, { index: 7, entries: list }))).toEqual([
+    'dropped',
+    'dropped',
+    'ok',
+  ]);
   expect(member.run()).toEqual(['a may be read at 7']);
 });
 
@@ -49,7 +53,12 @@ test.each<[string, Partial<Message>, string, number]>([
   ['only what was sent is committed', { index: 2, logTerm: 1, commit: 4 }, 'index=2', 2],
   ['up to the sender’s commit index', { index: 4, logTerm: 2, commit: 3 }, 'index=4', 3],
   ['a log that is too short refuses', { index: 6, logTerm: 3 }, 'index=6 REJECT hint=4@2', 2],
-  ['one with another entry there refuses, and skips what is too new', { index: 4, logTerm: 1 }, 'index=4 REJECT hint=3@1', 2],
+  [
+    'one with another entry there refuses, and skips what is too new',
+    { index: 4, logTerm: 1 },
+    'index=4 REJECT hint=3@1',
+    2,
+  ],
 ])('an append to a log of terms 1 1 1 2, two of them committed: %s', (_, over, answer, commit) => {
   const initial = { hardState: { term: 3, vote: 0n, commit: 2 }, entries: entries(1, 1, 1, 1, 2) };
   const member = new OneMember(voters(1, 2, 3), { initial });

@@ -11,7 +11,8 @@ const text = (word: string): Uint8Array => new Uint8Array(Buffer.from(word));
 const proposed = (...data: Uint8Array[]): Entry[] => data.map((one) => entry(0, 0, one));
 
 /** What a follower passes on has no term. */
-const passedOn = (leader: OneMember, type: number, entries: Entry[]): string => leader.step(type, 2, { term: 0, entries });
+const passedOn = (leader: OneMember, type: number, entries: Entry[]): string =>
+  leader.step(type, 2, { term: 0, entries });
 
 test('a refused change leaves an empty entry', () => {
   const leader = leaderOf(voters(1, 2));
@@ -44,11 +45,15 @@ test('a change is refused until the one before it is applied', () => {
 
 test('a read that is passed on holds one entry, and is answered with it', () => {
   const leader = leaderOf(voters(1, 2, 3));
-  expect([[], proposed(text('a'), text('b'))].map((entries) => passedOn(leader, T.MsgReadIndex, entries))).toEqual(['dropped', 'dropped']);
+  expect([[], proposed(text('a'), text('b'))].map((entries) => passedOn(leader, T.MsgReadIndex, entries))).toEqual([
+    'dropped',
+    'dropped',
+  ]);
   expect(leader.run()).toEqual([]);
   expect(passedOn(leader, T.MsgReadIndex, proposed(text('a')))).toBe('ok');
   expect(leader.node.readIndex(text('b'))).toBe('ok');
-  const round = (context: number): string[] => [2, 3].map((id) => `1→${id} MsgHeartbeat term=1 commit=1 context=#${context}`);
+  const round = (context: number): string[] =>
+    [2, 3].map((id) => `1→${id} MsgHeartbeat term=1 commit=1 context=#${context}`);
   expect(leader.run()).toEqual([...round(1), ...round(2)]);
   const answer = (sequence: number): Uint8Array => new Uint8Array([0, 0, 0, 0, 0, 0, 0, sequence]);
   leader.step(T.MsgHeartbeatResp, 3, { context: answer(1) });

@@ -48,6 +48,11 @@ export function entries(first: number, ...terms: number[]): Entry[] {
   return terms.map((term, i) => entry(first + i, term));
 }
 
-export function message(type: number, from: MemberId | number, to: MemberId | number, over: Partial<Message> = {}): Message {
+export function message(
+  type: number,
+  from: MemberId | number,
+  to: MemberId | number,
+  over: Partial<Message> = {},
+): Message {
   return { ...newRaftMessage(type, BigInt(to)), from: BigInt(from), ...over };
 }

@@ -68,7 +68,12 @@ test('a file written anew is on the disk, whatever a failed sync had done to it'
   const read = disk.open(path, { write: true });
   // What a former try left.
   disk.open('data/new.tmp', { write: true, create: true }).close();
-  const anew = rewriteFileDurably({ disk, log: silentLog }, read, { path, temporary: 'data/new.tmp', bytes: content.length, length: 1 << 22 });
+  const anew = rewriteFileDurably({ disk, log: silentLog }, read, {
+    path,
+    temporary: 'data/new.tmp',
+    bytes: content.length,
+    length: 1 << 22,
+  });
   expect(disk.open(path, { write: true }).lock()).toBe(false);
   clearFailedSyncMarker(disk, 'data');
   disk.crash();

@@ -1,6 +1,13 @@
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { copyFileBytes, makeDirsDurably, parentDirPath, removeDirInBackground, tryUnlink, lengthWithoutTrailingZeros } from '../../../src/store/files.ts';
+import {
+  copyFileBytes,
+  makeDirsDurably,
+  parentDirPath,
+  removeDirInBackground,
+  tryUnlink,
+  lengthWithoutTrailingZeros,
+} from '../../../src/store/files.ts';
 import { SimDisk } from '../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../support/faulty-disk.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
@@ -34,20 +41,23 @@ it('directories outlive a power loss with all that were missing above them', () 
   expect(disk.stat('/there/a/b/c')).toMatchObject({ isDirectory: true, mode: 0o700 });
 });
 
-it.each([0, 1, block - 1, block, block + 1, 2 * block + 5])('copies the first %d bytes of a file, and no more', (bytes) => {
-  const disk = makeDisk();
-  const from = disk.open('/from', { write: true, create: true });
-  const content = new SeededRandom(bytes + 1).bytes(bytes + 100);
-  from.write(content, 0);
-  const into = disk.open('/into', { write: true, create: true });
-  copyFileBytes(from, into, bytes);
-  expect(into.size()).toBe(bytes);
-  const copied = Buffer.alloc(bytes);
-  into.read(copied, 0);
-  expect(copied.equals(content.subarray(0, bytes))).toBe(true);
-  // A file that ends too early has lost something.
-  expect(() => copyFileBytes(from, into, bytes + 101)).toThrow('read /from: EIO');
-});
+it.each([0, 1, block - 1, block, block + 1, 2 * block + 5])(
+  'copies the first %d bytes of a file, and no more',
+  (bytes) => {
+    const disk = makeDisk();
+    const from = disk.open('/from', { write: true, create: true });
+    const content = new SeededRandom(bytes + 1).bytes(bytes + 100);
+    from.write(content, 0);
+    const into = disk.open('/into', { write: true, create: true });
+    copyFileBytes(from, into, bytes);
+    expect(into.size()).toBe(bytes);
+    const copied = Buffer.alloc(bytes);
+    into.read(copied, 0);
+    expect(copied.equals(content.subarray(0, bytes))).toBe(true);
+    // A file that ends too early has lost something.
+    expect(() => copyFileBytes(from, into, bytes + 101)).toThrow('read /from: EIO');
+  },
+);
 
 it.each([
   [0, 0],
@@ -92,7 +102,13 @@ it.each<[string, string | undefined, readonly string[]]>([
   const thread = disk.thread();
   let over = 0;
   const remove = (dir: string): void =>
-    removeDirInBackground({ disk, dir, aside: 'top/aside', submit: (ops, done) => (thread.submit(ops, done), true), done: () => over++ });
+    removeDirInBackground({
+      disk,
+      dir,
+      aside: 'top/aside',
+      submit: (ops, done) => (thread.submit(ops, done), true),
+      done: () => over++,
+    });
   remove('top/dir');
   expect(disk.stat('top/dir') === undefined).toBe(failing !== 'rename');
   while (clock.step());

@@ -40,7 +40,11 @@ it('is the disk that it was given, otherwise', () => {
   disk.rename('/dir/a', '/dir/b');
   disk.syncDir('/dir');
   expect(inner.list('/dir')).toEqual(['b', 'below']);
-  expect([disk.list('/dir'), disk.stat('/dir/b')?.bytes, disk.freeBytes('/dir')]).toEqual([['b', 'below'], 3, inner.freeBytes()]);
+  expect([disk.list('/dir'), disk.stat('/dir/b')?.bytes, disk.freeBytes('/dir')]).toEqual([
+    ['b', 'below'],
+    3,
+    inner.freeBytes(),
+  ]);
   const lock = disk.lock('/dir/lock');
   expect([lock === undefined, disk.lock('/dir/lock')]).toEqual([false, undefined]);
   lock?.release();

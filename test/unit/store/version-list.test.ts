@@ -14,5 +14,7 @@ it('lists that come back are empty for the next reader, and nobody has one that 
   // Eight are kept, and no more.
   expect(again.filter((list) => lists.includes(list))).toHaveLength(8);
   again[0]?.add(1, 2, 3, 4);
-  expect([again[0]?.main[0], again[0]?.sub[0], again[0]?.position[0], again[0]?.size[0], again[0]?.segment[0]]).toEqual([1, 2, 3, 4, 0]);
+  expect([again[0]?.main[0], again[0]?.sub[0], again[0]?.position[0], again[0]?.size[0], again[0]?.segment[0]]).toEqual(
+    [1, 2, 3, 4, 0],
+  );
 });

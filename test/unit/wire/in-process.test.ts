@@ -62,15 +62,18 @@ const range = (options?: Parameters<InProcessChannel['unary']>[2]): Promise<unkn
 const reply = { header: undefined, kvs: [], more: false, count: 3 };
 
 describe('a call of one message', () => {
-  it.each([new Error('a mistake'), new RpcError(errors.noLeader)])('whose handler throws releases what that holds: %s', async (error) => {
-    let released = 0;
-    answer = (call) => {
-      call.onCancel = () => released++;
-      throw error;
-    };
-    expect(await range()).toMatchObject({ code: error instanceof RpcError ? Code.Unavailable : Code.Internal });
-    expect([released, counted.ended.length]).toEqual([1, 1]);
-  });
+  it.each([new Error('a mistake'), new RpcError(errors.noLeader)])(
+    'whose handler throws releases what that holds: %s',
+    async (error) => {
+      let released = 0;
+      answer = (call) => {
+        call.onCancel = () => released++;
+        throw error;
+      };
+      expect(await range()).toMatchObject({ code: error instanceof RpcError ? Code.Unavailable : Code.Internal });
+      expect([released, counted.ended.length]).toEqual([1, 1]);
+    },
+  );
 
   it('brings its request and the answer', async () => {
     answer = (call) => {
@@ -152,7 +155,11 @@ describe('a caller', () => {
     await range();
     channel = open({ peer });
     await range();
-    expect(ranges.map((c) => c.peer)).toEqual([peer, { address: 'in-process', commonName: undefined, viaGateway: false }, peer]);
+    expect(ranges.map((c) => c.peer)).toEqual([
+      peer,
+      { address: 'in-process', commonName: undefined, viaGateway: false },
+      peer,
+    ]);
     expect([...(ranges[0]?.metadata ?? [])]).toEqual([
       ['a', ['1']],
       ['b-bin', [Buffer.of(255)]],

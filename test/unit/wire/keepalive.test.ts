@@ -3,7 +3,12 @@ import { describe, expect, it } from 'vitest';
 import { KeepalivePolicy, keepaliveCheckIntervalMs } from '../../../src/wire/keepalive.ts';
 import { defaultWireLimits, type WireLimits } from '../../../src/wire/limits.ts';
 
-const limits: WireLimits = { ...defaultWireLimits, keepaliveIntervalMs: 1_000, keepaliveTimeoutMs: 200, keepaliveMinMs: 50 };
+const limits: WireLimits = {
+  ...defaultWireLimits,
+  keepaliveIntervalMs: 1_000,
+  keepaliveTimeoutMs: 200,
+  keepaliveMinMs: 50,
+};
 
 describe('a quiet connection', () => {
   it('is pinged once after the interval, and dead when the answer takes too long', () => {
@@ -44,11 +49,15 @@ describe('pings of a client', () => {
   });
 });
 
-it.each<[keyof WireLimits]>([['keepaliveIntervalMs'], ['keepaliveTimeoutMs'], ['bodyMs'], ['stalledMs'], ['headersMs'], ['handshakeMs']])(
-  'connections are looked after four times in %s, if that is the shortest time',
-  (name) => {
-    expect(keepaliveCheckIntervalMs({ ...defaultWireLimits, [name]: 2_000 })).toBe(500);
-    // But not each millisecond.
-    expect(keepaliveCheckIntervalMs({ ...defaultWireLimits, [name]: 20 })).toBe(10);
-  },
-);
+it.each<[keyof WireLimits]>([
+  ['keepaliveIntervalMs'],
+  ['keepaliveTimeoutMs'],
+  ['bodyMs'],
+  ['stalledMs'],
+  ['headersMs'],
+  ['handshakeMs'],
+])('connections are looked after four times in %s, if that is the shortest time', (name) => {
+  expect(keepaliveCheckIntervalMs({ ...defaultWireLimits, [name]: 2_000 })).toBe(500);
+  // But not each millisecond.
+  expect(keepaliveCheckIntervalMs({ ...defaultWireLimits, [name]: 20 })).toBe(10);
+});

@@ -5,9 +5,16 @@ import { defaultWireLimits, wireLimitsFromFlags } from '../../../src/wire/limits
 const asked = { concurrentStreams: 7, keepaliveMinMs: 1, keepaliveIntervalMs: 2, keepaliveTimeoutMs: 3 };
 
 it('0 is no limit and no pings, not none of them', () => {
-  expect(wireLimitsFromFlags(asked)).toMatchObject({ concurrentStreamsMax: 7, keepaliveMinMs: 1, keepaliveIntervalMs: 2, keepaliveTimeoutMs: 3 });
+  expect(wireLimitsFromFlags(asked)).toMatchObject({
+    concurrentStreamsMax: 7,
+    keepaliveMinMs: 1,
+    keepaliveIntervalMs: 2,
+    keepaliveTimeoutMs: 3,
+  });
   const { concurrentStreamsMax, streamsMax } = defaultWireLimits;
-  expect(wireLimitsFromFlags({ concurrentStreams: 0, keepaliveMinMs: 0, keepaliveIntervalMs: 0, keepaliveTimeoutMs: 0 })).toMatchObject({
+  expect(
+    wireLimitsFromFlags({ concurrentStreams: 0, keepaliveMinMs: 0, keepaliveIntervalMs: 0, keepaliveTimeoutMs: 0 }),
+  ).toMatchObject({
     concurrentStreamsMax,
     streamsMax,
     keepaliveIntervalMs: Infinity,

@@ -3,7 +3,13 @@ import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { splitTcpAddress } from '../../../src/wire/channel-options.ts';
 import { DeadlineWheel, type DeadlineEntry } from '../../../src/wire/deadline-wheel.ts';
-import { decodeGrpcMessageHeader, encodeGrpcMessageHeader, formatGrpcTimeout, parseGrpcTimeout, parseGrpcStatus } from '../../../src/wire/grpc-headers.ts';
+import {
+  decodeGrpcMessageHeader,
+  encodeGrpcMessageHeader,
+  formatGrpcTimeout,
+  parseGrpcTimeout,
+  parseGrpcStatus,
+} from '../../../src/wire/grpc-headers.ts';
 import { TokenBucket } from '../../../src/wire/h2/frames.ts';
 import { readRequestBody, type HttpRequest } from '../../../src/wire/http.ts';
 import { KeepalivePolicy, keepaliveCheckIntervalMs } from '../../../src/wire/keepalive.ts';
@@ -19,7 +25,9 @@ describe('message reader', () => {
   it('finds messages however they are cut', () => {
     for (let seed = 0; seed < 300; seed++) {
       const r = new SeededRandom(seed);
-      const bodies = Array.from({ length: r.u32() % 8 }, () => Buffer.from(r.bytes(r.u32() % (r.float() < 0.2 ? 20_000 : 50))));
+      const bodies = Array.from({ length: r.u32() % 8 }, () =>
+        Buffer.from(r.bytes(r.u32() % (r.float() < 0.2 ? 20_000 : 50))),
+      );
       const bytes = Buffer.concat(bodies.map(message));
       const reader = new GrpcMessageReader();
       const seen: Buffer[] = [];
@@ -131,7 +139,9 @@ describe('keepalive', () => {
 
   it('looks often enough', () => {
     expect(keepaliveCheckIntervalMs(defaultWireLimits)).toBe(1_000);
-    expect(keepaliveCheckIntervalMs({ ...defaultWireLimits, keepaliveTimeoutMs: 100, keepaliveIntervalMs: Infinity })).toBe(25);
+    expect(
+      keepaliveCheckIntervalMs({ ...defaultWireLimits, keepaliveTimeoutMs: 100, keepaliveIntervalMs: Infinity }),
+    ).toBe(25);
   });
 });
 
@@ -159,10 +169,24 @@ describe('texts', () => {
   });
 
   it('reads and writes timeouts', () => {
-    expect(['1H', '2M', '3S', '4m', '5000u', '6000000n'].map(parseGrpcTimeout)).toEqual([3_600_000, 120_000, 3_000, 4, 5, 6]);
-    expect([parseGrpcTimeout('5'), parseGrpcTimeout('x1S'), parseGrpcTimeout('-1S')].map((v) => typeof v)).toEqual(['string', 'string', 'string']);
-    expect([0, 0.2, 1500, 99_999_999, 1e8, 1e15].map(formatGrpcTimeout)).toEqual(['0m', '1m', '1500m', '99999999m', '100000S', '99999999H']);
-    for (const ms of [1, 17.3, 12_345_678, 3e9, 4e12]) expect(parseGrpcTimeout(formatGrpcTimeout(ms))).toBeGreaterThanOrEqual(ms);
+    expect(['1H', '2M', '3S', '4m', '5000u', '6000000n'].map(parseGrpcTimeout)).toEqual([
+      3_600_000, 120_000, 3_000, 4, 5, 6,
+    ]);
+    expect([parseGrpcTimeout('5'), parseGrpcTimeout('x1S'), parseGrpcTimeout('-1S')].map((v) => typeof v)).toEqual([
+      'string',
+      'string',
+      'string',
+    ]);
+    expect([0, 0.2, 1500, 99_999_999, 1e8, 1e15].map(formatGrpcTimeout)).toEqual([
+      '0m',
+      '1m',
+      '1500m',
+      '99999999m',
+      '100000S',
+      '99999999H',
+    ]);
+    for (const ms of [1, 17.3, 12_345_678, 3e9, 4e12])
+      expect(parseGrpcTimeout(formatGrpcTimeout(ms))).toBeGreaterThanOrEqual(ms);
   });
 
   it('reads statuses', () => {
@@ -199,7 +223,8 @@ describe('texts', () => {
 });
 
 describe('readBody', () => {
-  const request = (): HttpRequest => ({ onData: undefined, onEnd: undefined, onAbort: undefined }) as unknown as HttpRequest;
+  const request = (): HttpRequest =>
+    ({ onData: undefined, onEnd: undefined, onAbort: undefined }) as unknown as HttpRequest;
 
   it('gathers, refuses what is too long, and tells of aborts once', () => {
     const results: [number | undefined, boolean][] = [];

@@ -117,7 +117,12 @@ export class S3Client {
    * @throws BackupError if the status is not among `statuses`, or if an answer with status 200
    * contains an error
    */
-  async ask(method: string, name: string, statuses: readonly number[], ask: S3RequestOptions = {}): Promise<S3Response> {
+  async ask(
+    method: string,
+    name: string,
+    statuses: readonly number[],
+    ask: S3RequestOptions = {},
+  ): Promise<S3Response> {
     const url = this.#urlOf(name, ask.query);
     const headers = { ...ask.headers, ...checksums(ask.body) };
     const stop = method === 'DELETE' ? undefined : this.#stop;
@@ -135,24 +140,38 @@ export class S3Client {
         credentials = await this.#credentials.get(leaving ? this.#time.limit(cleanupTimeoutMs) : stop);
         if (refusal !== undefined && areSame(credentials, refusal.credentials)) answer = refusal.answer;
         else {
-          const signal = AbortSignal.any([this.#time.limit(leaving ? cleanupTimeoutMs : limitMs), ...(stop === undefined ? [] : [stop])]);
+          const signal = AbortSignal.any([
+            this.#time.limit(leaving ? cleanupTimeoutMs : limitMs),
+            ...(stop === undefined ? [] : [stop]),
+          ]);
           answer = await this.#sendOnce(url, credentials, { method, headers, body: ask.body, signal });
         }
       } catch (error) {
         failed = error;
       }
       // The service may send status 200 before it knows whether the operation succeeds.
-      if (answer !== undefined && statuses.includes(answer.status) && !(answer.status === 200 && answer.code !== '')) return answer;
+      if (answer !== undefined && statuses.includes(answer.status) && !(answer.status === 200 && answer.code !== ''))
+        return answer;
       stop?.throwIfAborted();
       const isLast = attempt === attempts || leaving;
-      const isTemporary = credentials === undefined ? failed instanceof CredentialIssuerUnavailable : this.#isRetryable(answer);
-      if (!isTemporary && refusal === undefined && credentials !== undefined && answer && authFailureStatuses.includes(answer.status)) {
+      const isTemporary =
+        credentials === undefined ? failed instanceof CredentialIssuerUnavailable : this.#isRetryable(answer);
+      if (
+        !isTemporary &&
+        refusal === undefined &&
+        credentials !== undefined &&
+        answer &&
+        authFailureStatuses.includes(answer.status)
+      ) {
         refusal = { credentials, answer };
         this.#credentials.refuse(credentials);
         if (!isLast) continue;
       }
-      if (isLast || !isTemporary) throw answer === undefined ? this.#noResponseError(url, failed) : this.refused(name, answer);
-      await this.#time.pause(pauseMs * 2 ** attempt * (0.5 + this.#time.random() / 2), stop).catch(() => stop?.throwIfAborted());
+      if (isLast || !isTemporary)
+        throw answer === undefined ? this.#noResponseError(url, failed) : this.refused(name, answer);
+      await this.#time
+        .pause(pauseMs * 2 ** attempt * (0.5 + this.#time.random() / 2), stop)
+        .catch(() => stop?.throwIfAborted());
     }
   }
 
@@ -163,7 +182,11 @@ export class S3Client {
     return new URL(`${bucketUrl}/${path}${pairs.length === 0 ? '' : `?${pairs.join('&')}`}`);
   }
 
-  async #sendOnce(url: URL, { accessKeyId, secretAccessKey, sessionToken }: S3Credentials, request: S3HttpRequest): Promise<S3Response> {
+  async #sendOnce(
+    url: URL,
+    { accessKeyId, secretAccessKey, sessionToken }: S3Credentials,
+    request: S3HttpRequest,
+  ): Promise<S3Response> {
     const signer = new AwsV4Signer({
       method: request.method,
       url: url.href,
@@ -217,7 +240,8 @@ function remedyFor(status: number, code: string, location: string): string | und
   if (code === 'InvalidObjectState')
     return 'it lies in an archive: have the service restore it first, such as with `aws s3api restore-object`';
   if (status === 413) return 'the service, or a proxy before it, has to take requests of 16 MiB';
-  if (status >= 300 && status < 400 && URL.canParse(location)) return `it sends to ${new URL(location).origin}: is that the endpoint?`;
+  if (status >= 300 && status < 400 && URL.canParse(location))
+    return `it sends to ${new URL(location).origin}: is that the endpoint?`;
   return undefined;
 }
 

@@ -31,7 +31,8 @@ export class S3CredentialCache {
       return await this.#reload(stop);
     } catch (error) {
       const expiresMs = old?.expiresMs ?? 0;
-      if (!(error instanceof BackupError) || old === undefined || old !== this.#current || this.#now() >= expiresMs) throw error;
+      if (!(error instanceof BackupError) || old === undefined || old !== this.#current || this.#now() >= expiresMs)
+        throw error;
       this.#reloadAtMs = Math.min(expiresMs, this.#now() + retryMs);
       return old;
     }

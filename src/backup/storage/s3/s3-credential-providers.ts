@@ -29,7 +29,11 @@ const requestMs = 10_000;
 const temporaryCodes: readonly string[] = ['IDPCommunicationError', 'InvalidIdentityToken', 'Throttling'];
 
 /** @throws BackupError, whose message never contains a secret */
-export async function fetchS3Credentials(source: S3CredentialSource, issuers: CredentialIssuerEndpoints, stop?: AbortSignal): Promise<S3Credentials> {
+export async function fetchS3Credentials(
+  source: S3CredentialSource,
+  issuers: CredentialIssuerEndpoints,
+  stop?: AbortSignal,
+): Promise<S3Credentials> {
   switch (source.kind) {
     case 'static':
       return source.credentials;
@@ -42,10 +46,16 @@ export async function fetchS3Credentials(source: S3CredentialSource, issuers: Cr
   }
 }
 
-async function fromProcess({ command, profile }: Source<'process'>, stop: AbortSignal | undefined): Promise<S3Credentials> {
+async function fromProcess(
+  { command, profile }: Source<'process'>,
+  stop: AbortSignal | undefined,
+): Promise<S3Credentials> {
   const issuer = `credential_process of the profile ${profile}`;
   const output = await new Promise<string>((resolve, reject) => {
-    const child = spawn('sh', ['-c', command], { stdio: ['ignore', 'pipe', 'inherit'], signal: timeoutSignal(commandMs, stop) });
+    const child = spawn('sh', ['-c', command], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+      signal: timeoutSignal(commandMs, stop),
+    });
     const fail = (why: string): void => {
       // A child of the shell may keep the pipe open.
       child.stdout.destroy();
@@ -57,14 +67,21 @@ async function fromProcess({ command, profile }: Source<'process'>, stop: AbortS
       if (printed.length > commandBytesMax) fail(`it printed more than ${commandBytesMax} bytes`);
     });
     child.on('error', (error) => fail(error.name === 'AbortError' ? 'it did not finish in time' : error.message));
-    child.once('close', (status, signal) => (status === 0 ? resolve(decodeTextWithBom(printed)) : fail(signal ?? `exit status ${status}`)));
+    child.once('close', (status, signal) =>
+      status === 0 ? resolve(decodeTextWithBom(printed)) : fail(signal ?? `exit status ${status}`),
+    );
   });
   const fields = parseJson(output, issuer);
-  if (fields['Version'] !== 1) throw new BackupError(`${issuer} did not print {"Version": 1, "AccessKeyId": …, "SecretAccessKey": …}`);
+  if (fields['Version'] !== 1)
+    throw new BackupError(`${issuer} did not print {"Version": 1, "AccessKeyId": …, "SecretAccessKey": …}`);
   return parseCredentials(fields, issuer);
 }
 
-async function fromWebIdentity(source: Source<'web-identity'>, issuers: CredentialIssuerEndpoints, stop: AbortSignal | undefined): Promise<S3Credentials> {
+async function fromWebIdentity(
+  source: Source<'web-identity'>,
+  issuers: CredentialIssuerEndpoints,
+  stop: AbortSignal | undefined,
+): Promise<S3Credentials> {
   const url = issuers.stsUrl();
   const issuer = `STS at ${url.origin}`;
   const form = new URLSearchParams({
@@ -84,15 +101,25 @@ async function fromWebIdentity(source: Source<'web-identity'>, issuers: Credenti
   return parseCredentials(Object.fromEntries(names.map((name) => [name, xmlElementText(xml, name).trim()])), issuer);
 }
 
-async function fromContainer(source: Source<'container'>, issuers: CredentialIssuerEndpoints, stop: AbortSignal | undefined): Promise<S3Credentials> {
+async function fromContainer(
+  source: Source<'container'>,
+  issuers: CredentialIssuerEndpoints,
+  stop: AbortSignal | undefined,
+): Promise<S3Credentials> {
   const { url } = source;
   const issuer = `the container credentials endpoint ${url.origin}`;
   const token = source.tokenFile === '' ? source.token : readToken(source.tokenFile);
-  if (/[^ -~]/.test(token)) throw new BackupError(`the authorization token for ${issuer} is not a single line of ASCII`);
+  if (/[^ -~]/.test(token))
+    throw new BackupError(`the authorization token for ${issuer} is not a single line of ASCII`);
   // Plain HTTP is allowed only to local agents, which a proxy cannot reach.
   const route = url.protocol === 'http:' ? { ca: undefined, proxy: undefined } : issuers.routeTo(url);
   const headers = token === '' ? {} : { authorization: token };
-  const json = await request(issuer, url, route, { method: 'GET', headers, body: undefined, signal: timeoutSignal(requestMs, stop) });
+  const json = await request(issuer, url, route, {
+    method: 'GET',
+    headers,
+    body: undefined,
+    signal: timeoutSignal(requestMs, stop),
+  });
   const fields = parseJson(json, issuer);
   return parseCredentials({ ...fields, SessionToken: fields['Token'] }, issuer);
 }
@@ -104,14 +131,18 @@ function readToken(file: string): string {
   try {
     return decodeTextWithBom(readFileSync(file)).trim();
   } catch (error) {
-    throw new BackupError(`the token for the bucket's credentials cannot be read: ${formatIoError(error)}`, undefined, { cause: error });
+    throw new BackupError(`the token for the bucket's credentials cannot be read: ${formatIoError(error)}`, undefined, {
+      cause: error,
+    });
   }
 }
 
 /** @returns the body of a successful response */
 async function request(issuer: string, url: URL, route: S3HttpRoute, message: S3HttpRequest): Promise<string> {
   const { status, body } = await new S3HttpClient(route).send(url, message).catch((error: NodeJS.ErrnoException) => {
-    throw new CredentialIssuerUnavailable(`${issuer} is unreachable: ${error.message || error.code}`, undefined, { cause: error });
+    throw new CredentialIssuerUnavailable(`${issuer} is unreachable: ${error.message || error.code}`, undefined, {
+      cause: error,
+    });
   });
   const text = body.toString('utf8');
   if (status === 200) return text;
@@ -132,7 +163,8 @@ function parseJson(text: string, issuer: string): Fields {
 function parseCredentials(fields: Fields, issuer: string): S3Credentials {
   const text = (name: string): string => (typeof fields[name] === 'string' ? fields[name] : '');
   const [accessKeyId, secretAccessKey] = [text('AccessKeyId'), text('SecretAccessKey')];
-  if (accessKeyId === '' || secretAccessKey === '') throw new BackupError(`${issuer} returned no AccessKeyId and SecretAccessKey`);
+  if (accessKeyId === '' || secretAccessKey === '')
+    throw new BackupError(`${issuer} returned no AccessKeyId and SecretAccessKey`);
   // Without a valid expiry, they are replaced when the service refuses them.
   const expiresMs = Date.parse(text('Expiration')) || undefined;
   return { accessKeyId, secretAccessKey, sessionToken: text('SessionToken') || undefined, expiresMs };

@@ -13,7 +13,12 @@ export interface S3Credentials {
 export type S3CredentialSource =
   | { readonly kind: 'static'; readonly credentials: S3Credentials }
   | { readonly kind: 'process'; readonly command: string; readonly profile: string }
-  | { readonly kind: 'web-identity'; readonly roleArn: string; readonly tokenFile: string; readonly sessionName: string }
+  | {
+      readonly kind: 'web-identity';
+      readonly roleArn: string;
+      readonly tokenFile: string;
+      readonly sessionName: string;
+    }
   | { readonly kind: 'container'; readonly url: URL; readonly token: string; readonly tokenFile: string };
 
 /** Settings of a profile for which only AWS's own programs can get credentials. */
@@ -32,7 +37,10 @@ export function chooseCredentialSource(env: AwsEnvironment, profile: AwsProfile)
   if (accessKeyId !== '') {
     const secretAccessKey = variable('AWS_SECRET_ACCESS_KEY');
     if (secretAccessKey === '')
-      throw new BackupError('AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY', 'set both, or neither for a profile');
+      throw new BackupError(
+        'AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY',
+        'set both, or neither for a profile',
+      );
     const sessionToken = env['AWS_SESSION_TOKEN'] || env['AWS_SECURITY_TOKEN'] || undefined;
     return { kind: 'static', credentials: { accessKeyId, secretAccessKey, sessionToken } };
   }
@@ -48,11 +56,15 @@ export function chooseCredentialSource(env: AwsEnvironment, profile: AwsProfile)
     const tokenFile = setting('web_identity_token_file') || (isChained ? '' : variable('AWS_WEB_IDENTITY_TOKEN_FILE'));
     // The profile's own keys serve only to assume the role.
     if (tokenFile === '')
-      throw new BackupError(`the profile ${name} assumes a role with other credentials, which is not supported`, viaAws);
+      throw new BackupError(
+        `the profile ${name} assumes a role with other credentials, which is not supported`,
+        viaAws,
+      );
     return { kind: 'web-identity', roleArn: setting('role_arn'), tokenFile, sessionName };
   }
   const command = setting('credential_process');
-  const credentials = readStaticKeys(profile.credentials) ?? (command === '' ? readStaticKeys(profile.config) : undefined);
+  const credentials =
+    readStaticKeys(profile.credentials) ?? (command === '' ? readStaticKeys(profile.config) : undefined);
   if (credentials !== undefined) return { kind: 'static', credentials };
   if (command !== '') return { kind: 'process', command, profile: name };
 
@@ -96,5 +108,8 @@ function containerUrl(env: AwsEnvironment): URL | undefined {
   if (text === '') return undefined;
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url?.protocol === 'https:' || (url?.protocol === 'http:' && plainHosts.test(url.hostname))) return url;
-  throw new BackupError('AWS_CONTAINER_CREDENTIALS_FULL_URI is not allowed', 'use https, a loopback address, or the agent of ECS or EKS');
+  throw new BackupError(
+    'AWS_CONTAINER_CREDENTIALS_FULL_URI is not allowed',
+    'use https, a loopback address, or the agent of ECS or EKS',
+  );
 }

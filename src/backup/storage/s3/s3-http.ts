@@ -49,7 +49,10 @@ export class S3HttpClient {
   constructor({ ca, proxy }: S3HttpRoute, idleMs = idleMsMax) {
     this.#proxy = proxy;
     // Accept a server certificate that is listed directly as a CA, as Go programs do.
-    const options: SecureContextOptions & { readonly allowPartialTrustChain: boolean } = { ca, allowPartialTrustChain: true };
+    const options: SecureContextOptions & { readonly allowPartialTrustChain: boolean } = {
+      ca,
+      allowPartialTrustChain: true,
+    };
     this.#trust = ca === undefined ? {} : { secureContext: createSecureContext(options) };
     this.#plain = new http.Agent({ keepAlive: true, timeout: idleMs });
     this.#secure = new https.Agent({ keepAlive: true, timeout: idleMs, ...this.#trust });
@@ -67,10 +70,13 @@ export class S3HttpClient {
         response.on('data', (part: Buffer) => {
           parts.push(part);
           bytes += part.length;
-          if (bytes > responseBytesMax) response.destroy(new Error(`the answer has more than ${responseBytesMax} bytes`));
+          if (bytes > responseBytesMax)
+            response.destroy(new Error(`the answer has more than ${responseBytesMax} bytes`));
         });
         response.once('error', reject);
-        response.once('end', () => resolve({ status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(parts) }));
+        response.once('end', () =>
+          resolve({ status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(parts) }),
+        );
       });
       request.end(body);
     });

@@ -114,7 +114,8 @@ export function parseAwsConfigSections(text: string, file: string): ReadonlyMap<
     if (key === '' || section === undefined)
       throw new BackupError(`line ${i + 1} of ${file} is no setting`, 'a line is NAME = VALUE, below a [PROFILE]');
     // AWS's programs would read this line as part of the value above it.
-    if (isBelow && !above.isOpen) throw new BackupError(`line ${i + 1} of ${file} is indented further than ${above.name} above it`);
+    if (isBelow && !above.isOpen)
+      throw new BackupError(`line ${i + 1} of ${file} is indented further than ${above.name} above it`);
     const name = key.toLowerCase();
     if (isBelow) section.set(`${above.name}.${name}`, value);
     else {

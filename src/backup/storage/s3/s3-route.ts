@@ -19,7 +19,8 @@ export function loadTrustedCaCertificates(bundle: string, env: AwsEnvironment): 
   const inFile = (file = ''): string => (file === '' ? '' : (loadSystemCAs({ SSL_CERT_FILE: file }) ?? ''));
   const isNamed = Boolean(env['SSL_CERT_FILE'] || env['SSL_CERT_DIR']);
   const usual = bundle === '' ? rootCertificates : [inFile(bundle)];
-  if (usual[0] === '') throw new BackupError(`there are no certificates in ${bundle}`, 'AWS_CA_BUNDLE or ca_bundle names it');
+  if (usual[0] === '')
+    throw new BackupError(`there are no certificates in ${bundle}`, 'AWS_CA_BUNDLE or ca_bundle names it');
   const machine = bundle === '' || isNamed ? loadSystemCAs(env) : undefined;
   return [...usual, machine ?? '', inFile(env['NODE_EXTRA_CA_CERTS'])].join('\n');
 }
@@ -55,10 +56,12 @@ function bypassesProxy(url: URL, list: string): boolean {
     if (item === '*') return true;
     const [, address = '', bits = ''] = /^([\d.]+|[\da-f:.]+)\/(\d+)$/.exec(item) ?? [];
     const kind = isIP(address);
-    if (kind !== 0 && Number(bits) <= (kind === 6 ? 128 : 32)) networks.addSubnet(address, Number(bits), kind === 6 ? 'ipv6' : 'ipv4');
+    if (kind !== 0 && Number(bits) <= (kind === 6 ? 128 : 32))
+      networks.addSubnet(address, Number(bits), kind === 6 ? 'ipv6' : 'ipv4');
     const [, named = '', onPort = port] = /^\[?(.*?)\]?(?::(\d+))?$/.exec(isIP(item) === 6 ? `[${item}]` : item) ?? [];
     const domain = named.replace(/^\*?\./, '');
-    if (domain !== '' && onPort === port && (host === domain || (isIP(host) === 0 && host.endsWith(`.${domain}`)))) return true;
+    if (domain !== '' && onPort === port && (host === domain || (isIP(host) === 0 && host.endsWith(`.${domain}`))))
+      return true;
   }
   return isIP(host) !== 0 && networks.check(host, family);
 }

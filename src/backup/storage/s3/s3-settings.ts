@@ -36,7 +36,8 @@ const hostName = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
 export function resolveS3Settings(place: string, endpoint: string, env: AwsEnvironment): S3Settings {
   const m = /^s3:\/\/([^/]+)(?:\/(.*))?$/s.exec(place);
   const bucket = m?.[1] ?? '';
-  if (!bucketName.test(bucket)) throw new BackupError(`${place} names no bucket`, 'it is s3://BUCKET or s3://BUCKET/PREFIX');
+  if (!bucketName.test(bucket))
+    throw new BackupError(`${place} names no bucket`, 'it is s3://BUCKET or s3://BUCKET/PREFIX');
   const path = (m?.[2] ?? '').replace(/\/+$/, '');
   if (path.split('/').some((part) => part === '.' || part === '..'))
     throw new BackupError(
@@ -46,19 +47,26 @@ export function resolveS3Settings(place: string, endpoint: string, env: AwsEnvir
   const profile = readAwsProfile(env);
   const region = env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || profile.settings.get('region') || 'us-east-1';
   const service = endpoint || configuredEndpoint('s3', env, profile);
-  const bucketUrl = service === '' ? urlAtAmazon(bucket, region, env, profile) : bucketUrlAtEndpoint(service, bucket, profile);
+  const bucketUrl =
+    service === '' ? urlAtAmazon(bucket, region, env, profile) : bucketUrlAtEndpoint(service, bucket, profile);
   const routeTo = (url: URL): S3HttpRoute => ({
-    ca: url.protocol === 'https:' ? loadTrustedCaCertificates(env['AWS_CA_BUNDLE'] || profile.settings.get('ca_bundle') || '', env) : undefined,
+    ca:
+      url.protocol === 'https:'
+        ? loadTrustedCaCertificates(env['AWS_CA_BUNDLE'] || profile.settings.get('ca_bundle') || '', env)
+        : undefined,
     proxy: httpProxyForUrl(url, env),
   });
   const stsUrl = (): URL => {
     const configured = configuredEndpoint('sts', env, profile);
-    return configured === '' ? new URL(`https://sts.${region}.${amazonDomain(region)}`) : parseEndpoint('STS', configured);
+    return configured === ''
+      ? new URL(`https://sts.${region}.${amazonDomain(region)}`)
+      : parseEndpoint('STS', configured);
   };
   // Wrong settings fail here, before any request.
   if (chooseCredentialSource(env, profile).kind === 'web-identity') stsUrl();
   return {
-    loadCredentials: async (stop) => fetchS3Credentials(chooseCredentialSource(env, readAwsProfile(env)), { stsUrl, routeTo }, stop),
+    loadCredentials: async (stop) =>
+      fetchS3Credentials(chooseCredentialSource(env, readAwsProfile(env)), { stsUrl, routeTo }, stop),
     bucketUrl,
     prefix: path === '' ? '' : `${path}/`,
     region,
@@ -67,7 +75,11 @@ export function resolveS3Settings(place: string, endpoint: string, env: AwsEnvir
 }
 
 /** Source: AWS SDKs reference guide, "Service-specific endpoints", which also defines the order. */
-function configuredEndpoint(service: 's3' | 'sts', env: AwsEnvironment, { settings, services, found, fault, name, files }: AwsProfile): string {
+function configuredEndpoint(
+  service: 's3' | 'sts',
+  env: AwsEnvironment,
+  { settings, services, found, fault, name, files }: AwsProfile,
+): string {
   const isOn = (text: string | undefined): boolean => text?.toLowerCase() === 'true';
   if (isOn(env['AWS_IGNORE_CONFIGURED_ENDPOINT_URLS'] || settings.get('ignore_configured_endpoint_urls'))) return '';
   const named = env[`AWS_ENDPOINT_URL_${service.toUpperCase()}`] || env['AWS_ENDPOINT_URL'];
@@ -76,7 +88,10 @@ function configuredEndpoint(service: 's3' | 'sts', env: AwsEnvironment, { settin
   // If the profile does not exist, its name may be misspelled. Do not continue with Amazon, since
   // the intended profile may name another service.
   if (!found && name !== 'default')
-    throw new BackupError(`there is no profile ${name} in ${files.config} or ${files.credentials}`, 'AWS_PROFILE names it');
+    throw new BackupError(
+      `there is no profile ${name} in ${files.config} or ${files.credentials}`,
+      'AWS_PROFILE names it',
+    );
   return services.get(`${service}.endpoint_url`) || settings.get('endpoint_url') || '';
 }
 
@@ -85,7 +100,13 @@ const addressingStyle = (bucket: string, profile: AwsProfile): string =>
 
 function parseEndpoint(service: string, endpoint: string): URL {
   const url = URL.canParse(endpoint) ? new URL(endpoint) : undefined;
-  if (url === undefined || !/^https?:$/.test(url.protocol) || url.search !== '' || url.hash !== '' || url.username !== '')
+  if (
+    url === undefined ||
+    !/^https?:$/.test(url.protocol) ||
+    url.search !== '' ||
+    url.hash !== '' ||
+    url.username !== ''
+  )
     throw new BackupError(
       `the ${service} endpoint ${endpoint.replace(/\/\/.*@/s, '//')} is no URL of a service`,
       'such as https://s3.example.com',
@@ -116,10 +137,13 @@ function amazonDomain(region: string): string | undefined {
 }
 
 function urlAtAmazon(bucket: string, region: string, env: AwsEnvironment, profile: AwsProfile): string {
-  const chosen = (name: string): boolean => (env[`AWS_${name.toUpperCase()}`] || profile.settings.get(name) || '').toLowerCase() === 'true';
+  const chosen = (name: string): boolean =>
+    (env[`AWS_${name.toUpperCase()}`] || profile.settings.get(name) || '').toLowerCase() === 'true';
   const service = `s3${chosen('use_fips_endpoint') ? '-fips' : ''}${chosen('use_dualstack_endpoint') ? '.dualstack' : ''}`;
   const host = `${service}.${region}.${amazonDomain(region)}`;
   // Amazon's wildcard certificates cover a single label before the host, so bucket names with dots
   // go into the path.
-  return bucket.includes('.') || addressingStyle(bucket, profile) === 'path' ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
+  return bucket.includes('.') || addressingStyle(bucket, profile) === 'path'
+    ? `https://${host}/${bucket}`
+    : `https://${bucket}.${host}`;
 }

@@ -9,7 +9,14 @@ import { join } from 'node:path';
 import type { Disk, DiskFile } from '../../../base/disk.ts';
 import { BackupError } from '../../backup-error.ts';
 import { backupFilePrefix } from '../../catalog.ts';
-import { partialFileSuffix, smallFileBytesMax, type BackupStorage, type StorageTransferProgress, type StagedFile, type StorageFileInfo } from '../storage.ts';
+import {
+  partialFileSuffix,
+  smallFileBytesMax,
+  type BackupStorage,
+  type StorageTransferProgress,
+  type StagedFile,
+  type StorageFileInfo,
+} from '../storage.ts';
 import { getResponseHeader, S3Client, type S3RetryClock } from './s3-client.ts';
 import type { S3Settings } from './s3-settings.ts';
 import { findXmlElements, escapeXml, xmlRootName, xmlElementText } from './s3-xml.ts';
@@ -45,13 +52,23 @@ export class S3Storage implements BackupStorage {
 
   async list(): Promise<StorageFileInfo[]> {
     const found: StorageFileInfo[] = [];
-    for await (const page of this.#pages({ 'list-type': '2' }, backupFilePrefix, { 'continuation-token': 'NextContinuationToken' }))
+    for await (const page of this.#pages({ 'list-type': '2' }, backupFilePrefix, {
+      'continuation-token': 'NextContinuationToken',
+    }))
       for (const one of findXmlElements(page, 'Contents')) {
         const name = this.#nameOf(page, one);
         if (name !== undefined)
-          found.push({ name, bytes: Number(xmlElementText(one, 'Size')), changedMs: this.#parseTime(xmlElementText(one, 'LastModified')) });
+          found.push({
+            name,
+            bytes: Number(xmlElementText(one, 'Size')),
+            changedMs: this.#parseTime(xmlElementText(one, 'LastModified')),
+          });
       }
-    const uploads = (await this.#uploads(backupFilePrefix)).map(({ name, begunMs }) => ({ name: name + partialFileSuffix, bytes: 0, changedMs: begunMs }));
+    const uploads = (await this.#uploads(backupFilePrefix)).map(({ name, begunMs }) => ({
+      name: name + partialFileSuffix,
+      bytes: 0,
+      changedMs: begunMs,
+    }));
     return [...found, ...uploads];
   }
 
@@ -59,7 +76,11 @@ export class S3Storage implements BackupStorage {
    * @param next  how to request the next page: the names of the parameters, and of the elements
    * that contain their values
    */
-  async *#pages(query: Readonly<Record<string, string>>, begin: string, next: Readonly<Record<string, string>>): AsyncGenerator<string> {
+  async *#pages(
+    query: Readonly<Record<string, string>>,
+    begin: string,
+    next: Readonly<Record<string, string>>,
+  ): AsyncGenerator<string> {
     const kind = 'uploads' in query ? 'ListMultipartUploadsResult' : 'ListBucketResult';
     // Some services do not support multipart uploads, or do not let every user list them.
     const statuses = 'uploads' in query ? [200, 400, 403, 404, 405, 501] : [200];
@@ -72,13 +93,17 @@ export class S3Storage implements BackupStorage {
       const text = body.toString('utf8');
       if (status !== 200) return;
       if (xmlRootName(text) !== kind)
-        throw new BackupError(`what answers for ${this.name} does not speak S3`, 'check the endpoint: a console often has another port');
+        throw new BackupError(
+          `what answers for ${this.name} does not speak S3`,
+          'check the endpoint: a console often has another port',
+        );
       yield text;
       if (xmlElementText(text, 'IsTruncated') !== 'true') return;
       const markerOf = (from: string): string =>
         from === 'NextKeyMarker' ? this.#decodeListedKey(text, xmlElementText(text, from)) : xmlElementText(text, from);
       const following = Object.fromEntries(Object.entries(next).map(([name, from]) => [name, markerOf(from)]));
-      if (Object.values(following)[0] === '') throw new BackupError(`the service of ${this.name} does not say how its list goes on`);
+      if (Object.values(following)[0] === '')
+        throw new BackupError(`the service of ${this.name} does not say how its list goes on`);
       from = following;
     }
     throw new BackupError(`the service of ${this.name} repeats a page of its list`);
@@ -98,7 +123,10 @@ export class S3Storage implements BackupStorage {
    * saying so.
    */
   #decodeListedKey(page: string, given: string): string {
-    const names = xmlElementText(page, 'EncodingType') === 'url' ? [decodeListedName(given), given] : [given, decodeListedName(given)];
+    const names =
+      xmlElementText(page, 'EncodingType') === 'url'
+        ? [decodeListedName(given), given]
+        : [given, decodeListedName(given)];
     return names.find((name) => this.#isOurs(name)) ?? given;
   }
 
@@ -120,7 +148,12 @@ export class S3Storage implements BackupStorage {
     for await (const page of this.#pages({ uploads: '' }, begin, next))
       for (const one of findXmlElements(page, 'Upload')) {
         const name = this.#nameOf(page, one);
-        if (name !== undefined) found.push({ name, id: xmlElementText(one, 'UploadId'), begunMs: this.#parseTime(xmlElementText(one, 'Initiated')) });
+        if (name !== undefined)
+          found.push({
+            name,
+            id: xmlElementText(one, 'UploadId'),
+            begunMs: this.#parseTime(xmlElementText(one, 'Initiated')),
+          });
       }
     return found;
   }
@@ -128,7 +161,10 @@ export class S3Storage implements BackupStorage {
   async stat(name: string): Promise<StorageFileInfo | undefined> {
     const { status, headers } = await this.#client.ask('HEAD', name, [200, 404]);
     if (status === 404) return undefined;
-    const [bytes, written] = [getResponseHeader(headers, 'content-length'), getResponseHeader(headers, 'last-modified')];
+    const [bytes, written] = [
+      getResponseHeader(headers, 'content-length'),
+      getResponseHeader(headers, 'last-modified'),
+    ];
     // Some proxies remove these headers from answers without a body. Then list the file instead.
     if (bytes === '' || written === '') return (await this.list()).find((one) => one.name === name);
     return { name, bytes: Number(bytes), changedMs: this.#parseTime(written) };
@@ -168,9 +204,13 @@ export class S3Storage implements BackupStorage {
       file,
       keep: async () => {
         const bytes = file.size();
-        if (bytes <= partBytesMin) await this.#client.ask('PUT', name, [200], { body: readPart(file, 0, bytes), timeoutMs: partTimeoutMs });
+        if (bytes <= partBytesMin)
+          await this.#client.ask('PUT', name, [200], { body: readPart(file, 0, bytes), timeoutMs: partTimeoutMs });
         else {
-          const begun = await this.#client.ask('POST', name, [200], { query: { uploads: '' }, timeoutMs: beginTimeoutMs });
+          const begun = await this.#client.ask('POST', name, [200], {
+            query: { uploads: '' },
+            timeoutMs: beginTimeoutMs,
+          });
           uploadId = xmlElementText(begun.body.toString('utf8'), 'UploadId');
           await this.#upload(name, uploadId, file, bytes);
           uploadId = undefined;
@@ -202,7 +242,11 @@ export class S3Storage implements BackupStorage {
       parts += `<Part><PartNumber>${n}</PartNumber><ETag>${escapeXml(tag)}</ETag></Part>`;
     }
     const body = Buffer.from(`<CompleteMultipartUpload>${parts}</CompleteMultipartUpload>`, 'utf8');
-    const done = await this.#client.ask('POST', name, [200, 404], { query: { uploadId }, body, timeoutMs: partTimeoutMs });
+    const done = await this.#client.ask('POST', name, [200, 404], {
+      query: { uploadId },
+      body,
+      timeoutMs: partTimeoutMs,
+    });
     // If the answer to the first request was lost, the repeated request finds no upload, but the
     // file exists.
     if (done.status !== 200 && (await this.stat(name))?.bytes !== bytes) throw this.#client.refused(name, done);
@@ -217,7 +261,8 @@ export class S3Storage implements BackupStorage {
         const end = Math.min(bytes, at + partBytesMin);
         const headers = { range: `bytes=${at}-${end - 1}` };
         const { body } = await this.#client.ask('GET', name, [200, 206], { headers, timeoutMs: partTimeoutMs });
-        if (body.length !== end - at) throw new BackupError(`${this.name} gave ${body.length} bytes of ${name} instead of ${end - at}`);
+        if (body.length !== end - at)
+          throw new BackupError(`${this.name} gave ${body.length} bytes of ${name} instead of ${end - at}`);
         file.write(body, at);
         this.#progress?.('download', end, bytes);
       }

@@ -63,14 +63,22 @@ export async function runTop(inv: CommandInvocation, options: TopOptions): Promi
     if (isatty(1) && !inv.flags.bool('once') && !options.json) return await runLiveView(readings, changing, options);
     await new Promise((resolve) => setTimeout(resolve, options.intervalMs));
     const shown = { load: await readings.next(), changes: changing.seen() };
-    writeStdout(options.json ? `${formatJson(shown)}\n` : `${renderTopLines(shown, { rows: 2 * shownMax, columns: Infinity }).join('\n')}\n`);
+    writeStdout(
+      options.json
+        ? `${formatJson(shown)}\n`
+        : `${renderTopLines(shown, { rows: 2 * shownMax, columns: Infinity }).join('\n')}\n`,
+    );
     return 0;
   } finally {
     readings.close();
   }
 }
 
-function runLiveView(readings: ClusterLoadSampler, changing: ChangeCounter, { intervalMs }: TopOptions): Promise<number> {
+function runLiveView(
+  readings: ClusterLoadSampler,
+  changing: ChangeCounter,
+  { intervalMs }: TopOptions,
+): Promise<number> {
   return new Promise((resolve, reject) => {
     let shown: { load: ClusterLoad; changes: HotKeysSummary } | undefined;
     let paused = false;
@@ -120,5 +128,8 @@ function formatJson({ load, changes }: { load: ClusterLoad; changes: HotKeysSumm
     ...(isUtf8(name) ? {} : { name_base64: Buffer.from(name).toString('base64') }),
     changesPerSecond: times / seconds,
   });
-  return JSON.stringify({ ...load, changes: refused === undefined ? { keys: keys.map(hot), prefixes: folders.map(hot) } : { refused } });
+  return JSON.stringify({
+    ...load,
+    changes: refused === undefined ? { keys: keys.map(hot), prefixes: folders.map(hot) } : { refused },
+  });
 }

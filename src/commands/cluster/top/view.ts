@@ -43,8 +43,10 @@ const textColumnCount = 2;
 const optionalColumns = ['other/s', 'lease/s', 'events/s', 'watchers', 'lag', 'txn/s', 'del/s'];
 
 const count = (n: number | undefined): string => (n === undefined ? '-' : String(n));
-const rate = (n: number | undefined): string => (n === undefined ? '-' : n > 0 && n < 9.95 ? n.toFixed(1) : String(Math.round(n)));
-const time = (ms: number | undefined): string => (ms === undefined ? '-' : `${ms < 9.95 ? ms.toFixed(1) : Math.round(ms)}ms`);
+const rate = (n: number | undefined): string =>
+  n === undefined ? '-' : n > 0 && n < 9.95 ? n.toFixed(1) : String(Math.round(n));
+const time = (ms: number | undefined): string =>
+  ms === undefined ? '-' : `${ms < 9.95 ? ms.toFixed(1) : Math.round(ms)}ms`;
 
 export interface TerminalSize {
   /** Number of available lines. */
@@ -65,7 +67,11 @@ export function renderTopLines({ load, changes }: TopViewData, { rows, columns: 
       columns.filter(([name]) => !optionalColumns.slice(0, without).includes(name)),
     );
   const away = load.members.flatMap((m) =>
-    m.away === undefined ? [] : [`${nameOf(m)} ${m.role === 'away' ? 'is away' : 'is cut off'}: ${quoteIfUnprintable(argumentToBytes(m.away))}`],
+    m.away === undefined
+      ? []
+      : [
+          `${nameOf(m)} ${m.role === 'away' ? 'is away' : 'is cut off'}: ${quoteIfUnprintable(argumentToBytes(m.away))}`,
+        ],
   );
   return [head, '', ...lines, ...away, '', ...changeLines(changes, rows - lines.length - away.length - 3)];
 }
@@ -73,12 +79,17 @@ export function renderTopLines({ load, changes }: TopViewData, { rows, columns: 
 function tableLines(members: readonly MemberLoad[], shown: typeof columns): string[] {
   const table = [shown.map(([name]) => name), ...members.map((m) => shown.map(([, cell]) => cell(m)))];
   const widths = shown.map((_, i) => Math.max(...table.map((row) => (row[i] ?? '').length)));
-  return table.map((row) => row.map((cell, i) => (i < textColumnCount ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0))).join('  '));
+  return table.map((row) =>
+    row
+      .map((cell, i) => (i < textColumnCount ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0)))
+      .join('  '),
+  );
 }
 
 function changeLines({ refused, seconds, keys, folders }: HotKeysSummary, rows: number): string[] {
   if (refused !== undefined) return [`changes are not seen: ${quoteIfUnprintable(argumentToBytes(refused))}`];
-  const lineOf = ({ name, changes }: HotKeyCount): string => `${rate(changes / seconds).padStart(9)}  ${quoteIfUnprintable(name)}`;
+  const lineOf = ({ name, changes }: HotKeyCount): string =>
+    `${rate(changes / seconds).padStart(9)}  ${quoteIfUnprintable(name)}`;
   const half = Math.max(1, Math.floor((rows - 3) / 2));
   const below = folders.slice(0, half).map(lineOf);
   const single = keys.slice(0, Math.max(1, rows - 3 - below.length)).map(lineOf);

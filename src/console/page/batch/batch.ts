@@ -69,7 +69,10 @@ export function markBatchDialogClosed(id: string): void {
  * Calls `onChanges` with the interrupted changes of this user that no part of this page shows, and
  * with the deletions that this tab could undo before it was loaded again.
  */
-export function useInterruptedBatches(feed: ChangeFeedClient, onChanges: (changes: readonly InterruptedBatch[]) => void): void {
+export function useInterruptedBatches(
+  feed: ChangeFeedClient,
+  onChanges: (changes: readonly InterruptedBatch[]) => void,
+): void {
   const latest = useRef(onChanges);
   latest.current = onChanges;
   useEffect(() => {
@@ -102,9 +105,11 @@ export function useInterruptedBatches(feed: ChangeFeedClient, onChanges: (change
 }
 
 /** Says what a change is waiting for, before it has any progress. */
-export const formatBatchProgress = (state: BatchProgressMessage | undefined, progress: string): string => (state?.waits === true ? t.batch.waits : progress);
+export const formatBatchProgress = (state: BatchProgressMessage | undefined, progress: string): string =>
+  state?.waits === true ? t.batch.waits : progress;
 
-const newId = (): string => Array.from(crypto.getRandomValues(new Uint8Array(12)), (byte) => byte.toString(16).padStart(2, '0')).join('');
+const newId = (): string =>
+  Array.from(crypto.getRandomValues(new Uint8Array(12)), (byte) => byte.toString(16).padStart(2, '0')).join('');
 
 export interface BatchRunner {
   /** Names the change on the server. */
@@ -143,7 +148,9 @@ export function useBatchRunner(): BatchRunner {
   const run = async (change: ConsoleParams<'carryOut'>): Promise<BatchProgressMessage | undefined> => {
     const { signal } = (stopper.current = new AbortController());
     // A change that waits for a login stops at once, too.
-    const stopped = new Promise<never>((_, reject) => signal.addEventListener('abort', () => reject(signal.reason as Error)));
+    const stopped = new Promise<never>((_, reject) =>
+      signal.addEventListener('abort', () => reject(signal.reason as Error)),
+    );
     clearTimeout(release.current);
     trackedBatches.add(id);
     shownBatches.add(id);
@@ -160,7 +167,10 @@ export function useBatchRunner(): BatchRunner {
         return;
       }
       const before = last?.lostKeys ?? [];
-      last = line.lostKeys.length === 0 ? { ...line, lostKeys: before } : { ...line, lostKeys: [...before, ...line.lostKeys] };
+      last =
+        line.lostKeys.length === 0
+          ? { ...line, lostKeys: before }
+          : { ...line, lostKeys: [...before, ...line.lostKeys] };
       setState(last);
     };
     try {
@@ -171,7 +181,8 @@ export function useBatchRunner(): BatchRunner {
       const { message } = problem as Error;
       setError(message);
       // The server says first what it has changed.
-      const isRefused = problem instanceof ConsoleRequestError && (problem.reason !== undefined || message.includes('compacted'));
+      const isRefused =
+        problem instanceof ConsoleRequestError && (problem.reason !== undefined || message.includes('compacted'));
       if (last === undefined && isRefused) setBegun(begun);
       return undefined;
     } finally {

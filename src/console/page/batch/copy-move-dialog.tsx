@@ -104,7 +104,9 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
         )}
         {problem !== '' && <Notice kind="bad">{isForgotten ? t.batch.compacted : problem}</Notice>}
         {isHalfway && (
-          <Notice kind="bad">{returning ? t.transfer.returned(state?.done ?? 0) : halfway(state?.done ?? 0, plan?.total ?? 0)}</Notice>
+          <Notice kind="bad">
+            {returning ? t.transfer.returned(state?.done ?? 0) : halfway(state?.done ?? 0, plan?.total ?? 0)}
+          </Notice>
         )}
         {isOver && (
           <>

@@ -75,7 +75,13 @@ export function DeleteKeysDialog({ ranges, seen, onClose }: DeleteKeysDialogProp
         {word !== '' && !isOver && (
           <label>
             {t.remove.type(word)}
-            <input class="mono" autoFocus autocomplete="off" value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
+            <input
+              class="mono"
+              autoFocus
+              autocomplete="off"
+              value={typed}
+              onInput={(event) => setTyped(event.currentTarget.value)}
+            />
           </label>
         )}
         {error !== undefined && <Notice kind="bad">{error.message}</Notice>}

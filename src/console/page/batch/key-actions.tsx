@@ -39,7 +39,8 @@ export function useKeyActions({ chosen, onChoose, onDone, onDeleted }: KeyAction
     onDeleted(done);
     onDone();
     const isGone = ({ start: from, end, single }: UndoableDeletion['ranges'][number]): boolean =>
-      chosen !== undefined && (single === true ? jsonBytesEqual(from, chosen) : isKeyInJsonRange(chosen, { start: from, end }));
+      chosen !== undefined &&
+      (single === true ? jsonBytesEqual(from, chosen) : isKeyInJsonRange(chosen, { start: from, end }));
     if (done.ranges.some(isGone)) onChoose(undefined);
   };
   return {
@@ -65,7 +66,12 @@ export function useKeyActions({ chosen, onChoose, onDone, onDeleted }: KeyAction
               if (to === undefined) return;
               onDone();
               if (action.one) onChoose(to);
-              else if (action.what === 'move' && chosen !== undefined && isKeyInJsonRange(chosen, jsonPrefixRange(action.from))) onChoose(undefined);
+              else if (
+                action.what === 'move' &&
+                chosen !== undefined &&
+                isKeyInJsonRange(chosen, jsonPrefixRange(action.from))
+              )
+                onChoose(undefined);
             }}
           />
         )}

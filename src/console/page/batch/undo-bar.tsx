@@ -5,7 +5,13 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ConsoleParams, InterruptedBatch, RunningBatch } from '../../protocol.ts';
-import { rememberDeletionForUndo, formatBatchProgress, useBatchRunner, useInterruptedBatches, useUntrackedBatches } from './batch.ts';
+import {
+  rememberDeletionForUndo,
+  formatBatchProgress,
+  useBatchRunner,
+  useInterruptedBatches,
+  useUntrackedBatches,
+} from './batch.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { EscapedBytes } from '../components.tsx';
 import type { UndoableDeletion } from './delete-dialog.tsx';
@@ -40,7 +46,9 @@ export function useUndoBars(feed: ChangeFeedClient): UndoBars {
   const [offers, setOffers] = useState<readonly UndoOffer[]>([]);
   useInterruptedBatches(feed, (changes) =>
     setOffers((before) => {
-      const kept = before.filter(({ change, isOwn, state }) => isOwn || state !== 'offered' || changes.some(({ id }) => id === change.id));
+      const kept = before.filter(
+        ({ change, isOwn, state }) => isOwn || state !== 'offered' || changes.some(({ id }) => id === change.id),
+      );
       const fresh = changes.filter(({ id }) => !kept.some(({ change }) => change.id === id));
       return [...kept, ...fresh.map((change) => ({ change, isOwn: false, state: 'offered' as const }))];
     }),
@@ -51,7 +59,9 @@ export function useUndoBars(feed: ChangeFeedClient): UndoBars {
       const change = { id, batch, revision, done, end: end === true, returning: false, lostKeys };
       const own = before.filter(({ isOwn, state }) => isOwn && state === 'offered').slice(1 - offeredMax);
       return [
-        ...before.filter((one) => one.state === 'begun' || own.includes(one) || (!one.isOwn && one.state === 'offered')),
+        ...before.filter(
+          (one) => one.state === 'begun' || own.includes(one) || (!one.isOwn && one.state === 'offered'),
+        ),
         { change, isOwn: true, state: 'offered' },
       ];
     });

@@ -13,7 +13,8 @@ interface RowAnchor {
   readonly row: KeyTreeRow | undefined;
 }
 
-const isSameRow = (a: KeyTreeRow | undefined, b: KeyTreeRow | undefined): boolean => a !== undefined && a.kind === b?.kind && a.node === b.node;
+const isSameRow = (a: KeyTreeRow | undefined, b: KeyTreeRow | undefined): boolean =>
+  a !== undefined && a.kind === b?.kind && a.node === b.node;
 
 /** Returns where a row is now; if it is gone, the index that it had, as far as there are rows. */
 function currentIndex(rows: readonly KeyTreeRow[], { index, row }: RowAnchor): number {
@@ -42,12 +43,17 @@ export function useActiveRow(rows: readonly KeyTreeRow[]): readonly [number, (in
  * Selects a row or removes it from the selection; with `range`, selects all rows from the last one
  * up to it.
  */
-export function useRowSelection(rows: readonly KeyTreeRow[], selection: TreeSelection): (index: number, range: boolean) => void {
+export function useRowSelection(
+  rows: readonly KeyTreeRow[],
+  selection: TreeSelection,
+): (index: number, range: boolean) => void {
   const before = useRef<RowAnchor>({ index: 0, row: undefined });
   return (index, range) => {
     const other = range ? currentIndex(rows, before.current) : index;
     const [from, to] = [Math.min(other, index), Math.max(other, index)];
-    const nodes = rows.slice(from, to + 1).flatMap((r) => (r.kind === 'node' && !isWholeKeyspace(r.node.within) ? [r.node] : []));
+    const nodes = rows
+      .slice(from, to + 1)
+      .flatMap((r) => (r.kind === 'node' && !isWholeKeyspace(r.node.within) ? [r.node] : []));
     const row = rows[index];
     selection.set(nodes, range || row?.kind !== 'node' || !selection.has(row.node));
     before.current = { index, row };

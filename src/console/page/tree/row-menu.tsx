@@ -22,7 +22,10 @@ export function TreeRowMenu({ node, place, onAction, onJump, onClose }: TreeRowM
   return (
     <ActionMenu
       label={t.tree.actions(toDisplayString(node.key))}
-      items={[...buildMenuItems(node, onAction), ...(isLong(node) ? [{ label: t.tree.jump, run: () => onJump(node) }] : [])]}
+      items={[
+        ...buildMenuItems(node, onAction),
+        ...(isLong(node) ? [{ label: t.tree.jump, run: () => onJump(node) }] : []),
+      ]}
       place={place}
       onClose={onClose}
     />
@@ -37,12 +40,14 @@ function buildMenuItems(node: KeyTreeNode, onAction: TreeRowMenuProps['onAction'
   const ranges = [treeNodeRange(node)];
   const items: MenuItem[] = [{ label: t.tree.export, run: () => void startDownload({ what: 'export', ranges }) }];
   if (onAction === undefined) return items;
-  if (folder && typeof key === 'string') items.unshift({ label: t.tree.newHere, run: () => onAction({ what: 'create', prefix: key }) });
+  if (folder && typeof key === 'string')
+    items.unshift({ label: t.tree.newHere, run: () => onAction({ what: 'create', prefix: key }) });
   if (!folder || isPrefixJsonRange(within))
     items.push(
       { label: t.tree.copy, run: () => onAction({ what: 'copy', from: key, one: !folder }) },
       { label: t.tree.move, run: () => onAction({ what: 'move', from: key, one: !folder }) },
     );
-  if (!folder || !isWholeKeyspace(within)) items.push({ label: t.tree.delete, danger: true, run: () => onAction({ what: 'delete', ranges }) });
+  if (!folder || !isWholeKeyspace(within))
+    items.push({ label: t.tree.delete, danger: true, run: () => onAction({ what: 'delete', ranges }) });
   return items;
 }

@@ -6,10 +6,32 @@
  * arrived before the answer. If the feed skipped changes, older reads are repeated when they become
  * visible.
  */
-import type { ConsoleResponse, ConsoleParams, FeedKeyChange, FeedMessage, PrefixListEntry, PrefixListPage, JsonBytes, JsonKeyRange, CurrentUserInfo } from '../../protocol.ts';
+import type {
+  ConsoleResponse,
+  ConsoleParams,
+  FeedKeyChange,
+  FeedMessage,
+  PrefixListEntry,
+  PrefixListPage,
+  JsonBytes,
+  JsonKeyRange,
+  CurrentUserInfo,
+} from '../../protocol.ts';
 import { jsonPrefixRange, compareJsonBytes, childKeyPrefix, jsonBytesMapKey, jsonBytesEqual } from '../bytes.ts';
 import { treeFirstPageSize } from './first-page-size.ts';
-import { intersectJsonRanges, isPrefixJsonRange, isKeyInJsonRange, highlightTreeNode, createTreeNode, treeNodeId, type TreeNodePage, findPageForKey, sortedInsertionIndex, treeNodeRange, type KeyTreeNode } from './tree-node.ts';
+import {
+  intersectJsonRanges,
+  isPrefixJsonRange,
+  isKeyInJsonRange,
+  highlightTreeNode,
+  createTreeNode,
+  treeNodeId,
+  type TreeNodePage,
+  findPageForKey,
+  sortedInsertionIndex,
+  treeNodeRange,
+  type KeyTreeNode,
+} from './tree-node.ts';
 
 /** Entries of a folder's second page, and of later ones. */
 const nextPage = 2_000;
@@ -58,7 +80,9 @@ export class KeyTreeModel {
   constructor(me: CurrentUserInfo, separator: string, source: KeyTreeDataSource) {
     this.separator = separator;
     this.#source = source;
-    this.roots = me.roots.map((root) => createTreeNode({ key: root.start, folder: root.single !== true, parent: undefined, within: root, depth: 0 }));
+    this.roots = me.roots.map((root) =>
+      createTreeNode({ key: root.start, folder: root.single !== true, parent: undefined, within: root, depth: 0 }),
+    );
     for (const root of this.roots) if (root.folder) void this.open(root);
     this.rows = this.#flatten();
   }
@@ -98,7 +122,12 @@ export class KeyTreeModel {
 
   async #more(folder: KeyTreeNode): Promise<void> {
     folder.error = undefined;
-    const page: TreeNodePage = { start: folder.next ?? folder.from ?? folder.within.start, end: undefined, revision: 0, readAt: Infinity };
+    const page: TreeNodePage = {
+      start: folder.next ?? folder.from ?? folder.within.start,
+      end: undefined,
+      revision: 0,
+      readAt: Infinity,
+    };
     try {
       await this.#read(folder, page, folder.children === undefined ? treeFirstPageSize : nextPage);
     } catch (error) {
@@ -120,7 +149,9 @@ export class KeyTreeModel {
 
   /** Opens the folders that contain a key, and scrolls to its row. */
   async reveal(key: JsonBytes): Promise<void> {
-    let at = this.roots.find((root) => (root.folder ? isKeyInJsonRange(key, root.within) : jsonBytesEqual(root.key, key)));
+    let at = this.roots.find((root) =>
+      root.folder ? isKeyInJsonRange(key, root.within) : jsonBytesEqual(root.key, key),
+    );
     while (at?.folder === true) {
       const folder: KeyTreeNode = at;
       if (!folder.open) void this.open(folder);
@@ -137,7 +168,8 @@ export class KeyTreeModel {
   /** Returns the index of the row to scroll to, once; otherwise -1. */
   takeScrollTarget(): number {
     const wanted = this.#scrollTarget;
-    const index = wanted === undefined ? -1 : this.rows.findIndex(({ kind, node: n }) => kind === 'node' && n === wanted);
+    const index =
+      wanted === undefined ? -1 : this.rows.findIndex(({ kind, node: n }) => kind === 'node' && n === wanted);
     if (index >= 0) this.#scrollTarget = undefined;
     return index;
   }
@@ -147,14 +179,17 @@ export class KeyTreeModel {
     const seen = new Map<TreeNodePage, KeyTreeNode>();
     for (const { kind, node: n } of rows) {
       const folder = kind === 'node' ? n.parent : n;
-      const page = folder === undefined ? undefined : kind === 'node' ? findPageForKey(folder, n.key) : folder.pages.at(-1);
+      const page =
+        folder === undefined ? undefined : kind === 'node' ? findPageForKey(folder, n.key) : folder.pages.at(-1);
       if (folder !== undefined && page !== undefined) seen.set(page, folder);
     }
     for (const [page, folder] of seen) {
       if (page.revision > 0 && page.revision >= this.#completeFrom) continue;
       if (!this.#isDue(page.readAt)) continue;
       const children = folder.children ?? [];
-      const size = (page.end === undefined ? children.length : sortedInsertionIndex(children, page.end)) - sortedInsertionIndex(children, page.start);
+      const size =
+        (page.end === undefined ? children.length : sortedInsertionIndex(children, page.end)) -
+        sortedInsertionIndex(children, page.start);
       page.readAt = Infinity;
       // Keep the entries if there is no answer. The page shows the reason above all views.
       void this.#read(folder, page, size + treeFirstPageSize).catch(() => (page.readAt = this.#source.now()));
@@ -183,7 +218,12 @@ export class KeyTreeModel {
     let revision = Infinity;
     do {
       const within: JsonKeyRange = { start, end: page.end ?? folder.within.end };
-      const question: ConsoleParams<'folder'> = { within, prefix: this.prefixOf(folder), separator: this.separator, limit };
+      const question: ConsoleParams<'folder'> = {
+        within,
+        prefix: this.prefixOf(folder),
+        separator: this.separator,
+        limit,
+      };
       const found = this.#source.folder(question);
       const answer: PrefixListPage = found instanceof Promise ? await found : found;
       entries.push(...answer.entries);
@@ -199,7 +239,9 @@ export class KeyTreeModel {
     const from = sortedInsertionIndex(before, page.start);
     const to = page.end === undefined ? before.length : sortedInsertionIndex(before, page.end);
     const known = new Map(before.slice(from, to).map((n) => [treeNodeId(n), n]));
-    const now = entries.map((entry) => known.get(treeNodeId({ key: entry.key, folder: entry.folder === true })) ?? this.#child(folder, entry));
+    const now = entries.map(
+      (entry) => known.get(treeNodeId({ key: entry.key, folder: entry.folder === true })) ?? this.#child(folder, entry),
+    );
     folder.children = [...before.slice(0, from), ...now, ...before.slice(to)];
     if (isLast) page.end = folder.next = start;
     if (isNew) folder.pages.push(page);
@@ -223,7 +265,8 @@ export class KeyTreeModel {
   /** Counts the keys of folders whose count is unknown, or missed changes. */
   async count(folders: readonly KeyTreeNode[]): Promise<void> {
     if (this.#counting) return;
-    const isStale = (n: KeyTreeNode): boolean => n.count === undefined || (n.countedRevision < this.#completeFrom && this.#isDue(n.countedAt));
+    const isStale = (n: KeyTreeNode): boolean =>
+      n.count === undefined || (n.countedRevision < this.#completeFrom && this.#isDue(n.countedAt));
     const asked = folders.filter((n) => n.folder && isStale(n)).slice(0, countedAtOnce);
     if (asked.length === 0) return;
     this.#counting = true;
@@ -243,7 +286,8 @@ export class KeyTreeModel {
   #setCount(n: KeyTreeNode, keys: number, revision: number): void {
     n.count = keys;
     n.countedRevision = revision < this.#recentFrom ? 0 : revision;
-    for (const change of this.#recent.values()) if (isKeyInJsonRange(change.key, n.within)) applyChangeToCount(n, change);
+    for (const change of this.#recent.values())
+      if (isKeyInJsonRange(change.key, n.within)) applyChangeToCount(n, change);
     this.#checkEmpty(n);
   }
 
@@ -295,7 +339,8 @@ export class KeyTreeModel {
     const found = there !== undefined && jsonBytesEqual(there.key, key) ? there : undefined;
     const page = findPageForKey(folder, key);
     // Entries after the last loaded page will come with the next one.
-    if (page === undefined || !isLoaded(folder, key) || page.revision >= change.revision) return found?.folder === true ? found : undefined;
+    if (page === undefined || !isLoaded(folder, key) || page.revision >= change.revision)
+      return found?.folder === true ? found : undefined;
     if (found?.folder === true) return found;
     if (found === undefined) {
       if (change.type === 'delete') return undefined;
@@ -338,7 +383,8 @@ export class KeyTreeModel {
       if (!n.open) return;
       if (n.from !== undefined) rows.push({ kind: 'earlier', node: n });
       for (const child of n.children ?? []) add(child);
-      if (n.children === undefined || n.next !== undefined || n.error !== undefined) rows.push({ kind: 'more', node: n });
+      if (n.children === undefined || n.next !== undefined || n.error !== undefined)
+        rows.push({ kind: 'more', node: n });
       else if (n.children.length === 0) rows.push({ kind: 'empty', node: n });
     };
     this.roots.forEach(add);
@@ -348,7 +394,9 @@ export class KeyTreeModel {
 
 /** Whether a key lies between the first and the last loaded entry of a folder. */
 function isLoaded({ from, next }: KeyTreeNode, key: JsonBytes): boolean {
-  return (from === undefined || compareJsonBytes(key, from) >= 0) && (next === undefined || compareJsonBytes(key, next) < 0);
+  return (
+    (from === undefined || compareJsonBytes(key, from) >= 0) && (next === undefined || compareJsonBytes(key, next) < 0)
+  );
 }
 
 /** Forgets errors, so that failed reads are repeated. */

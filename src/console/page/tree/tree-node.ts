@@ -50,7 +50,9 @@ export interface KeyTreeNode {
 
 let lastId = 0;
 
-export function createTreeNode(given: Pick<KeyTreeNode, 'key' | 'folder' | 'parent' | 'within' | 'depth'>): KeyTreeNode {
+export function createTreeNode(
+  given: Pick<KeyTreeNode, 'key' | 'folder' | 'parent' | 'within' | 'depth'>,
+): KeyTreeNode {
   return {
     ...given,
     id: ++lastId,
@@ -76,7 +78,8 @@ export function treeNodeRange(n: KeyTreeNode): AccessRange {
   return n.folder ? n.within : { start: n.key, single: true };
 }
 
-export const treeNodeId = (n: Pick<KeyTreeNode, 'key' | 'folder'>): string => `${n.folder ? 'f' : 'k'}${jsonBytesMapKey(n.key)}`;
+export const treeNodeId = (n: Pick<KeyTreeNode, 'key' | 'folder'>): string =>
+  `${n.folder ? 'f' : 'k'}${jsonBytesMapKey(n.key)}`;
 
 /** Returns the index of a key in a sorted list, or the index at which it belongs. */
 export function sortedInsertionIndex(nodes: readonly KeyTreeNode[], key: JsonBytes): number {

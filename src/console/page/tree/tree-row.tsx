@@ -32,7 +32,18 @@ export interface TreeRowProps {
   readonly onMenu: (place: { readonly x: number; readonly y: number }) => void;
 }
 
-export function TreeRow({ row, index, position, prefix, active, chosen, selected, onClick, onSelect, onMenu }: TreeRowProps): JSX.Element {
+export function TreeRow({
+  row,
+  index,
+  position,
+  prefix,
+  active,
+  chosen,
+  selected,
+  onClick,
+  onSelect,
+  onMenu,
+}: TreeRowProps): JSX.Element {
   const { node, kind } = row;
   const depth = node.depth + (kind === 'node' ? 0 : 1);
   const place = { top: `${index * treeRowHeightPx}px`, paddingLeft: `${1.7 + depth}rem` };

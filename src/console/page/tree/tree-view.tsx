@@ -60,8 +60,12 @@ export function TreeView({ model, chosen, selection, onChoose, onMenu }: TreeVie
       setActive(to);
       scrollToRow(box.current, to);
     } else if ((event.key === 'ContextMenu' || event.key === 'm') && row?.kind === 'node') {
-      const { left, top } = event.currentTarget instanceof Element ? event.currentTarget.getBoundingClientRect() : { left: 0, top: 0 };
-      onMenu(row.node, { x: left + menuIndent, y: top + (active + 1) * treeRowHeightPx - (box.current?.scrollTop ?? 0) });
+      const { left, top } =
+        event.currentTarget instanceof Element ? event.currentTarget.getBoundingClientRect() : { left: 0, top: 0 };
+      onMenu(row.node, {
+        x: left + menuIndent,
+        y: top + (active + 1) * treeRowHeightPx - (box.current?.scrollTop ?? 0),
+      });
     } else if (event.key === 'Enter') choose(row);
     else if (event.key === ' ') select(active, event.shiftKey);
     else if (row?.kind !== 'node' || !fold(model, row.node, event.key)) return;
@@ -209,5 +213,6 @@ function scrollToRow(box: HTMLDivElement | null, index: number): void {
   if (box === null) return;
   const top = index * treeRowHeightPx;
   if (top < box.scrollTop) box.scrollTop = top;
-  else if (top + treeRowHeightPx > box.scrollTop + box.clientHeight) box.scrollTop = top + treeRowHeightPx - box.clientHeight;
+  else if (top + treeRowHeightPx > box.scrollTop + box.clientHeight)
+    box.scrollTop = top + treeRowHeightPx - box.clientHeight;
 }

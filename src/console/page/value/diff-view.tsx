@@ -27,7 +27,11 @@ export function DiffView({ before, after }: { before: JsonBytes; after: JsonByte
             {pieces.length === 0
               ? ' '
               : pieces.map(({ text, changed }, k) =>
-                  changed ? <mark key={k}>{<EscapedBytes value={text} />}</mark> : <EscapedBytes key={k} value={text} />,
+                  changed ? (
+                    <mark key={k}>{<EscapedBytes value={text} />}</mark>
+                  ) : (
+                    <EscapedBytes key={k} value={text} />
+                  ),
                 )}
           </code>
         </div>

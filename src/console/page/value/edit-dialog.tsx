@@ -58,7 +58,8 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
         text = editor.current?.text ?? '';
         const problem = await syntaxError(text, language, stop.signal);
         // A text that only looks like YAML, such as a list of remarks, had errors before.
-        const isOther = problem !== undefined && !isChosen && (await syntaxError(form.text, language, stop.signal)) !== undefined;
+        const isOther =
+          problem !== undefined && !isChosen && (await syntaxError(form.text, language, stop.signal)) !== undefined;
         if (problem !== undefined && !isOther) throw new Error(t.edit.invalid(t.edit.checks[language], problem));
       } while (text !== (editor.current?.text ?? ''));
     } finally {
@@ -88,7 +89,11 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
     if (!mustStay()) onClose(undefined);
   };
   return (
-    <Dialog wide title={pair === undefined ? t.edit.newTitle : `${t.edit.title}: ${toDisplayString(pair.key)}`} onClose={leave}>
+    <Dialog
+      wide
+      title={pair === undefined ? t.edit.newTitle : `${t.edit.title}: ${toDisplayString(pair.key)}`}
+      onClose={leave}
+    >
       {leaving && (
         <div class="notice bad bar" role="alert">
           {mayBeStored ? t.edit.sent : t.edit.unsaved}
@@ -133,7 +138,13 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
             />
           </label>
         )}
-        <TextField label={t.edit.value} text={form.text} language={language} focused={pair !== undefined} editor={editor} />
+        <TextField
+          label={t.edit.value}
+          text={form.text}
+          language={language}
+          focused={pair !== undefined}
+          editor={editor}
+        />
         <div class="bar">
           <label class="inline">
             {t.edit.checkAs}{' '}

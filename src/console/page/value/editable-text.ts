@@ -19,11 +19,13 @@ export function toEditableText(value: string, language: TextLanguage): EditableT
   const crlf = detectLineEndings(value) === 'crlf';
   const plain = crlf ? value.replaceAll('\r\n', '\n') : value;
   const withEnds = (text: string): string => (crlf ? text.replaceAll('\n', '\r\n') : text);
-  if (language !== 'json' || isJsonPrettyPrinted(plain) || findJsonSyntaxError(plain) !== undefined) return { text: plain, stored: withEnds };
+  if (language !== 'json' || isJsonPrettyPrinted(plain) || findJsonSyntaxError(plain) !== undefined)
+    return { text: plain, stored: withEnds };
   const text = indentedJson(plain);
   return {
     text,
     // A text that is no longer JSON is stored as it is.
-    stored: (changed) => withEnds(findJsonSyntaxError(changed) === undefined ? restoreJsonWhitespace(plain, text, changed) : changed),
+    stored: (changed) =>
+      withEnds(findJsonSyntaxError(changed) === undefined ? restoreJsonWhitespace(plain, text, changed) : changed),
   };
 }

@@ -40,7 +40,11 @@ function formatVersionTime({ time, revision }: KeyHistoryVersion): string {
 }
 
 export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProps): JSX.Element {
-  const { value: found, error } = usePolling((signal) => callConsoleApi('history', { key: name }, signal), 0, now?.modRevision);
+  const { value: found, error } = usePolling(
+    (signal) => callConsoleApi('history', { key: name }, signal),
+    0,
+    now?.modRevision,
+  );
   const [open, setOpen] = useState<number>();
   const [restoring, setRestoring] = useState<KeyHistoryVersion>();
   if (error !== undefined) return <Notice kind="bad">{error.message}</Notice>;
@@ -74,7 +78,12 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
               <Fragment key={revision}>
                 <tr class={isOpen ? 'open' : ''}>
                   <td>
-                    <button type="button" class="link" aria-expanded={isOpen} onClick={() => setOpen(isOpen ? undefined : revision)}>
+                    <button
+                      type="button"
+                      class="link"
+                      aria-expanded={isOpen}
+                      onClick={() => setOpen(isOpen ? undefined : revision)}
+                    >
                       {revision}
                     </button>{' '}
                     {isNow && <span class="badge">{t.history.current}</span>}
@@ -126,9 +135,20 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
 }
 
 /** Shows the difference between a version and the one before. */
-function VersionChange({ name, version, earlier }: { name: JsonBytes; version: KeyHistoryVersion; earlier: KeyHistoryVersion | undefined }): JSX.Element {
+function VersionChange({
+  name,
+  version,
+  earlier,
+}: {
+  name: JsonBytes;
+  version: KeyHistoryVersion;
+  earlier: KeyHistoryVersion | undefined;
+}): JSX.Element {
   const { value, error } = usePolling(
-    async () => ({ before: earlier === undefined ? '' : await fetchVersionValue(name, earlier), after: await fetchVersionValue(name, version) }),
+    async () => ({
+      before: earlier === undefined ? '' : await fetchVersionValue(name, earlier),
+      after: await fetchVersionValue(name, version),
+    }),
     0,
   );
   if (error !== undefined) return <Notice kind="bad">{error.message}</Notice>;
@@ -148,13 +168,21 @@ interface RestoreDialogProps {
 }
 
 function RestoreDialog({ name, version, onClose }: RestoreDialogProps): JSX.Element {
-  const { value, error } = usePolling(async () => ({ old: await fetchVersionValue(name, version), now: (await callConsoleApi('key', { key: name })).pair }), 0);
+  const { value, error } = usePolling(
+    async () => ({
+      old: await fetchVersionValue(name, version),
+      now: (await callConsoleApi('key', { key: name })).pair,
+    }),
+    0,
+  );
   return (
     <Dialog wide title={`${t.history.restore}: ${version.revision}`} onClose={() => onClose(false)}>
       <p>{t.history.restoreAbout(version.revision)}</p>
       {error !== undefined && <Notice kind="bad">{error.message}</Notice>}
       {value !== undefined && value.now === undefined && version.lease !== '' && <Notice>{t.history.unleased}</Notice>}
-      {value !== undefined && <WriteReview name={name} seen={value.now} value={value.old} onDone={() => onClose(true)} />}
+      {value !== undefined && (
+        <WriteReview name={name} seen={value.now} value={value.old} onDone={() => onClose(true)} />
+      )}
     </Dialog>
   );
 }

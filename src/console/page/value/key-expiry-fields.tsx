@@ -21,12 +21,21 @@ export function parseKeyExpiry({ kind, text }: KeyExpiry): Pick<ConsoleParams<'s
   return { ttl };
 }
 
-export function KeyExpiryFields({ life, onChange }: { life: KeyExpiry; onChange: (life: KeyExpiry) => void }): JSX.Element {
+export function KeyExpiryFields({
+  life,
+  onChange,
+}: {
+  life: KeyExpiry;
+  onChange: (life: KeyExpiry) => void;
+}): JSX.Element {
   return (
     <>
       <label class="inline">
         {t.life.label}{' '}
-        <select value={life.kind} onChange={(event) => onChange({ kind: event.currentTarget.value as KeyExpiry['kind'], text: '' })}>
+        <select
+          value={life.kind}
+          onChange={(event) => onChange({ kind: event.currentTarget.value as KeyExpiry['kind'], text: '' })}
+        >
           {Object.entries(t.life.kinds).map(([id, label]) => (
             <option key={id} value={id}>
               {label}

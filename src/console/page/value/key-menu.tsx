@@ -41,7 +41,8 @@ export function KeyMenu({ name, pair, readOnly, onAction, onWritten }: KeyMenuPr
     const [chosen] = input.current?.files ?? [];
     if (chosen === undefined) return;
     const title = `${t.key.upload}: ${chosen.name}`;
-    const value = chosen.size > consoleRequestBytesMax ? undefined : encodeJsonBytes(new Uint8Array(await chosen.arrayBuffer()));
+    const value =
+      chosen.size > consoleRequestBytesMax ? undefined : encodeJsonBytes(new Uint8Array(await chosen.arrayBuffer()));
     const sent = value === undefined ? chosen.size : sentBytes(name, value);
     setFile({ title, sent, value: sent > consoleRequestBytesMax ? undefined : value });
   };
@@ -51,7 +52,8 @@ export function KeyMenu({ name, pair, readOnly, onAction, onWritten }: KeyMenuPr
     if (input.current !== null) input.current.value = '';
   };
   const items: MenuItem[] = [];
-  if (pair !== undefined) items.push({ label: t.key.download, run: () => void startDownload({ what: 'value', key: name }) });
+  if (pair !== undefined)
+    items.push({ label: t.key.download, run: () => void startDownload({ what: 'value', key: name }) });
   if (!readOnly) items.push({ label: t.key.upload, run: () => input.current?.click() });
   if (!readOnly && pair !== undefined)
     items.push(
@@ -74,12 +76,16 @@ export function KeyMenu({ name, pair, readOnly, onAction, onWritten }: KeyMenuPr
           ⋯
         </button>
       )}
-      {place !== undefined && <ActionMenu label={t.key.more} items={items} place={place} onClose={() => setPlace(undefined)} />}
+      {place !== undefined && (
+        <ActionMenu label={t.key.more} items={items} place={place} onClose={() => setPlace(undefined)} />
+      )}
       <input ref={input} type="file" hidden aria-label={t.key.upload} onChange={() => void read()} />
       {file !== undefined && (
         <Dialog wide title={file.title} onClose={close}>
           {file.value === undefined ? (
-            <Notice kind="bad">{t.key.tooLarge(formatByteSize(file.sent), formatByteSize(consoleRequestBytesMax))}</Notice>
+            <Notice kind="bad">
+              {t.key.tooLarge(formatByteSize(file.sent), formatByteSize(consoleRequestBytesMax))}
+            </Notice>
           ) : (
             <WriteReview
               name={name}

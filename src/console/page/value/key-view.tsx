@@ -27,7 +27,11 @@ export interface LatestKeyChange {
 }
 
 /** Whether the key is another one than the page shows. */
-function isShownKeyStale({ revision, deleted, lastAt = 0 }: LatestKeyChange, shown: ConsoleResponse<'key'>, pair: JsonKeyValue | undefined): boolean {
+function isShownKeyStale(
+  { revision, deleted, lastAt = 0 }: LatestKeyChange,
+  shown: ConsoleResponse<'key'>,
+  pair: JsonKeyValue | undefined,
+): boolean {
   if (deleted && pair === undefined) return false;
   // In a cluster that was restored from a backup, the last change may be an older one.
   return lastAt > shown.revision ? revision !== pair?.modRevision : revision > (pair?.modRevision ?? shown.revision);
@@ -105,14 +109,20 @@ export function KeyView({ name, readOnly, change, onAction, onShown }: KeyViewPr
             <button type="button" disabled={!editable} title={whyNotEditable(pair)} onClick={() => void edit()}>
               {t.key.edit}
             </button>
-            <button type="button" class="danger" onClick={() => onAction({ what: 'delete', ranges: [{ start: name, single: true }] })}>
+            <button
+              type="button"
+              class="danger"
+              onClick={() => onAction({ what: 'delete', ranges: [{ start: name, single: true }] })}
+            >
               {t.key.delete}
             </button>
           </>
         )}
         <KeyMenu name={name} pair={pair} readOnly={readOnly} onAction={onAction} onWritten={reload} />
       </div>
-      {tab === 'value' && pair !== undefined && <ValueView key={`${jsonBytesMapKey(name)}@${pair.modRevision}`} pair={pair} kind={kind} />}
+      {tab === 'value' && pair !== undefined && (
+        <ValueView key={`${jsonBytesMapKey(name)}@${pair.modRevision}`} pair={pair} kind={kind} />
+      )}
       {tab === 'history' && <HistoryView name={name} now={pair} readOnly={readOnly} onRestored={reload} />}
       {edited !== undefined && (
         <EditDialog

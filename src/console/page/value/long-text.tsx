@@ -25,7 +25,9 @@ interface RenderedChunks {
 /** Reads the pieces only once: for another text, use another `key`. */
 export function LongText({ pieces }: { pieces: Iterable<string> }): JSX.Element {
   const [source] = useState(() => pieces[Symbol.iterator]());
-  const [made, setMade] = useState(() => renderMoreChunks(source, { elements: [], texts: [], done: false }, (count) => count >= initialChunks));
+  const [made, setMade] = useState(() =>
+    renderMoreChunks(source, { elements: [], texts: [], done: false }, (count) => count >= initialChunks),
+  );
   const { elements, texts, done } = made;
   const full = elements.length >= chunksMax;
   useEffect(() => {
@@ -39,14 +41,24 @@ export function LongText({ pieces }: { pieces: Iterable<string> }): JSX.Element 
   return (
     <>
       {full && !done && <Notice>{t.key.long}</Notice>}
-      <pre class="mono" tabIndex={0} data-testid="value" aria-busy={!done && !full} onCopy={(event) => copyExactly(event, texts)}>
+      <pre
+        class="mono"
+        tabIndex={0}
+        data-testid="value"
+        aria-busy={!done && !full}
+        onCopy={(event) => copyExactly(event, texts)}
+      >
         {elements}
       </pre>
     </>
   );
 }
 
-function renderMoreChunks(source: Iterator<string>, before: RenderedChunks, isEnough: (count: number) => boolean): RenderedChunks {
+function renderMoreChunks(
+  source: Iterator<string>,
+  before: RenderedChunks,
+  isEnough: (count: number) => boolean,
+): RenderedChunks {
   const elements = [...before.elements];
   const texts = [...before.texts];
   do {

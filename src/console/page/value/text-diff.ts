@@ -88,7 +88,8 @@ function changedLines(before: string, after: string): readonly DiffRow[] {
   const words = diffByWords(before, after);
   const common = words.reduce((text, w) => (w.changed ? text : text + w.text.trim()), '');
   // If almost all words have changed, marks would not help.
-  const isOther = (!/\w/.test(common) || common.length * 8 < Math.min(before.length, after.length)) && before.trim() !== after.trim();
+  const isOther =
+    (!/\w/.test(common) || common.length * 8 < Math.min(before.length, after.length)) && before.trim() !== after.trim();
   const side = (sign: '+' | '-'): readonly DiffRow[] => {
     const lines: DiffSpan[][] = [[]];
     for (const word of words) {
@@ -101,7 +102,10 @@ function changedLines(before: string, after: string): readonly DiffRow[] {
     if (lines.length > 1 && lines.at(-1)?.length === 0) lines.pop();
     return lines.map((pieces) => ({
       sign,
-      pieces: pieces.map((p, i) => ({ ...p, text: shortened(p.text, p.changed || i === 0, p.changed || i === pieces.length - 1) })),
+      pieces: pieces.map((p, i) => ({
+        ...p,
+        text: shortened(p.text, p.changed || i === 0, p.changed || i === pieces.length - 1),
+      })),
     }));
   };
   const [left, right] = [side('-'), side('+')];
@@ -112,7 +116,9 @@ function changedLines(before: string, after: string): readonly DiffRow[] {
 /** Marks the last line end, which would be an invisible difference. */
 function markFinalNewline(rows: readonly DiffRow[]): readonly DiffRow[] {
   const last = rows.at(-1);
-  return last === undefined ? rows : [...rows.slice(0, -1), { ...last, pieces: [...last.pieces, { text: '⏎', changed: true }] }];
+  return last === undefined
+    ? rows
+    : [...rows.slice(0, -1), { ...last, pieces: [...last.pieces, { text: '⏎', changed: true }] }];
 }
 
 /** A character that belongs to a word, or a half of an emoji or another rare character. */
@@ -125,10 +131,15 @@ function diffByWords(before: string, after: string): readonly Word[] {
   while (head < shorter && before.charCodeAt(head) === after.charCodeAt(head)) head++;
   while (head > 0 && wordChar.test(before.charAt(head - 1))) head--;
   let tail = 0;
-  while (tail < shorter - head && before.charCodeAt(before.length - 1 - tail) === after.charCodeAt(after.length - 1 - tail)) tail++;
+  while (
+    tail < shorter - head &&
+    before.charCodeAt(before.length - 1 - tail) === after.charCodeAt(after.length - 1 - tail)
+  )
+    tail++;
   while (tail > 0 && wordChar.test(before.charAt(before.length - tail))) tail--;
   const [left, right] = [before.slice(head, before.length - tail), after.slice(head, after.length - tail)];
-  const words = left.length + right.length > wordsMax ? undefined : diffWordsWithSpace(left, right, { timeout: timeoutMs });
+  const words =
+    left.length + right.length > wordsMax ? undefined : diffWordsWithSpace(left, right, { timeout: timeoutMs });
   const middle: readonly Word[] =
     words === undefined
       ? [
@@ -138,7 +149,11 @@ function diffByWords(before: string, after: string): readonly Word[] {
       : words.map(({ value, added, removed }) =>
           added || removed ? { text: value, changed: true, side: added ? '+' : '-' } : { text: value, changed: false },
         );
-  return [{ text: before.slice(0, head), changed: false }, ...middle, { text: before.slice(before.length - tail), changed: false }];
+  return [
+    { text: before.slice(0, head), changed: false },
+    ...middle,
+    { text: before.slice(before.length - tail), changed: false },
+  ];
 }
 
 /** Shortens a long text to the part next to a change, or to its beginning if it stands alone. */

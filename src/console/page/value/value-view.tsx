@@ -13,7 +13,9 @@ type Form = keyof typeof t.key.forms;
 function availableFormats({ value }: JsonKeyValue, kind: ValueKind): readonly Form[] {
   if (kind === 'kubernetes') return ['kubernetes', 'hex', 'base64'];
   if (typeof value !== 'string') return ['hex', 'base64', 'proto'];
-  return guessTextLanguage(value) === 'json' ? ['json', 'text', 'yaml', 'hex', 'base64'] : ['text', 'hex', 'base64', 'proto'];
+  return guessTextLanguage(value) === 'json'
+    ? ['json', 'text', 'yaml', 'hex', 'base64']
+    : ['text', 'hex', 'base64', 'proto'];
 }
 
 interface Proto {
@@ -59,7 +61,15 @@ export function ValueView({ pair, kind }: { pair: JsonKeyValue; kind: ValueKind 
 }
 
 /** Shows bytes that only the server can decode. */
-function DecodedValueView({ value, form, proto }: { value: JsonBytes; form: ServerDecodedFormat; proto: Proto }): JSX.Element {
+function DecodedValueView({
+  value,
+  form,
+  proto,
+}: {
+  value: JsonBytes;
+  form: ServerDecodedFormat;
+  proto: Proto;
+}): JSX.Element {
   const [found, setFound] = useState<{ readonly json?: string; readonly text: string }>({ text: '' });
   const { schema, type } = proto;
   const ready = form !== 'proto' || type !== '';
@@ -74,7 +84,12 @@ function DecodedValueView({ value, form, proto }: { value: JsonBytes; form: Serv
     return () => stop.abort();
   }, [form, schema, type]);
   const { json, text } = found;
-  return <LongText key={json ?? text} pieces={json === undefined ? formatValueChunks(text, 'text') : formatValueChunks(json, 'yaml')} />;
+  return (
+    <LongText
+      key={json ?? text}
+      pieces={json === undefined ? formatValueChunks(text, 'text') : formatValueChunks(json, 'yaml')}
+    />
+  );
 }
 
 function ProtoPicker({ proto, onPick }: { proto: Proto; onPick: (proto: Proto) => void }): JSX.Element {

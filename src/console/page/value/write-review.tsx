@@ -32,7 +32,16 @@ interface ConflictingWrite {
   readonly pair: JsonKeyValue | undefined;
 }
 
-export function WriteReview({ name, seen, value, life, stale = false, onBack, onSent, onDone }: WriteReviewProps): JSX.Element {
+export function WriteReview({
+  name,
+  seen,
+  value,
+  life,
+  stale = false,
+  onBack,
+  onSent,
+  onDone,
+}: WriteReviewProps): JSX.Element {
   const [theirs, setTheirs] = useState<ConflictingWrite>();
   const [waiting, setWaiting] = useState(stale);
   const [error, setError] = useState('');

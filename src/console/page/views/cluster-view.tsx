@@ -17,7 +17,8 @@ export function ClusterView({ me }: { me: CurrentUserInfo }): JSX.Element {
   const figures = useMetricsHistory();
   const slow = findSlowDisks(figures.points);
   const [chosen, setChosen] = useState<SelectedAdminOperation>();
-  if (state === undefined) return error === undefined ? <p class="quiet">{t.loading}</p> : <Notice kind="bad">{error.message}</Notice>;
+  if (state === undefined)
+    return error === undefined ? <p class="quiet">{t.loading}</p> : <Notice kind="bad">{error.message}</Notice>;
   const mayAct = me.admin && !me.readOnly;
   return (
     <div class="page">
@@ -83,9 +84,14 @@ export function ClusterView({ me }: { me: CurrentUserInfo }): JSX.Element {
  * The text for a problem. For a member that does not answer, it depends on why: only a member that
  * is gone may be replaced.
  */
-function describeFinding(kind: HealthFinding['kind'], member: MemberOverview | undefined): { readonly text: string; readonly remedy: string } {
+function describeFinding(
+  kind: HealthFinding['kind'],
+  member: MemberOverview | undefined,
+): { readonly text: string; readonly remedy: string } {
   const presence = kind === 'unreachable' ? member?.presence : undefined;
-  return presence === undefined || presence === 'serves' || presence === 'unstarted' ? t.findings[kind] : t.presence[presence];
+  return presence === undefined || presence === 'serves' || presence === 'unstarted'
+    ? t.findings[kind]
+    : t.presence[presence];
 }
 
 interface FindingLineProps {
@@ -107,7 +113,9 @@ function FindingLine({ finding, member, members, onAct }: FindingLineProps): JSX
       </strong>{' '}
       {finding.detail !== undefined && <bdi class="quiet">({finding.detail})</bdi>}
       <div>{remedy}</div>
-      {finding.kind === 'unstarted' && member !== undefined && <pre class="told">{formatNewMemberFlags(member, members)}</pre>}
+      {finding.kind === 'unstarted' && member !== undefined && (
+        <pre class="told">{formatNewMemberFlags(member, members)}</pre>
+      )}
       {act !== undefined && onAct !== undefined && (
         <button type="button" onClick={() => onAct({ what: act })}>
           {t.operations[act].label}
@@ -125,7 +133,11 @@ function roleOf(member: MemberOverview, leader: string): string {
   return member.id === leader ? t.cluster.leader : t.cluster.follower;
 }
 
-function Members(props: { state: ClusterOverview; mayAct: boolean; onAct: (chosen: SelectedAdminOperation) => void }): JSX.Element {
+function Members(props: {
+  state: ClusterOverview;
+  mayAct: boolean;
+  onAct: (chosen: SelectedAdminOperation) => void;
+}): JSX.Element {
   const { state, mayAct, onAct } = props;
   const { columns } = t.cluster;
   const ahead = Math.max(0, ...state.members.map((m) => m.status?.raftIndex ?? 0));
@@ -176,11 +188,14 @@ function MemberRow({ member, leader, ahead, onAct }: MemberRowProps): JSX.Elemen
       <td data-column={columns.size}>
         {status !== undefined && (
           <>
-            {formatByteSize(status.dbSize)} <span class="quiet">{t.cluster.inUse(formatByteSize(status.dbSizeInUse))}</span>
+            {formatByteSize(status.dbSize)}{' '}
+            <span class="quiet">{t.cluster.inUse(formatByteSize(status.dbSizeInUse))}</span>
           </>
         )}
       </td>
-      <td data-column={columns.lag}>{status !== undefined && t.cluster.entries(Math.max(0, ahead - status.appliedIndex))}</td>
+      <td data-column={columns.lag}>
+        {status !== undefined && t.cluster.entries(Math.max(0, ahead - status.appliedIndex))}
+      </td>
       <td class="mono wide">
         {clientUrls.map((url) => (
           <div key={url}>
@@ -199,14 +214,23 @@ function MemberRow({ member, leader, ahead, onAct }: MemberRowProps): JSX.Elemen
 
 function actionsOn({ id, learner, status }: MemberOverview, leader: string): readonly AdminOperationKind[] {
   // A learner refuses to be defragmented.
-  const own: readonly AdminOperationKind[] = status === undefined ? [] : learner ? ['snapshot'] : ['snapshot', 'defragment'];
+  const own: readonly AdminOperationKind[] =
+    status === undefined ? [] : learner ? ['snapshot'] : ['snapshot', 'defragment'];
   // Writes would wait in vain for a member that has lost the others.
   const mayLead = id !== leader && (status?.leader ?? '') !== '';
-  return [...own, ...(learner ? (['promote-member'] as const) : mayLead ? (['move-leader'] as const) : []), 'remove-member'];
+  return [
+    ...own,
+    ...(learner ? (['promote-member'] as const) : mayLead ? (['move-leader'] as const) : []),
+    'remove-member',
+  ];
 }
 
 /** A list of operations. Choosing one opens its dialog, and resets the list. */
-function ActionPicker(props: { name: string; actions: readonly AdminOperationKind[]; onPick: (action: AdminOperationKind) => void }): JSX.Element {
+function ActionPicker(props: {
+  name: string;
+  actions: readonly AdminOperationKind[];
+  onPick: (action: AdminOperationKind) => void;
+}): JSX.Element {
   return (
     <select
       aria-label={`${t.cluster.columns.actions}: ${props.name}`}

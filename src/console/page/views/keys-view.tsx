@@ -45,7 +45,11 @@ export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProp
   const { start: begin, dialog } = useKeyActions({ chosen, onChoose, onDone, onDeleted });
   // If the value of a key is shown, a newer value is not deleted, wherever the deletion began.
   const start = (action: KeyAction): void =>
-    begin(action.what === 'delete' && shown.current !== undefined ? { ...action, seen: [...(action.seen ?? []), shown.current] } : action);
+    begin(
+      action.what === 'delete' && shown.current !== undefined
+        ? { ...action, seen: [...(action.seen ?? []), shown.current] }
+        : action,
+    );
   const create = (): void => start({ what: 'create', prefix: parentKeyPrefix(chosen, tree.model.separator) });
   useShortcuts((event) => {
     if (event.key !== 'n' || !writes || event.ctrlKey || event.metaKey) return;
@@ -72,7 +76,11 @@ export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProp
               {selection.nodes.length === 0 ? (
                 <TreeBar tree={tree} onCreate={!writes ? undefined : create} />
               ) : (
-                <SelectionBar ranges={selection.nodes.map(treeNodeRange)} onAction={!writes ? undefined : start} onClear={selection.clear} />
+                <SelectionBar
+                  ranges={selection.nodes.map(treeNodeRange)}
+                  onAction={!writes ? undefined : start}
+                  onClear={selection.clear}
+                />
               )}
             </div>
             <TreeView
@@ -96,7 +104,12 @@ export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProp
         />
       </div>
       {menu !== undefined && (
-        <TreeRowMenu {...menu} onAction={!writes ? undefined : start} onJump={setJumping} onClose={() => setMenu(undefined)} />
+        <TreeRowMenu
+          {...menu}
+          onAction={!writes ? undefined : start}
+          onJump={setJumping}
+          onClose={() => setMenu(undefined)}
+        />
       )}
       {jumping !== undefined && (
         <JumpToKeyDialog
@@ -114,7 +127,10 @@ export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProp
 
 /** Whether the visitor's roles allow to write this key. */
 function mayWrite({ writable }: CurrentUserInfo, key: JsonBytes | undefined): boolean {
-  return key !== undefined && writable.some((range) => (range.single === true ? jsonBytesEqual(range.start, key) : isKeyInJsonRange(key, range)));
+  return (
+    key !== undefined &&
+    writable.some((range) => (range.single === true ? jsonBytesEqual(range.start, key) : isKeyInJsonRange(key, range)))
+  );
 }
 
 interface Tree {
@@ -134,7 +150,10 @@ const treeSource: KeyTreeDataSource = {
 function useTree(me: CurrentUserInfo, feed: ChangeFeedClient): Tree {
   const [separator, setSeparator] = useState(storedKeySeparator);
   const [round, setRound] = useState(0);
-  const model = useMemo(() => new KeyTreeModel(me, separator, treeSource), [JSON.stringify(me.roots), separator, round]);
+  const model = useMemo(
+    () => new KeyTreeModel(me, separator, treeSource),
+    [JSON.stringify(me.roots), separator, round],
+  );
   // Listen before any other event can arrive: the answers that the model waits for do not contain
   // later changes.
   useLayoutEffect(() => feed.listen((line) => model.applyFeedMessage(line)), [model, feed]);
@@ -187,7 +206,14 @@ function ChosenKey({ chosen, readOnly, feed, onAction, onShown, onLeave }: Chose
       <button type="button" class="back" onClick={onLeave}>
         ← {t.views.keys}
       </button>
-      <KeyView key={jsonBytesMapKey(chosen)} name={chosen} readOnly={readOnly} change={change} onAction={onAction} onShown={onShown} />
+      <KeyView
+        key={jsonBytesMapKey(chosen)}
+        name={chosen}
+        readOnly={readOnly}
+        change={change}
+        onAction={onAction}
+        onShown={onShown}
+      />
     </>
   );
 }
@@ -203,10 +229,17 @@ function useLatestKeyChange(chosen: JsonBytes | undefined, feed: ChangeFeedClien
     if (chosen === undefined) return undefined;
     feed.look({ range: { start: chosen, single: true }, text: '' });
     const stop = feed.listen(({ focused, opened, revision: now }) => {
-      const own = (focused?.changes ?? []).filter(({ key }) => jsonBytesMapKey(key) === chosenId).sort((a, b) => a.revision - b.revision);
+      const own = (focused?.changes ?? [])
+        .filter(({ key }) => jsonBytesMapKey(key) === chosenId)
+        .sort((a, b) => a.revision - b.revision);
       const last = own.at(-1);
       if (last === undefined) return;
-      setSeen({ id: chosenId, revision: last.revision, deleted: last.type === 'delete', lastAt: opened === true ? now : undefined });
+      setSeen({
+        id: chosenId,
+        revision: last.revision,
+        deleted: last.type === 'delete',
+        lastAt: opened === true ? now : undefined,
+      });
     });
     return () => {
       stop();

@@ -35,7 +35,9 @@ function Locks({ onChoose }: { onChoose: OnChoose }): JSX.Element {
       <h2>{t.leases.locks}</h2>
       {error !== undefined && <ErrorNotice error={error} denied={t.leases.denied} onAgain={reload} />}
       {value?.locks.length === 0 && <p class="quiet">{t.leases.noLocks}</p>}
-      {value !== undefined && value.looked < value.leases && <p class="quiet">{t.leases.looked(value.looked, value.leases)}</p>}
+      {value !== undefined && value.looked < value.leases && (
+        <p class="quiet">{t.leases.looked(value.looked, value.leases)}</p>
+      )}
       {lockPause(value) > pollMs && (
         <p class="quiet">
           {t.leases.every(Math.round(lockPause(value) / 1000))}{' '}
@@ -113,7 +115,13 @@ function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose 
             </thead>
             <tbody>
               {value?.leases.map((lease) => (
-                <LeaseRow key={lease.id} lease={lease} age={age} onChoose={onChoose} onRevoke={readOnly ? undefined : setRevoking} />
+                <LeaseRow
+                  key={lease.id}
+                  lease={lease}
+                  age={age}
+                  onChoose={onChoose}
+                  onRevoke={readOnly ? undefined : setRevoking}
+                />
               ))}
             </tbody>
           </table>
@@ -160,7 +168,11 @@ function LeaseRow({ lease, age, onChoose, onRevoke }: LeaseRowProps): JSX.Elemen
     <tr>
       <td class="mono">{lease.id}</td>
       <td>
-        {lease.ttl < 0 ? t.key.expired : age === undefined ? t.leases.unknown : formatSecondsAsDuration(lease.ttl - age)}{' '}
+        {lease.ttl < 0
+          ? t.key.expired
+          : age === undefined
+            ? t.leases.unknown
+            : formatSecondsAsDuration(lease.ttl - age)}{' '}
         <span class="quiet">{t.leases.of(formatSecondsAsDuration(lease.granted))}</span>
       </td>
       <td>
@@ -169,7 +181,9 @@ function LeaseRow({ lease, age, onChoose, onRevoke }: LeaseRowProps): JSX.Elemen
             <KeyLink name={key} onChoose={onChoose} />
           </div>
         ))}
-        {lease.keyCount > lease.keys.length && <span class="quiet">{t.leases.moreKeys(lease.keyCount - lease.keys.length)}</span>}
+        {lease.keyCount > lease.keys.length && (
+          <span class="quiet">{t.leases.moreKeys(lease.keyCount - lease.keys.length)}</span>
+        )}
       </td>
       <td>
         {onRevoke !== undefined && (
@@ -189,7 +203,9 @@ function RevokeDialog({ lease: { id, keys, keyCount }, onClose }: { lease: Lease
       about={t.operations['revoke-lease'].about}
       button={t.leases.revoke}
       danger
-      run={async (gone) => (await callConsoleApi('operate', { what: 'revoke-lease', lease: id, keys, keyCount }, gone)).text}
+      run={async (gone) =>
+        (await callConsoleApi('operate', { what: 'revoke-lease', lease: id, keys, keyCount }, gone)).text
+      }
       onClose={onClose}
     >
       {keyCount > 0 && <KeyNameList keys={keys} total={keyCount} />}

@@ -3,7 +3,13 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { JsonBytes } from '../../protocol.ts';
 import { formatByteSize } from '../bytes.ts';
-import { type RecentChangeLog, type ChangeFilter, filterToFeedFocus, type ChangeGroup, type ReceivedChange } from '../change-log.ts';
+import {
+  type RecentChangeLog,
+  type ChangeFilter,
+  filterToFeedFocus,
+  type ChangeGroup,
+  type ReceivedChange,
+} from '../change-log.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { EscapedBytes } from '../components.tsx';
 import { t } from '../texts.ts';
@@ -13,7 +19,15 @@ const drawMs = 1_000;
 
 type OnChoose = (key: JsonBytes) => void;
 
-export function LiveChangesView({ feed, log, onChoose }: { feed: ChangeFeedClient; log: RecentChangeLog; onChoose: OnChoose }): JSX.Element {
+export function LiveChangesView({
+  feed,
+  log,
+  onChoose,
+}: {
+  feed: ChangeFeedClient;
+  log: RecentChangeLog;
+  onChoose: OnChoose;
+}): JSX.Element {
   const [filter, setFilter] = useState(log.filter);
   const [paused, setPaused] = useState(false);
   const { groups, rate, draw } = useRecent(log, paused);
@@ -92,7 +106,12 @@ function FilterBar({ filter, onChange, paused, onPause, rate }: FilterBarProps):
       </label>
       <label>
         {t.live.filter}
-        <input class="mono" value={part} spellcheck={false} onInput={(event) => onChange({ ...filter, part: event.currentTarget.value })} />
+        <input
+          class="mono"
+          value={part}
+          spellcheck={false}
+          onInput={(event) => onChange({ ...filter, part: event.currentTarget.value })}
+        />
       </label>
       <button type="button" aria-pressed={paused} onClick={() => onPause(!paused)}>
         {paused ? t.live.resume : t.live.pause}

@@ -42,7 +42,13 @@ export function LoginForm({ onDone }: { onDone: () => void }): JSX.Element {
       <p>{t.login.about}</p>
       <label>
         {t.login.name}
-        <input name="username" autocomplete="username" required value={name} onInput={(event) => setName(event.currentTarget.value)} />
+        <input
+          name="username"
+          autocomplete="username"
+          required
+          value={name}
+          onInput={(event) => setName(event.currentTarget.value)}
+        />
       </label>
       <label>
         {t.login.password}

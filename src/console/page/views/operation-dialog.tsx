@@ -22,14 +22,25 @@ export interface SelectedAdminOperation {
 
 const dangerous: ReadonlySet<string> = new Set(['remove-member', 'compact', 'disarm-corrupt']);
 
-export function AdminOperationDialog({ chosen, revision, onClose }: { chosen: SelectedAdminOperation; revision: number; onClose: () => void }): JSX.Element {
+export function AdminOperationDialog({
+  chosen,
+  revision,
+  onClose,
+}: {
+  chosen: SelectedAdminOperation;
+  revision: number;
+  onClose: () => void;
+}): JSX.Element {
   const { what, member } = chosen;
   const { label, about } = t.operations[what];
-  const [text, setText] = useState(what === 'compact' && revision > keptRevisions ? String(revision - keptRevisions) : '');
+  const [text, setText] = useState(
+    what === 'compact' && revision > keptRevisions ? String(revision - keptRevisions) : '',
+  );
   const [learner, setLearner] = useState(true);
   const run = async (gone: AbortSignal): Promise<string | undefined> => {
     const id = member?.id ?? '';
-    if (what !== 'snapshot') return (await callConsoleApi('operate', buildOperation(what, id, { text, learner }), gone)).text;
+    if (what !== 'snapshot')
+      return (await callConsoleApi('operate', buildOperation(what, id, { text, learner }), gone)).text;
     await startDownload({ what, member: id });
     return undefined;
   };
@@ -45,7 +56,14 @@ export function AdminOperationDialog({ chosen, revision, onClose }: { chosen: Se
       {what === 'compact' && (
         <label>
           {t.history.revision}
-          <input type="number" required min={1} max={revision} value={text} onInput={(event) => setText(event.currentTarget.value)} />
+          <input
+            type="number"
+            required
+            min={1}
+            max={revision}
+            value={text}
+            onInput={(event) => setText(event.currentTarget.value)}
+          />
         </label>
       )}
       {what === 'add-member' && (
@@ -61,7 +79,8 @@ export function AdminOperationDialog({ chosen, revision, onClose }: { chosen: Se
             />
           </label>
           <label class="inline">
-            <input type="checkbox" checked={learner} onChange={(event) => setLearner(event.currentTarget.checked)} /> {t.cluster.learner}
+            <input type="checkbox" checked={learner} onChange={(event) => setLearner(event.currentTarget.checked)} />{' '}
+            {t.cluster.learner}
           </label>
         </>
       )}
@@ -75,7 +94,11 @@ interface FormValues {
   readonly learner: boolean;
 }
 
-function buildOperation(what: Exclude<AdminOperationKind, 'snapshot'>, member: string, { text, learner }: FormValues): AdminOperation {
+function buildOperation(
+  what: Exclude<AdminOperationKind, 'snapshot'>,
+  member: string,
+  { text, learner }: FormValues,
+): AdminOperation {
   switch (what) {
     case 'compact':
       return { what, revision: Number(text) };

@@ -40,7 +40,8 @@ const megabytes =
     now[name] / 1e6;
 
 const plots: Readonly<Record<keyof typeof t.plots, Point>> = {
-  puts: (now, before, seconds) => (Math.max(0, now.puts - before.puts) + Math.max(0, now.deletes - before.deletes)) / seconds,
+  puts: (now, before, seconds) =>
+    (Math.max(0, now.puts - before.puts) + Math.max(0, now.deletes - before.deletes)) / seconds,
   ranges: rate('ranges'),
   txns: rate('txns'),
   watchEvents: rate('watchEvents'),
@@ -87,7 +88,8 @@ export function findSlowDisks(points: Points): readonly { readonly name: string;
 
 export function MetricsPlots({ points, error }: MetricsHistory): JSX.Element {
   const members = points.at(-1);
-  if (members === undefined) return error === undefined ? <p class="quiet">{t.loading}</p> : <Notice kind="bad">{error.message}</Notice>;
+  if (members === undefined)
+    return error === undefined ? <p class="quiet">{t.loading}</p> : <Notice kind="bad">{error.message}</Notice>;
   if (members.every((m) => m.values === undefined)) return <Notice>{t.cluster.noFigures}</Notice>;
   return (
     <div class="plots">
@@ -150,7 +152,16 @@ function Plot({ name, points }: { name: keyof typeof plots; points: Points }): J
         legend: { show: false },
         cursor: { y: false, drag: { x: false, y: false }, points: { show: false } },
         hooks: { setCursor: [({ cursor }) => setPointed(cursor.idx ?? undefined)] },
-        series: [{}, ...members.map((m, i) => ({ label: m.name, stroke: colour(colourOf(i)), width: 1.5, spanGaps: true, points: dots }))],
+        series: [
+          {},
+          ...members.map((m, i) => ({
+            label: m.name,
+            stroke: colour(colourOf(i)),
+            width: 1.5,
+            spanGaps: true,
+            points: dots,
+          })),
+        ],
         axes: [
           { ...axis, values: (_plot, shown) => shown.map(timeOfDay), space: 70, size: 30 },
           { ...axis, size: 55 },
@@ -186,7 +197,8 @@ function Plot({ name, points }: { name: keyof typeof plots; points: Points }): J
       <ul class="legend">
         {members.map((m, i) => (
           <li key={m.id}>
-            <i style={{ background: `var(${colourOf(i)})` }} /> <bdi>{m.name || m.id}</bdi> <b>{valueText(rows[i]?.[at])}</b>
+            <i style={{ background: `var(${colourOf(i)})` }} /> <bdi>{m.name || m.id}</bdi>{' '}
+            <b>{valueText(rows[i]?.[at])}</b>
           </li>
         ))}
       </ul>

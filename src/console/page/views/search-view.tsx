@@ -11,7 +11,13 @@ import { t } from '../texts.ts';
 
 type SearchMatch = NonNullable<SearchProgressMessage['found']>[number];
 
-export function SearchForm({ ranges, onSearch }: { ranges: readonly AccessRange[]; onSearch: (query: SearchQuery) => void }): JSX.Element {
+export function SearchForm({
+  ranges,
+  onSearch,
+}: {
+  ranges: readonly AccessRange[];
+  onSearch: (query: SearchQuery) => void;
+}): JSX.Element {
   const [text, setText] = useState('');
   const [kind, setKind] = useState<SearchKind>('contains');
   const [values, setValues] = useState(false);
@@ -42,7 +48,11 @@ export function SearchForm({ ranges, onSearch }: { ranges: readonly AccessRange[
           spellcheck={false}
           onInput={(event) => setText(event.currentTarget.value)}
         />
-        <select aria-label={t.search.kind} value={kind} onChange={(event) => setKind(event.currentTarget.value as SearchKind)}>
+        <select
+          aria-label={t.search.kind}
+          value={kind}
+          onChange={(event) => setKind(event.currentTarget.value as SearchKind)}
+        >
           {Object.entries(t.search.kinds).map(([id, label]) => (
             <option key={id} value={id}>
               {label}
@@ -53,10 +63,15 @@ export function SearchForm({ ranges, onSearch }: { ranges: readonly AccessRange[
       </div>
       <div class="bar small">
         <label class="inline">
-          <input type="checkbox" checked={values} onChange={(event) => setValues(event.currentTarget.checked)} /> {t.search.values}
+          <input type="checkbox" checked={values} onChange={(event) => setValues(event.currentTarget.checked)} />{' '}
+          {t.search.values}
         </label>
         <label class="inline">
-          <input type="checkbox" checked={ignoreCase} onChange={(event) => setIgnoreCase(event.currentTarget.checked)} />{' '}
+          <input
+            type="checkbox"
+            checked={ignoreCase}
+            onChange={(event) => setIgnoreCase(event.currentTarget.checked)}
+          />{' '}
           {t.search.ignoreCase}
         </label>
       </div>
@@ -134,7 +149,9 @@ export function SearchView({ query, chosen, onChoose, onAction, onSearch, onBack
             <SelectionBar
               ranges={[...ticked.values()].map(({ key }) => ({ start: key, single: true }))}
               // A search in values shows a part of each value.
-              seen={[...ticked.values()].flatMap((one) => (one.excerpt === undefined ? [] : [{ key: one.key, revision: one.modRevision }]))}
+              seen={[...ticked.values()].flatMap((one) =>
+                one.excerpt === undefined ? [] : [{ key: one.key, revision: one.modRevision }],
+              )}
               onAction={onAction}
               onClear={() => setTicked(new Map())}
             />

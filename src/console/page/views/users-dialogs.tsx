@@ -34,7 +34,13 @@ export function parsePermissionRange(text: string): AccessRange {
 
 const dangerous: ReadonlySet<string> = new Set(['delete-user', 'delete-role', 'take-role', 'revoke']);
 
-export function AuthChangeDialog({ change, onClose }: { change: AuthDialogAction; onClose: (done: boolean) => void }): JSX.Element {
+export function AuthChangeDialog({
+  change,
+  onClose,
+}: {
+  change: AuthDialogAction;
+  onClose: (done: boolean) => void;
+}): JSX.Element {
   const [filled, setFilled] = useState<FormValues>({
     name: '',
     password: '',
@@ -112,7 +118,10 @@ function Fields({ change, filled, onFill }: FieldsProps): JSX.Element {
         <>
           <label>
             {t.users.may}
-            <select value={filled.type} onChange={(event) => onFill({ type: event.currentTarget.value as ConsolePermission['type'] })}>
+            <select
+              value={filled.type}
+              onChange={(event) => onFill({ type: event.currentTarget.value as ConsolePermission['type'] })}
+            >
               {Object.entries(t.users.types).map(([type, label]) => (
                 <option key={type} value={type}>
                   {label}
@@ -135,7 +144,11 @@ function Fields({ change, filled, onFill }: FieldsProps): JSX.Element {
   );
 }
 
-function dialogTexts(change: AuthDialogAction): { readonly title: string; readonly about: string; readonly button: string } {
+function dialogTexts(change: AuthDialogAction): {
+  readonly title: string;
+  readonly about: string;
+  readonly button: string;
+} {
   const { changes } = t.users;
   switch (change.what) {
     case 'take-role':
@@ -155,7 +168,10 @@ function dialogTexts(change: AuthDialogAction): { readonly title: string; readon
   }
 }
 
-function buildAuthRequest(change: AuthDialogAction, { name, password, role, type, key }: FormValues): AuthChangeRequest {
+function buildAuthRequest(
+  change: AuthDialogAction,
+  { name, password, role, type, key }: FormValues,
+): AuthChangeRequest {
   const permission = key === '' ? undefined : { type, range: parsePermissionRange(key) };
   switch (change.what) {
     case 'add-user':

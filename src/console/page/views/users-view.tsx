@@ -13,13 +13,16 @@ function rangeText(range: AccessRange): string {
   if (range.single === true) return toDisplayString(range.start);
   if (isWholeKeyspace(range)) return t.users.all;
   if (isPrefixJsonRange(range)) return t.users.below(toDisplayString(range.start));
-  return range.end === undefined ? t.users.from(toDisplayString(range.start)) : t.users.between(toDisplayString(range.start), toDisplayString(range.end));
+  return range.end === undefined
+    ? t.users.from(toDisplayString(range.start))
+    : t.users.between(toDisplayString(range.start), toDisplayString(range.end));
 }
 
 type UsersResponse = ConsoleResponse<'users'>;
 
 /** Each user and role in an answer costs a call. Other administrators' changes appear this fast. */
-const pauseMs = (found: UsersResponse | undefined): number => Math.max(5_000, 50 * ((found?.users.length ?? 0) + (found?.roles.length ?? 0)));
+const pauseMs = (found: UsersResponse | undefined): number =>
+  Math.max(5_000, 50 * ((found?.users.length ?? 0) + (found?.roles.length ?? 0)));
 
 type OnChange = ((change: AuthDialogAction) => void) | undefined;
 
@@ -50,7 +53,13 @@ export function UsersView({ me }: { me: CurrentUserInfo }): JSX.Element {
   );
 }
 
-function Users({ found: { enabled, users, roles }, onChange }: { found: UsersResponse; onChange: OnChange }): JSX.Element {
+function Users({
+  found: { enabled, users, roles },
+  onChange,
+}: {
+  found: UsersResponse;
+  onChange: OnChange;
+}): JSX.Element {
   return (
     <>
       <div class="bar">
@@ -173,7 +182,13 @@ function Roles({ found: { roles }, onChange }: { found: UsersResponse; onChange:
 }
 
 /** @param props.change  the open dialog, which may change the answer */
-function PermissionCheckForm({ users, change }: { users: UsersResponse['users']; change: AuthDialogAction | undefined }): JSX.Element {
+function PermissionCheckForm({
+  users,
+  change,
+}: {
+  users: UsersResponse['users'];
+  change: AuthDialogAction | undefined;
+}): JSX.Element {
   const [chosen, setUser] = useState('');
   // The chosen user may have been deleted.
   const user = (users.find(({ name }) => name === chosen) ?? users[0])?.name ?? '';
@@ -186,7 +201,9 @@ function PermissionCheckForm({ users, change }: { users: UsersResponse['users'];
     const to = question;
     try {
       const { may, roles } = await callConsoleApi('may', question);
-      setAnswer(may ? { to, kind: 'good', text: t.users.yes(roles.join(', ')) } : { to, kind: 'bad', text: t.users.no });
+      setAnswer(
+        may ? { to, kind: 'good', text: t.users.yes(roles.join(', ')) } : { to, kind: 'bad', text: t.users.no },
+      );
     } catch (problem) {
       setAnswer({ to, kind: 'bad', text: (problem as Error).message });
     }
@@ -211,7 +228,10 @@ function PermissionCheckForm({ users, change }: { users: UsersResponse['users'];
         </label>
         <label>
           {t.users.what}
-          <select value={write ? 'write' : 'read'} onChange={(event) => setWrite(event.currentTarget.value === 'write')}>
+          <select
+            value={write ? 'write' : 'read'}
+            onChange={(event) => setWrite(event.currentTarget.value === 'write')}
+          >
             <option value="read">{t.users.read}</option>
             <option value="write">{t.users.write}</option>
           </select>

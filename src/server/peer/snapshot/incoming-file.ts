@@ -81,7 +81,9 @@ export class IncomingStoreFile {
     this.#chunk = undefined;
     this.#chunkUsed = 0;
     const ops: DiskOp[] =
-      piece === undefined ? [] : [{ kind: 'write', file, bytes: piece.subarray(0, bytes), position: this.bytes - bytes, uncached }];
+      piece === undefined
+        ? []
+        : [{ kind: 'write', file, bytes: piece.subarray(0, bytes), position: this.bytes - bytes, uncached }];
     this.#run(write, ops, () => {
       if (piece !== undefined) spare.push(piece);
       this.#unsyncedBytes += bytes;

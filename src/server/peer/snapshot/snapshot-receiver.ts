@@ -95,7 +95,8 @@ export function receiveSnapshot(
     } catch (error) {
       return fail({ kind: 'decode', text: (error as Error).message });
     }
-    if (message.type !== MessageType.MsgSnap || (message.snapshot?.metadata?.index ?? 0) === 0) return fail({ kind: 'type' });
+    if (message.type !== MessageType.MsgSnap || (message.snapshot?.metadata?.index ?? 0) === 0)
+      return fail({ kind: 'type' });
     options.begins(message);
     try {
       file = disk.open(path, { write: true, create: true, truncate: true });

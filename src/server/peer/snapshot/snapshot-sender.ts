@@ -5,7 +5,13 @@
 import { MessageCodec } from '../../../api/gen/raftpb.ts';
 import type { Message } from '../../../raft/types.ts';
 import type { BoltSnapshot } from '../../../store/bbolt/bolt-snapshot.ts';
-import { type PeerUpload, uploadToPeer, type UploadBodyWriter, type UploadCallback, type PeerUploadOptions } from './upload.ts';
+import {
+  type PeerUpload,
+  uploadToPeer,
+  type UploadBodyWriter,
+  type UploadCallback,
+  type PeerUploadOptions,
+} from './upload.ts';
 
 export interface SnapshotSendOptions extends Pick<PeerUploadOptions, 'own' | 'client' | 'clock' | 'rate'> {
   readonly message: Message;

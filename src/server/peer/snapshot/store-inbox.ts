@@ -91,7 +91,12 @@ export class StoreTransferInbox {
 
   /** What a leader has to know before it sends a store. */
   get held(): PeerStoreInventory {
-    return { format: revlogFormatVersion, index: indexPageLayout.runs, isBusy: this.#isBusy, files: Object.fromEntries(this.#held) };
+    return {
+      format: revlogFormatVersion,
+      index: indexPageLayout.runs,
+      isBusy: this.#isBusy,
+      files: Object.fromEntries(this.#held),
+    };
   }
 
   /**
@@ -116,9 +121,13 @@ export class StoreTransferInbox {
    * @returns undefined, or why the store cannot be received
    * @throws DiskError
    */
-  prepare({ bytes, kept }: StoreTransferHeader): { readonly kind: 'decode' | 'room'; readonly text: string } | undefined {
+  prepare({
+    bytes,
+    kept,
+  }: StoreTransferHeader): { readonly kind: 'decode' | 'room'; readonly text: string } | undefined {
     const { disk, dir } = this.#options;
-    if (!kept.every((name) => this.#held.has(name))) return { kind: 'decode', text: 'a file that should be here is missing' };
+    if (!kept.every((name) => this.#held.has(name)))
+      return { kind: 'decode', text: 'a file that should be here is missing' };
     let freeBytes = disk.freeBytes(dir);
     for (const [name, sum] of this.#held) {
       if (kept.includes(name)) continue;
@@ -127,7 +136,8 @@ export class StoreTransferInbox {
       this.#submit([{ kind: 'unlink', path: `${this.#path}/${storedName(name, sum.crc)}` }], () => undefined);
     }
     const needed = Math.ceil(bytes * (1 + indexShare));
-    if (needed > freeBytes) return { kind: 'room', text: `${needed} bytes are needed in ${dir}, and ${freeBytes} are free` };
+    if (needed > freeBytes)
+      return { kind: 'room', text: `${needed} bytes are needed in ${dir}, and ${freeBytes} are free` };
     if (disk.stat(this.#path) === undefined) disk.mkdir(this.#path, 0o700);
     return undefined;
   }
@@ -141,7 +151,14 @@ export class StoreTransferInbox {
     if (this.#expiry === undefined) this.#expireIn(partialTransferRetentionMs);
     const path = `${this.#path}/${++this.#files}.tmp`;
     const file = this.#options.disk.open(path, { write: true, create: true, exclusive: true });
-    return new IncomingStoreFile({ file, write: this.#submit, sync: this.#submitSync, spare: this.#spareBuffers, uncached, onSynced });
+    return new IncomingStoreFile({
+      file,
+      write: this.#submit,
+      sync: this.#submitSync,
+      spare: this.#spareBuffers,
+      uncached,
+      onSynced,
+    });
   }
 
   /** Called when bytes have arrived, which may be few in a long time. */

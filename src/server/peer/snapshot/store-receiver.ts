@@ -38,7 +38,11 @@ export interface StoreTransferCallbacks {
   readonly done: (refusal: StoreTransferRejection | undefined, message: Message | undefined, bytes: number) => void;
 }
 
-export function receiveStoreFiles(request: HttpRequest, inbox: StoreTransferInbox, events: StoreTransferCallbacks): void {
+export function receiveStoreFiles(
+  request: HttpRequest,
+  inbox: StoreTransferInbox,
+  events: StoreTransferCallbacks,
+): void {
   new StoreReceiver(request, inbox, events).begin();
 }
 
@@ -96,7 +100,8 @@ class StoreReceiver {
     } catch (error) {
       return this.#fail('decode', (error as Error).message);
     }
-    if (message.type !== MessageType.MsgSnap || (message.snapshot?.metadata?.index ?? 0) === 0) return this.#fail('type', 'no snapshot');
+    if (message.type !== MessageType.MsgSnap || (message.snapshot?.metadata?.index ?? 0) === 0)
+      return this.#fail('type', 'no snapshot');
     const delivery = { term: message.term, cancel: (reason: string) => this.#fail('aborted', reason) };
     if (!this.#inbox.begin(delivery)) return this.#fail('busy', 'another store is being received');
     this.#delivery = delivery;
@@ -151,7 +156,10 @@ class StoreReceiver {
 
   #endFile(file: IncomingStoreFile, name: string, crc: number, records: SegmentRecordVerifier | undefined): void {
     if (records?.isWhole === false)
-      return this.#fail('save', `${name}: record with a wrong checksum at ${records.offset}, by the sender's disk or the network`);
+      return this.#fail(
+        'save',
+        `${name}: record with a wrong checksum at ${records.offset}, by the sender's disk or the network`,
+      );
     this.#file = undefined;
     this.#unfinishedFiles++;
     this.#inbox.finish(file, name, crc, () => {

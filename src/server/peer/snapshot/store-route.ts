@@ -16,7 +16,14 @@ import type { HttpTransport } from '../transport.ts';
 
 /** Time between two signs of life, ms. */
 const keepaliveIntervalMs = 5000;
-const httpStatusByRejection: Readonly<Record<StoreTransferRejection['kind'], number>> = { decode: 400, type: 400, save: 500, aborted: 503, busy: 503, room: 507 };
+const httpStatusByRejection: Readonly<Record<StoreTransferRejection['kind'], number>> = {
+  decode: 400,
+  type: 400,
+  save: 500,
+  aborted: 503,
+  busy: 503,
+  room: 507,
+};
 
 export interface StoreTransferHandlerOptions {
   readonly inbox: StoreTransferInbox;
@@ -32,7 +39,11 @@ export interface StoreTransferHandlerOptions {
   readonly refuse: (status: number, text: string) => void;
 }
 
-export function handleStoreTransfer(request: HttpRequest, response: HttpResponse, options: StoreTransferHandlerOptions): void {
+export function handleStoreTransfer(
+  request: HttpRequest,
+  response: HttpResponse,
+  options: StoreTransferHandlerOptions,
+): void {
   const { inbox, member, metrics, transport, from, headers, begins, refuse } = options;
   const { clock, log, memberId } = member;
   const fields = { 'local-member-id': memberId, 'remote-snapshot-sender-id': from };
@@ -44,7 +55,11 @@ export function handleStoreTransfer(request: HttpRequest, response: HttpResponse
   receiveStoreFiles(request, inbox, {
     begins,
     arrived: (bytes) => {
-      log.info('received the files of the store; building its index', { ...fields, size: humanBytes(bytes), took: took() });
+      log.info('received the files of the store; building its index', {
+        ...fields,
+        size: humanBytes(bytes),
+        took: took(),
+      });
       response.head(200, { 'content-type': 'text/plain; charset=utf-8', ...headers });
       alive = clock.every(keepaliveIntervalMs, () => void response.write('\n'));
     },

@@ -8,8 +8,21 @@ import type { Message } from '../../../raft/types.ts';
 import type { StoreFile, StoreFiles } from '../../../store/backend.ts';
 import { createFileChecksum } from './file-checksum.ts';
 import { lengthPrefixedRaftMessage } from './snapshot-sender.ts';
-import { lengthPrefixedJson, type PeerStoreInventory, storeTransferUrlPath, storeAcceptedLine, uint32Buffer } from './store-transfer-format.ts';
-import { type PeerUpload, uploadToPeer, type UploadResponse, type UploadBodyWriter, type UploadCallback, type PeerUploadOptions } from './upload.ts';
+import {
+  lengthPrefixedJson,
+  type PeerStoreInventory,
+  storeTransferUrlPath,
+  storeAcceptedLine,
+  uint32Buffer,
+} from './store-transfer-format.ts';
+import {
+  type PeerUpload,
+  uploadToPeer,
+  type UploadResponse,
+  type UploadBodyWriter,
+  type UploadCallback,
+  type PeerUploadOptions,
+} from './upload.ts';
 
 /**
  * Bytes read and sent at a time: about 0.5 ms on the event loop. With smaller pieces, a busy machine
@@ -34,10 +47,20 @@ export interface StoreSendOptions extends Pick<PeerUploadOptions, 'own' | 'clien
  * Sends the files and releases them. Calls `done` once; without an error when the peer has
  * answered, with 204 when it can use the store.
  */
-export function sendStoreFiles({ message, files, held, thread, ...common }: StoreSendOptions, done: UploadCallback): PeerUpload {
+export function sendStoreFiles(
+  { message, files, held, thread, ...common }: StoreSendOptions,
+  done: UploadCallback,
+): PeerUpload {
   const body = (to: UploadBodyWriter): Promise<void> => writeStoreTransferBody(to, { message, files, held, thread });
   return uploadToPeer(
-    { ...common, path: storeTransferUrlPath, body, close: () => files.release(), answersSlowly: true, msMax: storeTransferMsMax },
+    {
+      ...common,
+      path: storeTransferUrlPath,
+      body,
+      close: () => files.release(),
+      answersSlowly: true,
+      msMax: storeTransferMsMax,
+    },
     (error, bytes, answer) => done(error, bytes, answer === undefined ? undefined : parseTransferOutcome(answer)),
   );
 }

@@ -62,7 +62,8 @@ export function uint32Buffer(n: number): Buffer {
 /** Undefined when the text is no valid `PeerStoreInventory`. */
 export function parsePeerStoreInventory(text: string): PeerStoreInventory | undefined {
   const o = parseJsonObject(text);
-  if (o === undefined || typeof o['format'] !== 'number' || typeof o['files'] !== 'object' || o['files'] === null) return undefined;
+  if (o === undefined || typeof o['format'] !== 'number' || typeof o['files'] !== 'object' || o['files'] === null)
+    return undefined;
   const files: Record<string, FileSizeAndCrc> = {};
   for (const [name, sum] of Object.entries(o['files'] as Record<string, Partial<FileSizeAndCrc> | null>))
     if (typeof sum?.bytes === 'number' && typeof sum.crc === 'number') files[name] = { bytes: sum.bytes, crc: sum.crc };
@@ -74,14 +75,17 @@ export function parsePeerStoreInventory(text: string): PeerStoreInventory | unde
 export function parseStoreTransferHeader(text: string): StoreTransferHeader | undefined {
   const o = parseJsonObject(text);
   const kept: unknown = o?.['kept'];
-  if (o === undefined || !isSize(o['bytes']) || !Array.isArray(kept) || !kept.every((name) => typeof name === 'string')) return undefined;
+  if (o === undefined || !isSize(o['bytes']) || !Array.isArray(kept) || !kept.every((name) => typeof name === 'string'))
+    return undefined;
   return { bytes: o['bytes'], kept };
 }
 
 /** Undefined when the text is no valid `StoreFileHeader`. */
 export function parseStoreFileHeader(text: string): StoreFileHeader | undefined {
   const o = parseJsonObject(text);
-  return o !== undefined && typeof o['name'] === 'string' && isSize(o['bytes']) ? { name: o['name'], bytes: o['bytes'] } : undefined;
+  return o !== undefined && typeof o['name'] === 'string' && isSize(o['bytes'])
+    ? { name: o['name'], bytes: o['bytes'] }
+    : undefined;
 }
 
 function isSize(n: unknown): n is number {

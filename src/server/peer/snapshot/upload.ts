@@ -73,7 +73,9 @@ export function uploadToPeer(options: PeerUploadOptions, done: UploadCallback): 
     if (request !== undefined && clock.mono() - movedMs > stallTimeoutMs) finish(new Error('i/o timeout'), undefined);
   });
   const limit =
-    msMax === undefined ? undefined : clock.after(msMax, () => finish(new Error(`not done after ${msMax / 60_000} minutes`), undefined));
+    msMax === undefined
+      ? undefined
+      : clock.after(msMax, () => finish(new Error(`not done after ${msMax / 60_000} minutes`), undefined));
   const finish = (error: Error | undefined, answer: UploadResponse | undefined): void => {
     if (over) return;
     over = true;
@@ -90,7 +92,11 @@ export function uploadToPeer(options: PeerUploadOptions, done: UploadCallback): 
     const req = client.open(url, {
       method: 'POST',
       path,
-      headers: { ...peerIdentityHeaders(own), 'Content-Type': 'application/octet-stream', 'Transfer-Encoding': 'chunked' },
+      headers: {
+        ...peerIdentityHeaders(own),
+        'Content-Type': 'application/octet-stream',
+        'Transfer-Encoding': 'chunked',
+      },
     });
     req.on('error', (error) => finish(error, undefined));
     req.on('response', (response) => {

@@ -75,7 +75,12 @@ class ChunkedResponse {
   /** Whether it waits for its client. */
   #isWaiting = false;
 
-  constructor(call: RangeCall, unread: LazyRangeRows, tail: readonly Uint8Array[], goOn: (answer: ChunkedResponse) => void) {
+  constructor(
+    call: RangeCall,
+    unread: LazyRangeRows,
+    tail: readonly Uint8Array[],
+    goOn: (answer: ChunkedResponse) => void,
+  ) {
     this.#call = call;
     this.#unread = unread;
     this.#tail = tail;

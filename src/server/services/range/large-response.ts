@@ -23,7 +23,10 @@ export const pauseEveryStep: TimeSliceBudget = { isOver: () => true };
  * Runs all steps. Undefined when `isWanted` returns false in a later turn, because nobody waits for
  * the result any more.
  */
-export function* runStepsUntilCancelled<T>(steps: PausableSteps<T>, isWanted: () => boolean): PausableSteps<T | undefined> {
+export function* runStepsUntilCancelled<T>(
+  steps: PausableSteps<T>,
+  isWanted: () => boolean,
+): PausableSteps<T | undefined> {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
@@ -32,8 +35,15 @@ export function* runStepsUntilCancelled<T>(steps: PausableSteps<T>, isWanted: ()
   }
 }
 
-export function* sendLargeRangeResponse(context: ServiceContext, call: UnaryCall<RangeRequest, RangeResponse>, result: RangeResult): CooperativeTask {
-  const answer = yield* runStepsUntilCancelled(buildRangeResponseSteps(call.request, result, pauseEveryStep), () => !call.cancelled);
+export function* sendLargeRangeResponse(
+  context: ServiceContext,
+  call: UnaryCall<RangeRequest, RangeResponse>,
+  result: RangeResult,
+): CooperativeTask {
+  const answer = yield* runStepsUntilCancelled(
+    buildRangeResponseSteps(call.request, result, pauseEveryStep),
+    () => !call.cancelled,
+  );
   if (answer === undefined) return;
   const { kvs, more, count } = answer;
   call.rows = kvs.length;

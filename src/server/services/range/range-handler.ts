@@ -21,7 +21,13 @@ import { CooperativeScheduler, type CooperativeTask } from '../../../base/cooper
 import type { UnaryCall } from '../../../wire/call.ts';
 import type { RangeResult, MvccReadError } from '../../mvcc/types.ts';
 import type { RangeRowCollector } from '../../../store/range-row-collector.ts';
-import { returnsRowsAsStored, encodeRangeResponseParts, encodeRangeResponseTail, buildRangeResponse, toRangeQuery } from '../../txn/range.ts';
+import {
+  returnsRowsAsStored,
+  encodeRangeResponseParts,
+  encodeRangeResponseTail,
+  buildRangeResponse,
+  toRangeQuery,
+} from '../../txn/range.ts';
 import { revisionErrorStatus, readErrorStatusOrThrow } from '../../txn/revision-status.ts';
 import type { ServiceContext } from '../context.ts';
 import { sendLargeRangeResponse, syncRangeRowsMax } from './large-response.ts';
@@ -111,7 +117,8 @@ class RangeRead implements ScheduledRead {
 
   constructor(ranges: RangeRequestHandler) {
     this.#ranges = ranges;
-    this.#ranged = (error, result) => this.#respond(error === undefined ? undefined : revisionErrorStatus(error), result);
+    this.#ranged = (error, result) =>
+      this.#respond(error === undefined ? undefined : revisionErrorStatus(error), result);
   }
 
   get boundless(): boolean {

@@ -76,7 +76,12 @@ export class RangeStreamChunker {
     const isEnd = keys > 0 && !rows.read(gathered, Math.min(keys - gathered.count, rowsPerStep));
     if (!isEnd && gathered.count < keys) return undefined;
     this.#gathered = undefined;
-    const chunk = { parts: gathered.take(), rows: gathered.count, bytes: gathered.bytes, isLast: isEnd || keys === this.rowsLeft };
+    const chunk = {
+      parts: gathered.take(),
+      rows: gathered.count,
+      bytes: gathered.bytes,
+      isLast: isEnd || keys === this.rowsLeft,
+    };
     rows.offer?.(this.#number, chunk);
     return chunk;
   }
@@ -89,7 +94,8 @@ export function storeRowSource(walk: ResumableRangeWalk, keysOnly: boolean, shar
     return row === undefined ? undefined : stripValueAndLease(row);
   };
   return {
-    read: (into, rowsMax) => (keysOnly ? appendRows(nextKey, into, rowsMax) || walk.isPaused : walk.gather(into, rowsMax)),
+    read: (into, rowsMax) =>
+      keysOnly ? appendRows(nextKey, into, rowsMax) || walk.isPaused : walk.gather(into, rowsMax),
     known(number) {
       const shared = sharing.get(number);
       if (shared !== undefined) walk.skipTo(shared.nextKey);

@@ -82,7 +82,8 @@ export class RangeStreamScheduler {
 
   #mostStarved(): ScheduledRangeStream | undefined {
     let oldest: ScheduledRangeStream | undefined;
-    for (const s of this.#streams) if (s.state === 'ready' && s.readySinceMs < (oldest?.readySinceMs ?? Infinity)) oldest = s;
+    for (const s of this.#streams)
+      if (s.state === 'ready' && s.readySinceMs < (oldest?.readySinceMs ?? Infinity)) oldest = s;
     return oldest !== undefined && this.#clock.mono() - oldest.readySinceMs >= streamStarvationMs ? oldest : undefined;
   }
 

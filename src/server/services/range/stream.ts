@@ -44,7 +44,12 @@ interface RangeStreamContext {
 
 /** @param work  schedules the sorting of rows */
 export function registerRangeStream(context: ServiceContext, work: CooperativeScheduler): void {
-  const streams = { context, work, turns: new RangeStreamScheduler(context.member.clock), shared: new RangeChunkCache() };
+  const streams = {
+    context,
+    work,
+    turns: new RangeStreamScheduler(context.member.clock),
+    shared: new RangeChunkCache(),
+  };
   context.stream(KV.rangeStream, (scope) => {
     scope.onRequest = (request) => startRangeStream(streams, scope, request);
   });
@@ -64,7 +69,11 @@ function checkStreamRequest(r: RangeRequest): Status | undefined {
   return undefined;
 }
 
-function startRangeStream(streams: RangeStreamContext, scope: RangeStreamScope, asked: GuardedStreamRequest<RangeRequest>): void {
+function startRangeStream(
+  streams: RangeStreamContext,
+  scope: RangeStreamScope,
+  asked: GuardedStreamRequest<RangeRequest>,
+): void {
   const { member } = streams.context;
   const bad = asked.shape(checkStreamRequest);
   if (bad !== undefined) return scope.fail(bad);
@@ -76,33 +85,39 @@ function startRangeStream(streams: RangeStreamContext, scope: RangeStreamScope, 
     const { span } = scope.call;
     if (span !== undefined) beginRangeStreamSpan(span, request);
     const range = toStoreKeyRange(request.key, request.rangeEnd);
-    member.kv.rangeSliced({ ...range, rev: request.revision, limit: 0, countOnly: true }, scope.call, (failed, result) => {
-      if (scope.over) return;
-      if (failed !== undefined) return scope.fail(revisionErrorStatus(failed));
-      if (result === undefined) return;
-      const rev = request.revision > 0 ? request.revision : result.rev;
-      if (request.sortTarget !== RangeRequest_SortTarget.KEY && !request.countOnly) {
-        const at = { headerRev: result.rev, info: asked.info };
-        member.kv.rangeSliced({ ...toRangeQuery(request), rev }, scope.call, (refused, rows) => {
-          if (scope.over) return;
-          if (refused !== undefined) scope.fail(revisionErrorStatus(refused));
-          else if (rows !== undefined) streams.work.run(sendSorted(streams, scope, request, rows, at));
-        });
-        return;
-      }
-      const wanted = request.countOnly ? 0 : request.limit > 0 ? Math.min(request.limit, result.count) : result.count;
-      const { keysOnly, limit } = request;
-      const sharing = streams.shared.join(JSON.stringify([rev, wanted, limit, keysOnly, bytesToLatin1(request.key), bytesToLatin1(request.rangeEnd)]));
-      scope.onStreamEnd(sharing.leave);
-      const rows = storeRowSource(member.kv.walk(range, rev), keysOnly, sharing);
-      new RangeStreamJob(streams, scope, {
-        info: asked.info,
-        headerRev: result.rev,
-        count: result.count,
-        more: !request.countOnly && wanted < result.count,
-        chunks: new RangeStreamChunker({ rows, wanted, limit, targetBytes: member.config.maxRequestBytes }),
-      }).begin();
-    });
+    member.kv.rangeSliced(
+      { ...range, rev: request.revision, limit: 0, countOnly: true },
+      scope.call,
+      (failed, result) => {
+        if (scope.over) return;
+        if (failed !== undefined) return scope.fail(revisionErrorStatus(failed));
+        if (result === undefined) return;
+        const rev = request.revision > 0 ? request.revision : result.rev;
+        if (request.sortTarget !== RangeRequest_SortTarget.KEY && !request.countOnly) {
+          const at = { headerRev: result.rev, info: asked.info };
+          member.kv.rangeSliced({ ...toRangeQuery(request), rev }, scope.call, (refused, rows) => {
+            if (scope.over) return;
+            if (refused !== undefined) scope.fail(revisionErrorStatus(refused));
+            else if (rows !== undefined) streams.work.run(sendSorted(streams, scope, request, rows, at));
+          });
+          return;
+        }
+        const wanted = request.countOnly ? 0 : request.limit > 0 ? Math.min(request.limit, result.count) : result.count;
+        const { keysOnly, limit } = request;
+        const sharing = streams.shared.join(
+          JSON.stringify([rev, wanted, limit, keysOnly, bytesToLatin1(request.key), bytesToLatin1(request.rangeEnd)]),
+        );
+        scope.onStreamEnd(sharing.leave);
+        const rows = storeRowSource(member.kv.walk(range, rev), keysOnly, sharing);
+        new RangeStreamJob(streams, scope, {
+          info: asked.info,
+          headerRev: result.rev,
+          count: result.count,
+          more: !request.countOnly && wanted < result.count,
+          chunks: new RangeStreamChunker({ rows, wanted, limit, targetBytes: member.config.maxRequestBytes }),
+        }).begin();
+      },
+    );
   };
   if (asked.shape((r) => r.serializable)) read(undefined);
   else member.linearizableRead(read);
@@ -120,11 +135,19 @@ function* sendSorted(
   result: RangeResult,
   at: Pick<RangeStreamPlan, 'headerRev' | 'info'>,
 ): CooperativeTask {
-  const answer = yield* runStepsUntilCancelled(buildRangeResponseSteps(request, result, pauseEveryStep), () => !scope.over);
+  const answer = yield* runStepsUntilCancelled(
+    buildRangeResponseSteps(request, result, pauseEveryStep),
+    () => !scope.over,
+  );
   if (answer === undefined) return;
   const { kvs, more, count } = answer;
   const targetBytes = streams.context.member.config.maxRequestBytes;
-  const chunks = new RangeStreamChunker({ rows: arrayRowSource(kvs), wanted: kvs.length, limit: request.limit, targetBytes });
+  const chunks = new RangeStreamChunker({
+    rows: arrayRowSource(kvs),
+    wanted: kvs.length,
+    limit: request.limit,
+    targetBytes,
+  });
   new RangeStreamJob(streams, scope, { ...at, count, more, chunks }).begin();
 }
 
@@ -218,6 +241,10 @@ class RangeStreamJob implements ScheduledRangeStream {
 
   #send({ parts, isLast }: RangeStreamChunk): boolean {
     const { headerRev, more, count } = this.#plan;
-    return this.#scope.call.sendEncoded(frameStreamResponse(isLast ? [this.#context.header(headerRev), ...parts, ...encodeRangeResponseTail(more, count)] : parts));
+    return this.#scope.call.sendEncoded(
+      frameStreamResponse(
+        isLast ? [this.#context.header(headerRev), ...parts, ...encodeRangeResponseTail(more, count)] : parts,
+      ),
+    );
   }
 }

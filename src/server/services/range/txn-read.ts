@@ -74,7 +74,10 @@ export class ReadOnlyTxnJob implements ScheduledRead {
     const { kv, lessor } = context.member;
     for (let attempt = 1; ; attempt++) {
       const rev = kv.currentRev;
-      const range = (query: RangeQuery): RangeResult => ({ ...kv.range(query.rev > 0 ? query : { ...query, rev }), rev });
+      const range = (query: RangeQuery): RangeResult => ({
+        ...kv.range(query.rev > 0 ? query : { ...query, rev }),
+        rev,
+      });
       const scope = {
         rev,
         compactRev: kv.compactRev,

@@ -177,10 +177,20 @@ export class CheckpointSchedule {
   #checkpointOptions(
     commit: CommitRecord,
     end: LogPosition,
-  ): Pick<ConstructorParameters<typeof CheckpointWriter>[0], 'disk' | 'dir' | 'clock' | 'store' | 'state' | 'directory'> {
+  ): Pick<
+    ConstructorParameters<typeof CheckpointWriter>[0],
+    'disk' | 'dir' | 'clock' | 'store' | 'state' | 'directory'
+  > {
     const { disk, dir, clock, pages, log } = this.#parts;
     const directory = log.tail.directory();
-    return { disk, dir, clock, store: pages, state: this.#buildState(commit, end), directory: directory.encode(directory.count) };
+    return {
+      disk,
+      dir,
+      clock,
+      store: pages,
+      state: this.#buildState(commit, end),
+      directory: directory.encode(directory.count),
+    };
   }
 
   #buildState(commit: CommitRecord, end: LogPosition): Omit<CheckpointState, 'slotCount'> {

@@ -71,7 +71,11 @@ export interface LoadedCheckpoint {
   readonly directory: RowDirectory;
 }
 
-export function encodeCheckpoint(state: Omit<CheckpointState, 'slotCount'>, table: IndexPageTable, directory: Buffer): Buffer {
+export function encodeCheckpoint(
+  state: Omit<CheckpointState, 'slotCount'>,
+  table: IndexPageTable,
+  directory: Buffer,
+): Buffer {
   const text = Buffer.from(JSON.stringify({ ...state, slotCount: table.slotCount }), 'utf8');
   const n = table.pageCount;
   const b = Buffer.allocUnsafeSlow(16 + 4 + text.length + 4 + 8 * n + directory.length);
@@ -122,7 +126,10 @@ export function loadCheckpoint(disk: Disk, dir: string): { loaded: LoadedCheckpo
       file.close();
     }
   } catch (error) {
-    return { loaded: undefined, why: `the index checkpoint cannot be read (${error instanceof Error ? error.message : String(error)})` };
+    return {
+      loaded: undefined,
+      why: `the index checkpoint cannot be read (${error instanceof Error ? error.message : String(error)})`,
+    };
   }
   return decodeCheckpoint(b);
 }
@@ -146,7 +153,10 @@ export function decodeCheckpoint(b: Buffer): { loaded: LoadedCheckpoint | undefi
   b.copy(Buffer.from(slots.buffer), 0, o, o + 4 * pageCount);
   b.copy(Buffer.from(crcs.buffer), 0, o + 4 * pageCount, o + 8 * pageCount);
   const directory = RowDirectory.decode(b, o + 8 * pageCount);
-  return { loaded: { state, table: { pageCount, slots, crcs, slotCount: state.slotCount, layout }, directory }, why: '' };
+  return {
+    loaded: { state, table: { pageCount, slots, crcs, slotCount: state.slotCount, layout }, directory },
+    why: '',
+  };
 }
 
 /** Pages copied in one slice: about 0.5 ms. */
@@ -334,7 +344,11 @@ export class CheckpointWriter {
 const jobOpsMax = 64;
 
 /** Submits the operations in as few jobs as possible. Calls `done` once, with the first error. */
-export function submitDiskOps(thread: DiskThread, ops: readonly DiskOp[], done: (error: DiskError | undefined) => void): void {
+export function submitDiskOps(
+  thread: DiskThread,
+  ops: readonly DiskOp[],
+  done: (error: DiskError | undefined) => void,
+): void {
   let first: DiskError | undefined;
   for (let from = 0; ; from += jobOpsMax) {
     const last = from + jobOpsMax >= ops.length;

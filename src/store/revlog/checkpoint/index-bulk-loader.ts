@@ -5,7 +5,17 @@
 import type { KeyIndex } from '../../index/key-index.ts';
 import { indexCellFlag, inlineKeyBytesMax, leafCellHeaderBytes, payloadLengthOffset } from '../../index/page-format.ts';
 import { versionFieldBytes, versionPayloadBytesMax, basePayloadBytes } from '../../index/version-cell.ts';
-import { entryCellOffset, copyEntryBytes, allocateEntryBuffer, indexEntryBytes, decodeIndexEntry, type KeyIndexEntry, entryMainRevision, type SortedEntryRun, entrySubRevision } from '../row-batch.ts';
+import {
+  entryCellOffset,
+  copyEntryBytes,
+  allocateEntryBuffer,
+  indexEntryBytes,
+  decodeIndexEntry,
+  type KeyIndexEntry,
+  entryMainRevision,
+  type SortedEntryRun,
+  entrySubRevision,
+} from '../row-batch.ts';
 import type { RowRecordReader } from '../recovery/row-reader.ts';
 import { IndexEntrySorter, type IndexSorterOptions, type SortedRunFile } from '../recovery/row-sort.ts';
 
@@ -95,7 +105,10 @@ export class IndexBulkLoader {
     this.#bytes += size;
   }
 
-  #loadLong({ key, main, sub, tombstone, segment, offset, size, lease, version, createRevision }: KeyIndexEntry, isNewest: boolean): void {
+  #loadLong(
+    { key, main, sub, tombstone, segment, offset, size, lease, version, createRevision }: KeyIndexEntry,
+    isNewest: boolean,
+  ): void {
     this.#flush();
     this.#index.load(key, main, sub, tombstone, isNewest, segment, offset, size, lease, version, createRevision);
   }

@@ -11,7 +11,13 @@ import type { IndexPageStore } from '../../index/page-store.ts';
 import { tryUnlink } from '../../files.ts';
 import { checkpointFileName, type LoadedCheckpoint, loadCheckpoint } from './checkpoint.ts';
 import { parseSegmentName } from '../format.ts';
-import { pagesPerReadBlock, pinCheckpoint, isPageBlockIntact, mapSlotsToPages, usedSlotCount } from './pinned-checkpoint.ts';
+import {
+  pagesPerReadBlock,
+  pinCheckpoint,
+  isPageBlockIntact,
+  mapSlotsToPages,
+  usedSlotCount,
+} from './pinned-checkpoint.ts';
 
 /**
  * Holds the checkpoint until both files are released. Returns none if there is no checkpoint that
@@ -24,7 +30,13 @@ export function pinIndexFiles(disk: Disk, dir: string, pages: IndexPageStore): r
   const { layout } = table;
   return [
     new PinnedIndexFile({ name: checkpointFileName, file: descriptor, bytes: descriptorBytes, layout }),
-    new PinnedIndexFile({ name: state.pagesName, file: pagesFile, bytes: usedSlotCount(table) * indexPageBytes, layout, unpin: () => pages.unpin() }),
+    new PinnedIndexFile({
+      name: state.pagesName,
+      file: pagesFile,
+      bytes: usedSlotCount(table) * indexPageBytes,
+      layout,
+      unpin: () => pages.unpin(),
+    }),
   ];
 }
 

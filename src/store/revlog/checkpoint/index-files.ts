@@ -63,7 +63,8 @@ export function createIndexFile({ disk, dir, cacheBytes }: IndexDirOptions, form
 
 /** Removes all index files except the one in use, as far as the disk allows it. */
 export function removeStaleIndexFiles(disk: Disk, dir: string, inUse: string): void {
-  for (const name of disk.list(dir)) if (parseIndexFileNumber(name) !== undefined && name !== inUse) tryUnlink(disk, `${dir}/${name}`);
+  for (const name of disk.list(dir))
+    if (parseIndexFileNumber(name) !== undefined && name !== inUse) tryUnlink(disk, `${dir}/${name}`);
 }
 
 export function isIndexFileName(name: string): boolean {

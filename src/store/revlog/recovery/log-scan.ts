@@ -6,7 +6,18 @@ import { invariant } from '../../../base/invariant.ts';
 import type { RevisionRow, RowScan, RowSize, RowScanOptions } from '../../backend.ts';
 import { StoreCorruptError } from '../../backend.ts';
 import { bitsPerBitmapPage } from '../../index/page-format.ts';
-import { isRowRecordType, recordHeaderBytes, isRecordIntact, rowMainRevision, rowRecordBytesMin, rowSubRevision, rowValue, rowValueEnd, rowValueStart, revlogRecordType } from '../format.ts';
+import {
+  isRowRecordType,
+  recordHeaderBytes,
+  isRecordIntact,
+  rowMainRevision,
+  rowRecordBytesMin,
+  rowSubRevision,
+  rowValue,
+  rowValueEnd,
+  rowValueStart,
+  revlogRecordType,
+} from '../format.ts';
 import type { LogSegmentFile } from '../log-file.ts';
 import type { SegmentStore } from '../log-store.ts';
 import { identifyCorruptRow, isSingleCorruptRecord, findNextIntactRecord } from '../repair/salvage.ts';
@@ -144,7 +155,13 @@ export class LogScan implements RowScan {
   #skippedBytes = 0;
 
   /** Takes over one use of the snapshot, and releases it at the end. */
-  constructor(store: SegmentStore, snapshot: LogSnapshot, from: number, to: number, options: RowScanOptions & { readonly lent?: boolean } = {}) {
+  constructor(
+    store: SegmentStore,
+    snapshot: LogSnapshot,
+    from: number,
+    to: number,
+    options: RowScanOptions & { readonly lent?: boolean } = {},
+  ) {
     this.#store = store;
     this.#reusedBuffer = options.lent === true ? Buffer.allocUnsafeSlow(blockBytes) : undefined;
     this.#onCorrupt = options.onCorrupt;
@@ -166,7 +183,12 @@ export class LogScan implements RowScan {
     const at = this.#advance(true);
     if (at < 0) return undefined;
     const b = this.#block as Buffer;
-    return { main: rowMainRevision(b, at), sub: rowSubRevision(b, at), tombstone: b[at + 8] === revlogRecordType.tombstone, value: rowValue(b, at) };
+    return {
+      main: rowMainRevision(b, at),
+      sub: rowSubRevision(b, at),
+      tombstone: b[at + 8] === revlogRecordType.tombstone,
+      value: rowValue(b, at),
+    };
   }
 
   measure(into: RowSize): boolean {
@@ -219,7 +241,8 @@ export class LogScan implements RowScan {
       }
       const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
       const main = isRowRecordType(type) ? rowMainRevision(b, at) : undefined;
-      const isSkipped = main === undefined || main < this.#from || this.#snapshot.isDeadRow(file, this.#blockStart + at, b, at);
+      const isSkipped =
+        main === undefined || main < this.#from || this.#snapshot.isDeadRow(file, this.#blockStart + at, b, at);
       const isWanted = !isSkipped && main < this.#to;
       // Check every record that `next` would not return: its length or type may hide other rows.
       if ((check || !isWanted || main < file.firstMain || main > file.lastMain) && !isRecordIntact(b, at, b.length)) {
@@ -281,10 +304,15 @@ export class LogScan implements RowScan {
     const next = findNextIntactRecord(read, this.#store.directoryOf(file), damaged, this.#end);
     const isUnwanted = main < this.#from || this.#snapshot.isDead(file, damaged);
     // After an unwanted row, the damaged place may contain further rows, which would be missed.
-    const missed = main < this.#to && !(isUnwanted && isSingleCorruptRecord(read(damaged, next))) && !this.#store.rowless.has(file, damaged, next);
+    const missed =
+      main < this.#to &&
+      !(isUnwanted && isSingleCorruptRecord(read(damaged, next))) &&
+      !this.#store.rowless.has(file, damaged, next);
     const what = 'record with a wrong checksum';
     const error =
-      isUnwanted || row.revision === undefined ? new StoreCorruptError({ path: file.path, offset: damaged, what, size: next - damaged }) : row;
+      isUnwanted || row.revision === undefined
+        ? new StoreCorruptError({ path: file.path, offset: damaged, what, size: next - damaged })
+        : row;
     if (missed && this.#onCorrupt === undefined) throw error;
     this.#offset = next;
     this.#block = undefined;
@@ -300,7 +328,9 @@ export class LogScan implements RowScan {
     const mains = { from: file.firstMain, to: file.lastMain };
     const row = identifyCorruptRow(this.#block as Buffer, at, mains);
     const what =
-      row.revision === undefined ? 'record with a wrong checksum' : `row ${row.revision.main}.${row.revision.sub} with a wrong checksum`;
+      row.revision === undefined
+        ? 'record with a wrong checksum'
+        : `row ${row.revision.main}.${row.revision.sub} with a wrong checksum`;
     return new StoreCorruptError({ path: file.path, offset: this.#blockStart + at, what, ...row });
   }
 }

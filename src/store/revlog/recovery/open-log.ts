@@ -24,7 +24,13 @@ import {
   rowMainRevision,
   rowSubRevision,
 } from '../format.ts';
-import { LogSegmentFile, logStartPosition, RowDirectory, type CorruptRecordHandler, walkSegmentRecords } from '../log-file.ts';
+import {
+  LogSegmentFile,
+  logStartPosition,
+  RowDirectory,
+  type CorruptRecordHandler,
+  walkSegmentRecords,
+} from '../log-file.ts';
 import { isDurableBeyond, findFirstCommitRecord } from './recovery.ts';
 import { findReplayResumeOffset } from '../repair/salvage.ts';
 import type { SegmentReaderPool } from '../segment-readers.ts';
@@ -96,7 +102,9 @@ export function openLogFiles(place: OpenLogOptions): OpenLogResult {
   const names = disk.list(dir);
   const found = names.flatMap((name) => {
     const parsed = parseSegmentName(name);
-    return parsed === undefined ? [] : [{ name, path: `${dir}/${name}`, ...parsed, head: readHead(disk, `${dir}/${name}`) }];
+    return parsed === undefined
+      ? []
+      : [{ name, path: `${dir}/${name}`, ...parsed, head: readHead(disk, `${dir}/${name}`) }];
   });
   for (const f of found) refuseNewerVersion(f.path, f.head);
   const { chosen, leftovers } = chooseSegments(dir, found);
@@ -111,7 +119,9 @@ export function openLogFiles(place: OpenLogOptions): OpenLogResult {
     for (const [i, f] of files.entries()) if (i < files.length - 1) loadRows(place, f, files[i + 1] as LogSegmentFile);
     checkEnds(files);
     for (const b of broken) quarantineSegment(place, b);
-    const unneeded = [...names.filter((name) => name.endsWith('.tmp')), ...leftovers.map((l) => l.name)].map((name) => `${dir}/${name}`);
+    const unneeded = [...names.filter((name) => name.endsWith('.tmp')), ...leftovers.map((l) => l.name)].map(
+      (name) => `${dir}/${name}`,
+    );
     const unremoved = unneeded.filter((path) => !tryUnlink(disk, path));
     if (unneeded.length + broken.length > 0) disk.syncDir(dir);
     return { files, fresh: files.length === 0, durable, unremoved };
@@ -123,7 +133,14 @@ export function openLogFiles(place: OpenLogOptions): OpenLogResult {
 
 /** Creates the first segment of an empty log. */
 export function createFirstSegment(disk: Disk, dir: string): LogSegmentFile {
-  return LogSegmentFile.create(disk, dir, { first: 1, last: 1, generation: 0, before: logStartPosition, commitsBefore: 0, deadAsOf: logStartPosition });
+  return LogSegmentFile.create(disk, dir, {
+    first: 1,
+    last: 1,
+    generation: 0,
+    before: logStartPosition,
+    commitsBefore: 0,
+    deadAsOf: logStartPosition,
+  });
 }
 
 function readHead(disk: Disk, path: string): Buffer {
@@ -162,25 +179,38 @@ function durableEnd(disk: Disk, dir: string): LogPosition {
   const { loaded } = loadCheckpoint(disk, dir);
   if (loaded !== undefined) return loaded.state.end;
   // Even an unreadable checkpoint proves that there was a commit.
-  return disk.stat(`${dir}/${checkpointFileName}`) === undefined ? logStartPosition : { segment: 1, offset: headerRecordBytes };
+  return disk.stat(`${dir}/${checkpointFileName}`) === undefined
+    ? logStartPosition
+    : { segment: 1, offset: headerRecordBytes };
 }
 
 /**
  * Reads the headers. A damaged one is accepted only in segments that were created for a commit
  * which never became durable.
  */
-function readHeaders(place: OpenLogOptions, chosen: readonly Segment[], durable: LogPosition): { headers: SegmentHeader[]; broken: Segment[] } {
+function readHeaders(
+  place: OpenLogOptions,
+  chosen: readonly Segment[],
+  durable: LogPosition,
+): { headers: SegmentHeader[]; broken: Segment[] } {
   const headers: SegmentHeader[] = [];
   for (const [i, f] of chosen.entries()) {
     const header = decodeSegmentHeader(f.head);
-    if (header !== undefined && header.first === f.first && header.last === f.last && header.generation === f.generation) {
+    if (
+      header !== undefined &&
+      header.first === f.first &&
+      header.last === f.last &&
+      header.generation === f.generation
+    ) {
       headers.push(header);
       continue;
     }
     const rest = chosen.slice(i);
-    if (f.first > durable.segment && !rest.some((r) => r.generation !== 0 || hasDurableCommit(place, r))) return { headers, broken: rest };
+    if (f.first > durable.segment && !rest.some((r) => r.generation !== 0 || hasDurableCommit(place, r)))
+      return { headers, broken: rest };
     const made = place.opensDamaged ? headerFromContent(place, f) : undefined;
-    if (made === undefined) throw new StoreCorruptError({ path: f.path, offset: 0, what: 'segment header with a wrong checksum' });
+    if (made === undefined)
+      throw new StoreCorruptError({ path: f.path, offset: 0, what: 'segment header with a wrong checksum' });
     place.log.warn('a log segment has a damaged header; it was read without it', { path: f.path });
     headers.push(made);
   }
@@ -201,7 +231,9 @@ function headerFromContent(place: OpenLogOptions, segment: Segment): SegmentHead
     if (commit === undefined) return undefined;
     // If the first commit itself is lost, nothing is known about earlier ones, and nothing needs to
     // be.
-    return commit.before.segment === first ? header : { ...header, before: commit.before, commitsBefore: commit.number - 1 };
+    return commit.before.segment === first
+      ? header
+      : { ...header, before: commit.before, commitsBefore: commit.number - 1 };
   } finally {
     file.close();
   }
@@ -210,7 +242,14 @@ function headerFromContent(place: OpenLogOptions, segment: Segment): SegmentHead
 /** Whether a segment contains a commit that proves that the log was durable up to this segment. */
 function hasDurableCommit(place: OpenLogOptions, segment: Segment): boolean {
   const file = place.readers.reader(segment.path);
-  const header = { first: segment.first, last: segment.first, generation: 0, before: logStartPosition, commitsBefore: 0, deadAsOf: logStartPosition };
+  const header = {
+    first: segment.first,
+    last: segment.first,
+    generation: 0,
+    before: logStartPosition,
+    commitsBefore: 0,
+    deadAsOf: logStartPosition,
+  };
   try {
     return isDurableBeyond(new LogSegmentFile(segment.path, file, header), 0);
   } finally {
@@ -232,7 +271,9 @@ function quarantineSegment(place: OpenLogOptions, segment: Segment): void {
   }
   const aside = findQuarantinePath(disk, path);
   disk.rename(path, aside);
-  log.warn('set aside a log segment without a durable commit; it can be removed once the member is well', { path: aside });
+  log.warn('set aside a log segment without a durable commit; it can be removed once the member is well', {
+    path: aside,
+  });
 }
 
 /** Finds an unused name under which a segment can be kept. */
@@ -270,7 +311,11 @@ function loadRows(place: OpenLogOptions, f: LogSegmentFile, next: LogSegmentFile
   } else {
     const footer = place.opensDamaged ? findFooterOffset(f) : undefined;
     if (footer === undefined)
-      throw new StoreCorruptError({ path: f.path, offset: Math.max(0, f.file.size() - 1), what: 'segment without a trailer' });
+      throw new StoreCorruptError({
+        path: f.path,
+        offset: Math.max(0, f.file.size() - 1),
+        what: 'segment without a trailer',
+      });
     f.end = footer;
   }
   rebuildRowStats(f, place.opensDamaged);
@@ -283,9 +328,11 @@ function rebuildRowStats(f: LogSegmentFile, opensDamaged: boolean): void {
   f.rows = 0;
   f.rowBytes = 0;
   f.setDirectory(new RowDirectory());
-  const passOver: CorruptRecordHandler = (_b, _at, offset) => findReplayResumeOffset(f, offset, f.end, { from: f.lastMain, to: Infinity });
+  const passOver: CorruptRecordHandler = (_b, _at, offset) =>
+    findReplayResumeOffset(f, offset, f.end, { from: f.lastMain, to: Infinity });
   const each = (b: Buffer, at: number, offset: number): void => {
-    if (isRowRecordType(b[at + 8] as number)) f.noteRow(rowMainRevision(b, at), rowSubRevision(b, at), offset, b.readUInt32LE(at + 4));
+    if (isRowRecordType(b[at + 8] as number))
+      f.noteRow(rowMainRevision(b, at), rowSubRevision(b, at), offset, b.readUInt32LE(at + 4));
   };
   walkSegmentRecords(f, headerRecordBytes, f.end, true, each, opensDamaged ? passOver : undefined);
 }
@@ -297,7 +344,8 @@ function rebuildRowStats(f: LogSegmentFile, opensDamaged: boolean): void {
 function findFooterOffset(f: LogSegmentFile): number | undefined {
   const size = f.file.size();
   let end: number | undefined;
-  const passOver: CorruptRecordHandler = (_b, _at, offset) => findReplayResumeOffset(f, offset, size, { from: 0, to: Infinity });
+  const passOver: CorruptRecordHandler = (_b, _at, offset) =>
+    findReplayResumeOffset(f, offset, size, { from: 0, to: Infinity });
   f.setDirectory(new RowDirectory());
   walkSegmentRecords(
     f,
@@ -318,7 +366,12 @@ function checkEnds(files: readonly LogSegmentFile[]): void {
     if (before === undefined) continue;
     const sealedAt = f.header.before;
     if (sealedAt === logStartPosition) continue;
-    if (f.original && before.original && (sealedAt.segment !== before.last || sealedAt.offset !== before.end) && before.sealed)
+    if (
+      f.original &&
+      before.original &&
+      (sealedAt.segment !== before.last || sealedAt.offset !== before.end) &&
+      before.sealed
+    )
       throw new StoreCorruptError({
         path: before.path,
         offset: before.end,

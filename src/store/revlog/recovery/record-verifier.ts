@@ -7,7 +7,8 @@ import { sharedChecksumCopier, rowCopierInputBytes } from '../row-copier.ts';
 const crcBytes = 4;
 const typeAt = 8;
 
-const isPlausibleHeader = (length: number, type: number): boolean => length >= recordHeaderBytes && type > 0 && type <= revlogRecordTypeMax;
+const isPlausibleHeader = (length: number, type: number): boolean =>
+  length >= recordHeaderBytes && type > 0 && type <= revlogRecordTypeMax;
 
 export class SegmentRecordVerifier {
   readonly #copier = sharedChecksumCopier();
@@ -38,7 +39,8 @@ export class SegmentRecordVerifier {
     for (let at = 0; at < part.length && !this.#isCorrupt;) {
       if (this.#headBytes === 0) at = this.#skipIntact(at, part.length);
       if (this.#headBytes < recordHeaderBytes) {
-        while (this.#headBytes < recordHeaderBytes && at < part.length) this.#head[this.#headBytes++] = part[at++] as number;
+        while (this.#headBytes < recordHeaderBytes && at < part.length)
+          this.#head[this.#headBytes++] = part[at++] as number;
         if (this.#headBytes < recordHeaderBytes) return;
         this.#begin();
       } else {

@@ -8,7 +8,14 @@
  */
 import { StoreCorruptError } from '../../backend.ts';
 import type { CommitRecord, LogPosition } from '../format.ts';
-import { commitRecordMagic, compareLogPositions, decodeCommitRecord, recordHeaderBytes, isRecordIntact, revlogRecordType } from '../format.ts';
+import {
+  commitRecordMagic,
+  compareLogPositions,
+  decodeCommitRecord,
+  recordHeaderBytes,
+  isRecordIntact,
+  revlogRecordType,
+} from '../format.ts';
 import { type LogSegmentFile, type CorruptRecordHandler, walkSegmentRecords } from '../log-file.ts';
 
 /**
@@ -43,7 +50,12 @@ export interface LogTail {
  * @throws StoreCorruptError if a durable record is damaged or missing; DiskError if a bad sector hides
  * whether that is so
  */
-export function findLogTail(f: LogSegmentFile, from: number, durable: LogPosition, passOver?: CorruptRecordHandler): LogTail {
+export function findLogTail(
+  f: LogSegmentFile,
+  from: number,
+  durable: LogPosition,
+  passOver?: CorruptRecordHandler,
+): LogTail {
   const size = f.file.size();
   let end = from;
   let commit: CommitRecord | undefined;

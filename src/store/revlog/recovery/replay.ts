@@ -37,7 +37,13 @@ import { findQuarantinePath } from './open-log.ts';
 import { findLogTail, readCommitRecord } from './recovery.ts';
 import { WasmRowCopier } from '../row-copier.ts';
 import { RowRecordReader } from './row-reader.ts';
-import { firstCorruptRowBytes, isSingleCorruptRecord, findReplayResumeOffset, identifyRowByNeighbors, looksLikeCommitRecord } from '../repair/salvage.ts';
+import {
+  firstCorruptRowBytes,
+  isSingleCorruptRecord,
+  findReplayResumeOffset,
+  identifyRowByNeighbors,
+  looksLikeCommitRecord,
+} from '../repair/salvage.ts';
 import { RevisionSet } from '../revision-set.ts';
 import { workerSortBatchBytes, type SegmentScanResult } from '../segment-rows.ts';
 import { type ScannedSegmentRange, ParallelSegmentScan } from '../parallel-segment-scan.ts';
@@ -107,8 +113,17 @@ export class LogReplay {
     const { end } = checkpoint;
     const shown = log.fileOf(end.segment);
     const commit = shown !== undefined && shown.original ? readCommitRecord(shown, checkpoint.at) : undefined;
-    if (commit === undefined && options.opensDamaged === true && shown?.original === true && shown.file.size() >= end.offset)
-      throw new IndexPageError({ path: shown.path, offset: checkpoint.at.offset, what: 'the commit that the index shows is damaged' });
+    if (
+      commit === undefined &&
+      options.opensDamaged === true &&
+      shown?.original === true &&
+      shown.file.size() >= end.offset
+    )
+      throw new IndexPageError({
+        path: shown.path,
+        offset: checkpoint.at.offset,
+        what: 'the commit that the index shows is damaged',
+      });
     if (shown === undefined || commit === undefined || commit.number !== checkpoint.commit) {
       const path = shown?.path ?? dir;
       throw new StoreCorruptError({
@@ -127,9 +142,13 @@ export class LogReplay {
       } else for (const page of f.bitmaps) if (page !== 0) pages.free(page);
     }
     for (const f of log.files) {
-      if (f.original || checkpoint.files.some((c) => c.first === f.first && c.last === f.last && c.generation === f.header.generation))
+      if (
+        f.original ||
+        checkpoint.files.some((c) => c.first === f.first && c.last === f.last && c.generation === f.header.generation)
+      )
         continue;
-      if (!this.#markFooterDead(f)) throw new IndexPageError({ path: f.path, offset: f.end, what: 'footer with a wrong checksum' });
+      if (!this.#markFooterDead(f))
+        throw new IndexPageError({ path: f.path, offset: f.end, what: 'footer with a wrong checksum' });
     }
     if (!shown.sealed || shown === log.tail) {
       Object.assign(shown, checkpoint.tail);
@@ -157,7 +176,8 @@ export class LogReplay {
 
   #readTail(tail: LogSegmentFile, from: number): void {
     const { disk, dir, options, state, checkpoints, commits } = this.#parts;
-    const passOver: CorruptRecordHandler = (_b, _at, offset) => findReplayResumeOffset(tail, offset, tail.file.size(), { from: 0, to: Infinity });
+    const passOver: CorruptRecordHandler = (_b, _at, offset) =>
+      findReplayResumeOffset(tail, offset, tail.file.size(), { from: 0, to: Infinity });
     const found = findLogTail(tail, from, this.#knownDurable, options.opensDamaged === true ? passOver : undefined);
     this.#mainMax = found.commit?.lastMain ?? 0;
     tail.sealed = false;
@@ -166,7 +186,11 @@ export class LogReplay {
     if (found.lostCommit) this.#saveTruncatedTail(tail, found.end, found.cutBytes);
     if (tail.file.size() > found.end) {
       tail.file.truncate(found.end);
-      options.log.info('cut the revision log after its last whole commit', { path: tail.path, offset: found.end, bytes: found.cutBytes });
+      options.log.info('cut the revision log after its last whole commit', {
+        path: tail.path,
+        offset: found.end,
+        bytes: found.cutBytes,
+      });
     }
     // If the previous process was killed before a sync, the last bytes, and the name of a new
     // segment, may exist only in the system's memory. Sync them, since a long replay writes an
@@ -176,10 +200,16 @@ export class LogReplay {
     if (from === headerRecordBytes) resetRows(tail);
     this.#read(tail, from, found.end, true, found.isDamaged);
     // The very first commit never became durable.
-    if (found.commit === undefined && found.end === headerRecordBytes && tail.first === 1) state.imageSegment = state.imageDurable = 1;
+    if (found.commit === undefined && found.end === headerRecordBytes && tail.first === 1)
+      state.imageSegment = state.imageDurable = 1;
     if (state.commitNumber < tail.header.commitsBefore)
-      throw new StoreCorruptError({ path: tail.path, offset: 0, what: `commits before number ${tail.header.commitsBefore} are missing` });
-    state.commitEnd = found.commit === undefined && tail.first > 1 ? tail.header.before : { segment: tail.last, offset: found.end };
+      throw new StoreCorruptError({
+        path: tail.path,
+        offset: 0,
+        what: `commits before number ${tail.header.commitsBefore} are missing`,
+      });
+    state.commitEnd =
+      found.commit === undefined && tail.first > 1 ? tail.header.before : { segment: tail.last, offset: found.end };
     state.durableCommit = state.commitNumber;
     state.durableIndex = state.consistentIndex;
     state.imageDurable = state.imageSegment;
@@ -203,16 +233,24 @@ export class LogReplay {
     } finally {
       file.close();
     }
-    options.log.warn('the last commit of the revision log is damaged; what it ended was set aside, and comes from the WAL again', { path });
+    options.log.warn(
+      'the last commit of the revision log is damaged; what it ended was set aside, and comes from the WAL again',
+      { path },
+    );
   }
 
   /** Fills an empty index from the whole log. */
   everything(): void {
     const { log, index, checkpoints, options, disk, dir } = this.#parts;
     const finished = log.files.slice(0, -1);
-    const uncached = finished.reduce((sum, file) => sum + file.end, 0) >= (options.uncachedBytesMin ?? pageCacheBypassBytesMin);
+    const uncached =
+      finished.reduce((sum, file) => sum + file.end, 0) >= (options.uncachedBytesMin ?? pageCacheBypassBytesMin);
     const shared = ParallelSegmentScan.begin(finished, uncached, options.startSegmentHelper);
-    const load = new IndexBulkLoader(index, { disk, dir, ...(shared === undefined ? {} : { batchBytes: workerSortBatchBytes }) });
+    const load = new IndexBulkLoader(index, {
+      disk,
+      dir,
+      ...(shared === undefined ? {} : { batchBytes: workerSortBatchBytes }),
+    });
     const killed = new RevisionSet();
     this.#building = { load, killed, copier: WasmRowCopier.make(), row: new RowRecordReader() };
     try {
@@ -245,7 +283,10 @@ export class LogReplay {
     const { state, options, dir } = this.#parts;
     if (state.liveRows === this.#versions) return;
     const fields = { path: dir, rows: this.#versions, counted: state.liveRows };
-    options.log.error('the revision log has other rows than the store counted; keys may be missing, or deleted ones back', fields);
+    options.log.error(
+      'the revision log has other rows than the store counted; keys may be missing, or deleted ones back',
+      fields,
+    );
     const what = `${this.#versions} rows were found, but the store counted ${state.liveRows}`;
     // Rows that are known to be damaged may explain it, and can be repaired.
     if (this.damaged.length === 0) this.damaged.push(new StoreCorruptError({ path: dir, offset: 0, what }));
@@ -285,7 +326,10 @@ export class LogReplay {
   }
 
   /** Takes what another thread has read of a file, except for the rows. @returns where to read on */
-  #takeRows(file: LogSegmentFile, { readTo, rows, lastMain, lastSub, firstReplacing, others, offsets }: SegmentScanResult): number {
+  #takeRows(
+    file: LogSegmentFile,
+    { readTo, rows, lastMain, lastSub, firstReplacing, others, offsets }: SegmentScanResult,
+  ): number {
     const { state } = this.#parts;
     const b = Buffer.from(others.buffer, others.byteOffset, others.length);
     let at = 0;
@@ -323,7 +367,14 @@ export class LogReplay {
    * Adds a damaged row to the index if it can be identified. @returns the offset of the next intact
    * record; undefined if damage is not allowed
    */
-  #applyCorrupt(file: LogSegmentFile, b: Buffer, at: number, offset: number, end: number, note: boolean): number | undefined {
+  #applyCorrupt(
+    file: LogSegmentFile,
+    b: Buffer,
+    at: number,
+    offset: number,
+    end: number,
+    note: boolean,
+  ): number | undefined {
     if (this.#parts.options.opensDamaged !== true) return undefined;
     const { path } = file;
     const before = this.#last;
@@ -341,27 +392,51 @@ export class LogReplay {
     }
     const { revision, key } = row;
     const { main, sub } = revision;
-    this.damaged.push(new StoreCorruptError({ path, offset, what: `row ${main}.${sub} with a wrong checksum`, revision, key }));
+    this.damaged.push(
+      new StoreCorruptError({ path, offset, what: `row ${main}.${sub} with a wrong checksum`, revision, key }),
+    );
     const { lease } = readKeyValueFields(record.subarray(rowValueStart(record, 0)));
     const isTombstone = record[8] === revlogRecordType.tombstone;
-    this.#applyRow(file, offset, record.length, main, sub, isTombstone, { key, lease, version: 0, createRevision: 0 }, note);
-    if (!isSingleCorruptRecord(place)) this.#reportLostBytes(file, record.length < place.length ? offset + record.length : offset, next);
+    this.#applyRow(
+      file,
+      offset,
+      record.length,
+      main,
+      sub,
+      isTombstone,
+      { key, lease, version: 0, createRevision: 0 },
+      note,
+    );
+    if (!isSingleCorruptRecord(place))
+      this.#reportLostBytes(file, record.length < place.length ? offset + record.length : offset, next);
     return next;
   }
 
   /** Reports bytes that may have held any records. */
   #reportLostBytes(file: LogSegmentFile, offset: number, end: number): void {
-    this.damaged.push(new StoreCorruptError({ path: file.path, offset, what: `${end - offset} bytes that cannot be recognised` }));
+    this.damaged.push(
+      new StoreCorruptError({ path: file.path, offset, what: `${end - offset} bytes that cannot be recognised` }),
+    );
     this.#lostUpTo = file.last;
   }
 
   #apply(file: LogSegmentFile, b: Buffer, at: number, offset: number, note: boolean): void {
     const { index } = this.#parts;
     const type = b[at + 8] as number;
-    if (isRowRecordType(type) && this.#building !== undefined) this.#loadRow(this.#building.row.readRow(b, at, file.first, offset), file, note);
+    if (isRowRecordType(type) && this.#building !== undefined)
+      this.#loadRow(this.#building.row.readRow(b, at, file.first, offset), file, note);
     else if (isRowRecordType(type)) {
       const fields = readKeyValueFields(rowValue(b, at));
-      this.#applyRow(file, offset, b.readUInt32LE(at + 4), rowMainRevision(b, at), rowSubRevision(b, at), type === revlogRecordType.tombstone, fields, note);
+      this.#applyRow(
+        file,
+        offset,
+        b.readUInt32LE(at + 4),
+        rowMainRevision(b, at),
+        rowSubRevision(b, at),
+        type === revlogRecordType.tombstone,
+        fields,
+        note,
+      );
     } else if (type === revlogRecordType.kills) this.#applyKills(b, at);
     else if (type === revlogRecordType.change) {
       const { bucket, key, value } = decodeBucketChange(b, at);
@@ -381,7 +456,8 @@ export class LogReplay {
   #applyCommit(file: LogSegmentFile, b: Buffer, at: number, offset: number): void {
     const { state, checkpoints, pages, housekeeping } = this.#parts;
     const c = decodeCommitRecord(b, at);
-    if (c === undefined) throw new StoreCorruptError({ path: file.path, offset, what: 'commit record with a wrong body' });
+    if (c === undefined)
+      throw new StoreCorruptError({ path: file.path, offset, what: 'commit record with a wrong body' });
     const end = { segment: file.last, offset: offset + b.readUInt32LE(at + 4) };
     state.take(c, end);
     // Write the index from time to time, so that a long replay does not fill the memory with
@@ -412,7 +488,14 @@ export class LogReplay {
 
   #noteRow(
     file: LogSegmentFile,
-    { main, sub, tombstone, version, offset, size }: Pick<RowRecordReader, 'main' | 'sub' | 'tombstone' | 'version' | 'offset' | 'size'>,
+    {
+      main,
+      sub,
+      tombstone,
+      version,
+      offset,
+      size,
+    }: Pick<RowRecordReader, 'main' | 'sub' | 'tombstone' | 'version' | 'offset' | 'size'>,
     note: boolean,
   ): void {
     if (note) file.noteRow(main, sub, offset, size);

@@ -1,5 +1,12 @@
 /** Reads the rows of a whole log in place: one object for all of them, since there may be millions. */
-import { KeyValueReader, revlogRecordType, rowMainRevision, rowSubRevision, rowValueEnd, rowValueStart } from '../format.ts';
+import {
+  KeyValueReader,
+  revlogRecordType,
+  rowMainRevision,
+  rowSubRevision,
+  rowValueEnd,
+  rowValueStart,
+} from '../format.ts';
 
 export class RowRecordReader extends KeyValueReader {
   /** The buffer with the row; the key is in it. */

@@ -236,7 +236,11 @@ interface Block {
 }
 
 /** @throws DiskError */
-function writeSorted({ disk, dir, prefix = 'index-sort' }: IndexSorterOptions, number: number, batch: IndexEntryBatch): SortedRunFile {
+function writeSorted(
+  { disk, dir, prefix = 'index-sort' }: IndexSorterOptions,
+  number: number,
+  batch: IndexEntryBatch,
+): SortedRunFile {
   const path = `${dir}/${prefix}-${number}.tmp`;
   const file = disk.open(path, { write: true, create: true, truncate: true });
   const blocks: Block[] = [];
@@ -307,7 +311,11 @@ class FileRun implements SortedEntryRun {
     const b = this.#buffer.subarray(0, bytes);
     const { path } = this.#file;
     if (this.#file.read(b, offset) !== bytes || crc32(b) !== crc)
-      throw new StoreCorruptError({ path, offset, what: 'a temporary file of the index was not read as it was written; start again' });
+      throw new StoreCorruptError({
+        path,
+        offset,
+        what: 'a temporary file of the index was not read as it was written; start again',
+      });
     this.bytes = b;
     this.view = toDataView(b);
     this.#next = 0;

@@ -52,7 +52,10 @@ export class LostRowFinder {
     const stretch = `${path}:${behind}:${isLast ? file.rows : ''}`;
     const rows = this.#searchedRanges.get(stretch);
     if (rows === undefined) {
-      this.#search(stretch, { from: behind === 0 ? 0 : directory.main(behind - 1), to: isLast ? Infinity : directory.main(behind) });
+      this.#search(stretch, {
+        from: behind === 0 ? 0 : directory.main(behind - 1),
+        to: isLast ? Infinity : directory.main(behind),
+      });
       return undefined;
     }
     const lost = rows.flatMap((row) => this.#checkRow(row) ?? []);

@@ -5,7 +5,16 @@
 import { asBuffer } from '../../../base/bytes.ts';
 import { type Disk, DiskError, type DiskThread } from '../../../base/disk.ts';
 import type { StoreCorruptError, Revision } from '../../backend.ts';
-import { isRowRecordType, recordHeaderBytes, isRecordIntact, revisionKeyBytes, rowMainRevision, rowRecordBytesMin, rowSubRevision, type SegmentHeader } from '../format.ts';
+import {
+  isRowRecordType,
+  recordHeaderBytes,
+  isRecordIntact,
+  revisionKeyBytes,
+  rowMainRevision,
+  rowRecordBytesMin,
+  rowSubRevision,
+  type SegmentHeader,
+} from '../format.ts';
 import { LogSegmentFile, logStartPosition } from '../log-file.ts';
 import type { SegmentStore } from '../log-store.ts';
 
@@ -89,10 +98,21 @@ export function repairRowOffline(disk: Disk, error: StoreCorruptError, row: Uint
   }
 }
 
-const noHeader: SegmentHeader = { first: 0, last: 0, generation: 0, before: logStartPosition, commitsBefore: 0, deadAsOf: logStartPosition };
+const noHeader: SegmentHeader = {
+  first: 0,
+  last: 0,
+  generation: 0,
+  before: logStartPosition,
+  commitsBefore: 0,
+  deadAsOf: logStartPosition,
+};
 
 /** What to write: the copy and, in a bad sector, everything around it. */
-function alignToSectors(file: LogSegmentFile, { offset }: StoreCorruptError, copy: Buffer): { readonly bytes: Buffer; readonly position: number } {
+function alignToSectors(
+  file: LogSegmentFile,
+  { offset }: StoreCorruptError,
+  copy: Buffer,
+): { readonly bytes: Buffer; readonly position: number } {
   if (file.badSector === undefined) return { bytes: copy, position: offset };
   const position = offset - (offset % sectorBytes);
   const end = Math.min(Math.ceil((offset + copy.length) / sectorBytes) * sectorBytes, file.file.size());
@@ -108,8 +128,19 @@ function alignToSectors(file: LogSegmentFile, { offset }: StoreCorruptError, cop
  */
 function copyMatchesRecord(file: LogSegmentFile, { offset, size, revision }: StoreCorruptError, copy: Buffer): boolean {
   const { length } = copy;
-  if (length < rowRecordBytesMin || !isRecordIntact(copy, 0, length) || copy.readUInt32LE(4) !== length || !isRowRecordType(copy[8] as number)) return false;
-  if (rowMainRevision(copy, 0) !== revision?.main || rowSubRevision(copy, 0) !== revision.sub || offset + length > file.end) return false;
+  if (
+    length < rowRecordBytesMin ||
+    !isRecordIntact(copy, 0, length) ||
+    copy.readUInt32LE(4) !== length ||
+    !isRowRecordType(copy[8] as number)
+  )
+    return false;
+  if (
+    rowMainRevision(copy, 0) !== revision?.main ||
+    rowSubRevision(copy, 0) !== revision.sub ||
+    offset + length > file.end
+  )
+    return false;
   if (size !== undefined) return size === length;
   const damaged = Buffer.alloc(length);
   file.read(damaged, offset);

@@ -31,11 +31,21 @@ export type LogRecordPredicate = (b: Buffer, offset: number) => boolean;
  * If the damaged record's length is right, it follows directly. Otherwise every byte is tried, up
  * to the next row in the directory.
  */
-export function findNextIntactRecord(read: SegmentRangeReader, directory: RowDirectory, damaged: number, end: number, isOwn: LogRecordPredicate = () => true): number {
+export function findNextIntactRecord(
+  read: SegmentRangeReader,
+  directory: RowDirectory,
+  damaged: number,
+  end: number,
+  isOwn: LogRecordPredicate = () => true,
+): number {
   const bound = directory.offsetAfter(damaged, end);
   const head = damaged + recordHeaderBytes <= end ? read(damaged, damaged + recordHeaderBytes).readUInt32LE(4) : 0;
   const next = damaged + head;
-  if (head >= recordHeaderBytes && next <= bound && (next === end || looksLikeRow(read, next, end) || isIntactAt(read, next, end)))
+  if (
+    head >= recordHeaderBytes &&
+    next <= bound &&
+    (next === end || looksLikeRow(read, next, end) || isIntactAt(read, next, end))
+  )
     return damaged + inferCorruptRecordLength(read(damaged, next));
   const b = read(damaged, bound);
   for (let at = 1; at + recordHeaderBytes <= b.length; at++) {
@@ -43,7 +53,9 @@ export function findNextIntactRecord(read: SegmentRangeReader, directory: RowDir
     // If the checksum proves the length, any record may follow.
     if (differInOneByte(at, head) && isSingleCorruptRecord(b.subarray(0, at))) return damaged + at;
     // A value full of small numbers passes `mayStartRecord` at many positions, and each checksum is long.
-    const isLikely = isRowRecordType(b[at + 8] as number) ? b[at + recordHeaderBytes + 8] === 0x5f : looksLikeCommitRecord(b, at);
+    const isLikely = isRowRecordType(b[at + 8] as number)
+      ? b[at + recordHeaderBytes + 8] === 0x5f
+      : looksLikeCommitRecord(b, at);
     if (isLikely && isIntactAt(read, damaged + at, end, isOwn)) return damaged + at;
   }
   return bound;
@@ -61,7 +73,11 @@ export function inferCorruptRecordLength(place: Buffer): number {
   for (let unit = 1; unit <= place.length; unit *= 256) {
     const lowest = place.length - (Math.floor(place.length / unit) % 256) * unit;
     for (let length = lowest; length < place.length; length += unit)
-      if (length + recordHeaderBytes <= place.length && mayStartRecord(place, length, place.length) && isSingleCorruptRecord(place.subarray(0, length)))
+      if (
+        length + recordHeaderBytes <= place.length &&
+        mayStartRecord(place, length, place.length) &&
+        isSingleCorruptRecord(place.subarray(0, length))
+      )
         return length;
   }
   return place.length;
@@ -72,7 +88,12 @@ export function inferCorruptRecordLength(place: Buffer): number {
  * the length is damaged, too, the next row with a plausible revision or the next commit that
  * contains its own position.
  */
-export function findReplayResumeOffset(f: LogSegmentFile, damaged: number, end: number, mains: { readonly from: number; readonly to: number }): number {
+export function findReplayResumeOffset(
+  f: LogSegmentFile,
+  damaged: number,
+  end: number,
+  mains: { readonly from: number; readonly to: number },
+): number {
   const read = (from: number, to: number): Buffer => {
     const b = Buffer.alloc(to - from);
     f.read(b, from);
@@ -80,7 +101,12 @@ export function findReplayResumeOffset(f: LogSegmentFile, damaged: number, end: 
   };
   return findNextIntactRecord(read, loadRowDirectory(f), damaged, end, (b, offset) => {
     if (b[8] === revlogRecordType.commit) return decodeCommitRecord(b, 0)?.at.offset === offset;
-    return isRowRecordType(b[8] as number) && b.length >= rowRecordBytesMin && rowMainRevision(b, 0) >= mains.from && rowMainRevision(b, 0) <= mains.to;
+    return (
+      isRowRecordType(b[8] as number) &&
+      b.length >= rowRecordBytesMin &&
+      rowMainRevision(b, 0) >= mains.from &&
+      rowMainRevision(b, 0) <= mains.to
+    );
   });
 }
 
@@ -98,8 +124,11 @@ export function identifyRowByNeighbors(
   const { revision, key } = identifyCorruptRow(b, at, { from: before.main, to: mainMax });
   if (revision === undefined || key === undefined || compareRevisions(before, revision) >= 0) return undefined;
   const head = Buffer.alloc(recordHeaderBytes + revisionKeyBytes);
-  if (next + head.length > end || f.read(head, next) < head.length || !isRowRecordType(head[8] as number)) return { revision, key };
-  return compareRevisions(revision, { main: rowMainRevision(head, 0), sub: rowSubRevision(head, 0) }) < 0 ? { revision, key } : undefined;
+  if (next + head.length > end || f.read(head, next) < head.length || !isRowRecordType(head[8] as number))
+    return { revision, key };
+  return compareRevisions(revision, { main: rowMainRevision(head, 0), sub: rowSubRevision(head, 0) }) < 0
+    ? { revision, key }
+    : undefined;
 }
 
 function compareRevisions(a: Revision, b: Revision): number {
@@ -150,7 +179,12 @@ export function firstCorruptRowBytes(place: Buffer): number {
  * Whether the record at `offset`, where a search for a row met damage, is that row. It may also be
  * another one in the same bad sector.
  */
-export function corruptRecordMatchesRow(read: SegmentRangeReader, offset: number, end: number, row: Revision & { readonly size: number }): boolean {
+export function corruptRecordMatchesRow(
+  read: SegmentRangeReader,
+  offset: number,
+  end: number,
+  row: Revision & { readonly size: number },
+): boolean {
   const next = offset + row.size;
   if (next > end) return false;
   const record = read(offset, next);
@@ -158,14 +192,18 @@ export function corruptRecordMatchesRow(read: SegmentRangeReader, offset: number
   if (revision?.sub === row.sub) return true;
   // Otherwise it must be the only record between the row's neighbours.
   if (record.readUInt32LE(4) !== row.size || isRecordIntact(record, 0, row.size)) return false;
-  const isLater: LogRecordPredicate = (b) => !isRowRecordType(b[8] as number) || compareRevisions({ main: rowMainRevision(b, 0), sub: rowSubRevision(b, 0) }, row) > 0;
+  const isLater: LogRecordPredicate = (b) =>
+    !isRowRecordType(b[8] as number) ||
+    compareRevisions({ main: rowMainRevision(b, 0), sub: rowSubRevision(b, 0) }, row) > 0;
   return next === end || isIntactAt(read, next, end, isLater);
 }
 
 /** Whether a damaged record looks like a commit. One byte may be wrong. */
 export function looksLikeCommitRecord(b: Buffer, at: number): boolean {
   const magic = b.subarray(at + recordHeaderBytes, at + recordHeaderBytes + commitRecordMagic.length);
-  return magic.length === commitRecordMagic.length && commitRecordMagic.filter((byte, i) => byte !== magic[i]).length <= 1;
+  return (
+    magic.length === commitRecordMagic.length && commitRecordMagic.filter((byte, i) => byte !== magic[i]).length <= 1
+  );
 }
 
 /** A fast check that excludes nearly every position. */
@@ -229,7 +267,12 @@ export function identifyCorruptRow(
   const corrected = correctSingleByteError(record);
   // The length may be what is wrong, and then the key can end behind it.
   const b = corrected === record ? block.subarray(start) : corrected;
-  if (b.length < recordHeaderBytes + revisionKeyBytes || !isRowRecordType(b[8] as number) || b[recordHeaderBytes + 8] !== 0x5f) return unknown;
+  if (
+    b.length < recordHeaderBytes + revisionKeyBytes ||
+    !isRowRecordType(b[8] as number) ||
+    b[recordHeaderBytes + 8] !== 0x5f
+  )
+    return unknown;
   const main = rowMainRevision(b, 0);
   if (main < mains.from || main > mains.to) return unknown;
   return { revision: { main, sub: rowSubRevision(b, 0) }, key: parseRowKey(b, rowValueStart(b, 0)) };

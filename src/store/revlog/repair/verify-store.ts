@@ -27,7 +27,15 @@ export function verifyStore(index: KeyIndex, pages: IndexPageStore, log: Segment
   for (const f of log.files) {
     rows += f.rows;
     dead += f.deadBytes;
-    invariant(f.deadBytes <= f.rowBytes, 'no more rows are dead than there are', { path: f.path, dead: f.deadBytes, bytes: f.rowBytes });
+    invariant(f.deadBytes <= f.rowBytes, 'no more rows are dead than there are', {
+      path: f.path,
+      dead: f.deadBytes,
+      bytes: f.rowBytes,
+    });
   }
-  invariant(rows >= versions && (dead > 0 || rows === versions), 'rows that are not dead have versions', { rows, versions, dead });
+  invariant(rows >= versions && (dead > 0 || rows === versions), 'rows that are not dead have versions', {
+    rows,
+    versions,
+    dead,
+  });
 }

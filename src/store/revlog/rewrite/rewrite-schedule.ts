@@ -78,7 +78,11 @@ export class SegmentRewriteScheduler {
     if (this.#isOver || error instanceof IndexRebuildNeededError) return;
     if (error instanceof DiskError) housekeeping.rest('segments of the log are not rewritten for now', error);
     else if (error instanceof StoreCorruptError) {
-      report.error('a log segment cannot be rewritten', { path: error.path, offset: error.offset, error: error.message });
+      report.error('a log segment cannot be rewritten', {
+        path: error.path,
+        offset: error.offset,
+        error: error.message,
+      });
       dead.markCorrupt(error);
     } else if (error instanceof SnapshotExpiredError) {
       report.warn('a rewrite was given up', { path: dir, error: error.message });
@@ -97,14 +101,19 @@ export class SegmentRewriteScheduler {
     const { segmentBytes } = options;
     const isExcluded = (f: LogSegmentFile): boolean => dead.isDamaged(f) || done?.has(f) === true;
     const share = reason === 'background' ? rewriteDeadShareThreshold(log.files, segmentBytes, isExcluded) : 0;
-    return planRewriteGroups(log.files, { segmentBytes, share, before: Math.min(before, state.imageDurable) }, isExcluded);
+    return planRewriteGroups(
+      log.files,
+      { segmentBytes, share, before: Math.min(before, state.imageDurable) },
+      isExcluded,
+    );
   }
 
   /** @throws DiskError if the disk has no space for any of them */
   #next(groups: readonly (readonly LogSegmentFile[])[]): readonly LogSegmentFile[] {
     const { disk, dir, options } = this.#parts;
     const { files, needed } = chooseNextRewrite(groups, options.segmentBytes, disk.freeBytes(dir));
-    if (files === undefined) throw new DiskError({ code: 'ENOSPC', op: `find ${needed} bytes for a rewrite in`, path: dir });
+    if (files === undefined)
+      throw new DiskError({ code: 'ENOSPC', op: `find ${needed} bytes for a rewrite in`, path: dir });
     return files;
   }
 

@@ -85,7 +85,12 @@ class SegmentRewrite {
   #marked = 0;
   readonly #marks: { readonly offset: number; readonly size: number }[] = [];
 
-  constructor(parts: StoreComponents, job: SegmentRewriteJob, resolve: (file: LogSegmentFile) => void, reject: (error: unknown) => void) {
+  constructor(
+    parts: StoreComponents,
+    job: SegmentRewriteJob,
+    resolve: (file: LogSegmentFile) => void,
+    reject: (error: unknown) => void,
+  ) {
     this.#parts = parts;
     this.#job = job;
     this.#resolve = resolve;
@@ -152,7 +157,8 @@ class SegmentRewrite {
   #read(file: LogSegmentFile, bytes: number): Buffer {
     const b = bytes <= sliceBytes ? this.#in.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes);
     const n = file.read(b, this.#offset);
-    if (n !== bytes) throw new StoreCorruptError({ path: file.path, offset: this.#offset + n, what: 'segment cut short' });
+    if (n !== bytes)
+      throw new StoreCorruptError({ path: file.path, offset: this.#offset + n, what: 'segment cut short' });
     return b;
   }
 
@@ -161,7 +167,8 @@ class SegmentRewrite {
    * the next one.
    */
   #copy(file: LogSegmentFile, b: Buffer): void {
-    const out = (b.length <= sliceBytes ? this.#free.pop() : undefined) ?? Buffer.allocUnsafeSlow(Math.max(b.length, sliceBytes));
+    const out =
+      (b.length <= sliceBytes ? this.#free.pop() : undefined) ?? Buffer.allocUnsafeSlow(Math.max(b.length, sliceBytes));
     let used = 0;
     let at = 0;
     const start = this.#offset;
@@ -203,7 +210,8 @@ class SegmentRewrite {
     const read = (from: number, to: number): Buffer => log.readByteRange(file, from, to);
     const next = findNextIntactRecord(read, log.directoryOf(file), offset, file.end);
     // A shorter record is no row, and only shares its mark with the next one.
-    if (next - offset < rowRecordBytesMin || !isSingleCorruptRecord(read(offset, next))) throw corruptRecordError(file, offset);
+    if (next - offset < rowRecordBytesMin || !isSingleCorruptRecord(read(offset, next)))
+      throw corruptRecordError(file, offset);
     this.#rows++;
     this.#corruptAt ??= offset;
     return next;
@@ -218,7 +226,8 @@ class SegmentRewrite {
     let used = 0;
     forEachKilledRevision(b, at, (main, sub) => {
       const target = this.#parts.log.fileOfRevision(main, sub);
-      if (target === undefined || this.#job.files.includes(target) || target.header.deadAsOf.segment > file.last) return;
+      if (target === undefined || this.#job.files.includes(target) || target.header.deadAsOf.segment > file.last)
+        return;
       writeKillEntry(kept, used, main, sub);
       used += killEntryBytes;
     });

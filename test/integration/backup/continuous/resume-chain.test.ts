@@ -2,10 +2,30 @@
 import { expect, it } from 'vitest';
 import type { Client } from '../../../../src/client/client.ts';
 import { AgeEncryption } from '../../../../src/backup/crypto/age-file.ts';
-import { backupDataFileName, type Manifest, manifestFileName, encodeManifest, newBackupId } from '../../../../src/backup/catalog.ts';
-import { fetchAuthRevision, usesSameEncryptionKey, type ResumableChain, findResumableChain } from '../../../../src/backup/continuous/resume-chain.ts';
-import { chainStateFileName, type BackupChainState, buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
-import { compressSegmentRecords, parseSegmentName, encodeSegmentFile, formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
+import {
+  backupDataFileName,
+  type Manifest,
+  manifestFileName,
+  encodeManifest,
+  newBackupId,
+} from '../../../../src/backup/catalog.ts';
+import {
+  fetchAuthRevision,
+  usesSameEncryptionKey,
+  type ResumableChain,
+  findResumableChain,
+} from '../../../../src/backup/continuous/resume-chain.ts';
+import {
+  chainStateFileName,
+  type BackupChainState,
+  buildChainState,
+} from '../../../../src/backup/continuous/chain-state.ts';
+import {
+  compressSegmentRecords,
+  parseSegmentName,
+  encodeSegmentFile,
+  formatSegmentName,
+} from '../../../../src/backup/continuous/segment.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
 import type { BackupEncryption } from '../../../../src/backup/crypto/encryption.ts';
 import { DirectoryStorage } from '../../../../src/backup/storage/directory-storage.ts';
@@ -22,7 +42,17 @@ it('goes on with the changes of a run that was ended before its first backup, an
   const join = async (tail: ChainTailChecksums): Promise<string | undefined> => {
     const state = buildChainState(tail, false, { clusterId: 'c', timeMs: 1, idle: 3 });
     await place.write(chainStateFileName('0a1b2c3d'), Buffer.from(JSON.stringify(state)));
-    return (await findResumableChain({ place, client, timeoutMs: 1, clusterId: 'c', revision: 9, ended: new Set(), compacted: 0 })).joined?.line;
+    return (
+      await findResumableChain({
+        place,
+        client,
+        timeoutMs: 1,
+        clusterId: 'c',
+        revision: 9,
+        ended: new Set(),
+        compacted: 0,
+      })
+    ).joined?.line;
   };
   expect(await join(new ChainTailChecksums(5))).toBeUndefined();
   expect(await join(new ChainTailChecksums(5, ['0a0b0c0d']))).toBe('0a1b2c3d');
@@ -30,13 +60,27 @@ it('goes on with the changes of a run that was ended before its first backup, an
 
 it('goes on with a line although the first member asked is cut off from the others', async () => {
   const place = new MemoryPlace('place', () => 0);
-  const state = buildChainState(new ChainTailChecksums(5, ['0a0b0c0d']), false, { clusterId: 'c', timeMs: 1, idle: 1000 });
+  const state = buildChainState(new ChainTailChecksums(5, ['0a0b0c0d']), false, {
+    clusterId: 'c',
+    timeMs: 1,
+    idle: 1000,
+  });
   place.put(chainStateFileName('0a1b2c3d'), Buffer.from(JSON.stringify(state)));
   const lineWith = async (...idle: number[]): Promise<string | undefined> => {
     let calls = 0;
     const call = async () => ({ header: { revision: 9 }, raftAppliedIndex: 9 + (idle[calls++ % idle.length] ?? 0) });
     const client = { endpoints: idle.map(String), call } as unknown as Client;
-    return (await findResumableChain({ place, client, timeoutMs: 1, clusterId: 'c', revision: 9, ended: new Set(), compacted: 0 })).joined?.line;
+    return (
+      await findResumableChain({
+        place,
+        client,
+        timeoutMs: 1,
+        clusterId: 'c',
+        revision: 9,
+        ended: new Set(),
+        compacted: 0,
+      })
+    ).joined?.line;
   };
   expect(await lineWith(3, 1001, 1001)).toBe('0a1b2c3d');
   expect(await lineWith(3, 3, 3)).toBeUndefined();
@@ -48,14 +92,34 @@ it('goes on with no earlier line when the cluster has lost the changes of a late
   const add = (line: string, revision: number, timeMs: number, history: string): void => {
     const stem = newBackupId(timeMs);
     const ids = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: line };
-    const entry = { ...ids, name: backupDataFileName(stem), time: new Date(timeMs).toISOString(), revision, bytes: 1, line, history };
+    const entry = {
+      ...ids,
+      name: backupDataFileName(stem),
+      time: new Date(timeMs).toISOString(),
+      revision,
+      bytes: 1,
+      line,
+      history,
+    };
     place.put(backupDataFileName(stem), Buffer.from('x'));
     place.put(manifestFileName(stem), encodeManifest(entry));
-    const state = buildChainState(new ChainTailChecksums(revision, ['0a0b0c0d']), false, { clusterId: 'c', timeMs, idle: 3 });
+    const state = buildChainState(new ChainTailChecksums(revision, ['0a0b0c0d']), false, {
+      clusterId: 'c',
+      timeMs,
+      idle: 3,
+    });
     place.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
   };
   const found = async (): Promise<(string | undefined)[]> => {
-    const { joined, lost } = await findResumableChain({ place, client, timeoutMs: 1, clusterId: 'c', revision: 9, ended: new Set(), compacted: 0 });
+    const { joined, lost } = await findResumableChain({
+      place,
+      client,
+      timeoutMs: 1,
+      clusterId: 'c',
+      revision: 9,
+      ended: new Set(),
+      compacted: 0,
+    });
     return [joined?.line, lost];
   };
   add('0000000a', 5, 1000, 'one');
@@ -71,12 +135,17 @@ it('tries no line whose next changes the cluster has compacted', async () => {
   const client = { call: async () => ({ header: { revision: 9 }, raftAppliedIndex: 12 }) } as unknown as Client;
   const revisions = { '0000000a': 5, '0000000b': 7, '0000000c': 8 };
   for (const [line, revision] of Object.entries(revisions)) {
-    const state = buildChainState(new ChainTailChecksums(revision, ['0a0b0c0d']), false, { clusterId: 'c', timeMs: revision, idle: 3 });
+    const state = buildChainState(new ChainTailChecksums(revision, ['0a0b0c0d']), false, {
+      clusterId: 'c',
+      timeMs: revision,
+      idle: 3,
+    });
     place.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
   }
   const ended = new Set(['0000000c']);
   const joined = async (compacted: number): Promise<string | undefined> =>
-    (await findResumableChain({ place, client, timeoutMs: 1, clusterId: 'c', revision: 9, ended, compacted })).joined?.line;
+    (await findResumableChain({ place, client, timeoutMs: 1, clusterId: 'c', revision: 9, ended, compacted })).joined
+      ?.line;
   expect([await joined(7), await joined(8)]).toEqual(['0000000b', undefined]);
 });
 
@@ -85,7 +154,10 @@ it('knows by the last changes whether a passphrase is the same, and by notes whe
   const place = new DirectoryStorage(there.dir, disk, false);
   const withPhrase = (passphrase: string): AgeEncryption => new AgeEncryption({ passphrase, workFactor: 2 });
   const seal = await withPhrase('one').begin();
-  const state = { ...buildChainState(new ChainTailChecksums(5), true, { clusterId: 'c', timeMs: 1, idle: 3 }), ...seal.note };
+  const state = {
+    ...buildChainState(new ChainTailChecksums(5), true, { clusterId: 'c', timeMs: 1, idle: 3 }),
+    ...seal.note,
+  };
   const last = parseSegmentName(formatSegmentName({ line: '0a1b2c3d', from: 5, to: 5, timeMs: 1000 }));
   await place.write(last?.name ?? '', encodeSegmentFile([await compressSegmentRecords(Buffer.from('x'))], state, seal));
   const joined = { line: '0a1b2c3d', state, base: seal.note as unknown as Manifest, bases: [], last };

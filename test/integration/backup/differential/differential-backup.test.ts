@@ -35,8 +35,19 @@ interface Made {
 }
 
 async function run(...words: string[]): Promise<Made> {
-  const { code, stdout, stderr } = await desk.run(['backup', 'run', `--to=${folder}`, '--whole-every=1h', '-w', 'json', ...words]);
-  expect({ code, stderr: stderr.replace(/^.* had no backup, though .*\n|^removed 2 old backups\n/, '') }).toEqual({ code: 0, stderr: '' });
+  const { code, stdout, stderr } = await desk.run([
+    'backup',
+    'run',
+    `--to=${folder}`,
+    '--whole-every=1h',
+    '-w',
+    'json',
+    ...words,
+  ]);
+  expect({ code, stderr: stderr.replace(/^.* had no backup, though .*\n|^removed 2 old backups\n/, '') }).toEqual({
+    code: 0,
+    stderr: '',
+  });
   return JSON.parse(stdout) as Made;
 }
 
@@ -48,7 +59,9 @@ function contentOf(store: StoreContent): { rows: string[]; entries: string[] } {
     rows.push(`${row.main}.${row.sub} ${row.tombstone} ${Buffer.from(row.value).toString('latin1')}`);
   const entries = bucketNames
     .filter((bucket) => bucket !== 'lease' && bucket !== 'meta')
-    .flatMap((bucket) => [...store.walk(bucket)].map(([key, value]) => `${bucket} ${Buffer.from(key).toString('latin1')} ${value.length}`));
+    .flatMap((bucket) =>
+      [...store.walk(bucket)].map(([key, value]) => `${bucket} ${Buffer.from(key).toString('latin1')} ${value.length}`),
+    );
   return { rows, entries };
 }
 
@@ -61,7 +74,8 @@ function fileContent(name: string): ReturnType<typeof contentOf> {
   }
 }
 
-const compact = (revision: number): Promise<unknown> => desk.member.client.call(KV.compact, { revision, physical: true });
+const compact = (revision: number): Promise<unknown> =>
+  desk.member.client.call(KV.compact, { revision, physical: true });
 
 it('they have what a snapshot has', { timeout: 60_000 }, async () => {
   const { client } = desk.member;
@@ -81,7 +95,9 @@ it('they have what a snapshot has', { timeout: 60_000 }, async () => {
           : what < 8
             ? await client.call(KV.deleteRange, { key: utf8Bytes(key), rangeEnd: utf8Bytes(`k/${below(5)}~`) })
             : await client.call(KV.txn, {
-                success: [0, 1, 2].map((n) => ({ requestPut: { key: utf8Bytes(`k/${10 * n + below(10)}`), value: utf8Bytes(String(next())) } })),
+                success: [0, 1, 2].map((n) => ({
+                  requestPut: { key: utf8Bytes(`k/${10 * n + below(10)}`), value: utf8Bytes(String(next())) },
+                })),
               });
       revision = header?.revision ?? 0;
     }
@@ -125,10 +141,18 @@ describe('with a key that was deleted, and a compaction', () => {
   it('it is restored, shown, and part of the history of a key', async () => {
     const data = `${folder}.etcd`;
     const restored = await commandLine(['backup', 'restore', from(), `--data-dir=${data}`]);
-    expect(restored).toMatchObject({ code: 0, stdout: `${later.name} restored to ${data}, revision ${later.revision}\n` });
-    const shown = async (...words: string[]): Promise<string> => (await commandLine(['backup', 'show', ...words, from()])).stdout;
+    expect(restored).toMatchObject({
+      code: 0,
+      stdout: `${later.name} restored to ${data}, revision ${later.revision}\n`,
+    });
+    const shown = async (...words: string[]): Promise<string> =>
+      (await commandLine(['backup', 'show', ...words, from()])).stdout;
     expect(await shown('goes')).toBe('');
-    expect([await shown('stays'), await shown('changes'), await shown('new')]).toEqual(['stays\n1\n', 'changes\n2\n', 'new\n1\n']);
+    expect([await shown('stays'), await shown('changes'), await shown('new')]).toEqual([
+      'stays\n1\n',
+      'changes\n2\n',
+      'new\n1\n',
+    ]);
     expect(await shown('goes', `--backup=${whole.name}`)).toBe('goes\n1\n');
     const past = await commandLine(['history', 'changes', from()]);
     expect(past.code, past.stderr).toBe(0);
@@ -141,7 +165,9 @@ describe('with a key that was deleted, and a compaction', () => {
     rmSync(join(folder, whole.name));
     const lacks = `${later.name} needs ${whole.name}, which is missing: copy that here, or delete what needs it`;
     expect((await commandLine(['backup', 'list', from()])).stderr).toContain(`left out: ${lacks}\n`);
-    expect(await commandLine(['backup', 'restore', from(), `--backup=${later.name}`, `--data-dir=${folder}.no`])).toMatchObject({
+    expect(
+      await commandLine(['backup', 'restore', from(), `--backup=${later.name}`, `--data-dir=${folder}.no`]),
+    ).toMatchObject({
       code: 1,
       stderr: `Error: ${lacks}\n`,
     });
@@ -159,7 +185,9 @@ describe('with a key that was deleted, and a compaction', () => {
     expect(stdout.split('\n')).toEqual(
       expect.arrayContaining([whole, later].map(({ name, revision }) => `${name}: listed again, revision ${revision}`)),
     );
-    const { backups } = JSON.parse((await commandLine(['backup', 'list', from(), '-w', 'json'])).stdout) as { backups: Made[] };
+    const { backups } = JSON.parse((await commandLine(['backup', 'list', from(), '-w', 'json'])).stdout) as {
+      backups: Made[];
+    };
     expect(new Map(backups.map(({ name, since }) => [name, since]))).toEqual(
       new Map([
         [later.name, whole.name],
@@ -206,7 +234,10 @@ it('a damaged whole backup is named, and one that does not need it', async () =>
   writeFileSync(file, bytes.subarray(512));
   const pruned = await commandLine(['backup', 'prune', `--from=${folder}`, '--keep=1h', '--yes']);
   expect(pruned).toMatchObject({ code: 0, stdout: 'removed 0 backups\n' });
-  expect(await restored()).toMatchObject({ code: 0, stdout: `${before.name} restored to ${folder}.etcd, revision ${before.revision}\n` });
+  expect(await restored()).toMatchObject({
+    code: 0,
+    stdout: `${before.name} restored to ${folder}.etcd, revision ${before.revision}\n`,
+  });
 });
 
 it('another snapshot in place of the whole one is not taken for it', async () => {

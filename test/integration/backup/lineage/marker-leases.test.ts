@@ -2,7 +2,11 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
-import { hasQuotaForMarkerLease, grantMarker, revokeMarkerLeases } from '../../../../src/backup/lineage/marker-leases.ts';
+import {
+  hasQuotaForMarkerLease,
+  grantMarker,
+  revokeMarkerLeases,
+} from '../../../../src/backup/lineage/marker-leases.ts';
 import { markerLeaseTtlSeconds } from '../../../../src/backup/lineage/containment-proof.ts';
 import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
@@ -26,7 +30,11 @@ afterEach(() => member.close());
 function invocation(...endpoints: readonly string[]): CommandInvocation {
   const flags = new ParsedFlags(allGlobalFlags);
   flags.parse([`--endpoints=${endpoints.join(',')}`]);
-  return new CommandInvocation({ name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} }, { spec: clientRootCommand, parents: [] }, flags);
+  return new CommandInvocation(
+    { name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} },
+    { spec: clientRootCommand, parents: [] },
+    flags,
+  );
 }
 
 async function leave(term: number): Promise<boolean> {

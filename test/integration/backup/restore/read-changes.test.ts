@@ -4,11 +4,22 @@ import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
 import { Lease } from '../../../../src/api/gen/leasepb.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
-import { backupDataFileName, type Manifest, manifestFileName, encodeManifest, newBackupId, readBackupCatalog } from '../../../../src/backup/catalog.ts';
+import {
+  backupDataFileName,
+  type Manifest,
+  manifestFileName,
+  encodeManifest,
+  newBackupId,
+  readBackupCatalog,
+} from '../../../../src/backup/catalog.ts';
 import { buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
 import { readChangesToTarget } from '../../../../src/backup/restore/read-changes.ts';
 import { type ReplayTarget, ReplayedStore } from '../../../../src/backup/restore/replayed-store.ts';
-import { compressSegmentRecords, encodeSegmentFile, formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
+import {
+  compressSegmentRecords,
+  encodeSegmentFile,
+  formatSegmentName,
+} from '../../../../src/backup/continuous/segment.ts';
 import { SegmentRecordType, SegmentRecordWriter } from '../../../../src/backup/continuous/segment-records.ts';
 import { clockSkewWarnings } from '../../../../src/backup/restore/restore-warnings.ts';
 import { SegmentScratchFile } from '../../../../src/backup/restore/scratch-file.ts';
@@ -31,7 +42,12 @@ const base = { name: 'etcd-base.db', line, revision: 10, timeMs: start } as unkn
 const { disk } = createOfflineToolContext(0);
 const there = scratch();
 const place = new DirectoryStorage(there.dir, disk, false);
-const keys = await DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+const keys = await DecryptionKeyRing.of({
+  key: undefined,
+  identities: [],
+  passphrase: undefined,
+  allowUnencrypted: false,
+});
 beforeEach(() => {
   for (const name of readdirSync(there.dir)) rmSync(join(there.dir, name));
 });
@@ -40,14 +56,24 @@ beforeEach(() => {
 const piece = (from: number, ...minutes: number[]): Promise<string> => pieceAfter(undefined, from, ...minutes);
 
 /** @param gap  nobody followed the cluster from this minute on, when it made changes up to a revision */
-async function pieceAfter(gap: { since: number; until: number } | undefined, from: number, ...minutes: number[]): Promise<string> {
+async function pieceAfter(
+  gap: { since: number; until: number } | undefined,
+  from: number,
+  ...minutes: number[]
+): Promise<string> {
   const writer = new SegmentRecordWriter();
-  if (gap !== undefined) writer.add({ type: SegmentRecordType.late, sinceMs: start + gap.since * minute, until: gap.until });
+  if (gap !== undefined)
+    writer.add({ type: SegmentRecordType.late, sinceMs: start + gap.since * minute, until: gap.until });
   const rows = [{ tombstone: false, value: KeyValue.encode({ key: Buffer.from('k') }) }];
-  for (const [i, at] of minutes.entries()) writer.add({ type: SegmentRecordType.revision, main: from + i, timeMs: start + at * minute, rows });
+  for (const [i, at] of minutes.entries())
+    writer.add({ type: SegmentRecordType.revision, main: from + i, timeMs: start + at * minute, rows });
   const timeMs = start + (minutes.at(-1) ?? 0) * minute;
   const name = formatSegmentName({ line, from, to: from + minutes.length - 1, timeMs });
-  const note = buildChainState(new ChainTailChecksums(from + minutes.length - 1), false, { clusterId: 'c', timeMs, idle: 0 });
+  const note = buildChainState(new ChainTailChecksums(from + minutes.length - 1), false, {
+    clusterId: 'c',
+    timeMs,
+    idle: 0,
+  });
   await place.write(name, encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined));
   return join(there.dir, name);
 }
@@ -56,7 +82,8 @@ async function at(moment: ReplayTarget | number): Promise<number> {
   const files = new SegmentScratchFile(disk);
   const wanted = typeof moment === 'number' ? { atMs: start + moment * minute } : moment;
   try {
-    return (await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: wanted })).revision;
+    return (await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: wanted }))
+      .revision;
   } finally {
     files.close();
   }
@@ -69,7 +96,8 @@ it('lets a damaged file cost only the moments behind it', async () => {
   await piece(17, 7, 8);
   expect(await at(2.5)).toBe(12);
   expect(await at({ revision: 13 })).toBe(13);
-  const told = /15-16.changes was altered, damaged or cut short; the last moment before is --backup=etcd-base.db --revision=14$/;
+  const told =
+    /15-16.changes was altered, damaged or cut short; the last moment before is --backup=etcd-base.db --revision=14$/;
   for (const moment of [{}, 7, { revision: 16 }, { revision: 17 }]) await expect(at(moment)).rejects.toThrow(told);
 });
 
@@ -104,11 +132,17 @@ it('needs no key for changes behind the moment, which were made after the key wa
 
 it('lets no key stay for ever whose lease could not be asked for, since the cluster was lost', async () => {
   const writer = new SegmentRecordWriter();
-  const rows = [1n, 2n, 3n, 0n].map((lease) => ({ tombstone: false, value: KeyValue.encode({ key: Buffer.from(`k${lease}`), lease }) }));
+  const rows = [1n, 2n, 3n, 0n].map((lease) => ({
+    tombstone: false,
+    value: KeyValue.encode({ key: Buffer.from(`k${lease}`), lease }),
+  }));
   writer.add({ type: SegmentRecordType.revision, main: 11, timeMs: start, rows });
   writer.add({ type: SegmentRecordType.lease, id: 2n, ttlSeconds: 200 });
   const note = buildChainState(new ChainTailChecksums(11), false, { clusterId: 'c', timeMs: start, idle: 0 });
-  await place.write(formatSegmentName({ line, from: 11, to: 11, timeMs: start }), encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined));
+  await place.write(
+    formatSegmentName({ line, from: 11, to: 11, timeMs: start }),
+    encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
+  );
   const known: [Uint8Array, Uint8Array] = [Buffer.from('0000000000000001', 'hex'), Lease.encode({ ID: 1n, TTL: 100 })];
   const snapshot = {
     path: 'base',
@@ -117,8 +151,16 @@ it('lets no key stay for ever whose lease could not be asked for, since the clus
     rows: () => ({ next: () => undefined, close: () => undefined }),
   };
   const files = new SegmentScratchFile(disk);
-  const changes = await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: {} });
-  const leases = new ReplayedStore(snapshot as unknown as StoreContent, changes).entries('lease').map(([, value]) => Lease.decode(value));
+  const changes = await readChangesToTarget(base, {
+    place,
+    files: await place.list(),
+    keys,
+    scratch: files,
+    moment: {},
+  });
+  const leases = new ReplayedStore(snapshot as unknown as StoreContent, changes)
+    .entries('lease')
+    .map(([, value]) => Lease.decode(value));
   files.close();
   expect(leases.map(({ ID, TTL }) => [ID, TTL])).toEqual([
     [1n, 100],
@@ -134,14 +176,23 @@ it('finds the TTL of a lease that the cluster told only after the moment', async
     writer.add({ type: SegmentRecordType.revision, main, timeMs: start, rows });
     if (ttlSeconds !== undefined) writer.add({ type: SegmentRecordType.lease, id: 7n, ttlSeconds });
     const note = buildChainState(new ChainTailChecksums(main), false, { clusterId: 'c', timeMs: start, idle: 0 });
-    await place.write(formatSegmentName({ line, from: main, to: main, timeMs: start }), encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined));
+    await place.write(
+      formatSegmentName({ line, from: main, to: main, timeMs: start }),
+      encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
+    );
   };
   await write(11);
   await write(12);
   await write(13, 3600);
   for (const revision of [11, 12, 13]) {
     const files = new SegmentScratchFile(disk);
-    const { leases, untimed } = await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: { revision } });
+    const { leases, untimed } = await readChangesToTarget(base, {
+      place,
+      files: await place.list(),
+      keys,
+      scratch: files,
+      moment: { revision },
+    });
     files.close();
     expect([[...leases], [...untimed]]).toEqual([[[7n, 3600]], []]);
   }
@@ -183,8 +234,13 @@ it('hands no mark of a later backup to an earlier state', async () => {
   const files = new SegmentScratchFile(disk);
   const trace = { term: 2, index: 30, compacted: 0, below: 0, keys: '', tail: '' };
   const idsAt = async (revision: number): Promise<bigint[]> => {
-    const changes = await readChangesToTarget({ ...base, trace }, { place, files: [], keys, scratch: files, moment: { revision } });
-    return new ReplayedStore(snapshot as unknown as StoreContent, changes).entries('lease').map(([, value]) => Lease.decode(value).ID);
+    const changes = await readChangesToTarget(
+      { ...base, trace },
+      { place, files: [], keys, scratch: files, moment: { revision } },
+    );
+    return new ReplayedStore(snapshot as unknown as StoreContent, changes)
+      .entries('lease')
+      .map(([, value]) => Lease.decode(value).ID);
   };
   expect([await idsAt(8), await idsAt(10)]).toEqual([
     [1n, 5n],
@@ -208,7 +264,13 @@ it('knows which changes were made while no run followed the cluster', async () =
     encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
   );
   const files = new SegmentScratchFile(disk);
-  const changes = await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: {} });
+  const changes = await readChangesToTarget(base, {
+    place,
+    files: await place.list(),
+    keys,
+    scratch: files,
+    moment: {},
+  });
   expect([...changes.records()].filter((one) => !changes.hasTimeOf(one)).map(({ main }) => main)).toEqual([12, 13, 14]);
   files.close();
 });
@@ -233,7 +295,9 @@ async function doubts(minutes: number): Promise<string[]> {
   const [files, atMs] = [await place.list(), start + minutes * minute];
   const changes = await readChangesToTarget(base, { place, files, keys, scratch: scratchFiles, moment: { atMs } });
   scratchFiles.close();
-  return clockSkewWarnings(base, files, changes, atMs).map((text) => text.replace(/^.*?(revision \d+).*(--revision=\d+) .*$/, '$1 $2'));
+  return clockSkewWarnings(base, files, changes, atMs).map((text) =>
+    text.replace(/^.*?(revision \d+).*(--revision=\d+) .*$/, '$1 $2'),
+  );
 }
 
 it('goes by the run that followed the cluster when another one was cut off from it', async () => {
@@ -244,7 +308,13 @@ it('goes by the run that followed the cluster when another one was cut off from 
   expect([await at(1), await at(3), await at(6), await at(7), await at(8)]).toEqual([11, 13, 16, 17, 18]);
   expect(await doubts(5)).toEqual([]);
   const files = new SegmentScratchFile(disk);
-  const changes = await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: {} });
+  const changes = await readChangesToTarget(base, {
+    place,
+    files: await place.list(),
+    keys,
+    scratch: files,
+    moment: {},
+  });
   expect([...changes.records()].every((one) => changes.hasTimeOf(one))).toBe(true);
   files.close();
 });

@@ -12,7 +12,8 @@ async function pairsOf(name: string): Promise<string[]> {
   const file = await openKeyValueFile(join(dir, name));
   try {
     const pairs: string[] = [];
-    for await (const { entry } of file.read()) pairs.push(`${Buffer.from(entry.key).toString()}=${Buffer.from(entry.value).toString()}`);
+    for await (const { entry } of file.read())
+      pairs.push(`${Buffer.from(entry.key).toString()}=${Buffer.from(entry.value).toString()}`);
     return pairs;
   } finally {
     file.close();
@@ -24,7 +25,10 @@ function read(name: string, content: string | Uint8Array): Promise<string[]> {
   return pairsOf(name);
 }
 
-const refusedAt = (name: string, line: number): object => ({ exit: 3, message: expect.stringContaining(`${name}:${line}: `) as string });
+const refusedAt = (name: string, line: number): object => ({
+  exit: 3,
+  message: expect.stringContaining(`${name}:${line}: `) as string,
+});
 const commented = '/* top\n*/ { // first\n  "a": "1", // the new server\n  # other\n  "b": 2, /* "c": 3 */\n}\n';
 
 it.each([
@@ -51,7 +55,11 @@ it.each([
 
 it('keys with slashes and inch marks are ordinary text', async () => {
   expect(await read('no-extension', '/app/port=80\napp/host=db1\n')).toEqual(['/app/port=80', 'app/host=db1']);
-  expect(await read('f.csv', 'key,value\na,24" screen\nb,80\nc,27" screen\n')).toEqual(['a=24" screen', 'b=80', 'c=27" screen']);
+  expect(await read('f.csv', 'key,value\na,24" screen\nb,80\nc,27" screen\n')).toEqual([
+    'a=24" screen',
+    'b=80',
+    'c=27" screen',
+  ]);
 });
 
 it.each([
@@ -113,7 +121,8 @@ describe('large input', () => {
     ['f.csv', `key,value\na,"${'""'.repeat(1_000_000)}"\n`, 1],
   ])('%s is read', async (name, content, count) => expect(await read(name, content)).toHaveLength(count));
 
-  it('of characters beyond Latin-1 is read', async () => expect(await read('f.env', `A=€${'x'.repeat(12_000_000)}`)).toHaveLength(1));
+  it('of characters beyond Latin-1 is read', async () =>
+    expect(await read('f.env', `A=€${'x'.repeat(12_000_000)}`)).toHaveLength(1));
 
   it.each([
     ['f.json', `{"${'x'.repeat(10_000)}":null}`],
@@ -124,7 +133,9 @@ describe('large input', () => {
   });
 
   it('that is not base64 is refused', async () => {
-    await expect(read('f.json', `{"key":"a","value_base64":"${'='.repeat(1_000_000)}x"}`)).rejects.toMatchObject(refusedAt('f.json', 1));
+    await expect(read('f.json', `{"key":"a","value_base64":"${'='.repeat(1_000_000)}x"}`)).rejects.toMatchObject(
+      refusedAt('f.json', 1),
+    );
   });
 
   it.each([

@@ -18,7 +18,11 @@ interface Row {
 async function rowsOf(file: KeyValueFile): Promise<Row[]> {
   const rows: Row[] = [];
   for await (const { entry, line } of file.read())
-    rows.push({ key: Buffer.from(entry.key).toString('latin1'), value: Buffer.from(entry.value).toString('utf8'), line });
+    rows.push({
+      key: Buffer.from(entry.key).toString('latin1'),
+      value: Buffer.from(entry.value).toString('utf8'),
+      line,
+    });
   return rows;
 }
 
@@ -42,14 +46,22 @@ describe('what is read', () => {
   it.each<readonly [string, string | Uint8Array, readonly string[]]>([
     ['JSON lines', '{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n', ['a=1@1', 'b=2@2']],
     ['a last line without an end', '{"key":"a","value":"1"}\n{"key":"b","value":"2"}', ['a=1@1', 'b=2@2']],
-    ['blank lines and comments', '# mine\n\n{"key":"a","value":"1"}\n  \n # and\n{"key":"b","value":""}\n', ['a=1@3', 'b=@6']],
+    [
+      'blank lines and comments',
+      '# mine\n\n{"key":"a","value":"1"}\n  \n # and\n{"key":"b","value":""}\n',
+      ['a=1@3', 'b=@6'],
+    ],
     ['base64', '{"key_base64":"/w==","value_base64":"eA"}\n', ['\xff=x@1']],
     [
       'numbers and truth values as they are written',
       '{"key":"a","value":1.10}\n{"key":"b","value":true}\n{"key":7,"value":-0.50}\n',
       ['a=1.10@1', 'b=true@2', '7=-0.50@3'],
     ],
-    ['a number beside a text that looks like one', '{"key":"a \\"1\\"","value":12345678901234567890}\n', ['a "1"=12345678901234567890@1']],
+    [
+      'a number beside a text that looks like one',
+      '{"key":"a \\"1\\"","value":12345678901234567890}\n',
+      ['a "1"=12345678901234567890@1'],
+    ],
     ['a map on one line', '{"a":"1","b":2.0,"c":false}\n', ['a=1@1', 'b=2.0@1', 'c=false@1']],
     ['an object over several lines', '{\n  "a": "1",\n  "b": "2"\n}\n', ['a=1@2', 'b=2@3']],
     ['an export', '{"export":1,"prefix":"p/","revision":9}\n{"key":"p/a","value":"1"}\n{"end":true}\n', ['p/a=1@2']],
@@ -57,8 +69,16 @@ describe('what is read', () => {
     ['YAML below keys', 'keys:\n  - key: a\n    value: 1.10\n', ['a=1.10@2']],
     ['a YAML map', 'a/b: yes\nc: "null"\n', ['a/b=yes@1', 'c=null@2']],
     ['one YAML pair', 'key: a\nvalue: x\n', ['a=x@1']],
-    ['a YAML export', 'export: 1\nprefix: p/\nrevision: 3\nkeys:\n  - key: p/a\n    value: x\nend: true\n', ['p/a=x@5']],
-    ['an environment', '# of a shell\nexport A=1\nB="two\\n$"\nC=\'$x "y"\'\nD=\n', ['A=1@2', 'B=two\n$@3', 'C=$x "y"@4', 'D=@5']],
+    [
+      'a YAML export',
+      'export: 1\nprefix: p/\nrevision: 3\nkeys:\n  - key: p/a\n    value: x\nend: true\n',
+      ['p/a=x@5'],
+    ],
+    [
+      'an environment',
+      '# of a shell\nexport A=1\nB="two\\n$"\nC=\'$x "y"\'\nD=\n',
+      ['A=1@2', 'B=two\n$@3', 'C=$x "y"@4', 'D=@5'],
+    ],
     ['a byte order mark', '\ufeff{"key":"a","value":"1"}\n', ['a=1@1']],
     [
       'settings with names that pairs have too',
@@ -103,7 +123,11 @@ describe('what is read', () => {
       'apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: shop\ndata:\n  PORT: "80"\n  app.conf: |\n    a=1\nbinaryData:\n  logo: aGk=\n',
       ['logo=hi@10', 'PORT=80@6', 'app.conf=a=1\n@7'],
     ],
-    ['a Secret', 'apiVersion: v1\nkind: Secret\ndata:\n  user: YWRtaW4=\nstringData:\n  host: db\n', ['user=admin@4', 'host=db@6']],
+    [
+      'a Secret',
+      'apiVersion: v1\nkind: Secret\ndata:\n  user: YWRtaW4=\nstringData:\n  host: db\n',
+      ['user=admin@4', 'host=db@6'],
+    ],
     [
       'what kubectl gives of several',
       '{"apiVersion":"v1","kind":"List","items":[{"apiVersion":"v1","kind":"ConfigMap","data":{"a":"1"}},{"apiVersion":"v1","kind":"Secret","data":{"b":"Mg=="}}]}\n',
@@ -155,7 +179,8 @@ describe('what is read', () => {
   });
 
   it('a file can be read again, tells how far it is, and what was exported', async () => {
-    const text = '{"export":1,"prefix_base64":"cC8=","revision":9}\n{"key":"p/a","value":"1"}\n{"key":"p/b","value":"2"}\n{"end":true}\n';
+    const text =
+      '{"export":1,"prefix_base64":"cC8=","revision":9}\n{"key":"p/a","value":"1"}\n{"key":"p/b","value":"2"}\n{"end":true}\n';
     writeFileSync(name, text);
     const file = await openKeyValueFile(name);
     expect(Buffer.from(file.prefix ?? []).toString()).toBe('p/');
@@ -221,22 +246,38 @@ describe('what is refused', () => {
     ['no base64', '{"key":"a","value_base64":"M*=="}\n', 'value_base64 is no base64'],
     ['half a character', '{"key":"a","value":"\\ud800"}\n', 'value has half a character'],
     ['a lease that is no id', '{"key":"a","value":"1","lease":"xyz"}\n', 'lease is not a hexadecimal ID'],
-    ['a lease of too many digits', `{"key":"a","value":"1","lease":"${'1'.repeat(17)}"}\n`, 'lease is not a hexadecimal ID'],
+    [
+      'a lease of too many digits',
+      `{"key":"a","value":"1","lease":"${'1'.repeat(17)}"}\n`,
+      'lease is not a hexadecimal ID',
+    ],
     ['a time to live below nothing', '{"key":"a","value":"1","lease":"1","ttl":-1}\n', 'ttl is no number of seconds'],
     ['a time to live in parts', '{"key":"a","value":"1","lease":"1","ttl":1.5}\n', 'ttl is no number of seconds'],
     ['what `get -w jsonl` prints', '{"key":"YQ==","create_revision":2,"mod_revision":2}\n', 'use `export`'],
     ['text', 'just text\n', `${name}:1: expected a list`],
     ['no YAML', 'a: [\n', `${name}:2: invalid YAML: `],
     ['a name that comes twice on a line', '{"a":"1","a":"2"}\n', `${name}:1: key "a" stands in line 1 already`],
-    ['a value that comes twice on a line', '{"key":"a","value":"1","value":"2"}\n', 'key "value" stands in line 1 already'],
+    [
+      'a value that comes twice on a line',
+      '{"key":"a","value":"1","value":"2"}\n',
+      'key "value" stands in line 1 already',
+    ],
     ['a name that comes twice in YAML', 'a: 1\nb: 1\na: 2\n', `${name}:3: key "a" stands in line 1 already`],
-    ['a pair with a remark', '{"key":"a","value":"1","about":"x"}\n', 'one pair with the unknown field "about", or 3 keys?'],
+    [
+      'a pair with a remark',
+      '{"key":"a","value":"1","about":"x"}\n',
+      'one pair with the unknown field "about", or 3 keys?',
+    ],
     [
       'a pair among others that has a misspelt field',
       '{"key":"a","value":"1"}\n{"key":"b","note":"1"}\n',
       `${name}:2: unknown field "note"`,
     ],
-    ['a value that stands for another', 'host: db\npassword: !secret db_password\n', `${name}:2: the tag !secret is not understood`],
+    [
+      'a value that stands for another',
+      'host: db\npassword: !secret db_password\n',
+      `${name}:2: the tag !secret is not understood`,
+    ],
     ['a name that stands for another', '!env A: 1\n', `${name}:1: the tag !env is not understood`],
     ['an encrypted value', 'a: !vault |\n  $ANSIBLE_VAULT;1.1\n', `${name}:1: the tag !vault is not understood`],
     ['an alias of nothing', 'a: *x\n', `${name}:1: nothing is called &x`],
@@ -245,13 +286,37 @@ describe('what is refused', () => {
       `a: &a0 [x]\n${Array.from({ length: 30 }, (_, i) => `b${i}: &a${i + 1} [*a${i}, *a${i}]\n`).join('')}`,
       'too many aliases',
     ],
-    ['keys without values of etcdctl', '{"header":{},"kvs":[{"key":"YQ==","create_revision":2}],"count":1}\n', '--keys-only'],
-    ['a dump that --limit cut short', '{"header":{},"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true,"count":2}\n', 'without --limit'],
-    ['texts that could be base64', '{"header":{},"kvs":[{"key":"app/port","value":"8080"}],"count":1}\n', 'use `export`'],
+    [
+      'keys without values of etcdctl',
+      '{"header":{},"kvs":[{"key":"YQ==","create_revision":2}],"count":1}\n',
+      '--keys-only',
+    ],
+    [
+      'a dump that --limit cut short',
+      '{"header":{},"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true,"count":2}\n',
+      'without --limit',
+    ],
+    [
+      'texts that could be base64',
+      '{"header":{},"kvs":[{"key":"app/port","value":"8080"}],"count":1}\n',
+      'use `export`',
+    ],
     ['texts where etcdctl has base64', '{"header":{},"kvs":[{"key":"app/a","value":"1"}],"count":1}\n', 'use `export`'],
-    ['a Deployment', 'apiVersion: apps/v1\nkind: Deployment\nmetadata:\n  name: x\n', 'a Deployment has no keys and values'],
-    ['a Secret that sops has encrypted', 'apiVersion: v1\nkind: Secret\ndata:\n  a: ENC[x]\nsops:\n  mac: x\n', 'decrypt the file first'],
-    ['a Secret whose data is no base64', 'apiVersion: v1\nkind: Secret\ndata:\n  a: "?"\n', `${name}:4: "a" is no base64`],
+    [
+      'a Deployment',
+      'apiVersion: apps/v1\nkind: Deployment\nmetadata:\n  name: x\n',
+      'a Deployment has no keys and values',
+    ],
+    [
+      'a Secret that sops has encrypted',
+      'apiVersion: v1\nkind: Secret\ndata:\n  a: ENC[x]\nsops:\n  mac: x\n',
+      'decrypt the file first',
+    ],
+    [
+      'a Secret whose data is no base64',
+      'apiVersion: v1\nkind: Secret\ndata:\n  a: "?"\n',
+      `${name}:4: "a" is no base64`,
+    ],
     ['a quote of a table that is not closed', 'key,value\na,"1\nb,2\n', `${name}:2: the quote of a cell is not closed`],
     [
       'a value of a table that would lose its end',
@@ -262,13 +327,25 @@ describe('what is refused', () => {
     ['a map, or a pair with the version of something', 'key: a\nvalue: b\nversion: 1.10\n', 'or 3 keys?'],
     ['a row without a value', 'key,value\na\n', `${name}:2: 1 cells where a key and a value are expected`],
     ['a cell that is a text or bytes', 'key,value\na,base64:/w==\n', `${name}:2: is "base64:/w==" text, or bytes?`],
-    ['a quote of an environment that is not closed', 'A=1\nB="x\nC=2\n', `${name}:2: the quote of this value is not closed`],
-    ['a variable in double quotes', 'A=1\nB="http://${A}/"\n', `${name}:2: programs do not agree on what \${A is in double quotes`],
+    [
+      'a quote of an environment that is not closed',
+      'A=1\nB="x\nC=2\n',
+      `${name}:2: the quote of this value is not closed`,
+    ],
+    [
+      'a variable in double quotes',
+      'A=1\nB="http://${A}/"\n',
+      `${name}:2: programs do not agree on what \${A is in double quotes`,
+    ],
     ['an apostrophe in an environment', "A=it's\n", 'put it in double quotes'],
     ['a YAML list of texts', '- a\n- b\n', `${name}:1: not a pair of key and value`],
     ['bytes that are no UTF-8', Buffer.from('{"key":"a","value":"\xff"}\n', 'latin1'), `${name}:1: invalid UTF-8`],
     ['bytes that are no UTF-8 in YAML', Buffer.from('a: 1\nb: \xff\n', 'latin1'), `${name}:2: invalid UTF-8`],
-    ['half of a UTF-16 character', Buffer.concat([utf16('A=1\n'), Buffer.from([0])]), 'looks like UTF-16LE, but is not'],
+    [
+      'half of a UTF-16 character',
+      Buffer.concat([utf16('A=1\n'), Buffer.from([0])]),
+      'looks like UTF-16LE, but is not',
+    ],
     ['a line of an environment that is none', 'A=1\nB\n', `${name}:2: neither NAME=value nor a comment`],
     ['a value that programs read differently', 'A=1\nB=$HOME\n', `${name}:2: programs do not agree`],
     ['a value behind a blank', 'A= 1\n', `${name}:1: programs do not agree`],

@@ -10,7 +10,10 @@ let b: Election;
 
 memberForEach(async (member) => {
   client = member.client;
-  [a, b] = (await Promise.all([Session.create(client), Session.create(client)])).map((s) => new Election(s, 'e')) as [Election, Election];
+  [a, b] = (await Promise.all([Session.create(client), Session.create(client)])).map((s) => new Election(s, 'e')) as [
+    Election,
+    Election,
+  ];
 });
 
 const leads = async (): Promise<string | undefined> => {

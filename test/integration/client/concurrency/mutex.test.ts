@@ -102,6 +102,7 @@ describe('a session', () => {
     expect(session.lease).toBe(lease);
     await client.revokeLease(lease);
     await expect(session.close()).rejects.toMatchObject({ reason: 'leaseNotFound' });
-    for (const ttlSeconds of [0, -1, 1.5]) await expect(Session.create(client, { ttlSeconds })).rejects.toThrow(TypeError);
+    for (const ttlSeconds of [0, -1, 1.5])
+      await expect(Session.create(client, { ttlSeconds })).rejects.toThrow(TypeError);
   });
 });

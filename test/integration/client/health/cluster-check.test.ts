@@ -6,7 +6,10 @@ import { checkCluster } from '../../../../src/client/health/cluster-check.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 
 async function mute(sockets: Socket[]): Promise<{ readonly server: Server; readonly url: string }> {
-  const server = createServer((socket) => void sockets.push(socket.on('error', () => undefined))).listen(0, '127.0.0.1');
+  const server = createServer((socket) => void sockets.push(socket.on('error', () => undefined))).listen(
+    0,
+    '127.0.0.1',
+  );
   await once(server, 'listening');
   return { server, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
 }

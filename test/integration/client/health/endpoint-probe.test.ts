@@ -7,7 +7,12 @@ import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Maintenance } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import type { ClientOptions } from '../../../../src/client/options.ts';
-import { isHostResolvable, probeHttp, type EndpointProbe, probeEndpoint } from '../../../../src/client/health/endpoint-probe.ts';
+import {
+  isHostResolvable,
+  probeHttp,
+  type EndpointProbe,
+  probeEndpoint,
+} from '../../../../src/client/health/endpoint-probe.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { Authority, type Pair } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
@@ -37,7 +42,11 @@ async function listening(server: Server | HttpServer): Promise<string> {
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 const look = (endpoint: string, client: Partial<ClientOptions> = {}, lookMs = 3000): Promise<EndpointProbe> =>
-  probeEndpoint(endpoint, true, { client: { endpoints: [endpoint], connect: connectHttp2, ...client }, lookMs, lookup: () => Promise.resolve() });
+  probeEndpoint(endpoint, true, {
+    client: { endpoints: [endpoint], connect: connectHttp2, ...client },
+    lookMs,
+    lookup: () => Promise.resolve(),
+  });
 const files = ({ cert, key }: Pair) => ({ cert: readFileSync(cert), key: readFileSync(key) });
 
 describe('an endpoint that serves', () => {
@@ -45,8 +54,18 @@ describe('an endpoint that serves', () => {
     const one = await member();
     one.pages['/metrics'] = () => 'etcd_server_has_leader 1\n';
     const seen = await look(one.endpoint);
-    expect(seen).toMatchObject({ endpoint: one.endpoint, address: one.url, host: '127.0.0.1', secure: false, given: true });
-    expect([seen.trouble, seen.status?.version, seen.metrics?.sum('etcd_server_has_leader')]).toEqual([undefined, '3.7.1', 1]);
+    expect(seen).toMatchObject({
+      endpoint: one.endpoint,
+      address: one.url,
+      host: '127.0.0.1',
+      secure: false,
+      given: true,
+    });
+    expect([seen.trouble, seen.status?.version, seen.metrics?.sum('etcd_server_has_leader')]).toEqual([
+      undefined,
+      '3.7.1',
+      1,
+    ]);
     one.pages['/metrics'] = () => '# nothing of use\n';
     expect((await look(one.endpoint)).metrics).toBeUndefined();
   });
@@ -102,7 +121,9 @@ describe('the reason', () => {
 
   it('a certificate that is not to be trusted, unless nobody minds', async () => {
     const one = await member({ tls: { options: files(pair) } });
-    expect(await reason(`https://${one.endpoint}`)).toMatch(/^certificate: x509: certificate signed by unknown authority/);
+    expect(await reason(`https://${one.endpoint}`)).toMatch(
+      /^certificate: x509: certificate signed by unknown authority/,
+    );
     expect(await reason(`https://${one.endpoint}`, { tls: { insecureSkipVerify: true } })).toBe('none');
   });
 
@@ -110,7 +131,9 @@ describe('the reason', () => {
     const options = { ...files(pair), ca: readFileSync(authority.ca), requestCert: true, rejectUnauthorized: true };
     const one = await member({ tls: { options } });
     const tls = { ca: readFileSync(authority.ca), insecureSkipVerify: false };
-    expect(await reason(one.endpoint, { tls })).toBe('client-certificate: it refuses the certificate that it was shown, or wants one');
+    expect(await reason(one.endpoint, { tls })).toBe(
+      'client-certificate: it refuses the certificate that it was shown, or wants one',
+    );
     expect(await reason(one.endpoint, { tls: { ...tls, ...files(pair) } })).toBe('none');
   });
 
@@ -119,11 +142,15 @@ describe('the reason', () => {
     expect(await reason(await listening(page(members, /^\/members$/)))).toBe(
       'peer-port: this is the port for other members, but http://a:2',
     );
-    expect(await reason(await listening(page('{"peerURLs":[]}', /^\/members$/)))).toBe('peer-port: this is the port for other members');
+    expect(await reason(await listening(page('{"peerURLs":[]}', /^\/members$/)))).toBe(
+      'peer-port: this is the port for other members',
+    );
     // Of several members, the one that is known by this URL.
     const asked = createHttp(({ url, headers }, response) => {
       response.statusCode = url === '/members' ? 200 : 404;
-      response.end(`${members.slice(0, -1)},{"id":2,"peerURLs":["http://${headers.host}"],"name":"n","clientURLs":["http://b:2"]}]`);
+      response.end(
+        `${members.slice(0, -1)},{"id":2,"peerURLs":["http://${headers.host}"],"name":"n","clientURLs":["http://b:2"]}]`,
+      );
     });
     expect(await reason(await listening(asked))).toBe('peer-port: this is the port for other members, but http://b:2');
   });

@@ -14,7 +14,8 @@ beforeEach(async () => {
   second.on(Cluster.memberList, () => ({ header: { clusterId: 7n }, members: [{ ID: 2n, name: 'm2' }] }));
 });
 afterEach(async () => void (await Promise.all([first.close(), second.close()])));
-const list = (): ReturnType<typeof fetchMemberList> => fetchMemberList({ connect: connectHttp2, endpoints: [first.endpoint, second.endpoint] }, 20_000);
+const list = (): ReturnType<typeof fetchMemberList> =>
+  fetchMemberList({ connect: connectHttp2, endpoints: [first.endpoint, second.endpoint] }, 20_000);
 
 it('the next one, when the first holds the call', async () => {
   first.hold(Cluster.memberList);
@@ -45,9 +46,14 @@ it('those that know a leader are asked again, when another one is cut off', asyn
   });
   const now = async (leader: bigint, clusterId = 7n) => {
     const visits = [visit(first.endpoint, leader), visit(second.endpoint, 2n)];
-    return (await refetchMembersIfPartitioned({ connect: connectHttp2, endpoints: [first.endpoint] }, clusterId, visits, 20_000))?.members.map(
-      (m) => m.name,
-    );
+    return (
+      await refetchMembersIfPartitioned(
+        { connect: connectHttp2, endpoints: [first.endpoint] },
+        clusterId,
+        visits,
+        20_000,
+      )
+    )?.members.map((m) => m.name);
   };
   expect(await now(0n)).toEqual(['m2']);
   expect(await now(2n)).toBeUndefined();
@@ -57,5 +63,7 @@ it('those that know a leader are asked again, when another one is cut off', asyn
 
 it('a gRPC proxy, which lists itself: nobody can tell who is there', async () => {
   first.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy', clientURLs: [first.url] }] }));
-  await expect(checkCluster({ connect: connectHttp2, endpoints: [first.endpoint] })).rejects.toThrow('a gRPC proxy answers');
+  await expect(checkCluster({ connect: connectHttp2, endpoints: [first.endpoint] })).rejects.toThrow(
+    'a gRPC proxy answers',
+  );
 });

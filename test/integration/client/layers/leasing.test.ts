@@ -72,18 +72,21 @@ async function remembers(key = k): Promise<void> {
 }
 
 describe('an owned key', () => {
-  it.each([{}, { keysOnly: true }, { countOnly: true }, { limit: 1 }])('is told as by a member: %j', async (options) => {
-    await plain.put(k, 'v');
-    for (const key of [k, `${k}none`]) {
-      // The first answer comes from a member, the second does not.
-      const first = await client.get(key, options);
-      asked();
-      const second = await client.get(key, options);
-      expect([asked(), client.connection.ownedKeys]).toEqual([[], key === k ? 1 : 2]);
-      const wanted = await plain.get(key, options);
-      expect([first, second]).toEqual([wanted, wanted]);
-    }
-  });
+  it.each([{}, { keysOnly: true }, { countOnly: true }, { limit: 1 }])(
+    'is told as by a member: %j',
+    async (options) => {
+      await plain.put(k, 'v');
+      for (const key of [k, `${k}none`]) {
+        // The first answer comes from a member, the second does not.
+        const first = await client.get(key, options);
+        asked();
+        const second = await client.get(key, options);
+        expect([asked(), client.connection.ownedKeys]).toEqual([[], key === k ? 1 : 2]);
+        const wanted = await plain.get(key, options);
+        expect([first, second]).toEqual([wanted, wanted]);
+      }
+    },
+  );
 
   it('is told from memory also when an old answer would do', async () => {
     await own(k);
@@ -167,10 +170,13 @@ it.each<[string, Parameters<Client['get']>[1]]>([
   expect([asked(), client.connection.ownedKeys]).toEqual([['Range'], 0]);
 });
 
-it.each(['minModRevision', 'maxModRevision', 'minCreateRevision', 'maxCreateRevision'])('so is one by %s', async (border) => {
-  await client.call(rpc.KV.range, { key: Buffer.from(k), [border]: 1 });
-  expect([asked(), client.connection.ownedKeys]).toEqual([['Range'], 0]);
-});
+it.each(['minModRevision', 'maxModRevision', 'minCreateRevision', 'maxCreateRevision'])(
+  'so is one by %s',
+  async (border) => {
+    await client.call(rpc.KV.range, { key: Buffer.from(k), [border]: 1 });
+    expect([asked(), client.connection.ownedKeys]).toEqual([['Range'], 0]);
+  },
+);
 
 describe('while something is under way', () => {
   it('a key that is being written is read from the members; one whose write failed is no longer owned', async () => {
@@ -253,7 +259,11 @@ describe('somebody else', () => {
     const other = withLeasing(plain, prefix);
     await other.put(k, 'other');
     expect(client.connection.ownedKeys).toBe(0);
-    expect([await client.getText(k), asked().includes('Range'), client.connection.ownedKeys]).toEqual(['other', true, 0]);
+    expect([await client.getText(k), asked().includes('Range'), client.connection.ownedKeys]).toEqual([
+      'other',
+      true,
+      0,
+    ]);
     ahead += 2000;
     expect([await client.getText(k), client.connection.ownedKeys]).toEqual(['other', 1]);
     clock.mockRestore();

@@ -15,8 +15,10 @@ import { until } from '../../../support/wait.mjs';
 let client: Client;
 memberForEach((member) => (client = member.client));
 
-const count = async (prefix: string): Promise<number> => (await client.get(prefix, { prefix: true, countOnly: true })).count;
-const sessions = (n: number): Promise<Session[]> => Promise.all(Array.from({ length: n }, () => Session.create(client)));
+const count = async (prefix: string): Promise<number> =>
+  (await client.get(prefix, { prefix: true, countOnly: true })).count;
+const sessions = (n: number): Promise<Session[]> =>
+  Promise.all(Array.from({ length: n }, () => Session.create(client)));
 
 describe('barrier', () => {
   it('holds everybody up until it is released or its holder dies', async () => {

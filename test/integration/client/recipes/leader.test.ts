@@ -58,7 +58,9 @@ it('stops the work that a job has left running, and pauses before it runs a fail
 });
 
 it('stops the work that a failed periodic task has left running', async () => {
-  const failing = runPeriodically(cluster.client, 'task', { everyMs: 1 }, ({ signal }) => Promise.reject(new Error('', { cause: signal })));
+  const failing = runPeriodically(cluster.client, 'task', { everyMs: 1 }, ({ signal }) =>
+    Promise.reject(new Error('', { cause: signal })),
+  );
   await expect(failing).rejects.toMatchObject({ cause: { aborted: true } });
 });
 

@@ -14,10 +14,18 @@ class Lossy extends PassThroughLayer {
   lose: RegExp | undefined;
   lost = 0;
 
-  override async call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
+  override async call<Req, Res>(
+    method: MethodDef<Req, Res>,
+    request: MessageInit<Req>,
+    options?: CallOptions,
+  ): Promise<Res> {
     const answer = await super.call(method, request, options);
-    const { success = [] } = request as { success?: { requestPut?: { key: Uint8Array }; requestDeleteRange?: { key: Uint8Array } }[] };
-    const written = success.map(({ requestPut, requestDeleteRange }) => String((requestPut ?? requestDeleteRange)?.key ?? ''));
+    const { success = [] } = request as {
+      success?: { requestPut?: { key: Uint8Array }; requestDeleteRange?: { key: Uint8Array } }[];
+    };
+    const written = success.map(({ requestPut, requestDeleteRange }) =>
+      String((requestPut ?? requestDeleteRange)?.key ?? ''),
+    );
     const { lose } = this;
     if (lose === undefined || !written.some((key) => lose.test(key))) return answer;
     this.lose = undefined;

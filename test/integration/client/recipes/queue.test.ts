@@ -1,13 +1,21 @@
 // Queues: order, several readers, readers that die or give up, and keys as etcd's Go recipes have them.
 import { describe, expect, it } from 'vitest';
-import { LeaseExpiredError, PriorityQueue, Queue, Session, utf8Text, type Client } from '../../../../src/client/index.ts';
+import {
+  LeaseExpiredError,
+  PriorityQueue,
+  Queue,
+  Session,
+  utf8Text,
+  type Client,
+} from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/own-member.ts';
 import { until } from '../../../support/wait.mjs';
 
 let client: Client;
 memberForEach((member) => (client = member.client));
 
-const keys = async (prefix: string): Promise<string[]> => (await client.get(prefix, { prefix: true })).kvs.map((kv) => utf8Text(kv.key));
+const keys = async (prefix: string): Promise<string[]> =>
+  (await client.get(prefix, { prefix: true })).kvs.map((kv) => utf8Text(kv.key));
 
 describe('queue', () => {
   it('gives each item to one reader, in order, and waits for more', async () => {
@@ -70,7 +78,8 @@ describe('priority queue', () => {
     const waiting = queue.dequeue();
     await queue.enqueue('late', 65_535);
     expect((await waiting).text).toBe('late');
-    for (const wrong of [-1, 65_536, 1.5, '1']) await expect(queue.enqueue('x', wrong as number)).rejects.toThrow(TypeError);
+    for (const wrong of [-1, 65_536, 1.5, '1'])
+      await expect(queue.enqueue('x', wrong as number)).rejects.toThrow(TypeError);
   });
 
   it('what is put back keeps its place', async () => {

@@ -101,9 +101,9 @@ describe('periodic task', () => {
     await until('a few runs', () => runs.length >= 4);
     const first = runs[0]![0];
     expect(new Set(runs.map(([i]) => i)).size).toBe(1);
-    const [lease] = (await client.getOne('task/', { prefix: true, sort: { by: 'CREATE', order: 'ASCEND' } }).then((kv) => [kv?.lease])) as [
-      bigint,
-    ];
+    const [lease] = (await client
+      .getOne('task/', { prefix: true, sort: { by: 'CREATE', order: 'ASCEND' } })
+      .then((kv) => [kv?.lease])) as [bigint];
     died = true;
     await client.revokeLease(lease);
     await until('the other to run', () => runs.some(([i]) => i !== first));

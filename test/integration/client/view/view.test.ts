@@ -2,7 +2,14 @@ import { type } from 'arktype';
 import * as v from 'valibot';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { type Client, Code, InvalidValueError, op, type ViewChange, withNamespace } from '../../../../src/client/index.ts';
+import {
+  type Client,
+  Code,
+  InvalidValueError,
+  op,
+  type ViewChange,
+  withNamespace,
+} from '../../../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../../../src/testing/index.ts';
 import { nextTurn, until } from '../../../support/wait.mjs';
 
@@ -14,7 +21,8 @@ beforeEach(async () => {
 });
 afterEach(() => cluster.close());
 
-const put = async (key: string | Uint8Array, value: string): Promise<number> => (await client.put(key, value)).header.revision;
+const put = async (key: string | Uint8Array, value: string): Promise<number> =>
+  (await client.put(key, value)).header.revision;
 
 it('shows the prefix, then each transaction as one change', async () => {
   await put('c/b', '1');
@@ -101,7 +109,9 @@ it('is stale while its member is down, and recovers from a compaction with one c
 it('catches up one transaction at a time after a reconnect', async () => {
   for (const key of ['c/a', 'c/b', 'c/b']) await put(key, '0');
   const log: unknown[] = [];
-  const view = await cluster.connect({ member: 'm1' }).view('c/', { onChange: ({ changes }) => log.push(changes[0]?.value) });
+  const view = await cluster
+    .connect({ member: 'm1' })
+    .view('c/', { onChange: ({ changes }) => log.push(changes[0]?.value) });
   await view.waitFor((await client.delete('c/b')).header.revision);
   await cluster.stop('m1');
   for (const value of ['1', '2']) await put('c/a', value);
@@ -133,7 +143,9 @@ it.each([
   let current = before!;
   const layer = new Proxy(before!, { get: (_, name: keyof typeof current) => bind(current, current[name]) });
   const log: boolean[] = [];
-  const view = await new (client.constructor as typeof Client)(layer).view('c/', { onStale: (stale) => log.push(stale) });
+  const view = await new (client.constructor as typeof Client)(layer).view('c/', {
+    onStale: (stale) => log.push(stale),
+  });
   await view.waitFor(await put('c/a', 'lost'));
   current = after!;
   await cluster.dropConnections();

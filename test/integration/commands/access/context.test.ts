@@ -1,5 +1,15 @@
 // Settings under names: what is kept, which of them a command line takes, and what a protected cluster asks for.
-import { chmodSync, lstatSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Cluster, KV } from '../../../../src/api/gen/methods.ts';
@@ -31,7 +41,10 @@ it('contexts that are added side by side are all kept', async () => {
   const env = { XDG_CONFIG_HOME: home };
   const names = Array.from({ length: 12 }, (_, i) => `c${i}`);
   const add = (name: string): Promise<CliContextsConfig> =>
-    updateContextsFile(env, (before) => ({ ...before, all: new Map(before.all).set(name, { name, protected: false, flags: new Map() }) }));
+    updateContextsFile(env, (before) => ({
+      ...before,
+      all: new Map(before.all).set(name, { name, protected: false, flags: new Map() }),
+    }));
   await Promise.all(names.map(add));
   expect([...readContexts(env).all.keys()].sort()).toEqual([...names].sort());
   expect(readdirSync(folder)).toEqual(['contexts.json']);
@@ -52,13 +65,17 @@ it('the first context is in use at once, and a later one when it is chosen', asy
     code: 0,
     stderr: 'context one is in use\n',
   });
-  expect(await line(['context', 'add', 'two', '--endpoints=c:3', '--user=ops', '--cacert=x.pem', '--protected'])).toMatchObject({
+  expect(
+    await line(['context', 'add', 'two', '--endpoints=c:3', '--user=ops', '--cacert=x.pem', '--protected']),
+  ).toMatchObject({
     code: 0,
     stderr: '',
   });
   expect(await context('list')).toBe('* one\ta:1,b:2\n  two\tc:3\tprotected\n');
   expect(await context('show')).toBe('--endpoints=a:1,b:2\n--command-timeout=7s\n');
-  expect(await context('show', 'two')).toBe(`--endpoints=c:3\n--cacert=${join(process.cwd(), 'x.pem')}\n--user=ops\n--protected\n`);
+  expect(await context('show', 'two')).toBe(
+    `--endpoints=c:3\n--cacert=${join(process.cwd(), 'x.pem')}\n--user=ops\n--protected\n`,
+  );
   await context('use', 'two');
   expect(await context('list')).toContain('* two');
   await context('remove', 'one');
@@ -161,7 +178,10 @@ describe('command lines', () => {
   });
 
   it('an etcdctl knows nothing of them', async () => {
-    const { stderr } = await commandLine(['get', 'k', '--context=here'], { program: 'etcdctl', env: { XDG_CONFIG_HOME: home } });
+    const { stderr } = await commandLine(['get', 'k', '--context=here'], {
+      program: 'etcdctl',
+      env: { XDG_CONFIG_HOME: home },
+    });
     expect(stderr).toContain('unknown flag: --context');
   });
 });
@@ -198,7 +218,10 @@ describe('a protected cluster', () => {
 
   it('asks before a transaction deletes a range, but not a single key', async () => {
     const stdin = '\ndel p/ --prefix\n\n\n';
-    expect(await line(['txn'], { stdin })).toMatchObject({ code: 1, stderr: expect.stringContaining('prod is protected') as string });
+    expect(await line(['txn'], { stdin })).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('prod is protected') as string,
+    });
     expect((await line(['txn', '--dry-run'], { stdin })).stdout).toBe(
       'would run a transaction that may delete these ranges of keys\n  [p/, p0)\n',
     );
@@ -207,18 +230,32 @@ describe('a protected cluster', () => {
   });
 
   it('wants --yes from scripts, and a yes from people; a single key is a small thing', async () => {
-    const refused = 'Error: nothing was done: cluster prod is protected, and nobody is there to ask; --yes says that it is meant\n';
+    const refused =
+      'Error: nothing was done: cluster prod is protected, and nobody is there to ask; --yes says that it is meant\n';
     expect(await line(['del', 'p/', '--prefix'])).toMatchObject({ code: 1, stderr: refused });
     // Also who names its endpoints by hand, in whatever way.
     const [endpoint = ''] = desk.member.endpoints;
-    for (const given of [endpoint, endpoint.replace('http://', ''), `${endpoint.replace('http', 'HTTP').toLowerCase()}/`])
-      expect(await line(['del', 'p/', '--prefix', `--endpoints=${given}`]), given).toMatchObject({ code: 1, stderr: refused });
+    for (const given of [
+      endpoint,
+      endpoint.replace('http://', ''),
+      `${endpoint.replace('http', 'HTTP').toLowerCase()}/`,
+    ])
+      expect(await line(['del', 'p/', '--prefix', `--endpoints=${given}`]), given).toMatchObject({
+        code: 1,
+        stderr: refused,
+      });
     const asked = await line(['del', 'p/', '--prefix'], { terminal: true, stdin: 'no\n' });
     expect(asked.stderr).toBe('This will delete 2 keys:\n  p/a\n  p/b\nGo on with prod? [y/N] ');
     expect(await desk.pairs('p/')).toEqual({ 'p/a': '1', 'p/b': '2' });
     expect(await line(['del', 'p/a'])).toMatchObject({ code: 0, stdout: '1\n' });
-    expect(await line(['del', 'p/', '--prefix'], { terminal: true, stdin: 'Yes\n' })).toMatchObject({ code: 0, stdout: '1\n' });
+    expect(await line(['del', 'p/', '--prefix'], { terminal: true, stdin: 'Yes\n' })).toMatchObject({
+      code: 0,
+      stdout: '1\n',
+    });
     expect(await line(['del', 'p/', '--prefix', '--yes'])).toMatchObject({ code: 0, stdout: '0\n' });
-    expect(await line(['del', 'p/', '--prefix', '--dry-run'])).toMatchObject({ code: 0, stdout: 'would delete 0 keys\n' });
+    expect(await line(['del', 'p/', '--prefix', '--dry-run'])).toMatchObject({
+      code: 0,
+      stdout: 'would delete 0 keys\n',
+    });
   });
 });

@@ -70,7 +70,11 @@ describe('a line', () => {
       'User ann:x created',
       { name: 'ann:x', password: 'y', options: { noPassword: false } },
     ],
-    [['user', 'add', 'ann:x', '--no-password'], 'User ann:x created', { name: 'ann:x', password: '', options: { noPassword: true } }],
+    [
+      ['user', 'add', 'ann:x', '--no-password'],
+      'User ann:x created',
+      { name: 'ann:x', password: '', options: { noPassword: true } },
+    ],
     [
       ['user', 'add', 'ann', '--interactive=false'],
       'User ann created',
@@ -82,8 +86,16 @@ describe('a line', () => {
     [['user', 'revoke-role', 'ann', 'r'], 'Role r is revoked from user ann', { name: 'ann', role: 'r' }],
     [['role', 'add', 'r'], 'Role r created', { name: 'r' }],
     [['role', 'delete', 'r'], 'Role r deleted', { role: 'r' }],
-    [['role', 'grant-permission', 'r', 'read', 'k'], 'Role r updated', { name: 'r', perm: { permType: 0, ...range('k') } }],
-    [['role', 'grant-permission', 'r', 'WRITE', 'k', 'm'], 'Role r updated', { name: 'r', perm: { permType: 1, ...range('k', 'm') } }],
+    [
+      ['role', 'grant-permission', 'r', 'read', 'k'],
+      'Role r updated',
+      { name: 'r', perm: { permType: 0, ...range('k') } },
+    ],
+    [
+      ['role', 'grant-permission', 'r', 'WRITE', 'k', 'm'],
+      'Role r updated',
+      { name: 'r', perm: { permType: 1, ...range('k', 'm') } },
+    ],
     [
       ['role', 'grant-permission', 'r', 'readwrite', 'k', '--prefix'],
       'Role r updated',
@@ -94,14 +106,26 @@ describe('a line', () => {
       'Role r updated',
       { name: 'r', perm: { permType: 0, ...range('k', '\0') } },
     ],
-    [['role', 'grant-permission', 'r', 'read', ''], 'Role r updated', { name: 'r', perm: { permType: 0, ...range('\0') } }],
+    [
+      ['role', 'grant-permission', 'r', 'read', ''],
+      'Role r updated',
+      { name: 'r', perm: { permType: 0, ...range('\0') } },
+    ],
     [
       ['role', 'grant-permission', 'r', 'read', '', '--prefix'],
       'Role r updated',
       { name: 'r', perm: { permType: 0, ...range('\0', '\0') } },
     ],
-    [['role', 'revoke-permission', 'r', 'k'], 'Permission of key k is revoked from role r', { role: 'r', ...range('k') }],
-    [['role', 'revoke-permission', 'r', 'k', 'm'], 'Permission of range [k, m) is revoked from role r', { role: 'r', ...range('k', 'm') }],
+    [
+      ['role', 'revoke-permission', 'r', 'k'],
+      'Permission of key k is revoked from role r',
+      { role: 'r', ...range('k') },
+    ],
+    [
+      ['role', 'revoke-permission', 'r', 'k', 'm'],
+      'Permission of range [k, m) is revoked from role r',
+      { role: 'r', ...range('k', 'm') },
+    ],
     [
       ['role', 'revoke-permission', 'r', 'k', '--from-key'],
       'Permission of range [k, <open ended> is revoked from role r',
@@ -130,12 +154,24 @@ describe('a line', () => {
     [['role', 'delete', 'a', 'b'], 'role delete command requires role name as its argument'],
     [['role', 'get', 'a', 'b'], 'role get command requires role name as its argument'],
     [['role', 'list', 'a'], 'role list command requires no arguments'],
-    [['role', 'grant-permission', 'r', 'read'], 'role grant command requires role name, permission type, and key [endkey] as its argument'],
+    [
+      ['role', 'grant-permission', 'r', 'read'],
+      'role grant command requires role name, permission type, and key [endkey] as its argument',
+    ],
     [['role', 'grant-permission', 'r', 'run', 'k'], 'invalid permission type: run'],
     [['role', 'grant-permission', 'r', 'read', 'k', 'l', '--prefix'], 'unexpected endkey argument with --prefix flag'],
-    [['role', 'grant-permission', 'r', 'read', 'k', 'l', '--from-key'], 'unexpected endkey argument with --from-key flag'],
-    [['role', 'revoke-permission', 'r', 'k', '--from-key', '--prefix'], '--from-key and --prefix flags are mutually exclusive'],
-    [['role', 'revoke-permission', 'r'], 'role revoke-permission command requires role name and key [endkey] as its argument'],
+    [
+      ['role', 'grant-permission', 'r', 'read', 'k', 'l', '--from-key'],
+      'unexpected endkey argument with --from-key flag',
+    ],
+    [
+      ['role', 'revoke-permission', 'r', 'k', '--from-key', '--prefix'],
+      '--from-key and --prefix flags are mutually exclusive',
+    ],
+    [
+      ['role', 'revoke-permission', 'r'],
+      'role revoke-permission command requires role name and key [endkey] as its argument',
+    ],
     [['auth', 'enable', 'x'], 'auth enable command does not accept any arguments'],
     [['auth', 'status', 'x'], 'auth status command does not accept any arguments'],
     [['compaction'], 'compaction command needs 1 argument'],
@@ -183,7 +219,10 @@ describe('auth enable', () => {
     member.on(Auth.authEnable, () => {
       throw new RpcError(errors.rootUserNotExist);
     });
-    expect(await line(['auth', 'enable'])).toMatchObject({ code: 1, stderr: `Error: ${errors.rootUserNotExist.message}\n` });
+    expect(await line(['auth', 'enable'])).toMatchObject({
+      code: 1,
+      stderr: `Error: ${errors.rootUserNotExist.message}\n`,
+    });
     // Another reason than that there is one already.
     member.on(Auth.authEnable, () => {
       throw new RpcError(errors.rootRoleNotExist);

@@ -29,7 +29,8 @@ beforeAll(async () => {
   desk = await Desk.open();
   await desk.put({ secret: 'do not tell' });
 });
-const backup = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> => desk.run(['backup', ...words], options);
+const backup = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
+  desk.run(['backup', ...words], options);
 const namesIn = (folder: string): string[] =>
   readdirSync(at(folder))
     .filter((n) => n.endsWith('.db'))
@@ -75,7 +76,11 @@ it('lists the newest first, in every format', async () => {
   expect(second).toMatchObject({ revision, bytes: statSync(join(at('list'), second.name)).size });
   expect(second).not.toHaveProperty('timeMs');
   const from = `--from=${at('list')}`;
-  expect((await backup(['list', from])).stdout.split('\n').map((l) => l.split(',')[0])).toEqual([second.name, first.name, '']);
+  expect((await backup(['list', from])).stdout.split('\n').map((l) => l.split(',')[0])).toEqual([
+    second.name,
+    first.name,
+    '',
+  ]);
   const { backups } = JSON.parse((await backup(['list', from, '-w', 'json'])).stdout) as { backups: Entry[] };
   expect(backups).toEqual([second, first]);
   expect((await backup(['list', from, '-w', 'table'])).stdout).toContain('│ REVISION │');
@@ -92,16 +97,25 @@ it('list fails when something is there, and nothing of it can be read', async ()
   const { name } = await made('unreadable');
   const from = `--from=${at('unreadable')}`;
   writeFileSync(join(at('unreadable'), name.replace(/db$/, 'json')), '{');
-  expect(await backup(['list', from])).toMatchObject({ code: 1, stderr: expect.stringContaining('left out: ') as string });
+  expect(await backup(['list', from])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('left out: ') as string,
+  });
   await made('unreadable');
-  expect(await backup(['list', from])).toMatchObject({ code: 0, stderr: expect.stringContaining('left out: ') as string });
+  expect(await backup(['list', from])).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('left out: ') as string,
+  });
 });
 
 it('verify passes over what is removed while it reads, unless nothing is left', async () => {
   const [first, second] = [await made('gone'), await made('gone')];
   let goes = [first.name];
   const { open } = DirectoryStorage.prototype;
-  const opened = vi.spyOn(DirectoryStorage.prototype, 'open').mockImplementation(async function (this: DirectoryStorage, name) {
+  const opened = vi.spyOn(DirectoryStorage.prototype, 'open').mockImplementation(async function (
+    this: DirectoryStorage,
+    name,
+  ) {
     if (goes.includes(name)) for (const one of [name.replace(/db$/, 'json'), name]) await this.remove(one);
     return open.call(this, name);
   });
@@ -111,7 +125,10 @@ it('verify passes over what is removed while it reads, unless nothing is left', 
     stdout: `${second.name}: sound\n${first.name}: was removed meanwhile\n`,
   });
   goes = [second.name];
-  expect(await backup(['verify', from])).toMatchObject({ code: 1, stderr: `Error: no backup is left in ${at('gone')}\n` });
+  expect(await backup(['verify', from])).toMatchObject({
+    code: 1,
+    stderr: `Error: no backup is left in ${at('gone')}\n`,
+  });
   opened.mockRestore();
 });
 
@@ -145,14 +162,20 @@ describe('encrypted', () => {
     const { name } = await made('sealed', right);
     expect(readFileSync(join(at('sealed'), name)).includes('do not tell')).toBe(false);
     const from = `--from=${at('sealed')}`;
-    expect((await backup(['verify', from])).stdout).toBe(`${name}: its checksum is right; what is in it needs the key\n`);
+    expect((await backup(['verify', from])).stdout).toBe(
+      `${name}: its checksum is right; what is in it needs the key\n`,
+    );
     expect((await backup(['verify', from, right])).stdout).toBe(`${name}: sound\n`);
     expect(await backup(['fetch', at('out.db'), from])).toMatchObject({
       code: 1,
       stderr: expect.stringContaining(`${name} is encrypted`) as string,
     });
     const fetched = await backup(['fetch', at('out.db'), from, `--encryption-key-command=cat ${at('right.key')}`]);
-    expect(fetched).toMatchObject({ code: 0, stdout: '', stderr: expect.stringMatching(new RegExp(`^taking ${name} of `)) as string });
+    expect(fetched).toMatchObject({
+      code: 0,
+      stdout: '',
+      stderr: expect.stringMatching(new RegExp(`^taking ${name} of `)) as string,
+    });
     expect(readFileSync(at('out.db')).includes('do not tell')).toBe(true);
     expect(statSync(at('out.db')).mode & 0o777).toBe(0o600);
     expect(await commandLine(['util', 'snapshot', 'status', at('out.db')])).toMatchObject({ code: 0 });
@@ -207,9 +230,18 @@ describe('encrypted for a public key', () => {
     expect(second).toMatchObject({ keyId: 'age', recipients: [recipient] });
     expect(readFileSync(join(at('age'), first.name)).includes('do not tell')).toBe(false);
     const from = `--from=${at('age')}`;
-    expect(await backup(['verify', from])).toMatchObject({ code: 0, stdout: expect.stringContaining('needs the key') as string });
-    expect(await backup(['verify', from, identity()])).toMatchObject({ code: 0, stdout: `${second.name}: sound\n${first.name}: sound\n` });
-    expect(await backup(['fetch', at('age.db'), from])).toMatchObject({ code: 1, stderr: expect.stringContaining(recipient) as string });
+    expect(await backup(['verify', from])).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('needs the key') as string,
+    });
+    expect(await backup(['verify', from, identity()])).toMatchObject({
+      code: 0,
+      stdout: `${second.name}: sound\n${first.name}: sound\n`,
+    });
+    expect(await backup(['fetch', at('age.db'), from])).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining(recipient) as string,
+    });
     expect(await backup(['fetch', at('age.db'), from, identity()])).toMatchObject({ code: 0 });
     expect(readFileSync(at('age.db')).includes('do not tell')).toBe(true);
     // Its entry is lost, and made anew with the secret key.
@@ -219,15 +251,25 @@ describe('encrypted for a public key', () => {
     expect(await backup(['verify', from, identity()])).toMatchObject({ code: 0 });
   });
 
-  it.skipIf(reference('age') === undefined || reference('etcdutl') === undefined)('is restored by age and etcdutl alone', async () => {
-    const [name = ''] = namesIn('age');
-    expect(await run(reference('age') ?? '', ['-d', '-i', at('identity'), '-o', at('plain.db'), join(at('age'), name)])).toMatchObject({
-      code: 0,
-    });
-    const restored = await run(reference('etcdutl') ?? '', ['snapshot', 'restore', at('plain.db'), `--data-dir=${at('by-etcdutl')}`]);
-    expect(restored, restored.stderr).toMatchObject({ code: 0 });
-    expect(readFileSync(join(at('by-etcdutl'), 'member/snap/db')).includes('do not tell')).toBe(true);
-  });
+  it.skipIf(reference('age') === undefined || reference('etcdutl') === undefined)(
+    'is restored by age and etcdutl alone',
+    async () => {
+      const [name = ''] = namesIn('age');
+      expect(
+        await run(reference('age') ?? '', ['-d', '-i', at('identity'), '-o', at('plain.db'), join(at('age'), name)]),
+      ).toMatchObject({
+        code: 0,
+      });
+      const restored = await run(reference('etcdutl') ?? '', [
+        'snapshot',
+        'restore',
+        at('plain.db'),
+        `--data-dir=${at('by-etcdutl')}`,
+      ]);
+      expect(restored, restored.stderr).toMatchObject({ code: 0 });
+      expect(readFileSync(join(at('by-etcdutl'), 'member/snap/db')).includes('do not tell')).toBe(true);
+    },
+  );
 
   it('is no place for a backup that is not encrypted', async () => {
     const { name } = await made('age');
@@ -242,12 +284,24 @@ describe('encrypted for a public key', () => {
   });
 
   it('takes one kind of key', async () => {
-    for (const words of [['--recipient='], ['--recipient=age1x'], ['--recipients-file=/dev/null'], ['--passphrase-file=/dev/null']])
+    for (const words of [
+      ['--recipient='],
+      ['--recipient=age1x'],
+      ['--recipients-file=/dev/null'],
+      ['--passphrase-file=/dev/null'],
+    ])
       expect((await backup(['run', `--to=${at('refused')}`, ...words])).code, words.join()).not.toBe(0);
     writeFileSync(at('locked'), 'age-encryption.org/v1\n-> scrypt');
-    expect((await backup(['verify', `--from=${at('age')}`, `--identity-file=${at('locked')}`])).stderr).toContain('is encrypted itself');
+    expect((await backup(['verify', `--from=${at('age')}`, `--identity-file=${at('locked')}`])).stderr).toContain(
+      'is encrypted itself',
+    );
     writeFileSync(at('phrase'), 'words\n');
-    const both = ['run', `--to=${at('refused')}`, `--recipients-file=${at('recipients')}`, `--passphrase-file=${at('phrase')}`];
+    const both = [
+      'run',
+      `--to=${at('refused')}`,
+      `--recipients-file=${at('recipients')}`,
+      `--passphrase-file=${at('phrase')}`,
+    ];
     expect((await backup(both)).code).toBe(128);
     expect(readdirSync(place.dir)).not.toContain('refused');
   });
@@ -265,14 +319,21 @@ it('a backup goes on from those of early versions, which noted no history', asyn
   const folder = at('early');
   const early = (name: string): void => {
     const file = join(folder, name.replace(/db$/, 'json'));
-    const { history: _history, trace: _trace, ...rest } = JSON.parse(readFileSync(file, 'utf8')) as Record<string, unknown>;
+    const {
+      history: _history,
+      trace: _trace,
+      ...rest
+    } = JSON.parse(readFileSync(file, 'utf8')) as Record<string, unknown>;
     writeFileSync(file, JSON.stringify(rest));
   };
   early((await made('early')).name);
   await desk.put({ c: '3' });
   const next = await made('early');
   expect(next).not.toHaveProperty('history');
-  expect(await backup(['run', `--to=${folder}`, '--keep=1y'])).toMatchObject({ code: 0, stderr: 'removed 2 old backups\n' });
+  expect(await backup(['run', `--to=${folder}`, '--keep=1y'])).toMatchObject({
+    code: 0,
+    stderr: 'removed 2 old backups\n',
+  });
   expect(namesIn('early')).toHaveLength(1);
 });
 
@@ -298,7 +359,9 @@ describe('a place that was copied in part', () => {
     expect(relisted.stdout.split('\n').sort()).toEqual(
       ['', ...[first, second].map((e) => `${e.name}: listed again, revision ${e.revision}`)].sort(),
     );
-    const { backups } = JSON.parse((await backup(['list', from, '-w', 'json'])).stdout) as { backups: Record<string, string>[] };
+    const { backups } = JSON.parse((await backup(['list', from, '-w', 'json'])).stdout) as {
+      backups: Record<string, string>[];
+    };
     const { clusterId } = third as unknown as Record<string, string>;
     expect(backups.map((b) => `${b['name']} ${b['clusterId']}`).sort()).toEqual(
       [first, second, third].map(({ name }) => `${name} ${clusterId}`).sort(),
@@ -347,7 +410,10 @@ it('an old backup stays when the later one goes while the user decides', async (
     return true;
   });
   try {
-    expect(await backup(['prune', `--from=${at('decided')}`, '--keep=7d'])).toMatchObject({ code: 0, stdout: 'removed 0 backups\n' });
+    expect(await backup(['prune', `--from=${at('decided')}`, '--keep=7d'])).toMatchObject({
+      code: 0,
+      stdout: 'removed 0 backups\n',
+    });
   } finally {
     ask.mockRestore();
   }
@@ -373,18 +439,30 @@ describe('run', () => {
     renameSync(at('every'), at('elsewhere'));
     await sleep(2500);
     running.interrupt();
-    expect(await running.done).toMatchObject({ code: 0, stderr: expect.stringContaining(`${at('every')} is not there`) as string });
+    expect(await running.done).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining(`${at('every')} is not there`) as string,
+    });
     expect(readdirSync(place.dir)).not.toContain('every');
   });
 
   it('tells of a failure, and leaves nothing of it', async () => {
-    const ran = await commandLine(['backup', 'run', `--to=${at('failed')}`, `--endpoints=${nobody}`, '--command-timeout=300ms']);
+    const ran = await commandLine([
+      'backup',
+      'run',
+      `--to=${at('failed')}`,
+      `--endpoints=${nobody}`,
+      '--command-timeout=300ms',
+    ]);
     expect(ran.code).toBe(1);
     expect(readdirSync(at('failed'))).toEqual([]);
   });
 
-  it.each([['--every=999ms'], ['--every=597h'], ['--silence=4999ms'], ['x'], ['--keep=often']])('refuses %s', async (word) => {
-    expect((await backup(['run', `--to=${at('refused')}`, word])).code).not.toBe(0);
-    expect(readdirSync(place.dir)).not.toContain('refused');
-  });
+  it.each([['--every=999ms'], ['--every=597h'], ['--silence=4999ms'], ['x'], ['--keep=often']])(
+    'refuses %s',
+    async (word) => {
+      expect((await backup(['run', `--to=${at('refused')}`, word])).code).not.toBe(0);
+      expect(readdirSync(place.dir)).not.toContain('refused');
+    },
+  );
 });

@@ -112,7 +112,10 @@ describe('with a member', () => {
       tell: (error) => told.push(error),
       clock,
     });
-    expect([isWhole, told.map(String)]).toEqual([false, [expect.stringContaining('stopped before the first full backup')]]);
+    expect([isWhole, told.map(String)]).toEqual([
+      false,
+      [expect.stringContaining('stopped before the first full backup')],
+    ]);
   });
 
   it('asks the cluster on while the place does not answer, so that changes do not count as late', async () => {
@@ -125,7 +128,8 @@ describe('with a member', () => {
       key: undefined,
       stop: stop.signal,
       everyMs: 60_000,
-      makeBase: () => new Promise((_, reject) => stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error))),
+      makeBase: () =>
+        new Promise((_, reject) => stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error))),
       tell: () => undefined,
       clock,
     });
@@ -141,12 +145,15 @@ describe('with a member', () => {
     const stop = new AbortController();
     const told: string[] = [];
     const follow = vi.spyOn(ChangeStream.prototype, 'follow');
-    follow.mockRejectedValueOnce(new EtcdError(new RpcError(errors.timeoutDueToLeaderFail), inv.flags.strings('endpoints')[0] ?? ''));
+    follow.mockRejectedValueOnce(
+      new EtcdError(new RpcError(errors.timeoutDueToLeaderFail), inv.flags.strings('endpoints')[0] ?? ''),
+    );
     const running = runContinuousBackup(inv, {
       key: undefined,
       stop: stop.signal,
       everyMs: 60_000,
-      makeBase: () => new Promise((_, reject) => stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error))),
+      makeBase: () =>
+        new Promise((_, reject) => stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error))),
       tell: (error) => told.push(String(error)),
       clock,
     });

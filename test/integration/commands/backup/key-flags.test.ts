@@ -25,11 +25,14 @@ const utf16 = (line: string): Buffer => Buffer.from(`\ufeff${line}\r\n`, 'utf16l
 const backup = async (...words: string[]): Promise<unknown> => (await desk.run(['backup', ...words])).code;
 const hardwareRecipient = 'age1tag1q2l9wdnevlmwn4lezkndwqtdf3as20lcn0v2ruuh43xym57y7ekgklsawmm';
 
-it.each(['passphrase-file', 'encryption-key-file'])('opens a backup with the typed text of a UTF-16 --%s', async (flag) => {
-  const [dir, secret] = [newDir(), 'seven green doors and eleven red windows'];
-  expect(await backup('run', `--to=${dir}`, `--${flag}=${fileWith(utf16(secret))}`)).toBe(0);
-  expect(await backup('verify', `--from=${dir}`, `--${flag}=${fileWith(`${secret}\n`)}`)).toBe(0);
-});
+it.each(['passphrase-file', 'encryption-key-file'])(
+  'opens a backup with the typed text of a UTF-16 --%s',
+  async (flag) => {
+    const [dir, secret] = [newDir(), 'seven green doors and eleven red windows'];
+    expect(await backup('run', `--to=${dir}`, `--${flag}=${fileWith(utf16(secret))}`)).toBe(0);
+    expect(await backup('verify', `--from=${dir}`, `--${flag}=${fileWith(`${secret}\n`)}`)).toBe(0);
+  },
+);
 
 it('tries the passphrases that earlier releases read from such files', () => {
   const windows1252 = Buffer.from('ab\xe4\xf6cd', 'latin1');
@@ -47,15 +50,20 @@ it('refuses post-quantum and classic recipients together', async () => {
   const recipients = await Promise.all(
     [generateHybridIdentity, generateX25519Identity].map(async (make) => identityToRecipient(await make())),
   );
-  expect(await backup('run', `--to=${newDir()}`, ...recipients.map((one) => `--recipient=${one}`))).toBe(ExitCode.InvalidInput);
+  expect(await backup('run', `--to=${newDir()}`, ...recipients.map((one) => `--recipient=${one}`))).toBe(
+    ExitCode.InvalidInput,
+  );
 });
 
 it('accepts a hardware key alone only for full backups', async () => {
   const [dir, identity] = [newDir(), await generateX25519Identity()];
   const run = ['run', `--recipient=${hardwareRecipient}`];
-  for (const flag of ['--continuous', '--whole-every=24h']) expect(await backup(...run, `--to=${dir}`, flag)).toBe(ExitCode.InvalidInput);
+  for (const flag of ['--continuous', '--whole-every=24h'])
+    expect(await backup(...run, `--to=${dir}`, flag)).toBe(ExitCode.InvalidInput);
   expect(await backup(...run, `--to=${newDir()}`)).toBe(0);
   const recipients = fileWith(utf16(await identityToRecipient(identity)));
   expect(await backup(...run, `--to=${dir}`, '--whole-every=24h', `--recipients-file=${recipients}`)).toBe(0);
-  expect(await backup('verify', `--from=${dir}`, `--identity-file=${fileWith(utf16(`AGE-PLUGIN-X-1QQ\r\n${identity}`))}`)).toBe(0);
+  expect(
+    await backup('verify', `--from=${dir}`, `--identity-file=${fileWith(utf16(`AGE-PLUGIN-X-1QQ\r\n${identity}`))}`),
+  ).toBe(0);
 });

@@ -44,14 +44,18 @@ it.each([
 });
 
 it('a service with an invalid endpoint exits at once', async () => {
-  expect((await commandLine(['backup', 'run', `--to=${newDir()}`, '--every=1h', '--endpoints=http://'])).code).toBe(128);
+  expect((await commandLine(['backup', 'run', `--to=${newDir()}`, '--every=1h', '--endpoints=http://'])).code).toBe(
+    128,
+  );
 });
 
 it.each(['--continuous', '--every=1h'])('%s serves readiness and metrics until it is stopped', async (mode) => {
   const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
   const running = desk.run(['backup', 'run', `--to=${newDir()}`, mode, `--listen-metrics-urls=${url}`]);
   await until('the job is ready', async () => (await fetch(`${url}/readyz`).catch(() => undefined))?.status === 200);
-  expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^tsetcd_backup_last_full_backup_timestamp_seconds [1-9]/m);
+  expect(await (await fetch(`${url}/metrics`)).text()).toMatch(
+    /^tsetcd_backup_last_full_backup_timestamp_seconds [1-9]/m,
+  );
   stop.abort();
   expect((await running).code).toBe(0);
   await expect(fetch(`${url}/livez`)).rejects.toThrow();
@@ -62,12 +66,18 @@ it('verify --max-age fails without a recent backup', async () => {
   expect(await verify(dir, '--max-age=1h')).toBe(1);
   await desk.run(['backup', 'run', `--to=${dir}`]);
   expect([await verify(dir, '--max-age=1h'), await verify(dir, '--max-age=1ms')]).toEqual([0, 1]);
-  for (const words of [['--max-age=0'], ['--max-age=1h', 'name'], ['--at=1h']]) expect(await verify(dir, ...words)).toBe(128);
+  for (const words of [['--max-age=0'], ['--max-age=1h', 'name'], ['--at=1h']])
+    expect(await verify(dir, ...words)).toBe(128);
 });
 
 it('verify --restore writes to a restored member, even one with users, and leaves nothing', async () => {
   const [dir, temporary] = [newDir(), newDir()];
-  for (const line of ['user add root:pw', 'user grant-role root root', 'auth enable', `--user=root:pw backup run --to=${dir}`])
+  for (const line of [
+    'user add root:pw',
+    'user grant-role root root',
+    'auth enable',
+    `--user=root:pw backup run --to=${dir}`,
+  ])
     await desk.run(line.split(' '));
   vi.stubEnv('TMPDIR', temporary);
   const { code, stdout } = await commandLine(['backup', 'verify', `--from=${dir}`, '--restore']);

@@ -51,7 +51,11 @@ async function run(store: ModelStore, keep: string, takesMarks = true, corrupt =
   });
   told.push(...notes);
   for (const lease of marksServed) store.revoke(lease);
-  await pruneBackups(backups, place, backups.parseRetentionRules(keep.split(',')), { clusterId, made: entry, tell: (line) => told.push(line) });
+  await pruneBackups(backups, place, backups.parseRetentionRules(keep.split(',')), {
+    clusterId,
+    made: entry,
+    tell: (line) => told.push(line),
+  });
   nowMs += hourMs;
   return entry.name;
 }
@@ -170,7 +174,12 @@ it('a backup without a mark that is listed again is replaced like before', async
   use(store);
   const first = await run(store, '1y', false);
   place.files.delete(first.replace(/db$/, 'json'));
-  const keys = await backups.DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+  const keys = await backups.DecryptionKeyRing.of({
+    key: undefined,
+    identities: [],
+    passphrase: undefined,
+    allowUnencrypted: false,
+  });
   await backups.rebuildManifest(place, first, { keys, clusterId, check });
   store.put('a', 'b');
   expect(names()).toEqual([first]);
@@ -179,14 +188,22 @@ it('a backup without a mark that is listed again is replaced like before', async
 });
 
 it('another file in place of a continuous backup does not get its changes when it is listed again', async () => {
-  const keys = await backups.DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+  const keys = await backups.DecryptionKeyRing.of({
+    key: undefined,
+    identities: [],
+    passphrase: undefined,
+    allowUnencrypted: false,
+  });
   const [store, other] = [new ModelStore(), new ModelStore()];
   use(store);
   use(other, 'y');
   const foreign = await run(other, '1y');
   const name = await run(store, '1y');
   const entry = (await backups.readBackupCatalog(place)).entries.find((e) => e.name === name);
-  const state = { ...buildChainState(new ChainTailChecksums(99), false, { clusterId, idle: 0, timeMs: nowMs, access: 0 }), bases: [name] };
+  const state = {
+    ...buildChainState(new ChainTailChecksums(99), false, { clusterId, idle: 0, timeMs: nowMs, access: 0 }),
+    bases: [name],
+  };
   place.put(chainStateFileName('0a1b2c3d'), Buffer.from(JSON.stringify({ ...state, sums: { [name]: entry?.sha256 } })));
   const relist = async (): Promise<string | undefined> => {
     place.files.delete(name.replace(/db$/, 'json'));
@@ -274,9 +291,17 @@ it('a backup of a corrupt member replaces none either after its entry was made a
   use(differs, 'wrong');
   const corrupt = await run(differs, '1y', false, true);
   place.files.delete(corrupt.replace(/db$/, 'json'));
-  const keys = await backups.DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+  const keys = await backups.DecryptionKeyRing.of({
+    key: undefined,
+    identities: [],
+    passphrase: undefined,
+    allowUnencrypted: false,
+  });
   expect(await backups.rebuildManifest(place, corrupt, { keys, clusterId, check })).toMatchObject({ corrupt: true });
-  await pruneBackups(backups, place, backups.parseRetentionRules(['1y']), { clusterId, tell: (line) => told.push(line) });
+  await pruneBackups(backups, place, backups.parseRetentionRules(['1y']), {
+    clusterId,
+    tell: (line) => told.push(line),
+  });
   expect(names()).toEqual([sound, corrupt]);
   // The alarm of a member that is gone says nothing.
   differs.alarms = [0xffn];

@@ -70,7 +70,17 @@ it('takes the newest of the cluster that took the place of a lost one, and never
   writeFileSync(
     files[1],
     // Without the right `sum`, the entry counts as edited, so its checksum of the file is not trusted.
-    JSON.stringify({ ...first, format: 1, name, time, history: 'now', sha256: '0'.repeat(64), contains: '', mark: '1', sum: '' }),
+    JSON.stringify({
+      ...first,
+      format: 1,
+      name,
+      time,
+      history: 'now',
+      sha256: '0'.repeat(64),
+      contains: '',
+      mark: '1',
+      sum: '',
+    }),
   );
   try {
     const more = `${further.name} is older, of ${further.time} by the clock of ${hostname()}, and has more: revision ${further.revision}; --backup takes it\n`;
@@ -173,31 +183,47 @@ it('lets no member of another backup, nor one that still runs from before, into 
 it('refuses what cannot work before it fetches the backup', async () => {
   const check = vi.spyOn(offline, 'checkSnapshotRestorable');
   const open = vi.spyOn(DirectoryStorage.prototype, 'open');
-  expect((await restore(`--data-dir=${backups}`, key)).stderr).toContain(`Error: data-dir "${backups}" not empty or could not be read\n`);
+  expect((await restore(`--data-dir=${backups}`, key)).stderr).toContain(
+    `Error: data-dir "${backups}" not empty or could not be read\n`,
+  );
   expect((await restore('--name=other', key)).stderr).toContain(`Error: couldn't find local name "other"`);
   const fetched = await desk.run(['backup', 'fetch', at('no/such.db'), `--from=${backups}`, key]);
-  expect(fetched).toMatchObject({ code: 6, stderr: expect.stringContaining(`open ${at('no/such.db.part')}: no such file`) as string });
+  expect(fetched).toMatchObject({
+    code: 6,
+    stderr: expect.stringContaining(`open ${at('no/such.db.part')}: no such file`) as string,
+  });
   expect([check, open].map((one) => one.mock.calls)).toEqual([[], []]);
 });
 
 it('fetch leaves a whole file when two write to it', async () => {
   const file = at('fetched.db');
-  const fetched = (): Promise<RanBytes> => desk.run(['backup', 'fetch', file, `--from=${backups}`, `--backup=${first.name}`]);
+  const fetched = (): Promise<RanBytes> =>
+    desk.run(['backup', 'fetch', file, `--from=${backups}`, `--backup=${first.name}`]);
   vi.spyOn(offline, 'checkSnapshotRestorable').mockImplementationOnce(async () => {
     // Somebody else begins with it.
     rmSync(`${file}.part`);
     writeFileSync(`${file}.part`, 'half');
     return { revision: 0, rows: 0 };
   });
-  expect(await fetched()).toMatchObject({ code: 6, stderr: expect.stringContaining(`another process writes ${file}.part, too`) as string });
+  expect(await fetched()).toMatchObject({
+    code: 6,
+    stderr: expect.stringContaining(`another process writes ${file}.part, too`) as string,
+  });
   expect([existsSync(file), readFileSync(`${file}.part`, 'utf8')]).toEqual([false, 'half']);
   expect((await fetched()).code).toBe(0);
   expect(readFileSync(file)).toEqual(readFileSync(join(backups, first.name)));
 });
 
 it('says that the new cluster takes no writes as long as it has the alarm of the former one', async () => {
-  vi.spyOn(offline, 'restoreSnapshot').mockResolvedValue({ dataDir: 'm.etcd', revision: 9, sizeBytes: 1, alarms: [1, 2] } as never);
-  expect((await restore(key)).stderr).toMatch(/alarm NOSPACE and CORRUPT: the new cluster takes no writes until `tsetcd alarm disarm`\n$/);
+  vi.spyOn(offline, 'restoreSnapshot').mockResolvedValue({
+    dataDir: 'm.etcd',
+    revision: 9,
+    sizeBytes: 1,
+    alarms: [1, 2],
+  } as never);
+  expect((await restore(key)).stderr).toMatch(
+    /alarm NOSPACE and CORRUPT: the new cluster takes no writes until `tsetcd alarm disarm`\n$/,
+  );
 });
 
 it('hands on what the new member is to be, and checks the backup before', async () => {
@@ -215,7 +241,9 @@ it('hands on what the new member is to be, and checks the backup before', async 
   expect(await restore(`--backup=${further.name}`, key, ...words)).toMatchObject({
     code: 0,
     stdout: `${further.name} restored to m.etcd, revision 9\n`,
-    stderr: expect.stringContaining(`taking ${further.name} of ${further.time}, revision ${further.revision}\n`) as string,
+    stderr: expect.stringContaining(
+      `taking ${further.name} of ${further.time}, revision ${further.revision}\n`,
+    ) as string,
   });
   expect(into.mock.calls[0]?.[1]).toMatchObject({
     skipHashCheck: true,
@@ -239,7 +267,10 @@ it('says that a newer one was left out, as where a place was copied in part', as
   writeFileSync(join(backups, `${later}.db`), '');
   try {
     const said = `\nthere is a newer one, which was left out: ${later}.db\n`;
-    expect(await restore(`--data-dir=${at('part')}`, key)).toMatchObject({ code: 0, stderr: expect.stringContaining(said) as string });
+    expect(await restore(`--data-dir=${at('part')}`, key)).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining(said) as string,
+    });
     expect((await restore(`--data-dir=${at('part-then')}`, `--at=${first.time}`)).stderr).not.toContain(said);
   } finally {
     rmSync(join(backups, `${later}.db`));
@@ -252,7 +283,9 @@ it('says what it leaves out, and refuses what cannot be meant', async () => {
     const { code, stderr } = await restore(...words);
     return `${code}: ${stderr}`;
   };
-  expect(await why('x')).toContain('128: Error: backup restore takes no arguments: a certain backup is named by --backup\n');
+  expect(await why('x')).toContain(
+    '128: Error: backup restore takes no arguments: a certain backup is named by --backup\n',
+  );
   expect(await why('--at=1h', '--backup=x')).toContain('128: Error: --at and --backup cannot be given together\n');
   expect(await why(`--backup=${further.name}`)).toBe(
     `1: Error: ${further.name} is encrypted; give --encryption-key-file or --encryption-key-command\n`,

@@ -55,7 +55,12 @@ beforeAll(async () => {
     string: (name: string) => (name === 'to' ? backups : ''),
     strings: (name: string) => (name === 'endpoints' ? endpoints : []),
   };
-  const inv = { flags, program: { env: {} }, client: async () => client, commandTimeoutMs: 30_000 } as unknown as CommandInvocation;
+  const inv = {
+    flags,
+    program: { env: {} },
+    client: async () => client,
+    commandTimeoutMs: 30_000,
+  } as unknown as CommandInvocation;
   const stop = new AbortController();
   const running = runContinuousBackup(inv, {
     clock: new RealClock(),
@@ -67,7 +72,10 @@ beforeAll(async () => {
       const made = JSON.parse(await desk.ok(['backup', 'run', `--to=${backups}`, '-w', 'json'])) as Manifest;
       const line = await chain.idAt(made.revision);
       const file = join(backups, made.name.replace(/db$/, 'json'));
-      writeFileSync(file, JSON.stringify({ ...(JSON.parse(readFileSync(file, 'utf8')) as object), line, sum: undefined }));
+      writeFileSync(
+        file,
+        JSON.stringify({ ...(JSON.parse(readFileSync(file, 'utf8')) as object), line, sum: undefined }),
+      );
       return (base = made);
     },
   });
@@ -75,7 +83,9 @@ beforeAll(async () => {
   await client.put('gone', 'x');
   await client.delete('gone');
   for (let i = 0; i < 3; i++) compacted = (await client.put('k', String(i))).header.revision;
-  await until('the changes to be stored', () => readdirSync(backups).some((name) => name.endsWith(`-${compacted}.changes`)));
+  await until('the changes to be stored', () =>
+    readdirSync(backups).some((name) => name.endsWith(`-${compacted}.changes`)),
+  );
   await client.call(KV.compact, { revision: compacted });
   last = (await client.put('k', 'last')).header.revision;
   stop.abort();
@@ -105,7 +115,10 @@ it('leaves out the history that was compacted at the chosen moment, unless it is
 });
 
 it('prints a command for each other member that gives the same state, and refuses one that would not', async () => {
-  const cluster = ['--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3', '--initial-cluster-token=own'];
+  const cluster = [
+    '--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3',
+    '--initial-cluster-token=own',
+  ];
   const own = ['--name=a', '--initial-advertise-peer-urls=http://127.0.0.1:1', ...cluster];
   const commands = (await restore('a', ...own)).stderr.match(/(?<=^ +tsetcd ).*/gm) ?? [];
   for (const command of commands) expect((await desk.run(command.split(' '))).code).toBe(0);
@@ -126,7 +139,9 @@ it('names --bump-revision when clients have seen later revisions, until the bump
 it('warns when the store does not fit into the quota of the former cluster', async () => {
   expect(base.quotaBytes).toBeGreaterThan(0);
   expect((await restore('fits')).stderr).not.toContain('--quota-backend-bytes');
-  await withEdited('.json', { quotaBytes: 1000 }, async () => expect((await restore('large')).stderr).toContain('--quota-backend-bytes'));
+  await withEdited('.json', { quotaBytes: 1000 }, async () =>
+    expect((await restore('large')).stderr).toContain('--quota-backend-bytes'),
+  );
 });
 
 it('reports a continuous backup that has stopped getting changes, and verify fails', async () => {
@@ -148,7 +163,13 @@ it('counts the keys whose TTL it has to guess, and names the full backup that a 
   const { header } = await client.call(KV.put, { key: Buffer.from('leased'), lease: 9n });
   await client.call(Lease.leaseRevoke, { ID: 9n });
   const [full = ''] = (await desk.run(run)).stdout.split(',');
-  const restored = await desk.run(['backup', 'restore', other, `--data-dir=${at('guessed')}`, `--revision=${header?.revision}`]);
+  const restored = await desk.run([
+    'backup',
+    'restore',
+    other,
+    `--data-dir=${at('guessed')}`,
+    `--revision=${header?.revision}`,
+  ]);
   expect(restored.stderr).toMatch(/lease.* 1 key\b/);
   await desk.ok(run);
   expect((await desk.run(['backup', 'list', other])).stderr).toContain(full);

@@ -62,7 +62,9 @@ it('waits for the rest of the time after a backup, and after a failure a minute,
   expect(waits).toEqual([60_000, 120_000, 200_000, 200_000, 170_000, 60_000, 0]);
   expect([code, stdout]).toEqual([0, line + line]);
   const failure = 'TIME no backup was made\nError: no room\n';
-  expect(stderr.replace(/^\d{4}-\d\d-\d\dT[\d:.]+Z/gm, 'TIME')).toBe(`${failure.repeat(5)}cleared what 2 unfinished backups had left\n`);
+  expect(stderr.replace(/^\d{4}-\d\d-\d\dT[\d:.]+Z/gm, 'TIME')).toBe(
+    `${failure.repeat(5)}cleared what 2 unfinished backups had left\n`,
+  );
   expect(make.mock.calls[0]?.[0]).toMatchObject({ silenceMs: 20_000, key: undefined });
 });
 
@@ -138,9 +140,17 @@ it('removes old backups first when there is no room, and tries once more', async
 
 it('removes no more old backups after a signal to stop', async () => {
   vi.spyOn(backups, 'makeBackup').mockResolvedValue({ entry, cleared: 0 });
-  const old = ['1', '2', '3'].map((n) => ({ ...entry, name: `etcd-20260102T030000Z-0000000${n}.db`, sha256: n.repeat(64), mark: n }));
+  const old = ['1', '2', '3'].map((n) => ({
+    ...entry,
+    name: `etcd-20260102T030000Z-0000000${n}.db`,
+    sha256: n.repeat(64),
+    mark: n,
+  }));
   const contains = old.map(({ sha256 }) => sha256.slice(0, 16)).join();
-  vi.spyOn(backups, 'readBackupCatalog').mockResolvedValue({ entries: [{ ...entry, mark: '4', timeMs: 1, contains }, ...old], problems: [] });
+  vi.spyOn(backups, 'readBackupCatalog').mockResolvedValue({
+    entries: [{ ...entry, mark: '4', timeMs: 1, contains }, ...old],
+    problems: [],
+  });
   const removed = vi.spyOn(backups, 'removeBackup').mockImplementation(async () => {
     stop.abort();
     return true;

@@ -6,7 +6,12 @@ import type { ClientOptions } from '../../../../src/client/options.ts';
 import { clientOptionsFromFlags, resolveUserAndPassword } from '../../../../src/commands/cli/client-options.ts';
 import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
-import { deleteContextToken, openContextTokenStore, runPasswordCommand, readPasswordFile } from '../../../../src/commands/cli/login.ts';
+import {
+  deleteContextToken,
+  openContextTokenStore,
+  runPasswordCommand,
+  readPasswordFile,
+} from '../../../../src/commands/cli/login.ts';
 import { Authority, type Pair } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/scratch.ts';
 
@@ -37,7 +42,13 @@ it('has defaults, and takes what is given', async () => {
     sendBytesMax: 2 * 1024 * 1024,
     receiveBytesMax: 2 ** 31 - 1,
   });
-  const given = ['--dial-timeout=3s', '--keepalive-time=4s', '--keepalive-timeout=5s', '--max-request-bytes=6', '--max-recv-bytes=7'];
+  const given = [
+    '--dial-timeout=3s',
+    '--keepalive-time=4s',
+    '--keepalive-timeout=5s',
+    '--max-request-bytes=6',
+    '--max-recv-bytes=7',
+  ];
   expect(await options('--endpoints= a:1 ,b:2', ...given)).toMatchObject({
     endpoints: ['a:1', 'b:2'],
     connectTimeoutMs: 3000,
@@ -69,7 +80,10 @@ describe('certificates', () => {
       insecureSkipVerify: false,
       renew: expect.any(Function) as unknown,
     });
-    expect((await options(`--cacert=${authority.ca}`)).tls).toMatchObject({ cert: undefined, ca: readFileSync(authority.ca) });
+    expect((await options(`--cacert=${authority.ca}`)).tls).toMatchObject({
+      cert: undefined,
+      ca: readFileSync(authority.ca),
+    });
     expect((await options('--insecure-transport=false')).tls).toEqual({ insecureSkipVerify: false });
     expect((await options('--insecure-skip-tls-verify')).tls).toEqual({ insecureSkipVerify: true });
   });
@@ -78,17 +92,23 @@ describe('certificates', () => {
     const pair = (cert: string, key: string): Promise<string> => refused(`--cert=${cert}`, `--key=${key}`);
     expect(await pair(one.cert, other.key)).toBe('128: tls: private key does not match public key');
     expect(await pair(one.key, one.cert)).toMatch(/but did find a private key; PEM inputs may have been switched$/);
-    expect(await pair(one.cert, one.cert)).toMatch(/found a certificate rather than a key in the PEM for the private key$/);
+    expect(await pair(one.cert, one.cert)).toMatch(
+      /found a certificate rather than a key in the PEM for the private key$/,
+    );
     const text = at('text.pem', 'text');
     expect(await pair(text, one.key)).toBe('128: tls: failed to find any PEM data in certificate input');
     expect(await pair(one.cert, text)).toBe('128: tls: failed to find any PEM data in key input');
     const strange = at('strange.pem', '-----BEGIN OTHER-----\n-----END OTHER-----\n');
     expect(await pair(strange, one.key)).toMatch(/after skipping PEM blocks of the following types: \[OTHER\]$/);
-    expect(await pair(one.cert, strange)).toMatch(/PRIVATE KEY" in key input after skipping PEM blocks of the following types: \[OTHER\]$/);
+    expect(await pair(one.cert, strange)).toMatch(
+      /PRIVATE KEY" in key input after skipping PEM blocks of the following types: \[OTHER\]$/,
+    );
     const broken = at('broken.pem', '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n');
     expect(await pair(broken, one.key)).toMatch(/^128: tls: failed to parse certificate or key: /);
     expect(await refused(`--cacert=${one.key}`)).toBe('128: x509: malformed tbs certificate');
-    expect(await refused(`--cert=${one.cert}`)).toBe(`128: KeyFile and CertFile must both be present[key: , cert: ${one.cert}]`);
+    expect(await refused(`--cert=${one.cert}`)).toBe(
+      `128: KeyFile and CertFile must both be present[key: , cert: ${one.cert}]`,
+    );
     expect(await refused(`--cacert=${at('none')}`)).toBe(`128: open ${at('none')}: no such file or directory`);
     expect(await refused('--cacert=')).toBe('128: empty string is passed to --cacert option');
   });

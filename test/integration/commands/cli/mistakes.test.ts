@@ -34,10 +34,13 @@ describe('extra words', () => {
     expect(await desk.run(words, { stdin, terminal: true, program: 'etcdctl' })).toMatchObject({ code: 0, stderr: '' });
   });
 
-  it.each(['put s/a {"port": 80}\n', 'put s/a "unclosed\n', 'txn\n\nput s/a b c\n\n\n'])('are an error in shell: %j', async (stdin) => {
-    expect((await desk.run(['shell'], { stdin })).code).not.toBe(0);
-    expect(await desk.pairs('s/')).toEqual({});
-  });
+  it.each(['put s/a {"port": 80}\n', 'put s/a "unclosed\n', 'txn\n\nput s/a b c\n\n\n'])(
+    'are an error in shell: %j',
+    async (stdin) => {
+      expect((await desk.run(['shell'], { stdin })).code).not.toBe(0);
+      expect(await desk.pairs('s/')).toEqual({});
+    },
+  );
 });
 
 it('shell takes pasted commands and comments', async () => {
@@ -73,7 +76,10 @@ it('endpoints that look wrong are told from usual ones', () => {
 it('a command of watch that cannot take the value is one line of error', async () => {
   const revision = await desk.put({ large: 'x'.repeat(1_100_000) });
   const { code, stderr } = await desk.run(['watch', 'large', `--rev=${revision}`, '--', 'true']);
-  expect({ code, lines: stderr.trimEnd().split('\n') }).toEqual({ code: 1, lines: [expect.stringContaining('argument list too long')] });
+  expect({ code, lines: stderr.trimEnd().split('\n') }).toEqual({
+    code: 1,
+    lines: [expect.stringContaining('argument list too long')],
+  });
 });
 
 it.each([
@@ -97,7 +103,10 @@ describe('files from Windows', () => {
   });
 
   it('--proto-file may be UTF-16', async () => {
-    writeFileSync(join(dir, 'a.proto'), Buffer.from('\ufeffsyntax = "proto3";\r\nmessage A { string name = 1; }\r\n', 'utf16le'));
+    writeFileSync(
+      join(dir, 'a.proto'),
+      Buffer.from('\ufeffsyntax = "proto3";\r\nmessage A { string name = 1; }\r\n', 'utf16le'),
+    );
     await desk.put({ proto: '\n\x01x' });
     expect(await desk.ok(['get', 'proto', `--proto-file=${join(dir, 'a.proto')}`])).toContain('name: x');
   });

@@ -41,7 +41,14 @@ beforeAll(async () => {
 
 describe('a command that prints values', () => {
   const txn = '\nget w/1\n\n\n';
-  const lines = ['get w/1', 'watch w/1 --rev=1 --count=1', 'txn', 'history w/1', 'diff w/ none/', `backup show w/ --from=${backups}`];
+  const lines = [
+    'get w/1',
+    'watch w/1 --rev=1 --count=1',
+    'txn',
+    'history w/1',
+    'diff w/ none/',
+    `backup show w/ --from=${backups}`,
+  ];
 
   it.each([...lines, 'put w/1 other --prev-kv', 'del w/1 --prev-kv'])('decodes and selects them: %s', async (line) => {
     for (const [flags, text] of [
@@ -77,27 +84,43 @@ describe('a command that prints values', () => {
 function commandNames(spec: CommandSpec, above = ''): string[] {
   return (spec.commands ?? []).flatMap((command) => {
     const { commands } = above + command.name === 'util' ? etcdutlRootCommand : command;
-    return commands === undefined ? [above + command.name] : commandNames({ ...command, commands }, `${above}${command.name} `);
+    return commands === undefined
+      ? [above + command.name]
+      : commandNames({ ...command, commands }, `${above}${command.name} `);
   });
 }
 
 describe('on a terminal', () => {
-  const formats = ['simple', 'json', 'jsonl', 'yaml', 'csv', 'grid', 'table', 'fields', 'protobuf', 'template={{json .}}'];
+  const formats = [
+    'simple',
+    'json',
+    'jsonl',
+    'yaml',
+    'csv',
+    'grid',
+    'table',
+    'fields',
+    'protobuf',
+    'template={{json .}}',
+  ];
   const files = join(dir, evil.replaceAll(';', ''));
   const [snapshot, restored, from] = [join(files, 'snapshot.db'), join(files, 'restored'), `--from=${backups}`];
   const env = { XDG_CONFIG_HOME: dir, EDITOR: 'true', PATH: process.env['PATH'] };
   beforeAll(() => void mkdirSync(files));
 
-  async function expectText(words: readonly string[]): Promise<{ readonly text: string; readonly code: number | null }> {
+  async function expectText(
+    words: readonly string[],
+  ): Promise<{ readonly text: string; readonly code: number | null }> {
     const line = desk.start(words, { terminal: true, env, stdin: `\nget evil/ --prefix\n\n\n` });
     // These two hold their key until they are interrupted.
     if (/^(elect|lock)$/.test(words[0] ?? '')) await line.says('\n').then(() => line.interrupt());
     const { out, err, code } = await line.done;
     const all = Buffer.concat([out, err]);
     // A stray byte of the C1 range is not valid UTF-8.
-    expect(all.toString('latin1').includes('\x9b2J') || /[^\P{Cc}\n\t]/u.test(all.toString()), JSON.stringify([words, String(all)])).toBe(
-      false,
-    );
+    expect(
+      all.toString('latin1').includes('\x9b2J') || /[^\P{Cc}\n\t]/u.test(all.toString()),
+      JSON.stringify([words, String(all)]),
+    ).toBe(false);
     return { text: all.toString(), code };
   }
 
@@ -202,16 +225,38 @@ describe('on a terminal', () => {
     ['context remove', 'c'],
   ];
   const excused: Readonly<Record<string, readonly string[]>> = {
-    'prints only text of the program': ['completion', 'help', 'man', 'options', 'version', 'util completion', 'util help', 'util version'],
+    'prints only text of the program': [
+      'completion',
+      'help',
+      'man',
+      'options',
+      'version',
+      'util completion',
+      'util help',
+      'util version',
+    ],
     'is read by a shell, through a pipe': ['__complete', 'util __complete'],
     'runs the other commands, and needs a real terminal': ['shell'],
-    'serves until it is stopped, and prints only addresses and a log': ['server', 'gateway start', 'grpc-proxy start', 'ui', 'dev'],
+    'serves until it is stopped, and prints only addresses and a log': [
+      'server',
+      'gateway start',
+      'grpc-proxy start',
+      'ui',
+      'dev',
+    ],
   };
 
   async function wordsOf([command, ...args]: Line): Promise<string[]> {
     const { header } = await desk.member.client.get('none');
-    const live = { LEASE: lease, MEMBER: header?.memberId.toString(16) ?? '', ENDPOINT: desk.member.endpoints[0] ?? '' };
-    return [...command.split(' '), ...args.map((word) => word.replace(/LEASE|MEMBER|ENDPOINT/, (name) => live[name as keyof typeof live]))];
+    const live = {
+      LEASE: lease,
+      MEMBER: header?.memberId.toString(16) ?? '',
+      ENDPOINT: desk.member.endpoints[0] ?? '',
+    };
+    return [
+      ...command.split(' '),
+      ...args.map((word) => word.replace(/LEASE|MEMBER|ENDPOINT/, (name) => live[name as keyof typeof live])),
+    ];
   }
 
   it('every command is run here, or excused', () => {
@@ -238,12 +283,16 @@ describe('on a terminal', () => {
 
   it("so does a backup's manifest", async () => {
     for (const name of readdirSync(backups).filter((file) => file.endsWith('.json')))
-      writeFileSync(join(backups, name), readFileSync(join(backups, name), 'utf8').replace(/"version": *"/, '$&\\u001b]0;TITLE\\u0007'));
+      writeFileSync(
+        join(backups, name),
+        readFileSync(join(backups, name), 'utf8').replace(/"version": *"/, '$&\\u001b]0;TITLE\\u0007'),
+      );
     expect((await expectText(['backup', 'list', from])).text).toContain('TITLE');
   });
 
   it('so do unknown commands and flags', async () => {
-    for (const words of [[evil], ['util', evil], ['get', `--${evil}`], ['util', 'defrag', `--${evil}`]]) await expectText(words);
+    for (const words of [[evil], ['util', evil], ['get', `--${evil}`], ['util', 'defrag', `--${evil}`]])
+      await expectText(words);
   });
 
   it('but pipes get the bytes', async () => expect(await desk.ok(['find', 'evil/\x1b'])).toBe(`${key}\n`));

@@ -93,9 +93,13 @@ describe('a failure', () => {
   it('says in every case that nobody could be reached', async () => {
     const words = ['get', 'a', `--endpoints=${nobody}`, '--command-timeout=300ms'];
     expect((await line(words)).stderr).toMatch(
-      new RegExp(`^Error: .*\nhint: nobody listens at ${nobody}: is the member running, and is this its client port\\?\n$`),
+      new RegExp(
+        `^Error: .*\nhint: nobody listens at ${nobody}: is the member running, and is this its client port\\?\n$`,
+      ),
     );
-    expect((await line(words, { program: 'etcdctl' })).stderr).toMatch(new RegExp(`^\\{"level":"warn",.*"target":"${nobody}"`, 'm'));
+    expect((await line(words, { program: 'etcdctl' })).stderr).toMatch(
+      new RegExp(`^\\{"level":"warn",.*"target":"${nobody}"`, 'm'),
+    );
   });
 
   it('is in colour where that is wanted', async () => {
@@ -112,13 +116,20 @@ describe('a failure', () => {
 
 describe('variables', () => {
   it('are as good as flags, but not beside them', async () => {
-    const { code, stderr } = await line(['get', 'a', '--command-timeout=1s'], { env: { ETCDCTL_COMMAND_TIMEOUT: '1s' } });
+    const { code, stderr } = await line(['get', 'a', '--command-timeout=1s'], {
+      env: { ETCDCTL_COMMAND_TIMEOUT: '1s' },
+    });
     expect(code).toBe(1);
     expect(JSON.parse(stderr)).toMatchObject({ level: 'fatal', 'environment-variable': 'ETCDCTL_COMMAND_TIMEOUT' });
   });
 
   it('that nobody knows are told, those of watch are not', async () => {
-    const env = { ETCDCTL_NOPE: '1', ETCDCTL_WATCH_KEY: 'k', ETCDCTL_ENDPOINTS: nobody, ETCDCTL_COMMAND_TIMEOUT: '200ms' };
+    const env = {
+      ETCDCTL_NOPE: '1',
+      ETCDCTL_WATCH_KEY: 'k',
+      ETCDCTL_ENDPOINTS: nobody,
+      ETCDCTL_COMMAND_TIMEOUT: '200ms',
+    };
     const { stderr } = await line(['get', 'a'], { env });
     const [first, ...others] = stderr.split('\n');
     expect(JSON.parse(first ?? '')).toMatchObject({ level: 'warn', 'environment-variable': 'ETCDCTL_NOPE=1' });

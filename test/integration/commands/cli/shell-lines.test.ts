@@ -43,7 +43,9 @@ const shell = (flags: readonly string[], lines: readonly string[], env: NodeJS.P
 
 describe('a line of a shell', () => {
   it('uses its connection and its login, unless it gives a place of its own', async () => {
-    expect(await shell(['--user=u:p'], ['get k', `get k --endpoints=${b.endpoint}`, 'get k --command-timeout=9s'])).toMatchObject({
+    expect(
+      await shell(['--user=u:p'], ['get k', `get k --endpoints=${b.endpoint}`, 'get k --command-timeout=9s']),
+    ).toMatchObject({
       code: 0,
       stdout: 'k\nv\n'.repeat(3),
       stderr: '',
@@ -52,9 +54,14 @@ describe('a line of a shell', () => {
   });
 
   it('that names a user has nothing of the other login', async () => {
-    expect((await shell(['--user=u', `--password-file=${password}`], ['get k', 'get k --user=w:x', 'get k --dial-timeout=9s'])).code).toBe(
-      0,
-    );
+    expect(
+      (
+        await shell(
+          ['--user=u', `--password-file=${password}`],
+          ['get k', 'get k --user=w:x', 'get k --dial-timeout=9s'],
+        )
+      ).code,
+    ).toBe(0);
     expect(seen).toEqual(['u:filed@a', 'k@a', 'w:x@a', 'k@a', 'u:filed@a', 'k@a']);
   });
 
@@ -76,12 +83,16 @@ describe('a line of a shell', () => {
 
 describe('a login', () => {
   it('that fails ends the line with 2', async () => {
-    expect(await shell(['--user=u:wrong'], ['get k'])).toMatchObject({ code: 2, stderr: `Error: ${errors.authFailed.message}\n` });
+    expect(await shell(['--user=u:wrong'], ['get k'])).toMatchObject({
+      code: 2,
+      stderr: `Error: ${errors.authFailed.message}\n`,
+    });
     expect(seen).toEqual([]);
   });
 
   it('of a context is kept for the next command, until the context is changed', async () => {
-    const line = (...words: string[]): Promise<RanBytes> => commandLine(words, { env: { XDG_CONFIG_HOME: dir, XDG_CACHE_HOME: dir } });
+    const line = (...words: string[]): Promise<RanBytes> =>
+      commandLine(words, { env: { XDG_CONFIG_HOME: dir, XDG_CACHE_HOME: dir } });
     const context = ['context', 'add', 'c', `--endpoints=${a.endpoint}`, '--user=u', `--password-file=${password}`];
     // The token lies in the cache folder of this process.
     const before = process.env['XDG_CACHE_HOME'];

@@ -3,7 +3,12 @@ import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
-import { completeMemberRemovalRecord, readRemovalRecordEndpoints, saveMemberRemovalRecord, readMemberRemovalRecord } from '../../../../src/commands/cluster/removal-record.ts';
+import {
+  completeMemberRemovalRecord,
+  readRemovalRecordEndpoints,
+  saveMemberRemovalRecord,
+  readMemberRemovalRecord,
+} from '../../../../src/commands/cluster/removal-record.ts';
 import { formatMemberStartCommands } from '../../../../src/commands/text/start-commands.ts';
 import { renderTopLines } from '../../../../src/commands/cluster/top/view.ts';
 import { commandLine, Desk } from '../../../support/command-line.ts';
@@ -34,7 +39,10 @@ describe('doctor', () => {
       expect(ran.code).toBe(1);
       expect(ran.stdout).toMatch(/^warning: \d warnings; 2 members, 0 may fail\nwarning {3}/);
       expect(await commandLine(['doctor', '--fail-on=critical'], { env })).toMatchObject({ code: 0 });
-      expect(JSON.parse((await commandLine(['doctor', '-w', 'json'], { env })).stdout)).toMatchObject({ verdict: 'warning', members: 2 });
+      expect(JSON.parse((await commandLine(['doctor', '-w', 'json'], { env })).stdout)).toMatchObject({
+        verdict: 'warning',
+        members: 2,
+      });
     } finally {
       await fake.close();
     }
@@ -47,7 +55,10 @@ describe('doctor', () => {
     expect(await desk.fails(['doctor', 'x'])).toMatchObject({ code: 128 });
     expect(await desk.fails(['doctor', '--fail-on=info'])).toMatchObject({ code: 128 });
     expect(await desk.fails(['doctor', '-w', 'table'])).toMatchObject({ code: 4 });
-    expect(await commandLine(['doctor', '--endpoints=,'])).toMatchObject({ code: 2, stderr: 'Error: no endpoint is given\n' });
+    expect(await commandLine(['doctor', '--endpoints=,'])).toMatchObject({
+      code: 2,
+      stderr: 'Error: no endpoint is given\n',
+    });
     const file = join(dir, 'no.pem');
     const settings = await desk.run(['doctor', `--cacert=${file}`, '-w', 'json']);
     expect(JSON.parse(settings.stdout)).toMatchObject({ verdict: 'critical', findings: [{ id: 'settings' }] });
@@ -61,7 +72,9 @@ describe('top', () => {
     const { code, stdout } = await top.done;
     clearInterval(writing);
     expect(code).toBe(0);
-    const shown = JSON.parse(stdout) as { changes: { keys: { name: string; changesPerSecond: number }[]; prefixes: { name: string }[] } };
+    const shown = JSON.parse(stdout) as {
+      changes: { keys: { name: string; changesPerSecond: number }[]; prefixes: { name: string }[] };
+    };
     expect(shown).toMatchObject({ members: [{ name: 'embedded', role: 'leader', lag: 0 }] });
     expect(shown.changes.keys[0]).toMatchObject({ name: expect.stringMatching(/^hot\/[ab]$/) as string });
     expect(shown.changes.keys[0]?.changesPerSecond).toBeGreaterThan(0);
@@ -113,7 +126,19 @@ describe('top', () => {
       'write',
       'sync',
     ]);
-    expect(cells[1]?.slice(0, 11)).toEqual(['m1', 'leader', '1.3', '10', '0', '100', '0.0', '3.0', '1.2ms', '12ms', '0.1ms']);
+    expect(cells[1]?.slice(0, 11)).toEqual([
+      'm1',
+      'leader',
+      '1.3',
+      '10',
+      '0',
+      '100',
+      '0.0',
+      '3.0',
+      '1.2ms',
+      '12ms',
+      '0.1ms',
+    ]);
     expect(cells[2]?.slice(0, 3)).toEqual(['a2', 'away', '-']);
     expect(lines.slice(5)).toEqual([
       'a2 is away: no answer',
@@ -137,11 +162,14 @@ describe('top', () => {
       keys: Array.from({ length: 20 }, (_, i) => hot(`k/${i}`, 40)),
       folders: Array.from({ length: 20 }, (_, i) => hot(`f${i}/`, 40)),
     };
-    for (const rows of [16, 17, 24]) expect(renderTopLines({ load, changes: many }, { rows, columns: 200 }).length).toBeLessThanOrEqual(rows);
-    expect(renderTopLines({ load, changes: { ...changes, keys: [], folders: [] } }, { rows: 20, columns: 200 }).at(-1)).toBe('no key changes');
-    expect(renderTopLines({ load, changes: { ...changes, refused: 'not you' } }, { rows: 20, columns: 200 }).at(-1)).toBe(
-      'changes are not seen: not you',
-    );
+    for (const rows of [16, 17, 24])
+      expect(renderTopLines({ load, changes: many }, { rows, columns: 200 }).length).toBeLessThanOrEqual(rows);
+    expect(
+      renderTopLines({ load, changes: { ...changes, keys: [], folders: [] } }, { rows: 20, columns: 200 }).at(-1),
+    ).toBe('no key changes');
+    expect(
+      renderTopLines({ load, changes: { ...changes, refused: 'not you' } }, { rows: 20, columns: 200 }).at(-1),
+    ).toBe('changes are not seen: not you');
   });
 });
 
@@ -159,9 +187,13 @@ describe('snapshot save', () => {
     expect(await desk.fails(['snapshot', 'save', join(dir, 'no/snap.db')])).toMatchObject({ code: 5 });
     expect(await desk.fails(['snapshot', 'save'])).toMatchObject({ code: 128 });
     const [endpoint = ''] = desk.member.endpoints;
-    expect(await commandLine(['snapshot', 'save', file, `--endpoints=${endpoint},${endpoint}`])).toMatchObject({ code: 5 });
+    expect(await commandLine(['snapshot', 'save', file, `--endpoints=${endpoint},${endpoint}`])).toMatchObject({
+      code: 5,
+    });
     writeFileSync(file, 'old');
-    expect(await commandLine(['snapshot', 'save', file, `--endpoints=${nobody}`, '--command-timeout=300ms'])).toMatchObject({ code: 5 });
+    expect(
+      await commandLine(['snapshot', 'save', file, `--endpoints=${nobody}`, '--command-timeout=300ms']),
+    ).toMatchObject({ code: 5 });
     expect([readdirSync(dir), readFileSync(file, 'utf8')]).toEqual([['snap.db'], 'old']);
   });
 });
@@ -176,12 +208,18 @@ describe('a member that is to join', () => {
   });
 
   it('is started by lines that a shell takes', () => {
-    const lines = formatMemberStartCommands("new one's", ['http://10.0.0.3:2380'], [member('m1', 1, 'https'), member('m2', 2, 'https'), member('', 3)]);
+    const lines = formatMemberStartCommands(
+      "new one's",
+      ['http://10.0.0.3:2380'],
+      [member('m1', 1, 'https'), member('m2', 2, 'https'), member('', 3)],
+    );
     expect(lines).toContain('and its certificates:');
     expect(lines).toContain(
       `tsetcd server --name 'new one'\\''s' --data-dir /var/lib/new_one_s.etcd --join https://10.0.0.1:1234,https://10.0.0.2:1234 --listen-peer-urls http://10.0.0.3:2380 --listen-client-urls https://10.0.0.3:1234 --cert-file server.crt --key-file server.key --trusted-ca-file ca.crt\n`,
     );
-    expect(lines).toContain(`--initial-cluster 'm1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,new one'\\''s=http://10.0.0.3:2380'`);
+    expect(lines).toContain(
+      `--initial-cluster 'm1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,new one'\\''s=http://10.0.0.3:2380'`,
+    );
     expect(formatMemberStartCommands('m2', ['http://10.0.0.2:2380'], [member('m1', 1)])).toContain('data directory:\n');
     // With an authority for clients the member would want certificates that no client of the others needs.
     const how = { user: 'root', certificate: false };
@@ -189,21 +227,31 @@ describe('a member that is to join', () => {
     expect(plain).toContain(
       ' --join-user root --join-password-file password.txt --cert-file server.crt --key-file server.key --peer-cert-file',
     );
-    expect(formatMemberStartCommands('m2', ['https://10.0.0.2:2380'], [member('m1', 1, 'https')], { user: '', certificate: true })).toContain(
+    expect(
+      formatMemberStartCommands('m2', ['https://10.0.0.2:2380'], [member('m1', 1, 'https')], {
+        user: '',
+        certificate: true,
+      }),
+    ).toContain(
       '--listen-client-urls https://10.0.0.2:1234 --cert-file server.crt --key-file server.key --trusted-ca-file ca.crt --peer-cert-file',
     );
     // etcd's default, which leads each machine to itself.
     const shy = { ...member('m1', 1), clientURLs: ['http://localhost:2379', 'http://[::1]:2379'] };
     expect(formatMemberStartCommands('m2', ['http://10.0.0.2:2380'], [shy])).toContain('--join http://10.0.0.1:2379 ');
-    expect(formatMemberStartCommands('m2', ['http://127.0.0.1:2'], [{ ...shy, peerURLs: ['http://127.0.0.1:1'] }])).toContain(
-      '--join http://localhost:2379,',
-    );
+    expect(
+      formatMemberStartCommands('m2', ['http://127.0.0.1:2'], [{ ...shy, peerURLs: ['http://127.0.0.1:1'] }]),
+    ).toContain('--join http://localhost:2379,');
   });
 
   it('has the quota of the cluster, unless that is the default', () => {
     const flags = (quotaBytes: number): unknown =>
-      formatMemberStartCommands('m2', ['http://10.0.0.2:2380'], [member('m1', 1)], undefined, [], quotaBytes).match(/--quota-backend-bytes=\S+/g);
-    expect([flags(2 ** 31), flags(8e9)]).toEqual([null, ['--quota-backend-bytes=8000000000', '--quota-backend-bytes=8000000000']]);
+      formatMemberStartCommands('m2', ['http://10.0.0.2:2380'], [member('m1', 1)], undefined, [], quotaBytes).match(
+        /--quota-backend-bytes=\S+/g,
+      );
+    expect([flags(2 ** 31), flags(8e9)]).toEqual([
+      null,
+      ['--quota-backend-bytes=8000000000', '--quota-backend-bytes=8000000000'],
+    ]);
   });
 
   it('has a client port that no other member on its machine has', () => {
@@ -222,7 +270,8 @@ describe('a member that is to join', () => {
   it('has the client port of the member that it replaces, unless that still has it', () => {
     const replaced = ['http://10.0.0.2:5000', 'http://localhost:5001'];
     const others = [member('m1', 1), { ...member('m2', 2), clientURLs: replaced }];
-    const line = (peerUrl: string, members: readonly Member[]): string => formatMemberStartCommands('new', [peerUrl], members, undefined, replaced);
+    const line = (peerUrl: string, members: readonly Member[]): string =>
+      formatMemberStartCommands('new', [peerUrl], members, undefined, replaced);
     expect(line('http://10.0.0.3:2380', others)).toContain('--listen-client-urls http://10.0.0.3:5000\n');
     expect(line('http://10.0.0.2:2381', others.slice(0, 1))).toContain('--listen-client-urls http://10.0.0.2:5000\n');
     expect(line('http://10.0.0.2:2381', others)).toContain('--listen-client-urls http://10.0.0.2:1234\n');
@@ -231,7 +280,12 @@ describe('a member that is to join', () => {
   it('comes after a note of the one that was taken out', () => {
     const env = { XDG_CACHE_HOME: dir };
     const removal = { cluster: 'c1', old: 'm/1', urls: ['http://a:1', 'http://b:1'] };
-    const noted = { id: 'ab', endpoints: ['http://c:1', 'http://d:1'], given: ['e:1', 'f:1'], clientUrls: ['http://m:1', 'http://m:2'] };
+    const noted = {
+      id: 'ab',
+      endpoints: ['http://c:1', 'http://d:1'],
+      given: ['e:1', 'f:1'],
+      clientUrls: ['http://m:1', 'http://m:2'],
+    };
     expect(readMemberRemovalRecord(removal, env)).toBeUndefined();
     saveMemberRemovalRecord(removal, noted, env);
     expect(readMemberRemovalRecord(removal, env)).toEqual({ urls: removal.urls, ...noted });
@@ -239,7 +293,8 @@ describe('a member that is to join', () => {
     // Another cluster may have a member of the same name.
     expect(readRemovalRecordEndpoints(removal, ['g:1'], env)).toEqual([]);
     expect(readRemovalRecordEndpoints({ ...removal, urls: ['http://a:1'] }, ['e:1'], env)).toEqual([]);
-    for (const other of [{ cluster: 'c2' }, { old: 'm2' }]) expect(readMemberRemovalRecord({ ...removal, ...other }, env)).toBeUndefined();
+    for (const other of [{ cluster: 'c2' }, { old: 'm2' }])
+      expect(readMemberRemovalRecord({ ...removal, ...other }, env)).toBeUndefined();
     completeMemberRemovalRecord(removal, env, { ...noted, endpoints: ['http://a:2'] });
     expect(readMemberRemovalRecord(removal, env)).toBeUndefined();
     expect(readRemovalRecordEndpoints(removal, ['e:1'], env)).toEqual(['http://a:2']);
@@ -252,7 +307,8 @@ describe('a member that is to join', () => {
   });
 
   it('replaces one that there is, at another place', async () => {
-    const replace = (...words: string[]) => desk.fails(['cluster', 'replace', ...words], { env: { XDG_CACHE_HOME: dir } });
+    const replace = (...words: string[]) =>
+      desk.fails(['cluster', 'replace', ...words], { env: { XDG_CACHE_HOME: dir } });
     const [own = ''] = (await desk.member.client.members())[0]?.peerURLs ?? [];
     expect(await replace('none', '--name=n', `--peer-urls=http://${nobody}`)).toMatchObject({
       code: 1,

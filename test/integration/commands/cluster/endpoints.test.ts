@@ -1,6 +1,10 @@
 // Commands that ask endpoints one by one, or change members: exact lines and exit codes, before members that say what a test wants.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { AlarmRequest_AlarmAction as AlarmAction, AlarmType, type AlarmMember } from '../../../../src/api/gen/etcdserverpb.ts';
+import {
+  AlarmRequest_AlarmAction as AlarmAction,
+  AlarmType,
+  type AlarmMember,
+} from '../../../../src/api/gen/etcdserverpb.ts';
 import { Cluster, KV, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
 import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
@@ -129,7 +133,10 @@ describe('endpoint status and hashkv', () => {
   it('--cluster asks all that the members tell of', async () => {
     a.on(Cluster.memberList, () => ({ members: [{ ID: 11n, clientURLs: [b.url] }, { ID: 12n }] }));
     const env = { ETCDCTL_ENDPOINTS: a.endpoint };
-    expect(await line(['endpoint', 'status', '--cluster'], { env })).toMatchObject({ code: 0, stdout: row(b.url, 'b', true) });
+    expect(await line(['endpoint', 'status', '--cluster'], { env })).toMatchObject({
+      code: 0,
+      stdout: row(b.url, 'b', true),
+    });
     a.on(Cluster.memberList, refuse(errors.corrupt));
     expect(await line(['endpoint', 'status', '--cluster'], { env })).toMatchObject({
       code: 1,
@@ -168,7 +175,11 @@ describe('defrag', () => {
       return refuse(lost)();
     });
     const cut = await line(['defrag', '--command-timeout=300ms']);
-    expect([cut.code, cut.stdout, cut.stderr]).toEqual([1, '', expect.stringContaining(`nothing was done at ${b.endpoint}`)]);
+    expect([cut.code, cut.stdout, cut.stderr]).toEqual([
+      1,
+      '',
+      expect.stringContaining(`nothing was done at ${b.endpoint}`),
+    ]);
     expect(b.asked).toEqual([]);
     // One that answers nothing has not begun.
     a.hold(Maintenance.status);
@@ -181,7 +192,9 @@ describe('defrag', () => {
     expect(await line(['defrag', '--command-timeout=300ms'])).toMatchObject({
       code: 1,
       stdout: '',
-      stderr: expect.stringMatching(/^hint: the member runs, and may still be at an earlier defrag.*; nothing was done at /m) as string,
+      stderr: expect.stringMatching(
+        /^hint: the member runs, and may still be at an earlier defrag.*; nothing was done at /m,
+      ) as string,
     });
     // It would wait for a minute.
     const empty = await line(['defrag', '--command-timeout=60s'], { env: { ETCDCTL_ENDPOINTS: ',' } });
@@ -215,26 +228,37 @@ describe('move-leader', () => {
       target = targetID;
       return {};
     });
-    expect(await line(['move-leader', 'fe'])).toMatchObject({ code: 0, stdout: 'Leadership transferred from b to fe\n', stderr: '' });
+    expect(await line(['move-leader', 'fe'])).toMatchObject({
+      code: 0,
+      stdout: 'Leadership transferred from b to fe\n',
+      stderr: '',
+    });
     expect([target, a.asked, b.asked]).toEqual([0xfen, ['Status'], ['Status', 'MoveLeader']]);
     expect(await line(['move-leader', 'fe'], { env: { ETCDCTL_ENDPOINTS: a.endpoint } })).toMatchObject({
       code: 128,
       stderr: `Error: no leader endpoint given at [${a.endpoint}]\n`,
     });
     b.on(Maintenance.moveLeader, refuse(errors.badLeaderTransferee));
-    expect(await line(['move-leader', 'fe'])).toMatchObject({ code: 1, stderr: `Error: ${errors.badLeaderTransferee.message}\n` });
+    expect(await line(['move-leader', 'fe'])).toMatchObject({
+      code: 1,
+      stderr: `Error: ${errors.badLeaderTransferee.message}\n`,
+    });
     expect(await line(['move-leader', 'xyz'])).toMatchObject({
       code: 128,
       stderr: 'Error: strconv.ParseUint: parsing "xyz": invalid syntax\n',
     });
     for (const words of [[], ['a', 'b']])
-      expect(await line(['move-leader', ...words])).toMatchObject({ code: 128, stderr: 'Error: move-leader command needs 1 argument\n' });
+      expect(await line(['move-leader', ...words])).toMatchObject({
+        code: 128,
+        stderr: 'Error: move-leader command needs 1 argument\n',
+      });
   });
 });
 
 it('member remove believes the others when the removed member has stopped before it answered', async () => {
   const members = [{ ID: 10n }, { ID: 11n }];
-  for (const member of [a, b]) member.on(Cluster.memberRemove, refuse(errors.stopped)).on(Cluster.memberList, () => ({ members }));
+  for (const member of [a, b])
+    member.on(Cluster.memberRemove, refuse(errors.stopped)).on(Cluster.memberList, () => ({ members }));
   expect(await line(['member', 'remove', 'a'])).toMatchObject({ code: 1, stdout: '' });
   members.shift();
   expect(await line(['member', 'remove', 'a'])).toMatchObject({
@@ -255,7 +279,10 @@ it('move-leader passes over a member that is away', async () => {
     stdout: 'Leadership transferred from b to fe\n',
     stderr: '',
   });
-  expect(await line(['move-leader', 'fe', '--command-timeout=500ms'], { program: 'etcdctl' })).toMatchObject({ code: 1, stdout: '' });
+  expect(await line(['move-leader', 'fe', '--command-timeout=500ms'], { program: 'etcdctl' })).toMatchObject({
+    code: 1,
+    stdout: '',
+  });
   const only = await line(['move-leader', 'fe', '--command-timeout=500ms'], { env: { ETCDCTL_ENDPOINTS: a.endpoint } });
   expect([only.code, only.stderr]).toEqual([1, expect.stringContaining(`nobody listens at ${a.endpoint}`)]);
 });
@@ -317,7 +344,9 @@ describe('members', () => {
     expect((await line(['member', 'add', 'm2', urls, '-w', 'json'])).stdout).toBe(
       '{"header":{"cluster_id":12},"member":{"ID":2748,"peerURLs":["http://10.0.0.2:1","http://10.0.0.2:2"]},"members":[{"ID":1,"name":"m1","peerURLs":["http://10.0.0.1:2380"],"clientURLs":["http://10.0.0.1:2379"]},{"ID":2748,"peerURLs":["http://10.0.0.2:1","http://10.0.0.2:2"]}]}\n',
     );
-    expect(asked).toEqual([false, true, false].map((isLearner) => ({ peerURLs: ['http://10.0.0.2:1', 'http://10.0.0.2:2'], isLearner })));
+    expect(asked).toEqual(
+      [false, true, false].map((isLearner) => ({ peerURLs: ['http://10.0.0.2:1', 'http://10.0.0.2:2'], isLearner })),
+    );
   });
 
   it.each([
@@ -376,7 +405,10 @@ describe('members', () => {
       });
     for (const how of ['l', 's']) await line(['member', 'list', `--consistency=${how}`]);
     expect(linear).toEqual([true, false]);
-    expect(await line(['member', 'list', '--consistency=x'])).toMatchObject({ code: 4, stderr: 'Error: unknown consistency flag "l"\n' });
+    expect(await line(['member', 'list', '--consistency=x'])).toMatchObject({
+      code: 4,
+      stderr: 'Error: unknown consistency flag "l"\n',
+    });
   });
 });
 

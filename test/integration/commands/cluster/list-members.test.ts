@@ -7,7 +7,12 @@ import { ScriptedMember } from '../scripted-member.ts';
 it.each(['first', 'last'])('the members are listed by the others: it is named %s', async (place) => {
   const [cut, good] = [await ScriptedMember.start(), await ScriptedMember.start()];
   cut.hold(Cluster.memberList);
-  const members = [cut, good].map(({ url }, i) => ({ ID: BigInt(i + 1), name: `m${i + 1}`, peerURLs: [], clientURLs: [url] }));
+  const members = [cut, good].map(({ url }, i) => ({
+    ID: BigInt(i + 1),
+    name: `m${i + 1}`,
+    peerURLs: [],
+    clientURLs: [url],
+  }));
   good.on(Cluster.memberList, () => ({ header: { clusterId: 1n }, members }));
   const endpoints = place === 'first' ? [cut, good] : [good, cut];
   try {

@@ -31,7 +31,9 @@ describe('of a cluster of one', () => {
 
   it('refuses a URL that it cannot have, with --dry-run too', async () => {
     const wrong = ['--peer-urls=127.0.0.1:2380', '--dry-run'];
-    const { ID: id } = (await desk.member.client.call(Cluster.memberList, { linearizable: true })).members[0] ?? { ID: 0n };
+    const { ID: id } = (await desk.member.client.call(Cluster.memberList, { linearizable: true })).members[0] ?? {
+      ID: 0n,
+    };
     for (const words of [
       ['add', 'b'],
       ['update', id.toString(16)],
@@ -40,7 +42,8 @@ describe('of a cluster of one', () => {
   });
 
   it('refuses an unknown id and the peer URL of a member with --dry-run, as the run does', async () => {
-    const [url = ''] = (await desk.member.client.call(Cluster.memberList, { linearizable: true })).members[0]?.peerURLs ?? [];
+    const [url = ''] =
+      (await desk.member.client.call(Cluster.memberList, { linearizable: true })).members[0]?.peerURLs ?? [];
     for (const words of [
       ['remove', 'abc'],
       ['update', 'abc', '--peer-urls=http://127.0.0.1:1'],
@@ -63,12 +66,16 @@ describe('of a cluster of one', () => {
   });
 
   it('says the same of a removal before it happens, and refuses a vote for a learner that never ran', async () => {
-    const { ID: id } = (await desk.member.client.call(Cluster.memberList, { linearizable: true })).members[0] ?? { ID: 0n };
+    const { ID: id } = (await desk.member.client.call(Cluster.memberList, { linearizable: true })).members[0] ?? {
+      ID: 0n,
+    };
     expect(await desk.ok(['member', 'remove', id.toString(16), '--dry-run'])).toContain(
       '  0 of 1 voters may fail now, nothing can be written',
     );
     await desk.ok([...add, '--learner']);
-    const learner = (await desk.member.client.call(Cluster.memberList, { linearizable: true })).members.find((m) => m.isLearner)?.ID ?? 0n;
+    const learner =
+      (await desk.member.client.call(Cluster.memberList, { linearizable: true })).members.find((m) => m.isLearner)
+        ?.ID ?? 0n;
     expect(await desk.fails(['member', 'promote', learner.toString(16), '--dry-run'])).toMatchObject({
       code: 1,
       error: expect.stringContaining('can only promote a learner member which is in sync with leader') as string,

@@ -27,7 +27,10 @@ it.each<[string, { readonly leader: bigint; readonly hasUrl: boolean }, string]>
     });
   const sockets = onlyOwnSockets([Number(new URL(one.url).port)]);
   try {
-    const { code, stderr } = await commandLine(['member', 'promote', '7'], { env: { ETCDCTL_ENDPOINTS: one.endpoint }, terminal: true });
+    const { code, stderr } = await commandLine(['member', 'promote', '7'], {
+      env: { ETCDCTL_ENDPOINTS: one.endpoint },
+      terminal: true,
+    });
     expect([code, stderr]).toEqual([1, expect.stringContaining(hint)]);
     expect(sockets.refused).toEqual([]);
   } finally {
@@ -48,8 +51,13 @@ it('one that hangs gets no vote either', async () => {
   ];
   one.on(Maintenance.status, () => ({ header, leader: 7n })).on(Cluster.memberList, () => ({ header, members }));
   try {
-    const { code, stderr } = await commandLine(['member', 'promote', '8'], { env: { ETCDCTL_ENDPOINTS: one.endpoint } });
-    expect([code, stderr]).toEqual([1, expect.stringContaining('m8 does not take part (it accepts connections, but does not answer)')]);
+    const { code, stderr } = await commandLine(['member', 'promote', '8'], {
+      env: { ETCDCTL_ENDPOINTS: one.endpoint },
+    });
+    expect([code, stderr]).toEqual([
+      1,
+      expect.stringContaining('m8 does not take part (it accepts connections, but does not answer)'),
+    ]);
     expect(one.asked).not.toContain('MemberPromote');
   } finally {
     mute.close();
@@ -66,8 +74,13 @@ it('one that has never started gets no vote, says a dry run, too', async () => {
   ];
   one.on(Maintenance.status, () => ({ header, leader: 7n })).on(Cluster.memberList, () => ({ header, members }));
   try {
-    const { code, stderr } = await commandLine(['member', 'promote', '8', '--dry-run'], { env: { ETCDCTL_ENDPOINTS: one.endpoint } });
-    expect([code, stderr]).toEqual([1, expect.stringContaining('can only promote a learner member which is in sync with leader')]);
+    const { code, stderr } = await commandLine(['member', 'promote', '8', '--dry-run'], {
+      env: { ETCDCTL_ENDPOINTS: one.endpoint },
+    });
+    expect([code, stderr]).toEqual([
+      1,
+      expect.stringContaining('can only promote a learner member which is in sync with leader'),
+    ]);
   } finally {
     await one.close();
   }
@@ -105,7 +118,10 @@ it('through a gRPC proxy, which does not tell whether the learner runs, nobody g
     .on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy', clientURLs: [proxy.url] }] }))
     .on(Cluster.memberPromote, () => ({ members: [] }));
   const promote = (program?: 'etcdctl', ...more: readonly string[]): Promise<RanBytes> =>
-    commandLine(['member', 'promote', '8', ...more], { env: { ETCDCTL_ENDPOINTS: proxy.endpoint }, ...(program && { program }) });
+    commandLine(['member', 'promote', '8', ...more], {
+      env: { ETCDCTL_ENDPOINTS: proxy.endpoint },
+      ...(program && { program }),
+    });
   try {
     const { code, stderr } = await promote();
     expect([code, stderr]).toEqual([1, expect.stringContaining('a gRPC proxy answers at')]);
@@ -131,14 +147,26 @@ it('is asked of the leader itself when that one refuses what a follower passes o
     m.on(Maintenance.status, () => ({ header, leader: 2n })).on(Cluster.memberList, () => ({ header, members }));
   }
   follower.on(Cluster.memberPromote, () => {
-    throw new RpcError({ code: Code.Unknown, message: 'member promote: unknown error({"message":"Internal Server Error"})' });
+    throw new RpcError({
+      code: Code.Unknown,
+      message: 'member promote: unknown error({"message":"Internal Server Error"})',
+    });
   });
   leader.on(Cluster.memberPromote, () => ({ header: { clusterId: 9n }, members }));
   try {
     const promote = (program?: 'etcdctl'): Promise<RanBytes> =>
-      commandLine(['member', 'promote', '1'], { env: { ETCDCTL_ENDPOINTS: follower.endpoint }, ...(program && { program }) });
-    expect(await promote()).toMatchObject({ code: 0, stdout: expect.stringContaining('promoted in cluster') as string });
-    expect(await promote('etcdctl')).toMatchObject({ code: 1, stderr: expect.stringContaining('unknown error') as string });
+      commandLine(['member', 'promote', '1'], {
+        env: { ETCDCTL_ENDPOINTS: follower.endpoint },
+        ...(program && { program }),
+      });
+    expect(await promote()).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('promoted in cluster') as string,
+    });
+    expect(await promote('etcdctl')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('unknown error') as string,
+    });
   } finally {
     await Promise.all([follower.close(), leader.close()]);
   }

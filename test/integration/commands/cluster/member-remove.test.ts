@@ -37,7 +37,10 @@ const remove = (words: readonly string[], options: LineOptions = {}): Promise<Ra
 
 it.each([[[]], [['--yes']], [['--dry-run']]])('is refused when no majority would be left: %j', async (more) => {
   const { code, stderr } = await remove(['2', ...more]);
-  expect([code, stderr]).toEqual([1, expect.stringMatching(/nothing was done: .*nothing can be written afterwards.*--writes-may-stop/)]);
+  expect([code, stderr]).toEqual([
+    1,
+    expect.stringMatching(/nothing was done: .*nothing can be written afterwards.*--writes-may-stop/),
+  ]);
   expect(removed).toEqual([]);
 });
 

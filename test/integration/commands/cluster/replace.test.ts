@@ -97,7 +97,11 @@ describe('a member that serves', () => {
       stderr: `${may(0)}added m4 as a learner\nremoved m2 (2)\n`,
     });
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
-    expect(one.asked.filter((name) => /^Member(?!List)/.test(name))).toEqual(['MemberAdd', 'MemberPromote', 'MemberRemove']);
+    expect(one.asked.filter((name) => /^Member(?!List)/.test(name))).toEqual([
+      'MemberAdd',
+      'MemberPromote',
+      'MemberRemove',
+    ]);
     expect([old.asked.includes('MoveLeader'), movedTo]).toEqual([false, undefined]);
   });
 
@@ -125,7 +129,8 @@ describe('a member that serves', () => {
     const line = startLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`], {
       env: { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir },
     });
-    const lists = (): number => one.asked.slice(one.asked.indexOf('MemberAdd')).filter((name) => name === 'MemberList').length;
+    const lists = (): number =>
+      one.asked.slice(one.asked.indexOf('MemberAdd')).filter((name) => name === 'MemberList').length;
     await vi.waitFor(() => expect(lists()).toBeGreaterThan(3), 20_000);
     expect(ids()).toEqual(['1 m1', '2 m2', '3 m3', '4 m4, a learner']);
     openDoor(newUrl);
@@ -199,15 +204,25 @@ describe('a dead member', () => {
       stdout: 'm4 is in the place of m2\n',
       stderr: `${may(0)}removed m2 (2)\nadded m4 as a learner\n`,
     });
-    expect(one.asked.filter((name) => /^Member(?!List)/.test(name))).toEqual(['MemberRemove', 'MemberAdd', 'MemberPromote']);
+    expect(one.asked.filter((name) => /^Member(?!List)/.test(name))).toEqual([
+      'MemberRemove',
+      'MemberAdd',
+      'MemberPromote',
+    ]);
     expect(notes()).toEqual([]);
   });
 
   it('is known to have been taken out when the rest failed', async () => {
     refusals = [errors.memberBadURLs];
-    expect(await replace()).toMatchObject({ code: 1, stderr: `${may(0)}removed m2 (2)\nError: ${errors.memberBadURLs.message}\n` });
+    expect(await replace()).toMatchObject({
+      code: 1,
+      stderr: `${may(0)}removed m2 (2)\nError: ${errors.memberBadURLs.message}\n`,
+    });
     expect(notes()).toEqual(['c1-m2']);
-    expect(await replace()).toMatchObject({ code: 0, stderr: `0 of 2 voters may fail now, 0 of 3 afterwards\nadded m4 as a learner\n` });
+    expect(await replace()).toMatchObject({
+      code: 0,
+      stderr: `0 of 2 voters may fail now, 0 of 3 afterwards\nadded m4 as a learner\n`,
+    });
     expect([ids(), notes()]).toEqual([['1 m1', '3 m3', '4 m4'], []]);
   });
 });
@@ -222,22 +237,33 @@ it.each(['serves', 'is gone'])('a mistyped URL can be corrected when the old mem
   await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
   expect(ids()).toContain('4 , a learner');
   // The new member still gets the client port of the old one, which clients know.
-  const again = await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--for=0s'], { env });
+  const again = await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--for=0s'], {
+    env,
+  });
   if (state === 'is gone') expect(again.stdout).toContain(`--listen-client-urls ${url}`);
   await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
   [startsAs, runs] = ['m4', true];
   const ran = await replace();
   expect(ran).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
-  expect(ran.stderr).toContain(`removed 4 at ${wrong}, which was added before and never started\nadded m4 as a learner\n`);
+  expect(ran.stderr).toContain(
+    `removed 4 at ${wrong}, which was added before and never started\nadded m4 as a learner\n`,
+  );
   expect([ids(), notes()]).toEqual([['1 m1', '3 m3', '4 m4'], []]);
 });
 
 describe('the new member', () => {
   it('is waited for while the cluster cannot take it', async () => {
     // The last one is what an etcd answers that stops just then.
-    refusals = [errors.tooManyLearners, errors.memberNotEnoughStarted, { code: Code.Canceled, message: 'stream terminated' }];
+    refusals = [
+      errors.tooManyLearners,
+      errors.memberNotEnoughStarted,
+      { code: Code.Canceled, message: 'stream terminated' },
+    ];
     // This is what a follower makes of its leader's trouble.
-    const unknown = { code: Code.Unknown, message: 'member promote: unknown error({"message":"Internal Server Error"})' };
+    const unknown = {
+      code: Code.Unknown,
+      message: 'member promote: unknown error({"message":"Internal Server Error"})',
+    };
     refusals.push(unknown);
     expect((await replace()).code).toBe(0);
     expect(one.asked.filter((name) => name === 'MemberAdd')).toHaveLength(5);
@@ -255,7 +281,11 @@ describe('the new member', () => {
     );
     // It was added already, and has started meanwhile.
     members = members.map((m) => (m.ID === 4n ? { ...m, name: 'm4' } : m));
-    expect(await replace()).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n', stderr: `${may(0)}removed m2 (2)\n` });
+    expect(await replace()).toMatchObject({
+      code: 0,
+      stdout: 'm4 is in the place of m2\n',
+      stderr: `${may(0)}removed m2 (2)\n`,
+    });
   });
 
   it('gets its vote later where nobody waits', async () => {
@@ -290,8 +320,12 @@ describe('nothing is changed', () => {
     ['is gone', true],
   ])('when the URL or the name of the new member is that of another one, and the old one %s', async (_, isGone) => {
     if (isGone) await away();
-    expect(await refusal('--name=m4', `--peer-urls=${peerUrls[2]}`)).toContain('are the peer URLs of m3, which is a member already');
-    expect(await refusal('--name=m4', `--peer-urls=${newUrl},${peerUrls[2]}`)).toContain('some of these are peer URLs of m3');
+    expect(await refusal('--name=m4', `--peer-urls=${peerUrls[2]}`)).toContain(
+      'are the peer URLs of m3, which is a member already',
+    );
+    expect(await refusal('--name=m4', `--peer-urls=${newUrl},${peerUrls[2]}`)).toContain(
+      'some of these are peer URLs of m3',
+    );
     expect(await refusal('--name=m4', `--peer-urls=${members[0]?.clientURLs[0]}`)).toContain('clients reach m1 there');
     expect(await refusal('--name=m3', `--peer-urls=${newUrl}`)).toContain('there is a member called m3 already');
   });
@@ -305,7 +339,9 @@ describe('nothing is changed', () => {
   });
   it('while an endpoint leads to a member that was rescued, and leads a cluster of its own', async () => {
     const own = { clusterId: 0xc1n, memberId: 2n };
-    old.on(Maintenance.status, () => ({ header: own, leader: 2n })).on(Cluster.memberList, () => ({ header: own, members: [two] }));
+    old
+      .on(Maintenance.status, () => ({ header: own, leader: 2n }))
+      .on(Cluster.memberList, () => ({ header: own, members: [two] }));
     const [two, before] = [members[1] as Member, ids()];
     const at = async (...endpoints: string[]): Promise<RanBytes> =>
       commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`], {

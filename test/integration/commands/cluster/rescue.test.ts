@@ -45,7 +45,9 @@ beforeEach(() => {
   made = [];
   vi.spyOn(offline, 'readSurvivingMember').mockImplementation((_tool, dir, walDir) => {
     const found = logs.find((l) => l.dataDir === dir);
-    return found === undefined ? Promise.reject(new offline.OfflineToolError(`no ${dir}${walDir}`)) : Promise.resolve(found);
+    return found === undefined
+      ? Promise.reject(new offline.OfflineToolError(`no ${dir}${walDir}`))
+      : Promise.resolve(found);
   });
   vi.spyOn(offline, 'measureRescueCopySpace').mockResolvedValue({ bytes: 102e6, freeBytes: 159e6 });
   vi.spyOn(offline, 'forceSingleMemberCluster').mockImplementation((_tool, options) => {
@@ -92,7 +94,9 @@ Going on with m1 alone:
 
   it('says whose log --wal-dir has named', async () => {
     logs = [log(2n, [1, 1], { dataDir: '/m1' })];
-    expect((await rescue(['/m1', '--wal-dir=/wal', '--dry-run'])).stdout).toContain('The log in /wal is that of m2: check that /m1 is');
+    expect((await rescue(['/m1', '--wal-dir=/wal', '--dry-run'])).stdout).toContain(
+      'The log in /wal is that of m2: check that /m1 is',
+    );
   });
 
   it('says when a majority is left after all', async () => {
@@ -122,7 +126,9 @@ Going on with m1 alone:
   it('does not call members a majority of which one was rescued already', async () => {
     logs = [log(1n, [1, 1], { rescuedFrom: '/m1.before-rescue' }), log(2n, [1, 1])];
     const { stdout } = await rescue(['/m1', '/m2', '--dry-run']);
-    expect(stdout).toContain('m1: log up to index 2 of term 1, the newest (/m1, rescued already, and nothing was written since)\n');
+    expect(stdout).toContain(
+      'm1: log up to index 2 of term 1, the newest (/m1, rescued already, and nothing was written since)\n',
+    );
     expect(stdout).not.toContain('majority');
   });
 
@@ -156,7 +162,9 @@ When it serves, bring up each of the others with an empty data directory; never 
 ${otherSettingsHint}
 `);
     // A cluster with users takes no member without a login.
-    expect((await rescue(['/m1', '--yes', '--user=root:secret'])).stdout).toMatch(/ --join-user root --join-password-file password\.txt$/m);
+    expect((await rescue(['/m1', '--yes', '--user=root:secret'])).stdout).toMatch(
+      / --join-user root --join-password-file password\.txt$/m,
+    );
     made = [sole];
     expect((await rescue(['/m1', '--wal-dir=/wal', '--yes'])).code).toBe(0);
     expect(made[1]).toEqual({ ...sole, walDir: '/wal' });
@@ -182,10 +190,14 @@ ${otherSettingsHint}
 
   it('nothing happens when a member has run while the question was open', async () => {
     let reads = 0;
-    vi.mocked(offline.readSurvivingMember).mockImplementation(() => Promise.resolve(log(1n, ++reads === 1 ? [1, 2] : [1, 2, 2])));
+    vi.mocked(offline.readSurvivingMember).mockImplementation(() =>
+      Promise.resolve(log(1n, ++reads === 1 ? [1, 2] : [1, 2, 2])),
+    );
     const late = await rescue(['/m1'], { terminal: true, stdin: 'y\n' });
     expect([late.code, made]).toEqual([1, []]);
-    expect(late.stderr).toContain('Error: nothing was done: m1 (/m1) has run while you were asked. Stop it, and give the command again\n');
+    expect(late.stderr).toContain(
+      'Error: nothing was done: m1 (/m1) has run while you were asked. Stop it, and give the command again\n',
+    );
   });
 });
 
@@ -197,7 +209,12 @@ describe('it is refused', () => {
     [['/m1', '/copy'], 128, '/copy and /m1 are of the same member: give the newer copy alone'],
     [['/none'], 1, 'no /none'],
   ])('for %j', async (words, code, why) => {
-    logs = [log(1n, [1, 2]), log(2n, [1]), log(3n, [1], { dataDir: '/other', clusterId: 0xdn }), log(1n, [1], { dataDir: '/copy' })];
+    logs = [
+      log(1n, [1, 2]),
+      log(2n, [1]),
+      log(3n, [1], { dataDir: '/other', clusterId: 0xdn }),
+      log(1n, [1], { dataDir: '/copy' }),
+    ];
     expect(await rescue([...words, '--yes'])).toMatchObject({ code, stdout: '', stderr: `Error: ${why}\n` });
     expect(made).toEqual([]);
   });
@@ -238,7 +255,9 @@ describe('it is refused', () => {
       });
       // After a rescue of m3 the old data could still make up a second cluster.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
-      expect((await rescue(['/m1', '--yes'])).stderr).toContain('It goes on without m1: never start that with its old data');
+      expect((await rescue(['/m1', '--yes'])).stderr).toContain(
+        'It goes on without m1: never start that with its old data',
+      );
       // A gRPC proxy lists itself: that does not mean that m1 was removed.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy' }] }));
       expect((await rescue(['/m1', '--yes'])).stderr).toContain('Start this member again with its data, or replace it');
@@ -270,11 +289,15 @@ describe('it is refused', () => {
   it('while another member runs that only its peers reach: the one that answers is named', async () => {
     const running = await ScriptedMember.start();
     try {
-      logs = [log(1n, [1], { members: [three[0], three[1], member(3n, 'm3', { clientUrls: [running.url] })] as Members })];
+      logs = [
+        log(1n, [1], { members: [three[0], three[1], member(3n, 'm3', { clientUrls: [running.url] })] as Members }),
+      ];
       running.on(Maintenance.status, () => ({ header: { memberId: 3n, clusterId: 0xcn }, leader: 3n, raftIndex: 9 }));
       running.pages['/metrics'] = () =>
         'etcd_server_id{server_id="3"} 1\netcd_server_has_leader 1\netcd_network_active_peers{Local="3",Remote="2"} 1\n';
-      expect((await rescue(['/m1', '--yes'])).stderr).toContain(`the cluster has a leader, says m3 at ${running.url}: nothing is`);
+      expect((await rescue(['/m1', '--yes'])).stderr).toContain(
+        `the cluster has a leader, says m3 at ${running.url}: nothing is`,
+      );
     } finally {
       await running.close();
     }
@@ -314,7 +337,8 @@ describe('it is refused', () => {
   it('while members serve that have founded the cluster again with the member that this one has replaced', async () => {
     const running = await ScriptedMember.start();
     try {
-      const said = async (): Promise<string> => (await rescue(['/m1', '--yes', `--endpoints=${running.endpoint}`])).stderr;
+      const said = async (): Promise<string> =>
+        (await rescue(['/m1', '--yes', `--endpoints=${running.endpoint}`])).stderr;
       const third = { ID: 3n, name: 'm3', clientURLs: served };
       running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex: 90 }));
       running.on(Cluster.memberList, () => ({ members: [{ ID: 9n, name: 'm1' }, third] }));
@@ -322,9 +346,13 @@ describe('it is refused', () => {
       expect(await said()).toContain('but it was founded again without the data in /m1');
       // Nothing tells whether a cluster that does not list m1 has its data.
       running.on(Cluster.memberList, () => ({ members: [third] }));
-      expect(await said()).toMatch(/It goes on without m1: .*, and keep \/m1\. If the others have lost their data .* stop them/);
+      expect(await said()).toMatch(
+        /It goes on without m1: .*, and keep \/m1\. If the others have lost their data .* stop them/,
+      );
       logs = [log(1n, [1, 1, 1], { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
-      expect(await said()).toMatch(/Each side may have writes that the other lacks.* keep \/m1, .*--join\. To go on with this data/);
+      expect(await said()).toMatch(
+        /Each side may have writes that the other lacks.* keep \/m1, .*--join\. To go on with this data/,
+      );
       expect(made).toEqual([]);
     } finally {
       await running.close();
@@ -340,10 +368,15 @@ describe('it is refused', () => {
     const running = await ScriptedMember.start();
     try {
       running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex: 2 }));
-      running.on(Cluster.memberList, () => ({ members: three.map(({ id, name }) => ({ ID: id, name, clientURLs: served })) }));
-      const said = async (): Promise<string> => (await rescue(['/m1', '--yes', `--endpoints=${running.endpoint}`])).stderr;
+      running.on(Cluster.memberList, () => ({
+        members: three.map(({ id, name }) => ({ ID: id, name, clientURLs: served })),
+      }));
+      const said = async (): Promise<string> =>
+        (await rescue(['/m1', '--yes', `--endpoints=${running.endpoint}`])).stderr;
       logs = [log(1n, [1, 1], { rescuedFrom: '/m1.before-rescue.2' })];
-      expect(await said()).toMatch(/Do not start m1 with \/m1: .* Start it with the copy from before the rescue, \/m1\.before-rescue\.2: /);
+      expect(await said()).toMatch(
+        /Do not start m1 with \/m1: .* Start it with the copy from before the rescue, \/m1\.before-rescue\.2: /,
+      );
       // With writes of its own, its log may be longer than that of the others.
       for (const terms of [[1], [1, 1, 2, 2]]) {
         logs = [log(1n, terms, { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
@@ -365,7 +398,9 @@ describe('it is refused', () => {
       running.on(Maintenance.status, () => {
         throw new RpcError(errors.userEmpty);
       });
-      expect((await rescue(['/m1', '--yes', named])).stderr).toContain(`  somebody at ${running.endpoint}: ${errors.userEmpty.message}`);
+      expect((await rescue(['/m1', '--yes', named])).stderr).toContain(
+        `  somebody at ${running.endpoint}: ${errors.userEmpty.message}`,
+      );
       expect(made).toEqual([]);
       // A member of another cluster says nothing about this one.
       running.on(Maintenance.status, () => ({ header: { clusterId: 0xdn, memberId: 2n }, leader: 2n }));
@@ -379,10 +414,14 @@ describe('it is refused', () => {
     const other = await ScriptedMember.start();
     try {
       const url = other.endpoint.replace(/^(?!http)/, 'http://');
-      logs = [log(1n, [1], { members: [...three.slice(0, 2), member(3n, 'm3', { clientUrls: [url], peerUrls: [url] })] })];
+      logs = [
+        log(1n, [1], { members: [...three.slice(0, 2), member(3n, 'm3', { clientUrls: [url], peerUrls: [url] })] }),
+      ];
       other.on(Maintenance.status, () => ({ header: { clusterId: 0xdn, memberId: 2n }, leader: 2n }));
       const { stderr } = await rescue(['/m1', '--yes']);
-      expect(stderr).toContain(`  m3: another cluster answers at ${url}; it does not answer clients, but ${url} accepts connections\n`);
+      expect(stderr).toContain(
+        `  m3: another cluster answers at ${url}; it does not answer clients, but ${url} accepts connections\n`,
+      );
       expect((await rescue(['/m1', '--yes', '--end-other-members'])).code).toBe(0);
     } finally {
       await other.close();
@@ -396,13 +435,18 @@ describe('it is refused', () => {
     const real = await rescue(['/m1', '--yes']);
     expect(real).toEqual(dryRun);
     expect([real.code, made]).toEqual([1, []]);
-    expect(real.stdout).toContain('  m3: may run; it cannot be asked from here: the name m3.invalid has no address here\n');
+    expect(real.stdout).toContain(
+      '  m3: may run; it cannot be asked from here: the name m3.invalid has no address here\n',
+    );
     expect((await rescue(['/m1', '--yes', '--end-other-members'])).code).toBe(0);
   });
 
   it('for a format that it does not have', async () => {
     logs = [log(1n, [1])];
-    expect(await rescue(['/m1', '--yes', '-w=json'])).toMatchObject({ code: 4, stderr: 'Error: json not supported as output format\n' });
+    expect(await rescue(['/m1', '--yes', '-w=json'])).toMatchObject({
+      code: 4,
+      stderr: 'Error: json not supported as output format\n',
+    });
     expect(made).toEqual([]);
   });
 });

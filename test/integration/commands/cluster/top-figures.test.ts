@@ -119,7 +119,11 @@ describe('figures', () => {
       eventsPerSecond: 10,
       watchers: 7,
     });
-    expect([first?.readMs, first?.writeMs, first?.syncMs].map((ms) => ms?.toFixed(2))).toEqual(['9.90', '19.80', '0.99']);
+    expect([first?.readMs, first?.writeMs, first?.syncMs].map((ms) => ms?.toFixed(2))).toEqual([
+      '9.90',
+      '19.80',
+      '0.99',
+    ]);
   });
 
   it('are none after a restart, when a member counts from the beginning', async () => {
@@ -137,7 +141,10 @@ describe('figures', () => {
     });
     one.on(Lease.leaseLeases, () => ({ leases: [] }));
     nowMs += 9999;
-    expect(await readings.next()).toMatchObject({ leases: 2, members: [{ name: 'm1' }, { name: 'm2' }, { name: 'm3' }] });
+    expect(await readings.next()).toMatchObject({
+      leases: 2,
+      members: [{ name: 'm1' }, { name: 'm2' }, { name: 'm3' }],
+    });
     nowMs += 1;
     expect((await readings.next()).leases).toBe(0);
     one.on(Lease.leaseLeases, () => {
@@ -183,7 +190,12 @@ describe('figures', () => {
     two.on(Maintenance.status, () => {
       throw new RpcError(errors.corrupt);
     });
-    expect((await readings.next()).members[1]).toEqual({ id: '2', name: 'm2', role: 'away', away: errors.corrupt.message });
+    expect((await readings.next()).members[1]).toEqual({
+      id: '2',
+      name: 'm2',
+      role: 'away',
+      away: errors.corrupt.message,
+    });
   });
 });
 
@@ -247,12 +259,9 @@ describe('at a terminal', () => {
     for (const page of top.stdout.split('\x1b[H').slice(1)) expect(page.split('\r\n').length).toBeLessThanOrEqual(12);
     Keyboard.last.type('qq');
     const { code, stdout } = await top.done;
-    expect([code, stdout.endsWith('\x1b[?7h\x1b[?25h\x1b[?1049l'), Keyboard.last.raw, Keyboard.last.destroyed]).toEqual([
-      0,
-      true,
-      [true, false],
-      true,
-    ]);
+    expect([code, stdout.endsWith('\x1b[?7h\x1b[?25h\x1b[?1049l'), Keyboard.last.raw, Keyboard.last.destroyed]).toEqual(
+      [0, true, [true, false], true],
+    );
     expect(process.stdout.listenerCount('resize')).toBe(listeners);
   });
 

@@ -16,8 +16,10 @@ beforeAll(async () => {
 afterEach(() => void vi.restoreAllMocks());
 
 /** The lease of the first key there. */
-const leaseAt = async (prefix: string): Promise<bigint> => (await desk.member.client.get(prefix, { prefix: true })).kvs[0]?.lease ?? 0n;
-const grantedTo = async (ID: bigint): Promise<number> => (await desk.member.client.call(Lease.leaseTimeToLive, { ID })).grantedTTL;
+const leaseAt = async (prefix: string): Promise<bigint> =>
+  (await desk.member.client.get(prefix, { prefix: true })).kvs[0]?.lease ?? 0n;
+const grantedTo = async (ID: bigint): Promise<number> =>
+  (await desk.member.client.call(Lease.leaseTimeToLive, { ID })).grantedTTL;
 
 it.each([
   [[], 10],
@@ -54,14 +56,19 @@ it.each([
   const held = desk.start(words);
   await held.says('gone/');
   await desk.member.client.delete('gone/', { prefix: true });
-  expect(await held.done).toMatchObject({ code: 1, stderr: `Error: ${what}somebody deleted the key, and another may hold it now\n` });
+  expect(await held.done).toMatchObject({
+    code: 1,
+    stderr: `Error: ${what}somebody deleted the key, and another may hold it now\n`,
+  });
 });
 
 it('who is not elected yet can be interrupted', async () => {
   const { ID } = await desk.member.client.grantLease(600);
   await desk.member.client.put(`e/${ID.toString(16)}`, 'other', { lease: ID });
   const waiting = desk.start(['elect', 'e', 'me']);
-  await expect.poll(async () => Object.values(await desk.pairs('e/')).sort(), { timeout: 30_000 }).toEqual(['me', 'other']);
+  await expect
+    .poll(async () => Object.values(await desk.pairs('e/')).sort(), { timeout: 30_000 })
+    .toEqual(['me', 'other']);
   waiting.interrupt();
   expect(await waiting.done).toMatchObject({ code: 1, stdout: '', stderr: 'Error: context canceled\n' });
   expect(Object.values(await desk.pairs('e/'))).toEqual(['other']);
@@ -82,7 +89,11 @@ it('a lock that is taken is given up at once, or after a time, and the command i
     ['--timeout=0s', 'somebody else has the lock'],
     ['--timeout=200ms', 'somebody else had the lock for 0.2 s'],
   ] as const) {
-    expect(await desk.run(['lock', flag, 'l', ...command])).toMatchObject({ code: 1, stdout: '', stderr: `Error: ${error}\n` });
+    expect(await desk.run(['lock', flag, 'l', ...command])).toMatchObject({
+      code: 1,
+      stdout: '',
+      stderr: `Error: ${error}\n`,
+    });
     expect(Object.keys(await desk.pairs('l/'))).toHaveLength(1);
   }
   await desk.member.client.revokeLease(ID);
@@ -90,12 +101,17 @@ it('a lock that is taken is given up at once, or after a time, and the command i
 });
 
 it('a lock that is lost while a command runs is told', async () => {
-  const running = desk.start(['lock', 'l', '--', 'sh', '-c', 'echo runs; while [ ! -e "$STOP" ]; do sleep 0.05; done; exit 3'], {
-    env: { PATH: process.env['PATH'], STOP: stop },
-  });
+  const running = desk.start(
+    ['lock', 'l', '--', 'sh', '-c', 'echo runs; while [ ! -e "$STOP" ]; do sleep 0.05; done; exit 3'],
+    {
+      env: { PATH: process.env['PATH'], STOP: stop },
+    },
+  );
   await running.says('runs');
   await desk.member.client.delete('l/', { prefix: true });
-  await expect.poll(() => running.stderr, { timeout: 30_000 }).toContain('the lock "l" was lost while the command runs');
+  await expect
+    .poll(() => running.stderr, { timeout: 30_000 })
+    .toContain('the lock "l" was lost while the command runs');
   writeFileSync(stop, '');
   expect(await running.done).toMatchObject({ code: 3 });
 });

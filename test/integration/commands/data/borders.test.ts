@@ -23,7 +23,9 @@ it.each([
 });
 
 it.each(['', 'k', '1g', '-1', '1.', '.5k', '1 k', '1kk'])('%j is no size', (text) => {
-  expect(() => parseByteSizeFlag('larger', text)).toThrow(badArgsError(`bad size for --larger: ${JSON.stringify(text)}; write 100k or 1.5M`));
+  expect(() => parseByteSizeFlag('larger', text)).toThrow(
+    badArgsError(`bad size for --larger: ${JSON.stringify(text)}; write 100k or 1.5M`),
+  );
 });
 
 it('files are found in folders up to 32 deep', async () => {
@@ -32,7 +34,10 @@ it('files are found in folders up to 32 deep', async () => {
     const folder = (deep: number): string => join(place.dir, ...Array<string>(deep).fill('d'));
     mkdirSync(folder(33), { recursive: true });
     writeFileSync(join(folder(32), 'a.yaml'), 'k: v\n');
-    expect(await desk.fails(['apply', '-f', place.dir])).toEqual({ code: 6, error: `${folder(33)}: more than 32 folders deep` });
+    expect(await desk.fails(['apply', '-f', place.dir])).toEqual({
+      code: 6,
+      error: `${folder(33)}: more than 32 folders deep`,
+    });
     expect(await desk.ok(['apply', '-f', folder(1)])).toBe('created 1\n');
   } finally {
     await desk.close();

@@ -24,7 +24,12 @@ afterEach(() => {
 /** Does something right before each transaction of commands that fits. */
 function before(fits: (txn: MessageInit<TxnRequest>) => boolean, act: () => Promise<unknown>): void {
   const call = CommandInvocation.prototype.call;
-  vi.spyOn(CommandInvocation.prototype, 'call').mockImplementation(async function (this: CommandInvocation, method: MethodDef, request, options) {
+  vi.spyOn(CommandInvocation.prototype, 'call').mockImplementation(async function (
+    this: CommandInvocation,
+    method: MethodDef,
+    request,
+    options,
+  ) {
     if (method.path === KV.txn.path && fits(request as MessageInit<TxnRequest>)) await act();
     return call.call(this, method, request as object, options);
   } as typeof call);
@@ -85,7 +90,8 @@ describe('a key that somebody else has written', () => {
     const env = { PATH: process.env['PATH'], EDITOR: `sh -c 'printf mine > "$1"' sh` };
     const { code, stderr } = await desk.run(['edit', 'k'], { env });
     expect([code, await desk.pairs('')]).toEqual([1, { k: 'theirs' }]);
-    const [, kept = ''] = /^Your text is in (.*\/k)\nError: nothing was written: the key was changed at revision \d+\n$/.exec(stderr) ?? [];
+    const [, kept = ''] =
+      /^Your text is in (.*\/k)\nError: nothing was written: the key was changed at revision \d+\n$/.exec(stderr) ?? [];
     expect(kept).not.toBe('');
     rmSync(join(kept, '..'), { recursive: true });
   });
@@ -107,7 +113,8 @@ describe('a key that somebody else has written', () => {
 
 describe('an import', () => {
   /** More than one look-up takes; the last keys are looked up behind somebody else's writes, at whose revision all before is compacted. */
-  const many = (n: number): Record<string, string> => Object.fromEntries(Array.from({ length: n }, (_, i) => [`k${100 + i}`, 'new']));
+  const many = (n: number): Record<string, string> =>
+    Object.fromEntries(Array.from({ length: n }, (_, i) => [`k${100 + i}`, 'new']));
   const atSecondLook = (act: () => Promise<number>): void => {
     let looks = 0;
     before(
@@ -148,7 +155,12 @@ describe('an import', () => {
     ];
     const granted: unknown[] = [];
     const call = CommandInvocation.prototype.call;
-    vi.spyOn(CommandInvocation.prototype, 'call').mockImplementation(async function (this: CommandInvocation, method: MethodDef, request, options) {
+    vi.spyOn(CommandInvocation.prototype, 'call').mockImplementation(async function (
+      this: CommandInvocation,
+      method: MethodDef,
+      request,
+      options,
+    ) {
       if (method.name === 'LeaseGrant') granted.push(request);
       return call.call(this, method, request as object, options);
     } as typeof call);

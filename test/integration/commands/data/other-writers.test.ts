@@ -35,17 +35,27 @@ interface Job {
 }
 
 const below = (prefix: string, pairs: Pairs): (readonly [string, string])[] =>
-  Object.entries(pairs).flatMap(([key, value]) => (key.startsWith(prefix) ? [[key.slice(prefix.length), value] as const] : []));
+  Object.entries(pairs).flatMap(([key, value]) =>
+    key.startsWith(prefix) ? [[key.slice(prefix.length), value] as const] : [],
+  );
 const at = (prefix: string, pairs: readonly (readonly [string, string])[]): Pairs =>
   Object.fromEntries(pairs.map(([name, value]) => [prefix + name, value]));
 const without = (prefix: string, pairs: Pairs): Pairs =>
   Object.fromEntries(Object.entries(pairs).filter(([key]) => !key.startsWith(prefix)));
 
-const jobs: Readonly<Record<string, (then: { readonly revision: number; readonly pairs: Pairs }, wanted: Pairs) => Job>> = {
-  apply: (_, wanted) => ({ words: ['apply', '-f', file, '--prune=a/'], result: (b) => ({ ...without('a/', b), ...wanted }) }),
+const jobs: Readonly<
+  Record<string, (then: { readonly revision: number; readonly pairs: Pairs }, wanted: Pairs) => Job>
+> = {
+  apply: (_, wanted) => ({
+    words: ['apply', '-f', file, '--prune=a/'],
+    result: (b) => ({ ...without('a/', b), ...wanted }),
+  }),
   import: (_, wanted) => ({ words: ['import', file, '--overwrite'], result: (b) => ({ ...b, ...wanted }) }),
   copy: () => ({ words: ['copy', 'a/', 'b/', '--overwrite'], result: (b) => ({ ...b, ...at('b/', below('a/', b)) }) }),
-  rename: () => ({ words: ['rename', 'a/', 'b/', '--overwrite'], result: (b) => ({ ...without('a/', b), ...at('b/', below('a/', b)) }) }),
+  rename: () => ({
+    words: ['rename', 'a/', 'b/', '--overwrite'],
+    result: (b) => ({ ...without('a/', b), ...at('b/', below('a/', b)) }),
+  }),
   rollback: ({ revision, pairs }) => ({
     words: ['rollback', 'a/', `--to=${revision}`],
     result: (b) => ({ ...without('a/', b), ...at('a/', below('a/', pairs)) }),
@@ -99,7 +109,9 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
 
     const there = await desk.pairs('');
     /** Keys that the plan may have found missing. */
-    const absent = new Set(['a/', 'b/'].flatMap((prefix) => names.map((n) => prefix + n)).filter((key) => !Object.hasOwn(there, key)));
+    const absent = new Set(
+      ['a/', 'b/'].flatMap((prefix) => names.map((n) => prefix + n)).filter((key) => !Object.hasOwn(there, key)),
+    );
     const others = new Others(random(seed + 1_000_000));
     const from = ((await client.get('a/10')).header?.revision ?? 0) + 1;
     const call = CommandInvocation.prototype.call;
@@ -134,14 +146,16 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
       last.set(key, change);
     };
     const all = new Uint8Array(1);
-    if (to >= from) await forEachHistoryEvent(client, { key: all, rangeEnd: all }, { from, to, timeoutMs: 10_000 }, see);
+    if (to >= from)
+      await forEachHistoryEvent(client, { key: all, rangeEnd: all }, { from, to, timeoutMs: 10_000 }, see);
     // Whatever the command did not do it tells.
     const named = [...ran.stderr.matchAll(/^ {2}(\S+)$/gm)].map(([, key = '']) => key);
     expect(ran.code, ran.stderr).toBe(ran.stderr === '' || ran.stderr === 'nothing was changed\n' ? 0 : 1);
     for (const key of named) expect(ours.has(key), `${key} was left alone`).toBe(false);
 
     if (ofOneKey.includes(name)) {
-      if (name === 'edit' && ran.code === 1) rmSync(join(/^Your text is in (.*)$/m.exec(ran.stderr)?.[1] ?? '', '..'), { recursive: true });
+      if (name === 'edit' && ran.code === 1)
+        rmSync(join(/^Your text is in (.*)$/m.exec(ran.stderr)?.[1] ?? '', '..'), { recursive: true });
       return;
     }
     // Nobody is there any more: what is left is done now, and then there is nothing to do.

@@ -56,7 +56,9 @@ describe('export', () => {
   it('as YAML, also without any key', async () => {
     const revision = await desk.put({ a: '1', b: 'two\nlines' });
     expect(await desk.ok(['export', '--format=yaml'])).toMatch(
-      new RegExp(`^export: 1\\nrevision: ${revision}\\nkeys:\\n  - key: a\\n    value: "?1"?\\n[^]*  - key: b\\n[^]*\\nend: true\\n$`),
+      new RegExp(
+        `^export: 1\\nrevision: ${revision}\\nkeys:\\n  - key: a\\n    value: "?1"?\\n[^]*  - key: b\\n[^]*\\nend: true\\n$`,
+      ),
     );
     expect(await desk.ok(['export', 'none/', '--format=yaml'])).toBe(
       `export: 1\nprefix: none/\nrevision: ${revision}\nkeys: []\nend: true\n`,
@@ -78,7 +80,9 @@ describe('export', () => {
       '~',
       '',
     ];
-    const pairs = Object.fromEntries(Array.from({ length: 900 }, (_, i) => [`t/${i}`, (tricky[i % tricky.length] ?? '') + 'x'.repeat(i)]));
+    const pairs = Object.fromEntries(
+      Array.from({ length: 900 }, (_, i) => [`t/${i}`, (tricky[i % tricky.length] ?? '') + 'x'.repeat(i)]),
+    );
     await desk.ok(['import'], {
       stdin: Object.entries(pairs)
         .map(([key, value]) => `${JSON.stringify({ key, value })}\n`)
@@ -105,7 +109,11 @@ describe('export', () => {
     symlinkSync(at('behind'), at('link'));
     for (const name of [file, at('link')]) {
       const ran = await desk.run(['export', '-o', name]);
-      expect(ran).toMatchObject({ code: 0, stdout: '', stderr: `1 key as of revision ${revision} written to ${name}\n` });
+      expect(ran).toMatchObject({
+        code: 0,
+        stdout: '',
+        stderr: `1 key as of revision ${revision} written to ${name}\n`,
+      });
       expect(readFileSync(name, 'utf8')).toBe(await desk.ok(['export']));
     }
     expect(statSync(file).mode & 0o777).toBe(0o600);
@@ -147,7 +155,10 @@ describe('export', () => {
   });
 
   it('refuses what it does not know', async () => {
-    expect(await desk.fails(['export', '--format=xml'])).toEqual({ code: 4, error: 'unknown export format xml: jsonl or yaml' });
+    expect(await desk.fails(['export', '--format=xml'])).toEqual({
+      code: 4,
+      error: 'unknown export format xml: jsonl or yaml',
+    });
     expect(await desk.fails(['export', 'a', 'b'])).toMatchObject({ code: 128 });
   });
 });
@@ -231,7 +242,9 @@ describe('import', () => {
     expect(leases[3]).toBe(0n);
     expect((await client.leaseTimeToLive(leases[2] ?? 0n)).grantedTTL).toBe(600);
     await client.delete('', { prefix: true });
-    expect(await desk.ok(['import', '--leases=skip'], { stdin })).toMatch(/in the way 0, 3 with a lease left out\ncreated 1, changed 0\n$/);
+    expect(await desk.ok(['import', '--leases=skip'], { stdin })).toMatch(
+      /in the way 0, 3 with a lease left out\ncreated 1, changed 0\n$/,
+    );
     expect(await desk.pairs('')).toEqual({ d: '1' });
     expect(await desk.ok(['import', '--leases=none'], { stdin })).toContain('created 3, changed 0\n');
     expect((await client.get('', { prefix: true })).kvs.map((kv) => kv.lease)).toEqual([0n, 0n, 0n, 0n]);
@@ -251,9 +264,15 @@ describe('import', () => {
 
   it('a key that comes twice is refused with both lines, in order or not', async () => {
     const twice = '{"key":"b","value":"1"}\n{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n';
-    expect(await desk.fails(['import'], { stdin: twice })).toEqual({ code: 3, error: 'standard input:3: key b stands in line 1 already' });
+    expect(await desk.fails(['import'], { stdin: twice })).toEqual({
+      code: 3,
+      error: 'standard input:3: key b stands in line 1 already',
+    });
     const beside = '{"key":"b","value":"1"}\n{"key":"b","value":"2"}\n';
-    expect(await desk.fails(['import'], { stdin: beside })).toEqual({ code: 3, error: 'standard input:2: key b stands in line 1 already' });
+    expect(await desk.fails(['import'], { stdin: beside })).toEqual({
+      code: 3,
+      error: 'standard input:2: key b stands in line 1 already',
+    });
     expect(await desk.ok(['import'], { stdin: lines({ b: '1', a: '1' }) })).toContain('created 2');
   });
 
@@ -269,7 +288,9 @@ describe('import', () => {
       code: 3,
       error: 'key w/a does not begin with the exported prefix',
     });
-    expect(await desk.fails(['import', '--overwrite', '--skip-existing'], { stdin: lines({ a: '1' }) })).toMatchObject({ code: 128 });
+    expect(await desk.fails(['import', '--overwrite', '--skip-existing'], { stdin: lines({ a: '1' }) })).toMatchObject({
+      code: 128,
+    });
     expect(await desk.fails(['import', file, file])).toMatchObject({ code: 128 });
   });
 
@@ -281,9 +302,9 @@ describe('import', () => {
       stderr: 'Go on? [y/N] ',
     });
     expect(await desk.pairs('')).toEqual({});
-    expect((await desk.run(['import', file], { terminal: true, stdin: 'y\n', env: { TSETCD_CONFIRM: '1' } })).stdout).toContain(
-      'created 1',
-    );
+    expect(
+      (await desk.run(['import', file], { terminal: true, stdin: 'y\n', env: { TSETCD_CONFIRM: '1' } })).stdout,
+    ).toContain('created 1');
     expect(await desk.pairs('')).toEqual({ a: '1' });
   });
 });
@@ -351,8 +372,13 @@ describe('apply', () => {
     expect(await desk.fails(['apply', '-f', first, 'more'])).toMatchObject({ code: 128 });
     expect(await desk.fails(['apply', '-f', join(folder, 'none')])).toMatchObject({ code: 6 });
     write({ 'c.txt': '' });
-    expect(await desk.fails(['apply', '-f', folder])).toMatchObject({ code: 3, error: 'there are no .yaml, .json, .jsonl or .env files' });
-    expect(await desk.fails(['apply', '-f', '-'], { stdin: '{"key":"k","value":"v","lease":"1"}\n' })).toMatchObject({ code: 3 });
+    expect(await desk.fails(['apply', '-f', folder])).toMatchObject({
+      code: 3,
+      error: 'there are no .yaml, .json, .jsonl or .env files',
+    });
+    expect(await desk.fails(['apply', '-f', '-'], { stdin: '{"key":"k","value":"v","lease":"1"}\n' })).toMatchObject({
+      code: 3,
+    });
   });
 
   it('more keys than one look-up or one transaction takes', async () => {
@@ -372,7 +398,9 @@ describe('apply', () => {
     expect(stderr).toContain('This will create 1, delete 21:\n  + p/kept\n  - p/0000\n');
     expect(stderr).toMatch(/ {2}- p\/0018\n {2}… and 2 more\nGo on\? \[y\/N\] $/);
     expect(Object.keys(await desk.pairs('p/'))).toHaveLength(21);
-    expect((await desk.run(['apply', '-f', folder, '--prune=p/', '--yes'], { terminal: true })).stdout).toBe('created 1, deleted 21\n');
+    expect((await desk.run(['apply', '-f', folder, '--prune=p/', '--yes'], { terminal: true })).stdout).toBe(
+      'created 1, deleted 21\n',
+    );
   });
 });
 
@@ -484,7 +512,10 @@ describe('copy and rename', () => {
       ['a', 'ab'],
       ['ab', 'a'],
     ])
-      expect(await desk.fails(['copy', ...args])).toEqual({ code: 128, error: 'neither prefix may begin with the other' });
+      expect(await desk.fails(['copy', ...args])).toEqual({
+        code: 128,
+        error: 'neither prefix may begin with the other',
+      });
     for (const args of [['a'], ['a', 'b', 'c'], ['', 'b'], ['a', '']])
       expect(await desk.fails(['copy', ...args])).toMatchObject({ code: 128 });
   });
@@ -546,19 +577,29 @@ describe('rollback and undelete', () => {
     expect(await desk.ok(['rollback', 'r/', `--to=${then}`])).toBe('created 1, deleted 1, changed 1\n');
     expect(await desk.pairs('')).toEqual({ other: 'y', 'r/a': '1', 'r/b': '2', 'r/c': '3' });
     expect((await client.get('r/c')).kvs[0]?.version).toBe(1);
-    expect(await desk.fails(['rollback', 'r/', '--to=0'])).toEqual({ code: 128, error: 'a revision is a number from 1 on' });
+    expect(await desk.fails(['rollback', 'r/', '--to=0'])).toEqual({
+      code: 128,
+      error: 'a revision is a number from 1 on',
+    });
     expect(await desk.fails(['rollback', '--to=1'])).toMatchObject({ code: 128 });
   });
 
   it('a key gets the lease that it had, or none, also when its value is the same', async () => {
     const { client } = desk.member;
-    const [own, expired, faulty] = [await client.grantLease(600), await client.grantLease(600), await client.grantLease(600)];
+    const [own, expired, faulty] = [
+      await client.grantLease(600),
+      await client.grantLease(600),
+      await client.grantLease(600),
+    ];
     await client.put('expired', '1', { lease: expired.ID });
     await client.put('leased', '1', { lease: own.ID });
     const then = await desk.put({ other: '1', same: '2' });
     for (const key of ['expired', 'leased', 'other', 'same']) await client.put(key, '2', { lease: faulty.ID });
     await client.revokeLease(expired.ID);
-    expect(await desk.run(['rollback', '', `--to=${then}`])).toMatchObject({ code: 0, stderr: expect.stringContaining('1 key') as string });
+    expect(await desk.run(['rollback', '', `--to=${then}`])).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining('1 key') as string,
+    });
     expect((await client.list('')).map(({ key, value, lease }) => [String(key), String(value), lease])).toEqual([
       ['expired', '1', faulty.ID],
       ['leased', '1', own.ID],
@@ -587,7 +628,10 @@ describe('rollback and undelete', () => {
     expect(await desk.ok(['undelete', 'u'])).toBe('OK\n');
     expect(await desk.pairs('u')).toEqual({ u: '2' });
     expect(await desk.fails(['undelete', 'u'])).toEqual({ code: 1, error: 'the key is there' });
-    expect(await desk.fails(['undelete', 'never'])).toEqual({ code: 1, error: 'the history has no value of this key any more' });
+    expect(await desk.fails(['undelete', 'never'])).toEqual({
+      code: 1,
+      error: 'the history has no value of this key any more',
+    });
     expect(await desk.fails(['undelete', ''])).toMatchObject({ code: 128 });
     expect(await desk.fails(['undelete', 'a', 'b'])).toMatchObject({ code: 128 });
   });
@@ -598,7 +642,9 @@ describe('diff', () => {
     await desk.put({ 'l/a': '1', 'l/b': '2', 'l/s': '=', 'r/b': '3', 'r/c': '4', 'r/s': '=' });
     const all = await desk.run(['diff', 'l/', 'r/']);
     expect(all).toMatchObject({ code: 1, stderr: '', stdout: '- a\n    - 1\n~ b\n    - 2\n    + 3\n+ c\n    + 4\n' });
-    expect((await desk.run(['diff', 'l/', 'r/', '--keys-only'], { terminal: true })).stderr).toBe('1 added, 1 removed, 1 changed\n');
+    expect((await desk.run(['diff', 'l/', 'r/', '--keys-only'], { terminal: true })).stderr).toBe(
+      '1 added, 1 removed, 1 changed\n',
+    );
     const json = (await desk.run(['diff', 'l/', 'r/', '-w', 'jsonl', '--utf8'])).stdout
       .trimEnd()
       .split('\n')
@@ -624,7 +670,10 @@ describe('diff', () => {
       error: expect.stringContaining('nothing to compare with') as string,
     });
     expect(await desk.fails(['diff', 'a', 'b', 'c'])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['diff', '--rev=-1'])).toEqual({ code: 128, error: '--rev is a revision, or 0 for the newest' });
+    expect(await desk.fails(['diff', '--rev=-1'])).toEqual({
+      code: 128,
+      error: '--rev is a revision, or 0 for the newest',
+    });
     expect(await desk.fails(['diff', 'a', 'b', '-w', 'table'])).toMatchObject({ code: 4 });
   });
 
@@ -686,7 +735,8 @@ describe('history, du and find', () => {
   it('du counts names and values by folder, now and with what was before', async () => {
     await desk.put({ 'd/a/1': '12345', 'd/a/2': '1', 'd/b/x/1': '1', 'd/top': '' });
     const last = await desk.put({ 'd/a/1': '1' });
-    const json = async (...words: string[]): Promise<unknown> => JSON.parse(await desk.ok(['du', 'd/', '-w', 'json', ...words]));
+    const json = async (...words: string[]): Promise<unknown> =>
+      JSON.parse(await desk.ok(['du', 'd/', '-w', 'json', ...words]));
     expect(await json()).toEqual({
       total: { name: 'd/', keys: 4, bytes: 6 + 6 + 8 + 5, historyBytes: 6 + 6 + 8 + 5 + 10 },
       folders: [
@@ -696,7 +746,12 @@ describe('history, du and find', () => {
       ],
     });
     expect(await json('--now', '--depth=2')).toMatchObject({
-      folders: [{ name: 'd/b/x/', bytes: 8 }, { name: 'd/a/1', bytes: 6, historyBytes: 6 }, { name: 'd/a/2', bytes: 6 }, { name: 'd/top' }],
+      folders: [
+        { name: 'd/b/x/', bytes: 8 },
+        { name: 'd/a/1', bytes: 6, historyBytes: 6 },
+        { name: 'd/a/2', bytes: 6 },
+        { name: 'd/top' },
+      ],
     });
     const rows = (await desk.ok(['du', 'd/']))
       .trimEnd()
@@ -723,8 +778,15 @@ describe('history, du and find', () => {
   });
 
   it('find takes all conditions together', async () => {
-    await desk.put({ 's/a/port': '80', 's/b/port': '8080', 's/b/host': '10.0.0.7', 't/c/port': '80', big: 'x'.repeat(1001) });
-    const found = async (...words: string[]): Promise<string[]> => (await desk.ok(['find', ...words])).split('\n').slice(0, -1);
+    await desk.put({
+      's/a/port': '80',
+      's/b/port': '8080',
+      's/b/host': '10.0.0.7',
+      't/c/port': '80',
+      big: 'x'.repeat(1001),
+    });
+    const found = async (...words: string[]): Promise<string[]> =>
+      (await desk.ok(['find', ...words])).split('\n').slice(0, -1);
     expect(await found('--name=s/*/port')).toEqual(['s/a/port', 's/b/port']);
     expect(await found('--name=**port', '--value=80')).toEqual(['s/a/port', 's/b/port', 't/c/port']);
     expect(await found('t/', '--value=80')).toEqual(['t/c/port']);
@@ -752,7 +814,9 @@ describe('edit', () => {
     const { client } = desk.member;
     const { ID } = await client.grantLease(600);
     await client.put('e/app.yaml', 'old', { lease: ID });
-    expect(await edit('cp "$1" "$1.was"; case "$1" in */app.yaml) printf new > "$1";; esac', 'e/app.yaml')).toMatchObject({
+    expect(
+      await edit('cp "$1" "$1.was"; case "$1" in */app.yaml) printf new > "$1";; esac', 'e/app.yaml'),
+    ).toMatchObject({
       code: 0,
       stdout: 'OK\n',
     });
@@ -776,7 +840,11 @@ describe('edit', () => {
     ] as const) {
       const bytes = Buffer.from(value, 'latin1');
       await client.put('e/port', bytes);
-      expect(await edit(saving('s/x/y/'), 'e/port')).toMatchObject({ code: 0, stdout: '', stderr: 'nothing was changed\n' });
+      expect(await edit(saving('s/x/y/'), 'e/port')).toMatchObject({
+        code: 0,
+        stdout: '',
+        stderr: 'nothing was changed\n',
+      });
       expect(await edit(saving('s/8080/9090/'), 'e/port')).toMatchObject({ code: 0, stdout: 'OK\n', stderr: '' });
       expect(Buffer.from((await client.get('e/port')).kvs[0]?.value ?? []).toString('latin1')).toBe(changed);
     }
@@ -797,7 +865,8 @@ describe('edit', () => {
       stderr: 'Error: nothing was written: the editor ended with exit code 3\n',
     });
     const { code, stderr } = await edit('printf new > "$1"; kill -9 $$', 'e');
-    const [, kept = ''] = /^Your text is in (.*)\nError: nothing was written: the editor ended with /.exec(stderr) ?? [];
+    const [, kept = ''] =
+      /^Your text is in (.*)\nError: nothing was written: the editor ended with /.exec(stderr) ?? [];
     expect(code).toBe(1);
     expect(readFileSync(kept, 'utf8')).toBe('new');
     rmSync(join(kept, '..'), { recursive: true });
@@ -810,7 +879,9 @@ describe('edit', () => {
 
   it('decoded, JSON of one line gets lines and is one line again; the text stays when it is no JSON any more', async () => {
     await desk.put({ 'e/j': '{"a":1,"b":2}' });
-    expect(await edit('sed -i "s/2/3/" "$1"; test $(wc -l < "$1") -gt 2', 'e/j', '--decode=json')).toMatchObject({ code: 0 });
+    expect(await edit('sed -i "s/2/3/" "$1"; test $(wc -l < "$1") -gt 2', 'e/j', '--decode=json')).toMatchObject({
+      code: 0,
+    });
     expect(await desk.pairs('e/j')).toEqual({ 'e/j': '{"a":1,"b":3}' });
     const { code, stderr } = await edit('echo "{" > "$1"', 'e/j', '--decode=json');
     const [, kept = ''] = /^Your text is in (.*)\n/.exec(stderr) ?? [];

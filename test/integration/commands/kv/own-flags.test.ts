@@ -18,7 +18,10 @@ beforeEach(async () => {
 describe('put', () => {
   it('only where there is no such key', async () => {
     expect(await desk.ok(['put', 'a', '1', '--if-absent'])).toBe('OK\n');
-    expect(await desk.fails(['put', 'a', '2', '--if-absent'])).toEqual({ code: 1, error: 'nothing was written: the key is there' });
+    expect(await desk.fails(['put', 'a', '2', '--if-absent'])).toEqual({
+      code: 1,
+      error: 'nothing was written: the key is there',
+    });
     expect(await desk.pairs('')).toEqual({ a: '1' });
   });
 
@@ -38,7 +41,10 @@ describe('put', () => {
       error: 'nothing was written: there is no such key',
     });
     expect(await desk.ok(['del', 'a', `--if-rev=${then + 1}`])).toBe('1\n');
-    expect(await desk.fails(['del', 'a', '--prefix', '--if-rev=1'])).toEqual({ code: 128, error: '--if-rev is about one key' });
+    expect(await desk.fails(['del', 'a', '--prefix', '--if-rev=1'])).toEqual({
+      code: 128,
+      error: '--if-rev is about one key',
+    });
     expect(await desk.fails(['put', 'a', '3', '--if-absent', '--if-rev=1'])).toMatchObject({ code: 128 });
     expect(await desk.pairs('')).toEqual({});
   });
@@ -64,7 +70,10 @@ describe('put', () => {
     expect(await desk.pairs('')).toEqual({ a: 'two\nlines' });
     for (const more of [['1'], ['--ignore-value']])
       expect(await desk.fails(['put', 'a', ...more, `--file=${file}`])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['put', 'a', `--file=${file}x`])).toEqual({ code: 6, error: `open ${file}x: no such file or directory` });
+    expect(await desk.fails(['put', 'a', `--file=${file}x`])).toEqual({
+      code: 6,
+      error: `open ${file}x: no such file or directory`,
+    });
   });
 });
 
@@ -126,7 +135,10 @@ describe('get', () => {
       error: expect.stringContaining('"soon"') as string,
     });
     expect(await desk.fails(['get', 'a', '--at=2026-02-31'])).toMatchObject({ code: 128 });
-    const toCome = { code: 128, error: expect.stringContaining('"2999-01-01" is still to come: the clock here shows 2') as string };
+    const toCome = {
+      code: 128,
+      error: expect.stringContaining('"2999-01-01" is still to come: the clock here shows 2') as string,
+    };
     expect(await desk.fails(['get', 'a', '--at=2999-01-01'])).toMatchObject(toCome);
     expect(await desk.fails(['get', 'a', '--at=1m', '--rev=2'])).toMatchObject({ code: 128 });
     // How finely it remembers is the member's matter.
@@ -153,14 +165,19 @@ describe('watch', () => {
     const { client } = desk.member;
     const first = await desk.put({ 'w/a': '1', 'w/b': '2' });
     await client.delete('w/', { prefix: true });
-    const watch = (...words: string[]): Promise<string> => desk.ok(['watch', 'w/', '--prefix', `--rev=${first - 1}`, ...words]);
+    const watch = (...words: string[]): Promise<string> =>
+      desk.ok(['watch', 'w/', '--prefix', `--rev=${first - 1}`, ...words]);
     expect(await watch('--count=1')).toBe('PUT\nw/a\n1\n');
     expect(await watch('--count=2')).toBe('PUT\nw/a\n1\nPUT\nw/b\n2\n');
     const all = 'PUT\nw/a\n1\nPUT\nw/b\n2\nDELETE\nw/a\n\nDELETE\nw/b\n\n';
     expect(await watch('--count=3')).toBe(all);
     expect(await watch('--count=4')).toBe(all);
-    expect(await watch('--count=4', '--columns=key,value')).toBe('PUT\tw/a\t1\nPUT\tw/b\t2\nDELETE\tw/a\t\nDELETE\tw/b\t\n');
-    expect(await watch('--count=4', '-w', 'csv', '--columns=key')).toBe('event,key\nPUT,w/a\nPUT,w/b\nDELETE,w/a\nDELETE,w/b\n');
+    expect(await watch('--count=4', '--columns=key,value')).toBe(
+      'PUT\tw/a\t1\nPUT\tw/b\t2\nDELETE\tw/a\t\nDELETE\tw/b\t\n',
+    );
+    expect(await watch('--count=4', '-w', 'csv', '--columns=key')).toBe(
+      'event,key\nPUT,w/a\nPUT,w/b\nDELETE,w/a\nDELETE,w/b\n',
+    );
     expect((await watch('--count=4', '-w', 'jsonl')).trimEnd().split('\n')).toHaveLength(4);
     expect(await watch('--count=4', '--prev-kv')).toContain('DELETE\nw/a\n1\nw/a\n\n');
   });
@@ -175,8 +192,13 @@ describe('watch', () => {
     const script = 'echo "$ETCD_WATCH_REVISION $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY $ETCD_WATCH_VALUE"';
     const words = ['watch', 'w/', '--prefix', `--rev=${revision}`, '--count=1', '--'];
     const env = { PATH: process.env['PATH'] };
-    expect(await desk.ok([...words, 'sh', '-c', script], { env })).toBe(`PUT\nw/a\nv "1"\n${revision} "PUT" "w/a" "v \\"1\\""\n`);
-    expect(await desk.run([...words, 'false'], { env })).toMatchObject({ code: 1, stderr: 'command ["false"] error (exit status 1)\n' });
+    expect(await desk.ok([...words, 'sh', '-c', script], { env })).toBe(
+      `PUT\nw/a\nv "1"\n${revision} "PUT" "w/a" "v \\"1\\""\n`,
+    );
+    expect(await desk.run([...words, 'false'], { env })).toMatchObject({
+      code: 1,
+      stderr: 'command ["false"] error (exit status 1)\n',
+    });
     expect(await desk.run([...words, 'no-such-program'], { env })).toMatchObject({ code: 1 });
   });
 
@@ -200,7 +222,8 @@ describe('watch', () => {
 describe('wait', () => {
   it('ends at once for what is so already', async () => {
     await desk.put({ k: 'v' });
-    for (const words of [['k'], ['k', '--value=v'], ['none', '--deleted']]) expect(await desk.ok(['wait', ...words])).toBe('');
+    for (const words of [['k'], ['k', '--value=v'], ['none', '--deleted']])
+      expect(await desk.ok(['wait', ...words])).toBe('');
   });
 
   it.each([
@@ -234,8 +257,14 @@ describe('wait', () => {
 
   it('for a deletion, and no longer than it is told to', async () => {
     await desk.put({ k: 'v' });
-    expect(await desk.fails(['wait', 'k', '--deleted', '--for=50ms'])).toEqual({ code: 1, error: '"k" did not come to it within 0.05 s' });
-    expect(await desk.fails(['wait', 'k', '--deleted', '--for=0s'])).toEqual({ code: 1, error: '"k" did not come to it within 0 s' });
+    expect(await desk.fails(['wait', 'k', '--deleted', '--for=50ms'])).toEqual({
+      code: 1,
+      error: '"k" did not come to it within 0.05 s',
+    });
+    expect(await desk.fails(['wait', 'k', '--deleted', '--for=0s'])).toEqual({
+      code: 1,
+      error: '"k" did not come to it within 0 s',
+    });
     const waiting = desk.start(['wait', 'k', '--deleted']);
     await desk.put({ k: 'w' });
     await desk.member.client.delete('k');
@@ -253,8 +282,12 @@ describe('lock and elect', () => {
     first.interrupt();
     expect(await first.done).toMatchObject({ code: 0, stderr: '' });
     expect(await desk.pairs('l/')).toEqual({});
-    expect(await desk.ok(['lock', 'l', '--ttl=30', '--', 'sh', '-c', 'exit 0'], { env: { PATH: process.env['PATH'] } })).toBe('');
-    expect(await desk.run(['lock', 'l', '--', 'sh', '-c', 'exit 7'], { env: { PATH: process.env['PATH'] } })).toMatchObject({ code: 7 });
+    expect(
+      await desk.ok(['lock', 'l', '--ttl=30', '--', 'sh', '-c', 'exit 0'], { env: { PATH: process.env['PATH'] } }),
+    ).toBe('');
+    expect(
+      await desk.run(['lock', 'l', '--', 'sh', '-c', 'exit 7'], { env: { PATH: process.env['PATH'] } }),
+    ).toMatchObject({ code: 7 });
     expect(await desk.pairs('l/')).toEqual({});
   });
 
@@ -264,7 +297,10 @@ describe('lock and elect', () => {
     const waiting = desk.start(['lock', 'l']);
     await expect.poll(async () => Object.keys(await desk.pairs('l/')).length, { timeout: 30_000 }).toBe(2);
     waiting.interrupt();
-    expect(await waiting.done).toMatchObject({ code: 1, stderr: expect.stringContaining('context canceled') as string });
+    expect(await waiting.done).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('context canceled') as string,
+    });
     expect(Object.keys(await desk.pairs('l/'))).toHaveLength(1);
   });
 
@@ -306,7 +342,9 @@ describe('leases', () => {
     for (let i = 10; i < 31; i++) await client.put(`k${i}`, '', { lease: ID });
     const id = ID.toString(16).padStart(16, '0');
     const said = await desk.ok(['lease', 'revoke', id, '--dry-run']);
-    expect(said).toMatch(new RegExp(`^would end lease ${id} and delete its 21 keys\\n( {2}k\\d\\d\\n){20} {2}… and 1 more\\n$`));
+    expect(said).toMatch(
+      new RegExp(`^would end lease ${id} and delete its 21 keys\\n( {2}k\\d\\d\\n){20} {2}… and 1 more\\n$`),
+    );
     expect(await desk.ok(['lease', 'revoke', id])).toBe(`lease ${id} revoked\n`);
     expect(await desk.pairs('k')).toEqual({});
     expect(await desk.fails(['lease', 'revoke', id])).toMatchObject({

@@ -28,7 +28,12 @@ describe('a range in parts', () => {
       requests.push({ ...request, key: Buffer.from(request.key) });
       const from = keys.filter((key) => key.compare(request.key) >= 0);
       const some = request.limit > 0 ? from.slice(0, request.limit) : from;
-      return { header: { revision: 7 }, count: from.length, more: some.length < from.length, kvs: some.map((key) => ({ key, value })) };
+      return {
+        header: { revision: 7 },
+        count: from.length,
+        more: some.length < from.length,
+        kvs: some.map((key) => ({ key, value })),
+      };
     });
   });
   afterEach(async () => {
@@ -36,7 +41,8 @@ describe('a range in parts', () => {
     client.close();
     await member.close();
   });
-  const names = (n: number): Buffer[] => Array.from({ length: n }, (_, i) => Buffer.from(`k${String(i).padStart(4, '0')}`));
+  const names = (n: number): Buffer[] =>
+    Array.from({ length: n }, (_, i) => Buffer.from(`k${String(i).padStart(4, '0')}`));
   async function read(limit = 0): Promise<string[]> {
     const all: string[] = [];
     const reader = { client, timeoutMs: 5000, restBytesMax: 0 };
@@ -116,21 +122,32 @@ describe('a revision by its time', () => {
 
   it('is the newest that a member remembers', async () => {
     const known = (revision: number, since: string) => (): string => JSON.stringify({ revision, since });
-    Object.assign(a.pages, { '/revision?ago=600': known(5, '2026-01-02'), '/revision?at=1772359200': known(3, '2026-01-02') });
-    Object.assign(b.pages, { '/revision?ago=600': known(9, '2026-01-01'), '/revision?ago=7200': known(0, '2026-01-01') });
+    Object.assign(a.pages, {
+      '/revision?ago=600': known(5, '2026-01-02'),
+      '/revision?at=1772359200': known(3, '2026-01-02'),
+    });
+    Object.assign(b.pages, {
+      '/revision?ago=600': known(9, '2026-01-01'),
+      '/revision?ago=7200': known(0, '2026-01-01'),
+    });
     expect(await get('--at=10m')).toMatchObject({ code: 0, stdout: 'k\nv\n' });
-    for (const second of ['00', '00.9']) expect(await get(`--at=2026-03-01T10:00:${second}Z`)).toMatchObject({ code: 0 });
+    for (const second of ['00', '00.9'])
+      expect(await get(`--at=2026-03-01T10:00:${second}Z`)).toMatchObject({ code: 0 });
     expect(read).toEqual([9, 3, 3]);
     a.pages['/revision?ago=7200'] = known(0, '2026-01-02');
     expect(await get('--at=2h')).toMatchObject({
       code: 1,
-      stderr: 'Error: the time given is 2h ago, but the members remember times since 2026-01-01 only: give a revision instead\n',
+      stderr:
+        'Error: the time given is 2h ago, but the members remember times since 2026-01-01 only: give a revision instead\n',
     });
   });
 
   it('is not asked of members that are down in vain: the message names them', async () => {
     await b.close();
-    expect(await get('--at=10m')).toMatchObject({ code: 1, stderr: expect.stringContaining(`no answer from ${b.endpoint}: `) as string });
+    expect(await get('--at=10m')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining(`no answer from ${b.endpoint}: `) as string,
+    });
   });
 
   it('is told while another member hangs', async () => {
@@ -142,7 +159,9 @@ describe('a revision by its time', () => {
     });
     await new Promise<void>((resolve) => hung.listen(0, '127.0.0.1', resolve));
     const { port } = hung.address() as AddressInfo;
-    expect(await commandLine(['get', 'k', '--at=10m', `--endpoints=${a.endpoint},127.0.0.1:${port}`])).toMatchObject({ code: 0 });
+    expect(await commandLine(['get', 'k', '--at=10m', `--endpoints=${a.endpoint},127.0.0.1:${port}`])).toMatchObject({
+      code: 0,
+    });
     expect(waiting.size).toBe(1);
     for (const socket of waiting) socket.destroy();
     hung.close();
@@ -207,9 +226,19 @@ it('watch --times does not wait at each event for members that do not answer', a
   const header = { revision: 4 };
   const event = (modRevision: number): object => ({ header, events: [{ kv: { key: Buffer.from('k'), modRevision } }] });
   for (const member of members)
-    member.hold(History.written).onStream(Watch.watch, () => ({ messages: [{ header, created: true }, event(2), event(3), event(4)] }));
+    member
+      .hold(History.written)
+      .onStream(Watch.watch, () => ({ messages: [{ header, created: true }, event(2), event(3), event(4)] }));
   const endpoints = members.map(({ endpoint }) => endpoint).join();
-  const words = ['watch', 'k', '--rev=2', '--times', '--count=3', '--command-timeout=100ms', `--endpoints=${endpoints}`];
+  const words = [
+    'watch',
+    'k',
+    '--rev=2',
+    '--times',
+    '--count=3',
+    '--command-timeout=100ms',
+    `--endpoints=${endpoints}`,
+  ];
   const { stdout } = await commandLine(words);
   expect(String(stdout).match(/^# .*$/gm)).toEqual([2, 3, 4].map((revision) => `# revision ${revision}, time unknown`));
   // The connected member each time, and all of them once.
@@ -232,7 +261,9 @@ it('watch --times neither logs in nor asks again for each event', async () => {
   const endpoints = members.map(({ endpoint }) => endpoint).join();
   const words = ['watch', 'k', '--prefix', '--rev=2', '--times', '--count=6', '--user=u:p', `--endpoints=${endpoints}`];
   const { stdout } = await commandLine(words);
-  expect(String(stdout).match(/^# .*$/gm)).toEqual([2, 2, 3, 3, 4, 4].map((revision) => `# revision ${revision}, time unknown`));
+  expect(String(stdout).match(/^# .*$/gm)).toEqual(
+    [2, 2, 3, 3, 4, 4].map((revision) => `# revision ${revision}, time unknown`),
+  );
   const count = (name: string): number => members.flatMap(({ asked }) => asked.filter((one) => one === name)).length;
   expect([count('Authenticate'), count('Written')]).toEqual([3, 9]);
   await Promise.all(members.map((member) => member.close()));

@@ -23,11 +23,17 @@ afterAll(async () => {
   await member.close();
 });
 
-async function read(reader: Partial<RangeReadOptions>, limit = 0): Promise<{ names: string[]; parts: number; revision: number }> {
+async function read(
+  reader: Partial<RangeReadOptions>,
+  limit = 0,
+): Promise<{ names: string[]; parts: number; revision: number }> {
   const names: string[] = [];
   const revisions = new Set<number>();
   let parts = 0;
-  for await (const { head, kvs } of readRangeInParts({ client: member.client, timeoutMs: 10_000, ...reader }, { ...range, limit })) {
+  for await (const { head, kvs } of readRangeInParts(
+    { client: member.client, timeoutMs: 10_000, ...reader },
+    { ...range, limit },
+  )) {
     parts++;
     revisions.add(head.header?.revision ?? 0);
     for (const kv of kvs) names.push(`${String(kv.key)} ${kv.value.length}`);

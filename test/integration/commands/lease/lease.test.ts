@@ -9,7 +9,8 @@ beforeAll(async () => {
 });
 
 async function granted(ttl: string, seconds: number): Promise<string> {
-  const [, id = '', had] = /^lease ([0-9a-f]{16}) granted with TTL\((\d+)s\)\n$/.exec(await desk.ok(['lease', 'grant', ttl])) ?? [];
+  const [, id = '', had] =
+    /^lease ([0-9a-f]{16}) granted with TTL\((\d+)s\)\n$/.exec(await desk.ok(['lease', 'grant', ttl])) ?? [];
   expect(had).toBe(String(seconds));
   return id;
 }
@@ -21,9 +22,13 @@ it('a lease is made, has keys, is renewed and ends with them', async () => {
   await desk.ok(['put', 'a', '1', `--lease=${id}`]);
   const left = new RegExp(`^lease ${id} granted with TTL\\(600s\\), remaining\\((599|600)s\\)`);
   expect(await desk.ok(['lease', 'timetolive', id])).toMatch(new RegExp(`${left.source}\\n$`));
-  expect(await desk.ok(['lease', 'timetolive', id, '--keys'])).toMatch(new RegExp(`${left.source}, attached keys\\(\\[a b\\]\\)\\n$`));
+  expect(await desk.ok(['lease', 'timetolive', id, '--keys'])).toMatch(
+    new RegExp(`${left.source}, attached keys\\(\\[a b\\]\\)\\n$`),
+  );
   expect(await desk.ok(['lease', 'keep-alive', '--once', id])).toBe(`lease ${id} keepalived with TTL(600)\n`);
-  expect(await desk.ok(['lease', 'revoke', id, '--dry-run'])).toBe(`would end lease ${id} and delete its 2 keys\n  a\n  b\n`);
+  expect(await desk.ok(['lease', 'revoke', id, '--dry-run'])).toBe(
+    `would end lease ${id} and delete its 2 keys\n  a\n  b\n`,
+  );
   expect(await desk.ok(['lease', 'revoke', id])).toBe(`lease ${id} revoked\n`);
   expect(await desk.pairs('')).toEqual({});
   expect(await desk.ok(['lease', 'list'])).toBe('found 0 leases\n');
@@ -60,5 +65,7 @@ it('it is renewed until it is gone', async () => {
   await desk.member.client.call(Lease.leaseRevoke, { ID: BigInt(`0x${id}`) });
   const { code, stdout } = await line.done;
   expect(code).toBe(0);
-  expect(stdout).toMatch(new RegExp(`^(lease ${id} keepalived with TTL\\(2\\)\\n)+lease ${id} expired or revoked\\.\\n$`));
+  expect(stdout).toMatch(
+    new RegExp(`^(lease ${id} keepalived with TTL\\(2\\)\\n)+lease ${id} expired or revoked\\.\\n$`),
+  );
 });

@@ -7,7 +7,12 @@ import tty from 'node:tty';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { runChildCommand } from '../../../../src/commands/process/child.ts';
-import { formatListenError, notifySystemdReady, addressInUseMessage, parseTcpAddress } from '../../../../src/commands/process/daemon.ts';
+import {
+  formatListenError,
+  notifySystemdReady,
+  addressInUseMessage,
+  parseTcpAddress,
+} from '../../../../src/commands/process/daemon.ts';
 import { formatIoError } from '../../../../src/base/text/io-error.ts';
 import { formatToolLogLine } from '../../../../src/commands/process/log-line.ts';
 import { askPassword } from '../../../../src/commands/process/password.ts';
@@ -40,7 +45,9 @@ function sent(): unknown[] {
 describe('signals', () => {
   const before = (['SIGINT', 'SIGTERM'] as const).map((name) => [name, process.listeners(name)] as const);
   const own = (): ((name: NodeJS.Signals) => void)[] =>
-    before.flatMap(([name, others]) => process.listeners(name).filter((l) => !others.includes(l))) as ((name: NodeJS.Signals) => void)[];
+    before.flatMap(([name, others]) => process.listeners(name).filter((l) => !others.includes(l))) as ((
+      name: NodeJS.Signals,
+    ) => void)[];
   afterEach(() => {
     for (const [name, others] of before) {
       process.removeAllListeners(name);
@@ -117,7 +124,9 @@ describe('a child', () => {
     });
     const [file = '', ...rest] = words;
     const hex = (text: string): string => Buffer.from(text).toString('hex');
-    expect(execFileSync(file, rest, { env, encoding: 'utf8' })).toBe(`${hex("it's||")}61ff62fe${hex('|')}78c3${hex('|')}`);
+    expect(execFileSync(file, rest, { env, encoding: 'utf8' })).toBe(
+      `${hex("it's||")}61ff62fe${hex('|')}78c3${hex('|')}`,
+    );
   });
 
   it('variables that Node reads well are left alone', () => {
@@ -235,8 +244,12 @@ describe('a process that serves', () => {
     expect(formatListenError(failed('EADDRNOTAVAIL', { address: 'fd00:7::1', port: 7380 }))).toBe(
       'listen tcp [fd00:7::1]:7380: bind: cannot assign requested address',
     );
-    expect(formatListenError(failed('EACCES', { address: '/run/x', port: -1 }))).toBe('listen unix /run/x: bind: permission denied');
-    expect(addressInUseMessage(failed('EADDRINUSE'))).toBe('port 1 of 127.0.0.1 is taken by another program: a member that runs already?');
+    expect(formatListenError(failed('EACCES', { address: '/run/x', port: -1 }))).toBe(
+      'listen unix /run/x: bind: permission denied',
+    );
+    expect(addressInUseMessage(failed('EADDRINUSE'))).toBe(
+      'port 1 of 127.0.0.1 is taken by another program: a member that runs already?',
+    );
     expect(addressInUseMessage(failed('EACCES'))).toBeUndefined();
   });
 
@@ -274,7 +287,12 @@ describe('files', () => {
   it('are complained of in the words of Go', () => {
     const failed = (more: object): Error => Object.assign(new Error('oh'), more);
     expect(formatIoError(failed({ code: 'ENOENT', path: '/a' }))).toBe('open /a: no such file or directory');
-    expect(formatIoError(failed({ code: 'EACCES', path: '/a', dest: '/b', syscall: 'rename' }))).toBe('rename /a /b: permission denied');
-    expect([formatIoError(failed({ code: 'ENOENT' })), formatIoError(failed({ code: 'EODD', path: '/a' }))]).toEqual(['oh', 'oh']);
+    expect(formatIoError(failed({ code: 'EACCES', path: '/a', dest: '/b', syscall: 'rename' }))).toBe(
+      'rename /a /b: permission denied',
+    );
+    expect([formatIoError(failed({ code: 'ENOENT' })), formatIoError(failed({ code: 'EODD', path: '/a' }))]).toEqual([
+      'oh',
+      'oh',
+    ]);
   });
 });

@@ -62,5 +62,7 @@ it('a command takes those with TLS, or all when told to', async () => {
   expect(await discoverSrvEndpoints('cluster.test', 'of', true)).toEqual(urls);
   expect(asked.mock.calls).toEqual(Array(2).fill(['cluster.test', 'of']));
   asked.mockRejectedValue(new Error('no such host'));
-  await expect(discoverSrvEndpoints('cluster.test', '', true)).rejects.toThrow(new CommandError(ExitCode.Error, 'no such host'));
+  await expect(discoverSrvEndpoints('cluster.test', '', true)).rejects.toThrow(
+    new CommandError(ExitCode.Error, 'no such host'),
+  );
 });

@@ -28,7 +28,12 @@ let stops: (() => Promise<void>)[];
 let said: Written;
 beforeEach(() => {
   stops = [];
-  vi.spyOn(hostLog, 'createLog').mockReturnValue({ ...silentLog, level: 'info', flush: () => undefined, close: () => undefined });
+  vi.spyOn(hostLog, 'createLog').mockReturnValue({
+    ...silentLog,
+    level: 'info',
+    flush: () => undefined,
+    close: () => undefined,
+  });
   vi.spyOn(hostProcess, 'exitOnUncaughtError').mockReturnValue(undefined);
   vi.spyOn(hostProcess, 'onStopSignal').mockImplementation((_log, stop) => void stops.push(stop));
   said = written();
@@ -92,7 +97,11 @@ describe('the gRPC proxy', () => {
   it('serves clients below its prefix, and tells of itself and of a member', async () => {
     const [port, metricsPort] = await freePorts(2);
     const address = `127.0.0.1:${port}`;
-    const words = [`--listen-addr=${address}`, `--advertise-client-url=${address}`, `--metrics-addr=http://127.0.0.1:${metricsPort}`];
+    const words = [
+      `--listen-addr=${address}`,
+      `--advertise-client-url=${address}`,
+      `--metrics-addr=http://127.0.0.1:${metricsPort}`,
+    ];
     void start(...words, `--endpoints=${own()}`, '--namespace=ns/');
     await vi.waitFor(() => expect(stops).toHaveLength(1), { timeout: 10_000 });
     await serves(address);

@@ -32,10 +32,20 @@ function config(more: Partial<ServerConfig> = {}): ServerConfig {
     insecureSkipVerify: false,
     ...{ certFile: '', keyFile: '', caFile: '', user: '', password: '' },
   } as unknown as TokenDiscoveryConfig;
-  return { name: 'me', initialAdvertisePeerUrls: own, initialClusterState: 'new', discovery, ...more } as unknown as ServerConfig;
+  return {
+    name: 'me',
+    initialAdvertisePeerUrls: own,
+    initialClusterState: 'new',
+    discovery,
+    ...more,
+  } as unknown as ServerConfig;
 }
 const found = async (more?: Partial<ServerConfig>): Promise<unknown> => {
-  const { initialCluster, initialClusterToken } = await discoverCluster(config(more), silentLog, discoveryClientOptions);
+  const { initialCluster, initialClusterToken } = await discoverCluster(
+    config(more),
+    silentLog,
+    discoveryClientOptions,
+  );
   expect(initialClusterToken).toBe('/tok/');
   return [...initialCluster];
 };
@@ -76,7 +86,10 @@ it.each([
   await desk.put(Object.fromEntries(Object.entries(pairs).map(([key, value]) => [`${registry}/${key}`, value])));
   const failure = await found().catch((error: unknown) => error);
   expect(failure).toBeInstanceOf(DiscoveryError);
-  expect(failure).toMatchObject({ message: `failed to join discovery cluster (${why})`, discovery: { token: '/tok/' } });
+  expect(failure).toMatchObject({
+    message: `failed to join discovery cluster (${why})`,
+    discovery: { token: '/tok/' },
+  });
 });
 
 it('a member that joins a cluster which is there asks nobody', async () => {

@@ -42,7 +42,10 @@ let stop: (() => Promise<void>) | undefined;
 let restore: () => void;
 let argvBefore: string[];
 let listeners: readonly unknown[];
-const running = { member: { cluster: { members: () => [] } }, stop: async () => void stopped++ } as unknown as server.RunningServer;
+const running = {
+  member: { cluster: { members: () => [] } },
+  stop: async () => void stopped++,
+} as unknown as server.RunningServer;
 
 beforeEach(() => {
   dir = join(place.dir, String(count++));
@@ -51,9 +54,19 @@ beforeEach(() => {
   argvBefore = process.argv;
   process.argv = ['node', '/far/away/tsetcd', 'server'];
   listeners = process.listeners('SIGUSR2');
-  log = { ...silentLog, level: 'info', flush: () => undefined, close: () => undefined, fatal: (...line) => void fatal.push(line) };
+  log = {
+    ...silentLog,
+    level: 'info',
+    flush: () => undefined,
+    close: () => undefined,
+    fatal: (...line) => void fatal.push(line),
+  };
   vi.spyOn(hostLog, 'createLog').mockImplementation(({ level }) => Object.assign(log, { level }));
-  vi.spyOn(hostLog, 'openLogSink').mockReturnValue({ write: () => undefined, flush: () => undefined, close: () => undefined });
+  vi.spyOn(hostLog, 'openLogSink').mockReturnValue({
+    write: () => undefined,
+    flush: () => undefined,
+    close: () => undefined,
+  });
   vi.spyOn(hostProcess, 'exitOnUncaughtError').mockReturnValue(undefined);
   vi.spyOn(hostProcess, 'disableDebuggerSignal').mockReturnValue(undefined);
   vi.spyOn(hostProcess, 'onStopSignal').mockImplementation((_log, by) => void (stop = by));
@@ -171,7 +184,12 @@ describe('who sits before it is told what to do next', () => {
 });
 
 describe('a member that does not start', () => {
-  const taken = Object.assign(new Error('x'), { syscall: 'listen', code: 'EADDRINUSE', address: '127.0.0.1', port: 2379 });
+  const taken = Object.assign(new Error('x'), {
+    syscall: 'listen',
+    code: 'EADDRINUSE',
+    address: '127.0.0.1',
+    port: 2379,
+  });
   const reason = 'port 2379 of 127.0.0.1 is taken by another program: a member that runs already?';
   const listen = 'listen tcp 127.0.0.1:2379: bind: address already in use';
   it.each<readonly [string, Error, number, readonly unknown[], string]>([
@@ -187,7 +205,13 @@ describe('a member that does not start', () => {
       ['failed to use the data directory', { error: 'mkdir /a: read-only file system', errno: 'EROFS' }],
       '',
     ],
-    ['tsetcd', new DiskError({ code: 'EIO', op: 'read', path: '/a' }), 21, ['failed to use the data directory', { errno: 'EIO' }], ''],
+    [
+      'tsetcd',
+      new DiskError({ code: 'EIO', op: 'read', path: '/a' }),
+      21,
+      ['failed to use the data directory', { errno: 'EIO' }],
+      '',
+    ],
     ['tsetcd', new TypeError('x'), 22, ['failed to start', {}], ''],
   ])('ends %s: %s', async (program, error, code, line, text) => {
     process.argv = ['node', `/usr/bin/${program}`];

@@ -78,7 +78,11 @@ it('members by their ids, with their names beside', async () => {
 });
 
 it('nothing where nobody answers', async () => {
-  expect(await commandLine(['__complete', 'get', `--endpoints=${nobody}`, ''])).toMatchObject({ code: 0, stdout: '', stderr: '' });
+  expect(await commandLine(['__complete', 'get', `--endpoints=${nobody}`, ''])).toMatchObject({
+    code: 0,
+    stdout: '',
+    stderr: '',
+  });
 });
 
 it('tree shows the parts of keys between slashes', async () => {
@@ -90,7 +94,9 @@ it('tree shows the parts of keys between slashes', async () => {
 
 it('a shell ends with the first line that fails, or at exit', async () => {
   const shell = (stdin: string): ReturnType<Desk['run']> => desk.run(['shell'], { stdin });
-  expect(await shell('# comment\n\nput s/a "1 2"\nget s/a\nget s/a -w json --hex\nexit\nput s/never 1\n')).toMatchObject({
+  expect(
+    await shell('# comment\n\nput s/a "1 2"\nget s/a\nget s/a -w json --hex\nexit\nput s/never 1\n'),
+  ).toMatchObject({
     code: 0,
     stdout: expect.stringMatching(/^OK\ns\/a\n1 2\n\{"header":.*\}\n$/) as string,
   });
@@ -98,7 +104,9 @@ it('a shell ends with the first line that fails, or at exit', async () => {
   expect(await shell('shell\nput s/never 1\n')).toMatchObject({ code: 1, stderr: 'Error: already in a shell\n' });
   expect(await shell('put "\\q"\nput s/never 1\n')).toMatchObject({ code: 3, stderr: 'Error: invalid syntax\n' });
   expect(await desk.pairs('s/never')).toEqual({});
-  expect(await shell(`get s/a --endpoints=${nobody} --command-timeout=100ms --dial-timeout=100ms`)).toMatchObject({ code: 1 });
+  expect(await shell(`get s/a --endpoints=${nobody} --command-timeout=100ms --dial-timeout=100ms`)).toMatchObject({
+    code: 1,
+  });
   // Flags of the shell hold for its lines.
   expect((await desk.run(['shell', '-w', 'fields'], { stdin: 'get s/a\n' })).stdout).toContain('"Value" : "1 2"');
 });

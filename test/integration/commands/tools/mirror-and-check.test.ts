@@ -61,7 +61,9 @@ describe('make-mirror', () => {
   it('more keys than one read', async () => {
     for (let i = 0; i < 1001; i += 100)
       await from.ok(['import'], {
-        stdin: JSON.stringify(Object.fromEntries(Array.from({ length: Math.min(100, 1001 - i) }, (_, j) => [`k${i + j}`, '']))),
+        stdin: JSON.stringify(
+          Object.fromEntries(Array.from({ length: Math.min(100, 1001 - i) }, (_, j) => [`k${i + j}`, ''])),
+        ),
       });
     const line = mirror();
     await expect.poll(async () => Object.keys(await to.pairs('')).length, soon).toBe(1001);
@@ -88,9 +90,16 @@ describe('make-mirror', () => {
       await from.put({ 'a/1': 'x' });
       await protect(to);
       const words = ['make-mirror', '--prefix=a/', to.member.endpoints[0] ?? ''];
-      expect(await from.fails(words, { env })).toEqual({ code: 1, error: expect.stringContaining('cluster prod is protected') as string });
-      expect(await from.ok([...words, '--dry-run'], { env })).toMatch(/^would write the keys with the prefix "a\/" of this cluster to /);
-      expect((await from.run(words, { env, terminal: true, stdin: 'n\n' })).stderr).toMatch(/Go on with prod\? \[y\/N\] $/);
+      expect(await from.fails(words, { env })).toEqual({
+        code: 1,
+        error: expect.stringContaining('cluster prod is protected') as string,
+      });
+      expect(await from.ok([...words, '--dry-run'], { env })).toMatch(
+        /^would write the keys with the prefix "a\/" of this cluster to /,
+      );
+      expect((await from.run(words, { env, terminal: true, stdin: 'n\n' })).stderr).toMatch(
+        /Go on with prod\? \[y\/N\] $/,
+      );
       expect(await to.pairs('')).toEqual({});
       const meant = from.start([...words, '--yes'], { env });
       await expect.poll(() => to.pairs(''), soon).toEqual({ 'a/1': 'x' });
@@ -108,13 +117,19 @@ describe('make-mirror', () => {
     const revision = await from.put({ a: '1', b: '2' });
     await from.member.client.compact(revision);
     const { code, stderr } = await mirror('--rev=2').done;
-    expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining('required revision has been compacted') as string });
+    expect({ code, stderr }).toEqual({
+      code: 1,
+      stderr: expect.stringContaining('required revision has been compacted') as string,
+    });
   });
 });
 
 describe('a load', () => {
   const load = { prefix: 'load/', clients: 5, rate: Infinity, total: 40, durationMs: 60_000, valueBytes: 10 };
-  const options = (): Parameters<typeof runWriteLoad>[0] => ({ endpoints: from.member.endpoints, connect: connectHttp2 });
+  const options = (): Parameters<typeof runWriteLoad>[0] => ({
+    endpoints: from.member.endpoints,
+    connect: connectHttp2,
+  });
 
   it('writes each key once, and says how long it took', async () => {
     const told: number[] = [];
@@ -152,7 +167,11 @@ describe('a load', () => {
     [
       'too slow',
       { done: 9000, seconds: 10, slowestSeconds: 0.51, stddevSeconds: 0.11 },
-      ['FAIL: Throughput too low: 900 writes/s', 'Slowest request took too long: 0.510000s', 'Stddev too high: 0.110000s'],
+      [
+        'FAIL: Throughput too low: 900 writes/s',
+        'Slowest request took too long: 0.510000s',
+        'Stddev too high: 0.110000s',
+      ],
     ],
   ])('%s', (_what, result, verdicts) => {
     expect(formatPerfVerdicts({ ...result, errors: new Map() }, 1000)).toEqual(verdicts);

@@ -18,7 +18,10 @@ describe('a prompt', () => {
   let typed: PassThrough & { setRawMode?: (raw: boolean) => void };
   let shown: string;
   let raw: boolean[];
-  const own = { stdin: Object.getOwnPropertyDescriptor(process, 'stdin'), stdout: Object.getOwnPropertyDescriptor(process, 'stdout') };
+  const own = {
+    stdin: Object.getOwnPropertyDescriptor(process, 'stdin'),
+    stdout: Object.getOwnPropertyDescriptor(process, 'stdout'),
+  };
   beforeEach(() => {
     typed = new PassThrough();
     raw = [];
@@ -30,7 +33,8 @@ describe('a prompt', () => {
     Object.defineProperty(process, 'stdout', { configurable: true, value: screen });
   });
   afterEach(() => {
-    for (const [name, descriptor] of Object.entries(own)) Object.defineProperty(process, name, descriptor as PropertyDescriptor);
+    for (const [name, descriptor] of Object.entries(own))
+      Object.defineProperty(process, name, descriptor as PropertyDescriptor);
   });
   const prompts = (): number => shown.split('tsetcd> ').length - 1;
   /** Types a line once the prompt is there for the n-th time. */
@@ -81,7 +85,8 @@ describe('a check', () => {
     const words = ['check', 'perf', '--prefix=p/'];
     expect(await desk.run(words)).toMatchObject({
       code: 0,
-      stdout: 'PASS: Throughput is 150 writes/s\nPASS: Slowest request took 0.100000s\nPASS: Stddev is 0.010000s\nPASS\n',
+      stdout:
+        'PASS: Throughput is 150 writes/s\nPASS: Slowest request took 0.100000s\nPASS: Stddev is 0.010000s\nPASS\n',
     });
     expect(await desk.pairs('p/')).toEqual({});
     const slow = await desk.run([...words, '--load=medium', '--namespace=n/', '--auto-compact', '--auto-defrag']);
@@ -100,7 +105,10 @@ describe('a check', () => {
     vi.spyOn(load, 'runWriteLoad').mockResolvedValue({ ...good, errors: new Map([['no', 3]]) });
     for (const name of ['perf', 'datascale']) {
       const { code, stdout } = await desk.run(['check', name, '--prefix=p/']);
-      expect([code, stdout.slice(stdout.indexOf('FAIL'))]).toEqual([1, 'FAIL: too many errors\nFAIL: ERROR(no) -> 3\n']);
+      expect([code, stdout.slice(stdout.indexOf('FAIL'))]).toEqual([
+        1,
+        'FAIL: too many errors\nFAIL: ERROR(no) -> 3\n',
+      ]);
     }
   });
 
@@ -116,7 +124,14 @@ describe('a check', () => {
       /^Start data scale check for work load \[10000 key-value pairs, 1024 bytes per key-value, 50 concurrent clients\]\.\nPASS: Approximate system memory used : -?\d+\.\d\d MB\.\n$/,
     );
     expect(loads).toEqual([
-      { prefix: '/etcdctl-check-datascale/', rate: Infinity, clients: 50, total: 10_000, valueBytes: 1024, durationMs: Infinity },
+      {
+        prefix: '/etcdctl-check-datascale/',
+        rate: Infinity,
+        clients: 50,
+        total: 10_000,
+        valueBytes: 1024,
+        durationMs: Infinity,
+      },
     ]);
   });
 });

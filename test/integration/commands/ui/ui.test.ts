@@ -28,7 +28,10 @@ describe('the command', () => {
     const { line, url } = await served();
     expect(url).toMatch(/^http:\/\/127\.0\.0\.1:[1-9]\d*\/#token=\S{16,}$/);
     const page = url.replace(/#.*/, '');
-    expect(await httpGet(page)).toMatchObject({ status: 200, body: expect.stringContaining('<title>console</title>') as string });
+    expect(await httpGet(page)).toMatchObject({
+      status: 200,
+      body: expect.stringContaining('<title>console</title>') as string,
+    });
     line.interrupt();
     expect(await line.done).toMatchObject({ code: 0, stderr: '' });
     await expect(httpGet(page)).rejects.toThrow();
@@ -63,7 +66,10 @@ describe('the command', () => {
       '0.0.0.0 can be reached from other machines: give --listen-cert and --listen-key, or listen on 127.0.0.1 and use a tunnel (ssh -L)',
     ],
     [['--public-url=console.test'], 'bad --public-url: "console.test"; write https://NAME, without a path'],
-    [['--public-url=https://console.test/ui'], 'bad --public-url: "https://console.test/ui"; write https://NAME, without a path'],
+    [
+      ['--public-url=https://console.test/ui'],
+      'bad --public-url: "https://console.test/ui"; write https://NAME, without a path',
+    ],
     [['--listen-cert=a'], 'TLS needs both --listen-cert and --listen-key'],
     [['--listen-key=a'], 'TLS needs both --listen-cert and --listen-key'],
   ])('%j is refused', async (words, why) => {
@@ -75,7 +81,16 @@ describe('the page', () => {
   const options = (more: Partial<ServeConsoleOptions> = {}): ServeConsoleOptions => ({
     client: { endpoints: desk.member.endpoints, connect: connectHttp2 },
     address: { host: '127.0.0.1', port: 0 },
-    ...{ cert: '', key: '', readOnly: false, login: false, publicUrl: '', open: false, program: 'tsetcd', warn: () => undefined },
+    ...{
+      cert: '',
+      key: '',
+      readOnly: false,
+      login: false,
+      publicUrl: '',
+      open: false,
+      program: 'tsetcd',
+      warn: () => undefined,
+    },
     ...more,
   });
   const addressOf = async (more: Partial<ServeConsoleOptions>): Promise<string> => {
@@ -89,7 +104,9 @@ describe('the page', () => {
     expect(await addressOf({})).toBe('http://127.0.0.1:PORT/#token');
     expect(await addressOf({ address: { host: 'localhost', port: 0 } })).toBe('http://localhost:PORT/#token');
     expect(await addressOf(pair)).toBe('https://127.0.0.1:PORT/#token');
-    expect(await addressOf({ address: { host: '', port: 0 } })).toMatch(/^every address can be reached from other machines: /);
+    expect(await addressOf({ address: { host: '', port: 0 } })).toMatch(
+      /^every address can be reached from other machines: /,
+    );
   });
 
   it('shows a renewed certificate without a restart', async () => {
@@ -103,10 +120,13 @@ describe('the page', () => {
     if ('refused' in page) throw new Error(page.refused);
     const nameShown = (): Promise<unknown> =>
       new Promise((resolve, reject) => {
-        const socket = connectTls({ host: '127.0.0.1', port: Number(new URL(page.url).port), rejectUnauthorized: false }, () => {
-          resolve(socket.getPeerCertificate().subject.CN);
-          socket.destroy();
-        }).on('error', reject);
+        const socket = connectTls(
+          { host: '127.0.0.1', port: Number(new URL(page.url).port), rejectUnauthorized: false },
+          () => {
+            resolve(socket.getPeerCertificate().subject.CN);
+            socket.destroy();
+          },
+        ).on('error', reject);
       });
     try {
       expect(await nameShown()).toBe('page');
@@ -119,7 +139,9 @@ describe('the page', () => {
 
   it('needs a certificate that can be used, and a port that is free', async () => {
     const none = join(place.dir, 'none');
-    expect(await addressOf({ cert: none, key: none })).toMatch(/^the certificate of the page cannot be used: open .*: no such file/);
+    expect(await addressOf({ cert: none, key: none })).toMatch(
+      /^the certificate of the page cannot be used: open .*: no such file/,
+    );
     writeFileSync(none, 'text');
     expect(await addressOf({ cert: none, key: pair.key })).toMatch(/^the certificate of the page cannot be used: /);
     const port = Number(new URL(desk.member.endpoints[0] ?? '').port);

@@ -7,7 +7,8 @@ import { commandLine, type LineOptions, type RanBytes } from '../../../support/c
 afterEach(() => {
   vi.restoreAllMocks();
 });
-const util = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> => commandLine(['util', ...words], options);
+const util = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
+  commandLine(['util', ...words], options);
 const said = async (...words: string[]): Promise<string> => {
   const { code, stdout, stderr } = await util(words);
   return code === 0 ? stdout : `${code}: ${stderr}`;
@@ -40,20 +41,28 @@ describe('findings', () => {
       ['abc', '9', '4', '20 kB', '3.7.0'],
     ]);
     expect(status.mock.calls.map(([, file]) => file)).toEqual(Array.from({ length: 4 }, () => 'x.db'));
-    expect(await said('snapshot', 'status', 'x.db', '-w=protobuf')).toBe('4: Error: protobuf not supported as output format\n');
+    expect(await said('snapshot', 'status', 'x.db', '-w=protobuf')).toBe(
+      '4: Error: protobuf not supported as output format\n',
+    );
     status.mockClear();
     // Before anything is read; a missing file comes first, as in etcdutl.
-    expect(await said('snapshot', 'status', import.meta.filename, '-w=xml')).toBe('4: Error: unsupported output format\n');
+    expect(await said('snapshot', 'status', import.meta.filename, '-w=xml')).toBe(
+      '4: Error: unsupported output format\n',
+    );
     expect(await said('snapshot', 'status', 'x.db', '-w=xml')).toBe('1: Error: stat x.db: no such file or directory\n');
     expect(await said('snapshot', 'status')).toBe('128: Error: snapshot status requires exactly one argument\n');
-    expect(await said('snapshot', 'status', 'a', 'b')).toBe('128: Error: snapshot status requires exactly one argument\n');
+    expect(await said('snapshot', 'status', 'a', 'b')).toBe(
+      '128: Error: snapshot status requires exactly one argument\n',
+    );
     expect(status).not.toHaveBeenCalled();
     // Under the name that it had in older releases.
     expect((await commandLine(['snapshot', 'status', 'x.db', '-w=json'])).stdout).toMatch(/^\{"hash":2748,/);
   });
 
   it('of a hash', async () => {
-    const hash = vi.spyOn(offline, 'computeOfflineHashKv').mockResolvedValue({ hash: 7, hashRevision: 8, compactRevision: 5 } as never);
+    const hash = vi
+      .spyOn(offline, 'computeOfflineHashKv')
+      .mockResolvedValue({ hash: 7, hashRevision: 8, compactRevision: 5 } as never);
     expect(await said('hashkv', 'x.db', '--rev=8')).toBe('7, 8, 5\n');
     expect(hash.mock.calls[0]?.slice(1)).toEqual(['x.db', 8]);
     expect(await said('hashkv', 'x.db', '-w=json')).toBe('{"hash":7,"hashRevision":8,"compactRevision":5}\n');
@@ -63,7 +72,13 @@ describe('findings', () => {
 
 describe('flags', () => {
   const member = {
-    ...{ name: 'default', dataDir: '', walDir: '', initialCluster: 'default=http://localhost:2380', initialClusterToken: 'etcd-cluster' },
+    ...{
+      name: 'default',
+      dataDir: '',
+      walDir: '',
+      initialCluster: 'default=http://localhost:2380',
+      initialClusterToken: 'etcd-cluster',
+    },
     ...{ initialAdvertisePeerUrls: 'http://localhost:2380', bumpRevision: 0, markCompacted: false },
   };
 
@@ -71,7 +86,16 @@ describe('flags', () => {
     const restore = vi.spyOn(offline, 'restoreSnapshot').mockResolvedValue({} as never);
     expect(await said('snapshot', 'restore', 'x.db')).toBe('');
     expect(
-      await said('snapshot', 'restore', 'x.db', '--skip-hash-check', '--name=m', '--data-dir=d', '--bump-revision=5', '--mark-compacted'),
+      await said(
+        'snapshot',
+        'restore',
+        'x.db',
+        '--skip-hash-check',
+        '--name=m',
+        '--data-dir=d',
+        '--bump-revision=5',
+        '--mark-compacted',
+      ),
     ).toBe('');
     expect(restore.mock.calls.map(([, options]) => options)).toEqual([
       { ...member, path: 'x.db', skipHashCheck: false },
@@ -104,18 +128,24 @@ describe('flags', () => {
     ];
     const words = ['--data-dir=a', '--to=b', '--wal-dir=c', '--to-wal-dir=d'];
     const text = 'Member a1 of cluster ffffffffffffffff moved to b at revision 9\n';
-    expect([await said('migrate-from-etcd', ...words, '--whole-cluster'), await said('migrate-to-etcd', ...words)]).toEqual([text, text]);
+    expect([
+      await said('migrate-from-etcd', ...words, '--whole-cluster'),
+      await said('migrate-to-etcd', ...words),
+    ]).toEqual([text, text]);
     const options = { dataDir: 'a', to: 'b', walDir: 'c', toWalDir: 'd' };
     expect([from, to].map((f) => f.mock.calls.map(([, given]) => given))).toEqual([
       [{ ...options, wholeCluster: true }],
       [{ ...options, wholeCluster: false }],
     ]);
-    const stderrOf = async (to: string): Promise<string> => (await util(['migrate-from-etcd', '--data-dir=/a/', `--to=${to}`])).stderr;
+    const stderrOf = async (to: string): Promise<string> =>
+      (await util(['migrate-from-etcd', '--data-dir=/a/', `--to=${to}`])).stderr;
     expect([await stderrOf('/a/.new'), await stderrOf('/a.new')]).toEqual([
       expect.stringContaining('lies inside the old data directory'),
       '',
     ]);
-    expect((await util(['migrate-to-etcd', ...words, '--whole-cluster'])).stderr).toContain('unknown flag: --whole-cluster');
+    expect((await util(['migrate-to-etcd', ...words, '--whole-cluster'])).stderr).toContain(
+      'unknown flag: --whole-cluster',
+    );
   });
 });
 
@@ -127,10 +157,15 @@ it('what is damaged is left out when that is wanted, and told', async () => {
   expect(await util(['hashkv', 'x.db', '--skip-corrupt'])).toMatchObject({
     code: 0,
     stdout: '7, 8, 5\n',
-    stderr: 'left out: x.db: page 1: oh\nleft out: x.db: page 2: oh\ndamaged places left out: 2; everything else is there\n',
+    stderr:
+      'left out: x.db: page 1: oh\nleft out: x.db: page 2: oh\ndamaged places left out: 2; everything else is there\n',
   });
   expect((await util(['hashkv', 'x.db'])).stderr).toBe('');
-  vi.spyOn(offline, 'computeOfflineHashKv').mockRejectedValue(new offline.OfflineToolError('no such store', { exitCode: 5, hint: 'look elsewhere' }));
+  vi.spyOn(offline, 'computeOfflineHashKv').mockRejectedValue(
+    new offline.OfflineToolError('no such store', { exitCode: 5, hint: 'look elsewhere' }),
+  );
   expect(await util(['hashkv', 'x.db'])).toMatchObject({ code: 5, stderr: 'Error: no such store\n' });
-  expect((await util(['hashkv', 'x.db'], { terminal: true })).stderr).toBe('Error: no such store\nhint: look elsewhere\n');
+  expect((await util(['hashkv', 'x.db'], { terminal: true })).stderr).toBe(
+    'Error: no such store\nhint: look elsewhere\n',
+  );
 });

@@ -5,7 +5,12 @@ import { join } from 'node:path';
 import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { DiskError, DiskFile, DiskOp, DiskThread } from '../../../../src/base/disk.ts';
-import { type DiskWorkerData, createDiskRingView, submittedCounterIndex, completedCounterIndex } from '../../../../src/host/disk/disk-ring.ts';
+import {
+  type DiskWorkerData,
+  createDiskRingView,
+  submittedCounterIndex,
+  completedCounterIndex,
+} from '../../../../src/host/disk/disk-ring.ts';
 import { SharedDiskThread, type SharedDiskThreadOptions } from '../../../../src/host/disk/disk-thread.ts';
 import { DiskWorker } from '../../../../src/host/disk/disk-worker.ts';
 import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
@@ -82,9 +87,18 @@ const make = (options: Partial<SharedDiskThreadOptions> = {}): void => {
   worker.runAll();
 };
 const text = (): string => readFileSync(path, 'latin1');
-const write = (bytes: string | Uint8Array, position = 0): DiskOp => ({ kind: 'write', file, bytes: Buffer.from(bytes), position });
+const write = (bytes: string | Uint8Array, position = 0): DiskOp => ({
+  kind: 'write',
+  file,
+  bytes: Buffer.from(bytes),
+  position,
+});
 const submit = (name: string, ops: readonly DiskOp[], brief = false): void =>
-  handle.submit(ops, (error: DiskError | undefined) => told.push(error === undefined ? name : `${name}: ${error.message}`), brief);
+  handle.submit(
+    ops,
+    (error: DiskError | undefined) => told.push(error === undefined ? name : `${name}: ${error.message}`),
+    brief,
+  );
 
 beforeEach(() => {
   path = join(place.dir, `file${++made}`);
@@ -166,7 +180,10 @@ describe('a long job', () => {
     }
     expect(told).toEqual(['long', 'long']);
     expect(readFileSync(path).equals(bytes)).toBe(true);
-    expect([worker.buffers.size <= 16, [...worker.buffers].every((b) => b.byteLength === 2 ** 18)]).toEqual([true, true]);
+    expect([worker.buffers.size <= 16, [...worker.buffers].every((b) => b.byteLength === 2 ** 18)]).toEqual([
+      true,
+      true,
+    ]);
   });
 
   it('leaves no piece unused, however often one is longer than a piece', () => {

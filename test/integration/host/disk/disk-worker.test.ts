@@ -41,7 +41,10 @@ function submit(...ops: Op[]): void {
   for (const op of ops) {
     const slot = submitted++ % ring.ringOpSlotCount;
     const [bufferSlot = 0, generation = 0, offset = 0, length = 0] = op.buffer ?? [];
-    r.ops.set([op.code, op.fd ?? fd, bufferSlot, generation, offset, length, 99, op.last ?? ring.opEndMarker.no], slot * ring.intsPerRingOp);
+    r.ops.set(
+      [op.code, op.fd ?? fd, bufferSlot, generation, offset, length, 99, op.last ?? ring.opEndMarker.no],
+      slot * ring.intsPerRingOp,
+    );
     r.positions[slot] = op.position ?? 0;
     r.durations[slot] = -1;
   }
@@ -98,7 +101,11 @@ it('cuts files, and fills them with zeros up to a length', () => {
   submit({ code: truncate, position: 2 }, { code: allocate, position: 2.5 * 2 ** 20, last: ofJob });
   expect(run()).toEqual([0, 0]);
   const bytes = readFileSync(path);
-  expect([bytes.length, bytes.toString('latin1', 0, 3), bytes.subarray(2).every((b) => b === 0)]).toEqual([2_621_440, 'ab\0', true]);
+  expect([bytes.length, bytes.toString('latin1', 0, 3), bytes.subarray(2).every((b) => b === 0)]).toEqual([
+    2_621_440,
+    'ab\0',
+    true,
+  ]);
 });
 
 it('leaves a file that is long enough as it is', () => {
@@ -125,7 +132,12 @@ it('leaves out what comes behind a failure in the same job, with its messages, a
   share('skipped', 0, 1);
   tell({ paths: [a, none] });
   tell({ paths: [a, b] });
-  submit({ code: unlink }, { code: write, buffer: [0, 1, 0, 7] }, { code: rename, last: ofPart }, { code: truncate, last: ofJob });
+  submit(
+    { code: unlink },
+    { code: write, buffer: [0, 1, 0, 7] },
+    { code: rename, last: ofPart },
+    { code: truncate, last: ofJob },
+  );
   submit({ code: rename }, { code: write, buffer: [0, 1, 0, 1], last: ofJob });
   const { ENOENT } = constants.errno;
   expect(run()).toEqual([-ENOENT, ring.opStatusSkipped, ring.opStatusSkipped, ring.opStatusSkipped, 0, 0]);

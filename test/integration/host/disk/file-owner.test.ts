@@ -24,7 +24,8 @@ describe.runIf(process.getuid?.() === 0)('what root creates', () => {
     disk.mkdir(at('copy/member/wal'), 0o700);
     disk.open(at('copy/member/wal/0.wal'), { write: true, create: true }).close();
     disk.lock(at('data/lock'))?.release();
-    for (const name of ['copy', 'copy/member', 'copy/member/wal', 'copy/member/wal/0.wal', 'data/lock']) expect(ownerOf(name)).toBe(user);
+    for (const name of ['copy', 'copy/member', 'copy/member/wal', 'copy/member/wal/0.wal', 'data/lock'])
+      expect(ownerOf(name)).toBe(user);
     expect(ownerOf('.')).toBe(0);
   });
 

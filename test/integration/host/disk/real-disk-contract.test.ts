@@ -26,7 +26,9 @@ it('files are for their owner alone unless it is said otherwise, and rights are 
   const path = join(place.dir, 'file');
   disk.open(path, { write: true, create: true }).close();
   disk.open(`${path}2`, { write: true, create: true, mode: 0o640 }).close();
-  expect([statSync(path).mode & 0o777, disk.stat(path)?.mode, disk.stat(`${path}2`)?.mode]).toEqual([0o600, 0o600, 0o640]);
+  expect([statSync(path).mode & 0o777, disk.stat(path)?.mode, disk.stat(`${path}2`)?.mode]).toEqual([
+    0o600, 0o600, 0o640,
+  ]);
   mkdirSync(join(place.dir, 'dir'), { mode: 0o700 });
   expect(disk.stat(join(place.dir, 'dir'))).toMatchObject({ isDirectory: true, mode: 0o700 });
 });

@@ -71,7 +71,9 @@ async function firstLine(process: ChildProcess): Promise<string> {
 }
 
 function exited(process: ChildProcess): Promise<number | null> {
-  return new Promise((resolve) => (process.exitCode !== null ? resolve(process.exitCode) : process.once('exit', (code) => resolve(code))));
+  return new Promise((resolve) =>
+    process.exitCode !== null ? resolve(process.exitCode) : process.once('exit', (code) => resolve(code)),
+  );
 }
 
 describe('locks', () => {
@@ -99,8 +101,11 @@ describe('errors', () => {
     const full = disk.open('/dev/full', { write: true });
     expect(() => full.write(Buffer.from('x'), 0)).toThrow('write /dev/full: ENOSPC');
     const thread = disk.thread('errors');
-    const run = (ops: DiskOp[]): Promise<DiskError | undefined> => new Promise((resolve) => thread.submit(ops, resolve));
-    expect((await run([{ kind: 'write', file: full, bytes: Buffer.from('x'), position: 0 }]))?.message).toBe('write /dev/full: ENOSPC');
+    const run = (ops: DiskOp[]): Promise<DiskError | undefined> =>
+      new Promise((resolve) => thread.submit(ops, resolve));
+    expect((await run([{ kind: 'write', file: full, bytes: Buffer.from('x'), position: 0 }]))?.message).toBe(
+      'write /dev/full: ENOSPC',
+    );
     expect((await run([{ kind: 'sync', file: full }]))?.code).toBe('EINVAL');
     expect((await run([{ kind: 'syncDir', path: join(top, 'nowhere') }]))?.code).toBe('ENOENT');
     thread.close();
@@ -140,8 +145,15 @@ describe.each([
     const bytes = new Uint8Array(200_000).fill(7);
     const before = process.memoryUsage().arrayBuffers;
     for (let burst = 0; burst < 100; burst++) {
-      const ops = Array.from({ length: 5 }, (_, i): DiskOp => ({ kind: 'write', file, bytes, position: i * bytes.length }));
-      await Promise.all([ops.slice(0, 2), ops.slice(2)].map((o) => new Promise((resolve) => thread.submit(o, resolve))));
+      const ops = Array.from({ length: 5 }, (_, i): DiskOp => ({
+        kind: 'write',
+        file,
+        bytes,
+        position: i * bytes.length,
+      }));
+      await Promise.all(
+        [ops.slice(0, 2), ops.slice(2)].map((o) => new Promise((resolve) => thread.submit(o, resolve))),
+      );
     }
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(16e6);
     const read = new Uint8Array(5 * bytes.length);
@@ -172,7 +184,9 @@ describe.each([
     for (const op of jobs.flat()) if (op.kind === 'write') expected.set(op.bytes, op.position);
     const before = process.memoryUsage().arrayBuffers;
     const order: number[] = [];
-    const done = jobs.map((ops, n) => new Promise((resolve) => thread.submit(ops, (error) => (order.push(n), resolve(error)))));
+    const done = jobs.map(
+      (ops, n) => new Promise((resolve) => thread.submit(ops, (error) => (order.push(n), resolve(error)))),
+    );
     expect(thread.pending).toBe(4);
     expect(await Promise.all(done)).toEqual([undefined, undefined, undefined, undefined]);
     expect(order).toEqual([0, 1, 2, 3]);
@@ -221,10 +235,16 @@ describe.each([
       [write(file), { kind: 'sync', file }],
       [write(full)],
       [write(file)],
-      [write(file), { kind: 'unlink', path: join(top, 'nobody') }, { kind: 'rename', from: file.path, to: `${file.path}-renamed` }],
+      [
+        write(file),
+        { kind: 'unlink', path: join(top, 'nobody') },
+        { kind: 'rename', from: file.path, to: `${file.path}-renamed` },
+      ],
       [{ kind: 'truncate', file, bytes: 3 }],
     ];
-    const results = await Promise.all(jobs.map((ops) => new Promise<DiskError | undefined>((resolve) => thread.submit(ops, resolve))));
+    const results = await Promise.all(
+      jobs.map((ops) => new Promise<DiskError | undefined>((resolve) => thread.submit(ops, resolve))),
+    );
     expect(results.map((error) => error?.message)).toEqual([
       undefined,
       'write /dev/full: ENOSPC',
@@ -264,7 +284,9 @@ describe.each([
     const bytes = new Uint8Array(100_000);
     for (let i = 0; i < 50; i++) {
       bytes.fill(i);
-      await new Promise((resolve) => thread.submit([{ kind: 'write', file, bytes, position: i * bytes.length }], resolve));
+      await new Promise((resolve) =>
+        thread.submit([{ kind: 'write', file, bytes, position: i * bytes.length }], resolve),
+      );
     }
     const back = new Uint8Array(bytes.length);
     for (let i = 0; i < 50; i++) {
@@ -279,10 +301,18 @@ describe.each([
 describe('threads', () => {
   test('libuv’s pool, stalled by four jobs for three seconds, delays neither writes nor syncs of a log', async () => {
     const dir = join(top, 'stalled');
-    const options = { disk: new RealDisk(), clock: new RealClock(), dir, log: silentLog, onFatal: (e: Error) => expect(e).toBeUndefined() };
+    const options = {
+      disk: new RealDisk(),
+      clock: new RealClock(),
+      dir,
+      log: silentLog,
+      onFatal: (e: Error) => expect(e).toBeUndefined(),
+    };
     const wal = WAL.create(options, Buffer.from('08011002', 'hex'));
     const save = (index: number): Promise<void> =>
-      new Promise((resolve) => wal.save([{ Type: 0, Term: 1, Index: index, Data: Buffer.alloc(300) }], undefined, true, () => resolve()));
+      new Promise((resolve) =>
+        wal.save([{ Type: 0, Term: 1, Index: index, Data: Buffer.alloc(300) }], undefined, true, () => resolve()),
+      );
     await save(1);
     // Four opens of a pipe that nobody writes to: each holds one of the pool's four threads until a writer comes.
     const pipe = join(top, 'pipe');

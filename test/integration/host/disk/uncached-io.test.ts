@@ -1,6 +1,15 @@
 // Reads and writes with the hint `uncached`, through the real disk.
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, statfsSync, unlinkSync, writeFileSync } from 'node:fs';
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statfsSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
@@ -41,19 +50,28 @@ async function writesAndReads(length: number, position: number): Promise<void> {
   const file = disk.open(path, { write: true });
   const bytes = randomBytes(length);
   const into = Buffer.alloc(length);
-  const error = await run({ kind: 'write', file, bytes, position, uncached }, { kind: 'read', file, into, position, uncached });
+  const error = await run(
+    { kind: 'write', file, bytes, position, uncached },
+    { kind: 'read', file, into, position, uncached },
+  );
   file.close();
   expect(error).toBeUndefined();
   expect(into.equals(bytes)).toBe(true);
-  expect(readFileSync(path).equals(Buffer.concat([before.subarray(0, position), bytes, before.subarray(position + length)]))).toBe(true);
+  expect(
+    readFileSync(path).equals(Buffer.concat([before.subarray(0, position), bytes, before.subarray(position + length)])),
+  ).toBe(true);
 }
 
-it.each([0, 1, 4095, 4096, 4097, mebibyte, 2 * mebibyte + 5])('writes and reads %d bytes at any position', async (length) => {
-  for (const position of [0, 7, 4096, mebibyte]) await writesAndReads(length, position);
-});
+it.each([0, 1, 4095, 4096, 4097, mebibyte, 2 * mebibyte + 5])(
+  'writes and reads %d bytes at any position',
+  async (length) => {
+    for (const position of [0, 7, 4096, mebibyte]) await writesAndReads(length, position);
+  },
+);
 
 it.runIf(isLinux)('reserves few addresses, since `ulimit -v` counts them', async () => {
-  const reserved = (): number => Number(/^VmSize:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]) * 1024;
+  const reserved = (): number =>
+    Number(/^VmSize:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]) * 1024;
   const before = reserved();
   await writesAndReads(mebibyte, 0);
   expect(reserved() - before).toBeLessThan(2048 * mebibyte);
@@ -63,28 +81,35 @@ it('fails like any read behind the end of a file', async () => {
   const path = join(dir, 'short');
   writeFileSync(path, randomBytes(5000));
   const file = disk.open(path, { write: false });
-  expect(await run({ kind: 'read', file, into: Buffer.alloc(8192), position: 0, uncached })).toMatchObject({ code: 'EIO' });
-  expect(await run({ kind: 'write', file, bytes: Buffer.alloc(8192), position: 0, uncached })).toMatchObject({ code: 'EBADF' });
+  expect(await run({ kind: 'read', file, into: Buffer.alloc(8192), position: 0, uncached })).toMatchObject({
+    code: 'EIO',
+  });
+  expect(await run({ kind: 'write', file, bytes: Buffer.alloc(8192), position: 0, uncached })).toMatchObject({
+    code: 'EBADF',
+  });
   file.close();
 });
 
-it.runIf(hasDevice)('reads from the device, also when another file has the name by now, and leaves nothing open', async () => {
-  const fromDevice = (): number => Number(/^read_bytes: (\d+)/m.exec(readFileSync('/proc/self/io', 'utf8'))?.[1]);
-  const path = join(dir, 'replaced');
-  const bytes = randomBytes(mebibyte);
-  writeFileSync(path, bytes);
-  const file = disk.open(path, { write: false });
-  unlinkSync(path);
-  writeFileSync(path, randomBytes(mebibyte));
-  const before = fromDevice();
-  const into = Buffer.alloc(mebibyte);
-  const read = run({ kind: 'read', file, into, position: 0, uncached });
-  file.close();
-  expect(await read).toBeUndefined();
-  expect(into.equals(bytes)).toBe(true);
-  expect(fromDevice() - before).toBeGreaterThanOrEqual(mebibyte);
-  expect(opened()).toEqual([]);
-});
+it.runIf(hasDevice)(
+  'reads from the device, also when another file has the name by now, and leaves nothing open',
+  async () => {
+    const fromDevice = (): number => Number(/^read_bytes: (\d+)/m.exec(readFileSync('/proc/self/io', 'utf8'))?.[1]);
+    const path = join(dir, 'replaced');
+    const bytes = randomBytes(mebibyte);
+    writeFileSync(path, bytes);
+    const file = disk.open(path, { write: false });
+    unlinkSync(path);
+    writeFileSync(path, randomBytes(mebibyte));
+    const before = fromDevice();
+    const into = Buffer.alloc(mebibyte);
+    const read = run({ kind: 'read', file, into, position: 0, uncached });
+    file.close();
+    expect(await read).toBeUndefined();
+    expect(into.equals(bytes)).toBe(true);
+    expect(fromDevice() - before).toBeGreaterThanOrEqual(mebibyte);
+    expect(opened()).toEqual([]);
+  },
+);
 
 it.each([0, 5000, mebibyte, 2 * mebibyte + 4097])(
   'one pass over %d bytes reads what the file has, also in steps that overlap',

@@ -24,7 +24,14 @@ const noSpace = 'ENOSPC: no space left on device, write';
 beforeEach(() => {
   said = [];
   const { write } = fs;
-  const limited = (fd: number, bytes: Buffer, at: number, length: number, _to: null, done: (e: Error | null, n: number) => void): void => {
+  const limited = (
+    fd: number,
+    bytes: Buffer,
+    at: number,
+    length: number,
+    _to: null,
+    done: (e: Error | null, n: number) => void,
+  ): void => {
     const taken = Math.min(length, room);
     inFlight++;
     const answered = (error: Error | null, n: number): void => {
@@ -112,22 +119,25 @@ it('a line that an earlier process left unfinished ends before the next begins',
   expect(readFileSync(path, 'utf8')).toBe(`${line(1)}{"n":\n${line(2)}`);
 });
 
-it.each([false, true])('a file that was deleted in use begins again, and loses no further line (rotated: %s)', async (isRotated) => {
-  const dir = join(place.dir, `deleted-${isRotated}`);
-  mkdirSync(dir);
-  const path = join(dir, 'log');
-  const sink = openLogSink(path, isRotated ? rotation : undefined, undefined, losses);
-  await put(sink, 1);
-  rmSync(path);
-  await put(sink, 2, 3);
-  expect([numbers(path), said]).toEqual([[2, 3], ['deleted']]);
-  // With its folder, and at the end of the process.
-  rmSync(dir, { recursive: true });
-  sink.write(line(4));
-  sink.close();
-  await until('the line', () => existsSync(path) && numbers(path).includes(4));
-  expect(said).toEqual(['deleted', 'deleted']);
-});
+it.each([false, true])(
+  'a file that was deleted in use begins again, and loses no further line (rotated: %s)',
+  async (isRotated) => {
+    const dir = join(place.dir, `deleted-${isRotated}`);
+    mkdirSync(dir);
+    const path = join(dir, 'log');
+    const sink = openLogSink(path, isRotated ? rotation : undefined, undefined, losses);
+    await put(sink, 1);
+    rmSync(path);
+    await put(sink, 2, 3);
+    expect([numbers(path), said]).toEqual([[2, 3], ['deleted']]);
+    // With its folder, and at the end of the process.
+    rmSync(dir, { recursive: true });
+    sink.write(line(4));
+    sink.close();
+    await until('the line', () => existsSync(path) && numbers(path).includes(4));
+    expect(said).toEqual(['deleted', 'deleted']);
+  },
+);
 
 it('a file that was deleted and cannot begin again says how many lines are missing', async () => {
   const dir = join(place.dir, 'gone');

@@ -101,7 +101,11 @@ describe('a pipe', () => {
     expect(numbers(text)).toEqual(upTo(length));
     // With what the pipe itself takes.
     expect([length * 1000 > MiB + 50_000, length * 1000 <= MiB + 65_536 + 1000]).toEqual([true, true]);
-    expect(lossOf(text)).toMatchObject({ level: 'warn', msg: 'dropped log lines: nobody read them', dropped: 2000 - length });
+    expect(lossOf(text)).toMatchObject({
+      level: 'warn',
+      msg: 'dropped log lines: nobody read them',
+      dropped: 2000 - length,
+    });
     for (const n of upTo(2000)) sink.write(line(n));
     expect(lossOf(readAll())).toMatchObject({ dropped: 2000 - length });
     sink.close();

@@ -19,7 +19,8 @@ class Lines implements LogSink {
   close(): void {}
 }
 
-const entries = (sink: Lines): Record<string, unknown>[] => sink.lines.map((l) => JSON.parse(l) as Record<string, unknown>);
+const entries = (sink: Lines): Record<string, unknown>[] =>
+  sink.lines.map((l) => JSON.parse(l) as Record<string, unknown>);
 
 describe('a line', () => {
   it('has zap’s keys in zap’s order', () => {
@@ -41,13 +42,23 @@ describe('a line', () => {
     createLog({ level: 'debug', format: 'console', sinks: [sink] })
       .named('raft')
       .warn('m', { k: 1 });
-    expect(sink.lines[0]!.split('\t').slice(1)).toEqual(['warn', 'raft', expect.stringMatching(/log\.test\.ts:\d+$/), 'm', '{"k": 1}\n']);
+    expect(sink.lines[0]!.split('\t').slice(1)).toEqual([
+      'warn',
+      'raft',
+      expect.stringMatching(/log\.test\.ts:\d+$/),
+      'm',
+      '{"k": 1}\n',
+    ]);
   });
 
   it('has the time of etcdutl’s lines when whole seconds are asked for', () => {
     const sink = new Lines();
-    createLog({ level: 'info', format: 'console', wholeSeconds: true, sinks: [sink] }).info('m', { 'storage-version': '3.7' });
-    expect(sink.lines[0]).toMatch(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(Z|[+-]\d\d:\d\d)\tinfo\t\S+\tm\t\{"storage-version": "3\.7"\}\n$/);
+    createLog({ level: 'info', format: 'console', wholeSeconds: true, sinks: [sink] }).info('m', {
+      'storage-version': '3.7',
+    });
+    expect(sink.lines[0]).toMatch(
+      /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(Z|[+-]\d\d:\d\d)\tinfo\t\S+\tm\t\{"storage-version": "3\.7"\}\n$/,
+    );
   });
 
   it('is left out when the same message storms', () => {
@@ -74,7 +85,9 @@ describe('outputs', () => {
     for (let i = 0; i < 50; i++) log.info(`line ${i}`);
     log.flush();
     const lines = readFileSync(path, 'utf8').trim().split('\n');
-    expect(lines.map((l) => (JSON.parse(l) as { msg: string }).msg)).toEqual(Array.from({ length: 50 }, (_, i) => `line ${i}`));
+    expect(lines.map((l) => (JSON.parse(l) as { msg: string }).msg)).toEqual(
+      Array.from({ length: 50 }, (_, i) => `line ${i}`),
+    );
     log.close();
   });
 

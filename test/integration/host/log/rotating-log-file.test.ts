@@ -1,5 +1,15 @@
 // Old log files: what they are called, which are kept, and what is nobody's but the user's.
-import { closeSync, existsSync, fstatSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -108,7 +118,10 @@ describe('old files', () => {
     mkdirSync(join(dir, days[4] ?? ''));
     put(...days.slice(0, 4));
     new RotatingLogFile(join(dir, 'm.log'), { ...rotation, filesMax: 2, compress: true });
-    await until('the old ones to go', () => !existsSync(join(dir, days[0] ?? '')) && !existsSync(join(dir, days[2] ?? '')));
+    await until(
+      'the old ones to go',
+      () => !existsSync(join(dir, days[0] ?? '')) && !existsSync(join(dir, days[2] ?? '')),
+    );
   });
 
   it('are kept by age', async () => {
@@ -124,8 +137,13 @@ describe('old files', () => {
     writeFileSync(join(dir, `${days[2]}.gz`), 'as it was');
     new RotatingLogFile(join(dir, 'm.log'), { ...rotation, compress: true });
     const packed = days.slice(0, 3).map((name) => `${name}.gz`);
-    await until('all to be compressed', () => names().length === strangers.length + 3 && packed.every((name) => names().includes(name)));
-    expect(packed.slice(0, 2).map((name) => gunzipSync(readFileSync(join(dir, name))).toString())).toEqual(days.slice(0, 2));
+    await until(
+      'all to be compressed',
+      () => names().length === strangers.length + 3 && packed.every((name) => names().includes(name)),
+    );
+    expect(packed.slice(0, 2).map((name) => gunzipSync(readFileSync(join(dir, name))).toString())).toEqual(
+      days.slice(0, 2),
+    );
     expect(readFileSync(join(dir, packed[2] ?? ''), 'utf8')).toBe('as it was');
   });
 

@@ -15,7 +15,11 @@ const b = authority.issue('b');
 const [certFile, keyFile, crlFile] = [`${place.dir}/cert`, `${place.dir}/key`, `${place.dir}/crl`];
 
 const told: string[] = [];
-const log: Log = { ...silentLog, info: (message) => void told.push(message), warn: (message) => void told.push(message) };
+const log: Log = {
+  ...silentLog,
+  info: (message) => void told.push(message),
+  warn: (message) => void told.push(message),
+};
 let now: number;
 beforeEach(() => {
   told.length = 0;
@@ -88,7 +92,8 @@ describe('files that were still for a while', () => {
     const serial = (path: string): string => new X509Certificate(readFileSync(path)).serialNumber;
     /** Node gives each certificate with the one that signed it. */
     const peer = (path: string, signedBy?: string): TLSSocket => {
-      const issuerCertificate = signedBy === undefined ? undefined : { serialNumber: serial(signedBy), issuerCertificate: undefined };
+      const issuerCertificate =
+        signedBy === undefined ? undefined : { serialNumber: serial(signedBy), issuerCertificate: undefined };
       return {
         authorized: true,
         getPeerCertificate: () => ({ subject: {} }),
@@ -100,11 +105,11 @@ describe('files that were still for a while', () => {
     expect(files.verifyServer(peer(a.cert, b.cert))).toBeUndefined();
     change(crlFile, readFileSync(authority.revoke(b).pem));
     const revoked = `transport: certificate serial ${BigInt(`0x${serial(b.cert)}`)} revoked`;
-    expect([files.verifyServer(peer(b.cert)), files.verifyServer(peer(a.cert, b.cert)), files.verifyServer(peer(a.cert))]).toEqual([
-      revoked,
-      revoked,
-      undefined,
-    ]);
+    expect([
+      files.verifyServer(peer(b.cert)),
+      files.verifyServer(peer(a.cert, b.cert)),
+      files.verifyServer(peer(a.cert)),
+    ]).toEqual([revoked, revoked, undefined]);
     change(crlFile, 'junk');
     expect([1, 2].map(() => files.verifyServer(peer(a.cert)))).toEqual(['x509: malformed crl', 'x509: malformed crl']);
   });
@@ -128,7 +133,12 @@ it('a member shows another certificate where it is the client, when there is one
   const one = filesOf();
   expect(one.dialOptions()).toMatchObject({ cert: read(a.cert), key: read(a.key), ca: read(authority.ca) });
   const two = filesOf({ clientCertFile: b.cert, clientKeyFile: b.key, maxVersion: 'TLSv1.3' });
-  expect(two.dialOptions()).toMatchObject({ cert: read(b.cert), key: read(b.key), maxVersion: 'TLSv1.3', minVersion: 'TLSv1.3' });
+  expect(two.dialOptions()).toMatchObject({
+    cert: read(b.cert),
+    key: read(b.key),
+    maxVersion: 'TLSv1.3',
+    minVersion: 'TLSv1.3',
+  });
   expect(two.listenerTls().options).toMatchObject({
     cert: read(a.cert),
     key: read(a.key),
@@ -137,7 +147,10 @@ it('a member shows another certificate where it is the client, when there is one
     allowPartialTrustChain: true,
     rejectUnauthorized: false,
   });
-  expect([one.dialOptions().maxVersion, filesOf({ trustedCaFile: '' }).dialOptions().ca]).toEqual([undefined, undefined]);
+  expect([one.dialOptions().maxVersion, filesOf({ trustedCaFile: '' }).dialOptions().ca]).toEqual([
+    undefined,
+    undefined,
+  ]);
 });
 
 it('a file may have 4 MiB, and each authority in a bundle must be one', () => {

@@ -63,10 +63,10 @@ describe('a client', () => {
     expect(verify({ trustedCaFile: '', clientCertAuth: true }, socket(undefined))).toBe(missing);
     expect(verify({ trustedCaFile: '' }, socket(undefined))).toBeUndefined();
     expect(verify({}, socket(own))).toBeUndefined();
-    expect([filesOf().listenerTls().options.requestCert, filesOf({ trustedCaFile: '' }).listenerTls().options.requestCert]).toEqual([
-      true,
-      false,
-    ]);
+    expect([
+      filesOf().listenerTls().options.requestCert,
+      filesOf({ trustedCaFile: '' }).listenerTls().options.requestCert,
+    ]).toEqual([true, false]);
   });
 
   it('that OpenSSL refuses is looked at once more, by Go’s rules', () => {
@@ -74,7 +74,9 @@ describe('a client', () => {
     expect(verify({}, socket(plain, { error: 'INVALID_PURPOSE' }))).toBe(
       'tls: failed to verify certificate: x509: certificate specifies an incompatible key usage',
     );
-    expect(verify({}, socket(own, { error: 'CERT_HAS_EXPIRED' }))).toContain('certificate has expired or is not yet valid');
+    expect(verify({}, socket(own, { error: 'CERT_HAS_EXPIRED' }))).toContain(
+      'certificate has expired or is not yet valid',
+    );
     expect(verify({}, socket(own, { error: 'CERT_SIGNATURE_FAILURE' }))).toContain('signed by unknown authority');
   });
 
@@ -112,13 +114,23 @@ describe('a client', () => {
 
 describe('a peer must come from where its certificate says', () => {
   const addresses: Readonly<Record<string, string>> = { 'host.test': '10.0.0.7' };
-  const lookup = ((host: string, _: unknown, done: (error: Error | null, found: { address: string }[]) => void): void => {
+  const lookup = ((
+    host: string,
+    _: unknown,
+    done: (error: Error | null, found: { address: string }[]) => void,
+  ): void => {
     const address = addresses[host];
     if (address === undefined) done(new Error(`no ${host}`), []);
     else done(null, [{ address: '10.9.9.9' }, { address }]);
   }) as unknown as LookupFunction;
-  const from = async (pair: Pair, address: string | undefined, back: readonly string[] | Error = []): Promise<unknown> => {
-    vi.spyOn(dns, 'reverse').mockImplementation(() => (back instanceof Error ? Promise.reject(back) : Promise.resolve([...back])));
+  const from = async (
+    pair: Pair,
+    address: string | undefined,
+    back: readonly string[] | Error = [],
+  ): Promise<unknown> => {
+    vi.spyOn(dns, 'reverse').mockImplementation(() =>
+      back instanceof Error ? Promise.reject(back) : Promise.resolve([...back]),
+    );
     const peer = socket(pair, { from: address });
     if (address === undefined) Object.assign(peer, { remoteAddress: undefined });
     return filesOf().listenerTls(lookup).verify(peer);
@@ -145,7 +157,8 @@ describe('a peer must come from where its certificate says', () => {
 });
 
 describe('a server', () => {
-  const verify = (over: Partial<TlsFilesOptions>, to: TLSSocket, host?: string): unknown => filesOf(over).verifyServer(to, host);
+  const verify = (over: Partial<TlsFilesOptions>, to: TLSSocket, host?: string): unknown =>
+    filesOf(over).verifyServer(to, host);
 
   it('must have the name that was called, and a chain', () => {
     expect(verify({}, socket(named), 'host.test')).toBeUndefined();
@@ -153,23 +166,34 @@ describe('a server', () => {
     expect(verify({}, socket(named, { error: 'ERR_TLS_CERT_ALTNAME_INVALID' }), 'other.test')).toBe(
       'tls: failed to verify certificate: x509: certificate is valid for host.test, *.wild.test, not other.test',
     );
-    expect(verify({}, socket(named, { error: 'CERT_SIGNATURE_FAILURE' }), 'host.test')).toContain('signed by unknown authority');
-    expect(verify({}, socket(undefined, { error: 'x' }), 'host.test')).toBe('tls: failed to verify certificate: tls: no certificate');
+    expect(verify({}, socket(named, { error: 'CERT_SIGNATURE_FAILURE' }), 'host.test')).toContain(
+      'signed by unknown authority',
+    );
+    expect(verify({}, socket(undefined, { error: 'x' }), 'host.test')).toBe(
+      'tls: failed to verify certificate: tls: no certificate',
+    );
     // Where the caller has Node look after both, and where any certificate is taken.
     expect(verify({}, socket(named, { error: 'CERT_SIGNATURE_FAILURE' }))).toBeUndefined();
-    expect(verify({ selfSigned: true }, socket(named, { error: 'CERT_SIGNATURE_FAILURE' }), 'other.test')).toBeUndefined();
+    expect(
+      verify({ selfSigned: true }, socket(named, { error: 'CERT_SIGNATURE_FAILURE' }), 'other.test'),
+    ).toBeUndefined();
   });
 
   it('must be one of those allowed, and not revoked', () => {
     expect(verify({ allowedCommonNames: ['a'] }, socket(named, { cn: 'a' }), 'host.test')).toBeUndefined();
-    expect(verify({ allowedCommonNames: ['a'] }, socket(named, { cn: 'b' }), 'host.test')).toBe('client certificate authentication failed');
+    expect(verify({ allowedCommonNames: ['a'] }, socket(named, { cn: 'b' }), 'host.test')).toBe(
+      'client certificate authentication failed',
+    );
     expect(verify({ crlFile: `${place.dir}/none` }, socket(named), 'host.test')).toContain('no such file');
   });
 
   it('is called by alternative names alone', () => {
     const { checkServerIdentity, rejectUnauthorized } = filesOf().dialOptions();
     const check = (subjectaltname: string | undefined): Error | undefined =>
-      checkServerIdentity?.('host.test', { subject: { CN: 'host.test' }, subjectaltname } as unknown as PeerCertificate);
+      checkServerIdentity?.('host.test', {
+        subject: { CN: 'host.test' },
+        subjectaltname,
+      } as unknown as PeerCertificate);
     expect([rejectUnauthorized, check('DNS:host.test')]).toEqual([true, undefined]);
     expect(check(undefined)?.message).toContain('legacy Common Name');
     expect(check('DNS:other.test')).toBeInstanceOf(Error);

@@ -54,7 +54,10 @@ describe('files of a listener', () => {
     [{ trustedCaFile: a.key }, /no certificate of an authority/],
     [{ clientCertFile: b.cert }, /^ClientKeyFile and ClientCertFile must both be present or both absent/],
     [{ clientCertFile: b.cert, clientKeyFile: a.key }, 'tls: private key does not match public key'],
-    [{ allowedCommonNames: ['x', 'z'], allowedHostnames: ['y'] }, 'mutually exclusive (cns=["x" "z"], hostnames=["y"])'],
+    [
+      { allowedCommonNames: ['x', 'z'], allowedHostnames: ['y'] },
+      'mutually exclusive (cns=["x" "z"], hostnames=["y"])',
+    ],
   ] as [Partial<TlsFilesOptions>, string | RegExp][])('cannot be %j', (over, message) => {
     expect(() => new TlsFiles(options(over))).toThrow(message);
   });
@@ -63,11 +66,14 @@ describe('files of a listener', () => {
     [true, { clientCertAuth: true, trustedCaFile: '' }],
     [true, { clientCertAuth: false }],
     [false, { clientCertAuth: false, trustedCaFile: '' }],
-  ] as [boolean, Partial<TlsFilesOptions>][])('ask for certificates (%s) with %j, and then resume no session', (asks, over) => {
-    const { options: tls } = new TlsFiles(options(over)).listenerTls();
-    const resumes = ((tls.secureOptions ?? 0) & constants.SSL_OP_NO_TICKET) === 0;
-    expect([tls.requestCert, resumes]).toEqual([asks, !asks]);
-  });
+  ] as [boolean, Partial<TlsFilesOptions>][])(
+    'ask for certificates (%s) with %j, and then resume no session',
+    (asks, over) => {
+      const { options: tls } = new TlsFiles(options(over)).listenerTls();
+      const resumes = ((tls.secureOptions ?? 0) & constants.SSL_OP_NO_TICKET) === 0;
+      expect([tls.requestCert, resumes]).toEqual([asks, !asks]);
+    },
+  );
 
   it('are read again when they change, and kept when what is new is broken', () => {
     const dir = `${place.dir}/live`;
@@ -131,7 +137,13 @@ describe('self-made certificates', () => {
   it('S-098: name their hosts, are private, last as asked, and are used again until they expire', async () => {
     const dir = `${place.dir}/made`;
     const now = Date.now();
-    const paths = await ensureSelfSignedCert(dir, ['127.0.0.1:2379', '[::1]:2379', 'localhost:1', 'localhost:1'], 2, silentLog, now);
+    const paths = await ensureSelfSignedCert(
+      dir,
+      ['127.0.0.1:2379', '[::1]:2379', 'localhost:1', 'localhost:1'],
+      2,
+      silentLog,
+      now,
+    );
     const made = new X509Certificate(readFileSync(paths.certFile));
     expect(made.checkIP('127.0.0.1')).toBe('127.0.0.1');
     expect(made.checkIP('::1')).toBeDefined();
@@ -145,14 +157,17 @@ describe('self-made certificates', () => {
     expect(readFileSync(paths.certFile)).toEqual(before);
     await ensureSelfSignedCert(dir, [], 2, silentLog, now + 3 * 365 * 86_400_000);
     expect(readFileSync(paths.certFile)).not.toEqual(before);
-    await expect(ensureSelfSignedCert(dir, [], 0, silentLog, now)).rejects.toThrow('selfSignedCertValidity is invalid,it should be greater than 0');
+    await expect(ensureSelfSignedCert(dir, [], 0, silentLog, now)).rejects.toThrow(
+      'selfSignedCertValidity is invalid,it should be greater than 0',
+    );
     writeFileSync(paths.certFile, 'broken');
     await expect(ensureSelfSignedCert(dir, [], 1, silentLog, now)).rejects.toThrow();
   });
 });
 
 it('a hosts file gives every name of an address, the first one too', () => {
-  const text = '127.0.0.1 localhost\n10.0.0.7\tm1.cluster.test m1 # 10.0.0.8\n#10.0.0.7 no\n2001:DB8:0::7 six.\n\n10.0.0.7 again\n';
+  const text =
+    '127.0.0.1 localhost\n10.0.0.7\tm1.cluster.test m1 # 10.0.0.8\n#10.0.0.7 no\n2001:DB8:0::7 six.\n\n10.0.0.7 again\n';
   expect(findNamesInHostsFile(text, '10.0.0.7')).toEqual(['m1.cluster.test', 'm1', 'again']);
   expect(findNamesInHostsFile(text, '2001:db8::7')).toEqual(['six']);
   expect(findNamesInHostsFile(text, '10.0.0.8')).toEqual([]);

@@ -29,10 +29,16 @@ async function serving(table: GrpcHandlerTable): Promise<ClientListener> {
 /** A member of 3.4, which has no method that tells whether there is authentication. */
 function old(authEnabled: boolean): Promise<ClientListener> {
   const table = new GrpcHandlerTable();
-  table.addUnary(Maintenance.status, (call) => call.replyEncoded([Maintenance.status.response.encode({ version: '3.4.23' })]));
-  table.addUnary(Cluster.memberList, (call) => call.replyEncoded([Cluster.memberList.response.encode({ members: [] })]));
+  table.addUnary(Maintenance.status, (call) =>
+    call.replyEncoded([Maintenance.status.response.encode({ version: '3.4.23' })]),
+  );
+  table.addUnary(Cluster.memberList, (call) =>
+    call.replyEncoded([Cluster.memberList.response.encode({ members: [] })]),
+  );
   table.addUnary(Auth.userList, (call) =>
-    authEnabled ? call.fail(errors.userEmpty) : call.replyEncoded([Auth.userList.response.encode({ users: ['root', 'ann'] })]),
+    authEnabled
+      ? call.fail(errors.userEmpty)
+      : call.replyEncoded([Auth.userList.response.encode({ users: ['root', 'ann'] })]),
   );
   return serving(table);
 }
@@ -44,7 +50,9 @@ it.each([
   const member = await old(authEnabled);
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${member.port}`] };
-    expect(await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() })).toMatchObject(seen);
+    expect(await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() })).toMatchObject(
+      seen,
+    );
   } finally {
     await member.close(0);
   }
@@ -54,9 +62,13 @@ it('knows the alarms from the status of members when the list of alarms gets no 
   const table = new GrpcHandlerTable();
   const errors = ['alarm:CORRUPT', 'memberID:7 alarm:NOSPACE ', 'etcdserver: no leader'];
   table.addUnary(Maintenance.status, (call) =>
-    call.replyEncoded([Maintenance.status.response.encode({ header: { memberId: 1n }, version: '3.7.1', leader: 1n, errors })]),
+    call.replyEncoded([
+      Maintenance.status.response.encode({ header: { memberId: 1n }, version: '3.7.1', leader: 1n, errors }),
+    ]),
   );
-  table.addUnary(Cluster.memberList, (call) => call.replyEncoded([Cluster.memberList.response.encode({ members: [] })]));
+  table.addUnary(Cluster.memberList, (call) =>
+    call.replyEncoded([Cluster.memberList.response.encode({ members: [] })]),
+  );
   table.addUnary(Maintenance.alarm, () => undefined);
   const member = await serving(table);
   try {
@@ -78,16 +90,25 @@ it.each([
   const table = new GrpcHandlerTable();
   const left = [...leaders];
   table.addUnary(Maintenance.status, (call) =>
-    call.replyEncoded([Maintenance.status.response.encode({ header: { memberId: 1n }, version: '3.7.1', leader: left.shift() ?? 0n })]),
+    call.replyEncoded([
+      Maintenance.status.response.encode({ header: { memberId: 1n }, version: '3.7.1', leader: left.shift() ?? 0n }),
+    ]),
   );
-  table.addUnary(Cluster.memberList, (call) => call.replyEncoded([Cluster.memberList.response.encode({ members: [] })]));
+  table.addUnary(Cluster.memberList, (call) =>
+    call.replyEncoded([Cluster.memberList.response.encode({ members: [] })]),
+  );
   table.addUnary(Auth.authStatus, (call) => call.replyEncoded([Auth.authStatus.response.encode({ enabled: true })]));
   // It waits for a majority.
   table.addUnary(Maintenance.alarm, () => undefined);
   const member = await serving(table);
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${member.port}`] };
-    const { visits, isStalled } = await collectFacts({ client, lookMs: 1000, deep: false, lookup: () => Promise.resolve() });
+    const { visits, isStalled } = await collectFacts({
+      client,
+      lookMs: 1000,
+      deep: false,
+      lookup: () => Promise.resolve(),
+    });
     expect({ leader: visits[0]?.status?.leader, isStalled }).toEqual(seen);
   } finally {
     await member.close(0);
@@ -112,7 +133,9 @@ it('asks those that know a leader for what a member that is cut off cannot answe
       i === 0 ? undefined : call.replyEncoded([Auth.authStatus.response.encode({ enabled: true })]),
     );
     table.addUnary(Maintenance.alarm, (call) =>
-      i === 0 ? undefined : call.replyEncoded([Maintenance.alarm.response.encode({ alarms: [{ memberID: 2n, alarm: 2 }] })]),
+      i === 0
+        ? undefined
+        : call.replyEncoded([Maintenance.alarm.response.encode({ alarms: [{ memberID: 2n, alarm: 2 }] })]),
     );
   });
   const members = await Promise.all(tables.map(serving));
@@ -130,7 +153,10 @@ it('a gRPC proxy, which lists itself, is no cluster without a leader, nor a heal
   const fake = await FakeCluster.start([{ member: { ID: 0n, clientURLs: ['127.0.0.1:9'] } }]);
   try {
     const client = { connect: connectHttp2, endpoints: fake.endpoints };
-    const report = diagnoseCluster(await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() }), 'tsetcd');
+    const report = diagnoseCluster(
+      await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() }),
+      'tsetcd',
+    );
     expect(report).toMatchObject({ verdict: 'unknown', members: 0, findings: [] });
     expect(report.unseen).toContainEqual(expect.stringContaining('a gRPC proxy answers'));
   } finally {
@@ -145,7 +171,9 @@ it('a load balancer that leads to a member which hangs leads to the others, too,
   table.addUnary(Maintenance.status, (call) =>
     call.replyEncoded([Maintenance.status.response.encode({ header, version: '3.7.1', leader: 1n })]),
   );
-  table.addUnary(Cluster.memberList, (call) => call.replyEncoded([Cluster.memberList.response.encode({ header, members: listOf(urls) })]));
+  table.addUnary(Cluster.memberList, (call) =>
+    call.replyEncoded([Cluster.memberList.response.encode({ header, members: listOf(urls) })]),
+  );
   const member = await serving(table);
   const held = new Set<Socket>();
   let hangs = true;
@@ -164,7 +192,10 @@ it('a load balancer that leads to a member which hangs leads to the others, too,
   urls.push(url, url, url);
   try {
     const client = { connect: connectHttp2, endpoints: [url] };
-    const report = diagnoseCluster(await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }), 'tsetcd');
+    const report = diagnoseCluster(
+      await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }),
+      'tsetcd',
+    );
     expect(report.members).toBe(3);
     expect(report.findings.map((f) => f.what)).toContainEqual(
       expect.stringContaining('leads to several members, and one of them accepts connections, but does not answer'),
@@ -189,7 +220,10 @@ it('an endpoint that was too busy to refuse at first is told by its refusal', as
   await once(busy, 'listening');
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${(busy.address() as AddressInfo).port}`] };
-    const { findings } = diagnoseCluster(await collectFacts({ client, lookMs: 1000, deep: false, lookup: () => Promise.resolve() }), 'tsetcd');
+    const { findings } = diagnoseCluster(
+      await collectFacts({ client, lookMs: 1000, deep: false, lookup: () => Promise.resolve() }),
+      'tsetcd',
+    );
     expect(findings.map((f) => f.id)).toEqual(['not-etcd']);
   } finally {
     busy.close();
@@ -206,7 +240,9 @@ it('a member that was too busy to answer at first is not away', async () => {
     table.addUnary(Maintenance.status, (call) =>
       call.replyEncoded([Maintenance.status.response.encode({ header, version: '3.7.1', leader: 1n })]),
     );
-    table.addUnary(Cluster.memberList, (call) => call.replyEncoded([Cluster.memberList.response.encode({ header, members })]));
+    table.addUnary(Cluster.memberList, (call) =>
+      call.replyEncoded([Cluster.memberList.response.encode({ header, members })]),
+    );
     return table;
   });
   const [one, two] = await Promise.all(tables.map(serving));
@@ -226,7 +262,10 @@ it('a member that was too busy to answer at first is not away', async () => {
   members.splice(0, 2, ...listOf(urls));
   try {
     const client = { connect: connectHttp2, endpoints: urls.slice(0, 1) };
-    const report = diagnoseCluster(await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }), 'tsetcd');
+    const report = diagnoseCluster(
+      await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }),
+      'tsetcd',
+    );
     expect([isBusy, report.findings.filter((f) => f.severity === 'critical')]).toEqual([false, []]);
   } finally {
     busy.close();
@@ -251,7 +290,9 @@ it('a load balancer that led only the question for the members to one that hangs
   urls.push(url, url, url);
   try {
     const client = { connect: connectHttp2, endpoints: [url] };
-    expect((await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() })).members).toHaveLength(3);
+    expect(
+      (await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() })).members,
+    ).toHaveLength(3);
   } finally {
     await member.close(0);
   }
@@ -266,7 +307,13 @@ it('a member that was asked earlier than the others does not lag', async () => {
       let asked = 0;
       table.addUnary(Maintenance.status, (call) => {
         const at = left[asked++] ?? 9000;
-        const status = { header: { memberId: BigInt(i + 1) }, version: '3.7.1', leader: 1n, raftIndex: at, raftAppliedIndex: at };
+        const status = {
+          header: { memberId: BigInt(i + 1) },
+          version: '3.7.1',
+          leader: 1n,
+          raftIndex: at,
+          raftAppliedIndex: at,
+        };
         call.replyEncoded([Maintenance.status.response.encode(status)]);
       });
       return serving(table);
@@ -296,7 +343,9 @@ it.each([
   try {
     const client = { connect: connectHttp2, endpoints: fake.endpoints };
     const { paces } = await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() });
-    expect(paces?.[0]?.metrics?.all('etcd_disk_wal_fsync_duration_seconds_bucket')[1]?.value).toBe(7 + (slow[readings - 1] ?? 0));
+    expect(paces?.[0]?.metrics?.all('etcd_disk_wal_fsync_duration_seconds_bucket')[1]?.value).toBe(
+      7 + (slow[readings - 1] ?? 0),
+    );
     expect(read).toBe(readings);
   } finally {
     await fake.close();

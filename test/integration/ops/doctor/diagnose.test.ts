@@ -15,8 +15,19 @@ const nowMs = Date.UTC(2026, 0, 1);
 
 function met(host: string, more: Partial<EndpointProbe> = {}): EndpointProbe {
   const { response } = Maintenance.status;
-  const status = response.decode(response.encode({ header: { clusterId: 1n, memberId: 1n }, version: '3.7.1', leader: 1n }));
-  return { endpoint: `${host}:2379`, address: `http://${host}:2379`, host, secure: false, given: true, status, clockAheadMs: 0, ...more };
+  const status = response.decode(
+    response.encode({ header: { clusterId: 1n, memberId: 1n }, version: '3.7.1', leader: 1n }),
+  );
+  return {
+    endpoint: `${host}:2379`,
+    address: `http://${host}:2379`,
+    host,
+    secure: false,
+    given: true,
+    status,
+    clockAheadMs: 0,
+    ...more,
+  };
 }
 
 function members(...list: readonly MessageInit<Member>[]): readonly Member[] {
@@ -36,11 +47,18 @@ const well: DoctorFacts = {
   unknownPeers: [],
   unseen: [],
 };
-const ids = (facts: Partial<DoctorFacts>): string[] => diagnoseCluster({ ...well, ...facts }, 'tsetcd').findings.map((f) => `${f.severity} ${f.id}`);
+const ids = (facts: Partial<DoctorFacts>): string[] =>
+  diagnoseCluster({ ...well, ...facts }, 'tsetcd').findings.map((f) => `${f.severity} ${f.id}`);
 
 describe('doctor', () => {
   it('has nothing against a member elsewhere that is well', () => {
-    expect(diagnoseCluster(well, 'tsetcd')).toEqual({ verdict: 'healthy', members: 1, spare: 0, findings: [], unseen: [] });
+    expect(diagnoseCluster(well, 'tsetcd')).toEqual({
+      verdict: 'healthy',
+      members: 1,
+      spare: 0,
+      findings: [],
+      unseen: [],
+    });
   });
 
   it('tells of doors that stand open to the network', () => {
@@ -50,7 +68,8 @@ describe('doctor', () => {
   });
 
   it('tells of addresses that lead clients to themselves', () => {
-    const at = (clientUrl: string) => members({ ID: 1n, name: 'm1', peerURLs: ['http://10.0.0.1:2380'], clientURLs: [clientUrl] });
+    const at = (clientUrl: string) =>
+      members({ ID: 1n, name: 'm1', peerURLs: ['http://10.0.0.1:2380'], clientURLs: [clientUrl] });
     for (const url of ['http://localhost:2379', 'http://127.0.0.1:2379', 'http://0.0.0.0:2379', 'http://[::1]:2379'])
       expect(ids({ members: at(url) })).toEqual(['warning advertises-loopback']);
   });
@@ -70,19 +89,35 @@ describe('doctor', () => {
   it('tells of certificates that are not valid yet: yours, and those for other members', () => {
     const early = { fromMs: nowMs + dayMs, untilMs: nowMs + 365 * dayMs };
     const knocks = [{ url: 'http://10.0.0.1:2380', door: 'open', why: '', certificate: early }] as const;
-    expect([ids({ ownCertificate: early }), ids({ knocks })]).toEqual([['critical certificate-ends'], ['critical certificate-ends']]);
-    expect(diagnoseCluster({ ...well, ownCertificate: early }, 'tsetcd').findings[0]?.what).toMatch(/ is not valid before \d{4}-/);
+    expect([ids({ ownCertificate: early }), ids({ knocks })]).toEqual([
+      ['critical certificate-ends'],
+      ['critical certificate-ends'],
+    ]);
+    expect(diagnoseCluster({ ...well, ownCertificate: early }, 'tsetcd').findings[0]?.what).toMatch(
+      / is not valid before \d{4}-/,
+    );
   });
 
   it('writes commands that a shell takes as they are meant', () => {
     const evil = met('h', { endpoint: "http://h:1/$(reboot)'; reboot" });
-    const { findings } = diagnoseCluster({ ...well, visits: [evil], users: 1, hasRoot: true, authEnabled: false }, 'tsetcd');
-    expect(findings[0]?.remedy.split('  #')[0]).toBe(`tsetcd auth enable --confirm --endpoints='http://h:1/$(reboot)'\\''; reboot'`);
+    const { findings } = diagnoseCluster(
+      { ...well, visits: [evil], users: 1, hasRoot: true, authEnabled: false },
+      'tsetcd',
+    );
+    expect(findings[0]?.remedy.split('  #')[0]).toBe(
+      `tsetcd auth enable --confirm --endpoints='http://h:1/$(reboot)'\\''; reboot'`,
+    );
   });
 
   it.each([
     ['one member whose name has no address', ['a.test', 'gone.test', 'c.test'], 1n, ['warning unknown-peer'], []],
-    ['names that are lost for the members, too', ['gone.test', 'gone.test'], 0n, ['warning unknown-peer', 'warning unknown-peer'], []],
+    [
+      'names that are lost for the members, too',
+      ['gone.test', 'gone.test'],
+      0n,
+      ['warning unknown-peer', 'warning unknown-peer'],
+      [],
+    ],
     [
       'a network of their own, whose names only the members know',
       ['gone.test', 'gone.test', 'gone.test'],
@@ -95,7 +130,9 @@ describe('doctor', () => {
       hosts.map((host, i) => ({ member: { peerURLs: [`http://${host}:${2380 + i}`] }, status: { leader } })),
     );
     const lookup = (host: string): Promise<unknown> =>
-      host === 'gone.test' ? Promise.reject(Object.assign(new Error('none'), { code: 'ENOTFOUND' })) : Promise.resolve();
+      host === 'gone.test'
+        ? Promise.reject(Object.assign(new Error('none'), { code: 'ENOTFOUND' }))
+        : Promise.resolve();
     try {
       const client = { endpoints: [...fake.endpoints], connect: connectHttp2 };
       const facts = await collectFacts({ client, lookMs: 3000, deep: false, lookup });
@@ -120,7 +157,10 @@ describe('doctor', () => {
     const client = { endpoints: [...fake.endpoints], connect: connectHttp2 };
     try {
       const facts = await collectFacts({ client, lookMs: 3000, deep: false, lookup });
-      expect(diagnoseCluster(facts, 'tsetcd').findings.map((f) => f.id)).toEqual(['unknown-peer', 'advertises-loopback']);
+      expect(diagnoseCluster(facts, 'tsetcd').findings.map((f) => f.id)).toEqual([
+        'unknown-peer',
+        'advertises-loopback',
+      ]);
       const nowhere = await probeEndpoint('http://gone.test:2379', true, { client, lookMs: 3000, lookup });
       expect(nowhere.trouble?.kind).toBe('unknown-name');
     } finally {

@@ -34,7 +34,9 @@ async function found(own: string): Promise<{ cluster: Record<string, readonly st
     initialAdvertisePeerUrls: [own],
     discovery: { kind: 'srv', domain: 'cluster.test', serviceName: '' },
   } as unknown as ServerConfig;
-  const { initialCluster } = await discoverCluster(config, log, () => Promise.reject(new Error('there is no registry')));
+  const { initialCluster } = await discoverCluster(config, log, () =>
+    Promise.reject(new Error('there is no registry')),
+  );
   return { cluster: Object.fromEntries(initialCluster), errors };
 }
 
@@ -42,7 +44,12 @@ it('members have the scheme of their service; those of both are numbered in one 
   dns.records.set(secure, [at(1), at(2)]);
   dns.records.set(plain, [at(3), at(4)]);
   expect(await found('http://127.0.0.1:3')).toEqual({
-    cluster: { 0: ['https://127.0.0.1:1'], 1: ['https://127.0.0.1:2'], me: ['http://127.0.0.1:3'], 2: ['http://127.0.0.1:4'] },
+    cluster: {
+      0: ['https://127.0.0.1:1'],
+      1: ['https://127.0.0.1:2'],
+      me: ['http://127.0.0.1:3'],
+      2: ['http://127.0.0.1:4'],
+    },
     errors: [],
   });
 });

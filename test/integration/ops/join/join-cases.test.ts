@@ -6,7 +6,12 @@ import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
-import { requestPromotionToVoter, joinCluster, type JoinOptions, fetchCurrentMembership } from '../../../../src/ops/join/join.ts';
+import {
+  requestPromotionToVoter,
+  joinCluster,
+  type JoinOptions,
+  fetchCurrentMembership,
+} from '../../../../src/ops/join/join.ts';
 import type { MemberParticipation } from '../../../../src/ops/join/voter-connectivity.ts';
 import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
@@ -73,7 +78,9 @@ async function join({ others = () => [], cluster, id, advertise, name = 'late' }
   open.push(fake);
   const argv = [`--name=${name}`, `--join=${fake.endpoints[0]}`, `--listen-client-urls=http://127.0.0.1:${clientPort}`];
   argv.push(`--listen-peer-urls=http://127.0.0.1:${peerPort}`, `--initial-advertise-peer-urls=${own}`);
-  const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
+  const { config } = buildServerConfig(
+    readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }),
+  );
   const options = { config: config as JoinOptions['config'], log: silentLog, env: {} };
   const result = joinCluster(options);
   result.catch(() => undefined);
@@ -97,7 +104,9 @@ describe('a cluster is left alone', () => {
 
 it('a member that has its data goes on without an answer', async () => {
   const argv = ['--name=late', `--join=${nobody}`, '--listen-peer-urls=http://127.0.0.1:0'];
-  const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
+  const { config } = buildServerConfig(
+    readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }),
+  );
   const options = { config: config as JoinOptions['config'], log: silentLog, env: {} };
   expect(await fetchCurrentMembership(options)).toBe(options.config);
 });
@@ -111,7 +120,9 @@ it('a gRPC proxy, which lists itself alone, is refused at once, and is no answer
     '--listen-peer-urls=http://127.0.0.1:0',
     '--listen-client-urls=http://127.0.0.1:0',
   ];
-  const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
+  const { config } = buildServerConfig(
+    readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }),
+  );
   const options = { config: config as JoinOptions['config'], log: silentLog, env: {} };
   await expect(joinCluster(options)).rejects.toThrow(/^a gRPC proxy answers at .*: give the client URL of a member$/);
   expect(await fetchCurrentMembership(options)).toBe(options.config);
@@ -119,7 +130,10 @@ it('a gRPC proxy, which lists itself alone, is refused at once, and is no answer
 
 describe('the vote of a learner', () => {
   /** Answers of the leader, one for each time that it is asked. */
-  function asked(isLearner: boolean, ...answers: (Status | undefined)[]): { readonly told: string[]; readonly times: () => number } {
+  function asked(
+    isLearner: boolean,
+    ...answers: (Status | undefined)[]
+  ): { readonly told: string[]; readonly times: () => number } {
     return askedIn([voter(1n), voter(2n), learner(5n)], isLearner, ...answers);
   }
   const voter = (id: bigint) => ({ id, name: `m${id}`, peerUrls: [`http://h${id}:2380`], isLearner: false });
@@ -157,7 +171,11 @@ describe('the vote of a learner', () => {
         setImmediate(() => done(answer === undefined ? undefined : new RpcError(answer)));
       },
     };
-    requestPromotionToVoter({ member } as unknown as RunningServer, log, { waitMs: 1200, present: () => Promise.resolve(present), advertised });
+    requestPromotionToVoter({ member } as unknown as RunningServer, log, {
+      waitMs: 1200,
+      present: () => Promise.resolve(present),
+      advertised,
+    });
     return { told, times: () => times };
   }
 
@@ -171,7 +189,10 @@ describe('the vote of a learner', () => {
     const began = performance.now();
     const { told } = askedIn([voter(1n), learner(5n)], true, undefined);
     await expect.poll(() => told.at(-1), { timeout: 15_000 }).toMatch(/^from now on the cluster needs both/);
-    expect([performance.now() - began > 1200, told.at(-2)]).toEqual([true, 'this member has caught up and has its vote']);
+    expect([performance.now() - began > 1200, told.at(-2)]).toEqual([
+      true,
+      'this member has caught up and has its vote',
+    ]);
     const third = askedIn([voter(1n), learner(5n), learner(6n)], true, undefined);
     await expect.poll(() => third.told.at(-1)).toBe('this member has caught up and has its vote');
     // One that never started, or has failed since, is no third member.
@@ -180,7 +201,10 @@ describe('the vote of a learner', () => {
 
   it('is not asked for while a voter that runs is not connected with it in both directions', async () => {
     const without = ": with this member's vote, the cluster could lose fewer members than now";
-    const [there, back] = ['this member does not reach m2 at http://h2:2380', 'm2 does not reach this member at http://late:2380'];
+    const [there, back] = [
+      'this member does not reach m2 at http://h2:2380',
+      'm2 does not reach this member at http://late:2380',
+    ];
     links.set(2n, { reaches: false, isReached: false });
     present = [{ id: 2n, takesPart: true }];
     const { told, times } = asked(true, undefined);
@@ -198,7 +222,9 @@ describe('the vote of a learner', () => {
     links.set(2n, { reaches: true, isReached: false });
     advertised = ['http://right:2380'];
     const { told } = asked(true, undefined);
-    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toMatch(/: tsetcd member update 5 --peer-urls=http:\/\/right:2380$/);
+    await expect
+      .poll(() => told.at(-1), { timeout: 15_000 })
+      .toMatch(/: tsetcd member update 5 --peer-urls=http:\/\/right:2380$/);
     links.clear();
     await expect.poll(() => told.at(-1)).toBe('this member has caught up and has its vote');
   });

@@ -27,7 +27,8 @@ let config: JoinOptions['config'];
 
 const configOf = (...more: string[]): JoinOptions['config'] => {
   const argv = ['--name=late', `--join=${member.url}`, ...more];
-  return buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined })).config as JoinOptions['config'];
+  return buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }))
+    .config as JoinOptions['config'];
 };
 beforeEach(async () => {
   member = await ScriptedMember.start();
@@ -111,7 +112,13 @@ describe('a new member', () => {
   });
 
   it('waits for another learner while that runs, and says which one does not', async () => {
-    const learner = (url: string) => ({ ID: 0xabn, name: 'm2', peerURLs: [url], clientURLs: ['http://m2:2379'], isLearner: true });
+    const learner = (url: string) => ({
+      ID: 0xabn,
+      name: 'm2',
+      peerURLs: [url],
+      clientURLs: ['http://m2:2379'],
+      isLearner: true,
+    });
     const alone = members;
     // It is away, comes back, and is taken out.
     const phases = [[...alone, learner(`http://${nobody}`)], [...alone, learner(peerUrl)], alone];
@@ -127,8 +134,14 @@ describe('a new member', () => {
   });
 
   it.each([
-    [errors.userEmpty, 'the cluster has users, and adding a member takes one with the root role (user name is empty): --join-user NAME'],
-    [errors.permissionDenied, 'the cluster has users, and adding a member takes one with the root role (permission denied): '],
+    [
+      errors.userEmpty,
+      'the cluster has users, and adding a member takes one with the root role (user name is empty): --join-user NAME',
+    ],
+    [
+      errors.permissionDenied,
+      'the cluster has users, and adding a member takes one with the root role (permission denied): ',
+    ],
     [errors.peerURLExist, 'some of http://127.0.0.1:'],
     [errors.memberBadURLs, 'given member URLs are invalid'],
   ])('is told what waiting does not mend: %o', async (status, why) => {
@@ -145,7 +158,10 @@ it('the port for other members is no port to join at', async () => {
 });
 
 it('a member that has its data only asks who the others are', async () => {
-  members = [...members, { ID: 0xabn, name: '', peerURLs: ['http://b:2', 'http://b:1'], clientURLs: [], isLearner: false }];
+  members = [
+    ...members,
+    { ID: 0xabn, name: '', peerURLs: ['http://b:2', 'http://b:1'], clientURLs: [], isLearner: false },
+  ];
   const { initialCluster, join: asked } = await fetchCurrentMembership({ config, log: silentLog, env: {} });
   expect([...initialCluster]).toEqual([
     ['late', [own]],
@@ -157,7 +173,10 @@ it('a member that has its data only asks who the others are', async () => {
   member.on(Cluster.memberList, () => {
     throw new RpcError(errors.userEmpty);
   });
-  expect((await fetchCurrentMembership({ config, log: silentLog, env: {} })).join?.found).toEqual({ memberId: 0n, clusterId: 0n });
+  expect((await fetchCurrentMembership({ config, log: silentLog, env: {} })).join?.found).toEqual({
+    memberId: 0n,
+    clusterId: 0n,
+  });
   expect(added).toEqual([]);
 });
 
@@ -171,7 +190,9 @@ describe('how it asks', () => {
   it('with a user and his password, or not at all', async () => {
     expect(await asked({})).toEqual([undefined, undefined, undefined]);
     expect(await asked({ TSETCD_JOIN_PASSWORD: 'pw' }, '--join-user=ann')).toEqual(['ann', 'pw', undefined]);
-    expect(await asked({}, '--join-user=ann')).toBe('no password for --join-user ann: set TSETCD_JOIN_PASSWORD or --join-password-file');
+    expect(await asked({}, '--join-user=ann')).toBe(
+      'no password for --join-user ann: set TSETCD_JOIN_PASSWORD or --join-password-file',
+    );
     expect(await asked({}, '--join-user=ann', '--join-password-file=/nowhere/at/all')).toBe(
       'open /nowhere/at/all: no such file or directory',
     );

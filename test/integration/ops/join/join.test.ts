@@ -25,7 +25,9 @@ it('leaves a cluster alone that is too old for it', async () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const argv = ['--name=late', '--join', cluster.endpoints.join(',')];
     argv.push(`--listen-client-urls=http://127.0.0.1:${clientPort}`, `--listen-peer-urls=http://127.0.0.1:${peerPort}`);
-    const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
+    const { config } = buildServerConfig(
+      readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }),
+    );
     await expect(joinCluster({ config: config as JoinOptions['config'], log: silentLog, env: {} })).rejects.toThrow(
       /^the cluster is at version 3\.4, .* upgrade it to 3\.6 first, one minor version at a time$/,
     );

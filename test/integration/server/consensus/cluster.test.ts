@@ -30,7 +30,9 @@ describe('three members', () => {
 
   it('elect a leader, publish themselves and agree on the cluster version', async () => {
     await until('a leader', () => cluster.leader !== undefined);
-    await until('all names', () => [...cluster.servers.values()].every((s) => s.member.cluster.members().every((m) => m.name !== '')));
+    await until('all names', () =>
+      [...cluster.servers.values()].every((s) => s.member.cluster.members().every((m) => m.name !== '')),
+    );
     await until('the version', () => [...cluster.servers.values()].every((s) => s.member.cluster.version === '3.7.0'));
     expect([...cluster.servers.values()].filter((s) => s.member.isLeader)).toHaveLength(1);
   });
@@ -49,7 +51,10 @@ describe('three members', () => {
     const index = cluster.leader!.member.committedIndex;
     await until('all applied', () => all.every((s) => s.member.appliedIndex >= index));
     const contents = await Promise.all(
-      all.map(async (s) => (await s.channel().unary(KV.range, { key: bytes('k'), rangeEnd: bytes('l'), serializable: true })).kvs),
+      all.map(
+        async (s) =>
+          (await s.channel().unary(KV.range, { key: bytes('k'), rangeEnd: bytes('l'), serializable: true })).kvs,
+      ),
     );
     expect(contents[1]).toEqual(contents[0]);
     expect(contents[2]).toEqual(contents[0]);
@@ -101,10 +106,16 @@ describe('three members', () => {
     const follower = cluster.followers()[0]!;
     const { ID } = await follower.channel().unary(Lease.leaseGrant, { TTL: 1 });
     const ttl = await new Promise<number>((resolve, reject) =>
-      follower.member.renewLease(ID, (error, t) => (error === undefined ? resolve(t) : reject(new Error(error.message)))),
+      follower.member.renewLease(ID, (error, t) =>
+        error === undefined ? resolve(t) : reject(new Error(error.message)),
+      ),
     );
     expect(ttl).toBe(1);
-    await until('the end of the lease', () => [...cluster.servers.values()].every((s) => !s.member.lessor.has(ID)), 8000);
+    await until(
+      'the end of the lease',
+      () => [...cluster.servers.values()].every((s) => !s.member.lessor.has(ID)),
+      8000,
+    );
     const error = await new Promise((resolve) => follower.member.renewLease(ID, (e) => resolve(e)));
     expect(error).toBe(errors.leaseNotFound);
   });
@@ -113,7 +124,9 @@ describe('three members', () => {
     const gone = cluster.followers()[0]!;
     await until('connections', () => true);
     const result = await new Promise<{ error: unknown; n: number }>((resolve) =>
-      cluster.leader!.member.removeMember(gone.member.memberId, (error, r) => resolve({ error, n: r?.members.length ?? 0 })),
+      cluster.leader!.member.removeMember(gone.member.memberId, (error, r) =>
+        resolve({ error, n: r?.members.length ?? 0 }),
+      ),
     );
     expect(result).toEqual({ error: undefined, n: 2 });
     await put(cluster.leader!, 'k', 'two left');

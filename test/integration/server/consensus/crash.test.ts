@@ -141,7 +141,10 @@ class Follower {
     const position = recovered?.snapshot?.metadata;
     const snapshotIndex = position?.index ?? 0;
     if (snapshotIndex > store.index) {
-      expect(disk.stat(snapshotter.databasePath(snapshotIndex)), `the database of snapshot ${snapshotIndex}`).toBeDefined();
+      expect(
+        disk.stat(snapshotter.databasePath(snapshotIndex)),
+        `the database of snapshot ${snapshotIndex}`,
+      ).toBeDefined();
       Object.assign(store, { index: snapshotIndex, term: position?.term ?? 0 });
       this.#runNow(storeOps(disk, store));
     }
@@ -175,7 +178,10 @@ class Follower {
     for (const entry of entries) {
       if (entry.Index > Math.max(leader.match, hardState.commit)) break;
       const there = leader.log[entry.Index - 1];
-      expect([entry.Term, Buffer.from(entry.Data).toString('hex')]).toEqual([there?.Term, Buffer.from(there?.Data ?? []).toString('hex')]);
+      expect([entry.Term, Buffer.from(entry.Data).toString('hex')]).toEqual([
+        there?.Term,
+        Buffer.from(there?.Data ?? []).toString('hex'),
+      ]);
     }
   }
 
@@ -207,14 +213,16 @@ class Follower {
       raft,
       log: {
         save: (entries, hardState, sync, done) => wal.save(entries, hardState, sync, done),
-        saveSnapshot: ({ metadata }, done) => wal.saveSnapshot({ index: metadata!.index, term: metadata!.term, confState }, done),
+        saveSnapshot: ({ metadata }, done) =>
+          wal.saveSnapshot({ index: metadata!.index, term: metadata!.term, confState }, done),
         release: (index) => wal.releaseTo(index),
         lost: () => {
           this.lost = true;
         },
       },
       snapshots: {
-        save: (snapshot, done) => snapshotter.save(snapshot, (error) => (error === undefined ? done() : this.#end(error))),
+        save: (snapshot, done) =>
+          snapshotter.save(snapshot, (error) => (error === undefined ? done() : this.#end(error))),
         recorded: (index) => snapshotter.recorded(index),
       },
       backend: () => backend as unknown as Backend,
@@ -285,7 +293,8 @@ class Follower {
   }
 
   #purge(): void {
-    this.seen.purged += (this.#snapshotter as Snapshotter).purge(this.keep).length + (this.#wal as WAL).purge(this.keep).length;
+    this.seen.purged +=
+      (this.#snapshotter as Snapshotter).purge(this.keep).length + (this.#wal as WAL).purge(this.keep).length;
   }
 
   /** The others went on without this one: what it lacks is committed, and comes as a database. */
@@ -383,26 +392,29 @@ function snapshotAt(index: number, term: number): Snapshot {
   return { data: new Uint8Array(3), metadata: { index, term, confState } };
 }
 
-test.each(['nothing', 'all', 'random'] as const)('at every disk operation, keeping %s of what was not synced', (crashKeeps) => {
-  let [ownSnapshots, received, purged] = [0, 0, 0];
-  for (const keep of [1, 2]) {
-    for (let k = 1; ; k++) {
-      const member = new Follower(7 + keep, keep, crashKeeps);
-      const crashed = member.live(60, k);
-      // Twice, as a start writes too.
-      member.live(3, Infinity);
-      member.live(3, Infinity);
-      ownSnapshots += member.seen.ownSnapshots;
-      received += member.seen.received;
-      purged += member.seen.purged;
-      if (!crashed) {
-        expect(k).toBeGreaterThan(200);
-        break;
+test.each(['nothing', 'all', 'random'] as const)(
+  'at every disk operation, keeping %s of what was not synced',
+  (crashKeeps) => {
+    let [ownSnapshots, received, purged] = [0, 0, 0];
+    for (const keep of [1, 2]) {
+      for (let k = 1; ; k++) {
+        const member = new Follower(7 + keep, keep, crashKeeps);
+        const crashed = member.live(60, k);
+        // Twice, as a start writes too.
+        member.live(3, Infinity);
+        member.live(3, Infinity);
+        ownSnapshots += member.seen.ownSnapshots;
+        received += member.seen.received;
+        purged += member.seen.purged;
+        if (!crashed) {
+          expect(k).toBeGreaterThan(200);
+          break;
+        }
       }
     }
-  }
-  expect(Math.min(ownSnapshots, received, purged)).toBeGreaterThan(200);
-});
+    expect(Math.min(ownSnapshots, received, purged)).toBeGreaterThan(200);
+  },
+);
 
 test('many lives in a row, each cut off at some operation', () => {
   let crashes = 0;

@@ -86,7 +86,11 @@ describe('two members', () => {
       });
     });
     expect(durable).toBe(true);
-    await until('the end of the other', () => cluster.fatal.length > 0 || leader.cluster.isRemoved(leader.memberId), 4000);
+    await until(
+      'the end of the other',
+      () => cluster.fatal.length > 0 || leader.cluster.isRemoved(leader.memberId),
+      4000,
+    );
   });
 
   it('renew no lease while raft stands still: another leader may have ended it', async () => {

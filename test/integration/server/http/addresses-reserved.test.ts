@@ -7,7 +7,11 @@ import { until } from '../../../support/wait.mjs';
 
 it('a port is nobody else’s from then on, and who comes early is served late', async () => {
   const port = await ReservedPort.reserve('http://127.0.0.1:0');
-  expect([port.url, port.boundUrl, port.plainToo]).toEqual(['http://127.0.0.1:0', `http://127.0.0.1:${port.number}`, false]);
+  expect([port.url, port.boundUrl, port.plainToo]).toEqual([
+    'http://127.0.0.1:0',
+    `http://127.0.0.1:${port.number}`,
+    false,
+  ]);
   expect(port.number).toBeGreaterThan(0);
   expect(port.address).toBe(formatListenAddress(port.boundUrl));
   await expect(ReservedPort.reserve(port.boundUrl)).rejects.toMatchObject({ code: 'EADDRINUSE' });

@@ -17,11 +17,14 @@ describe('over the network', () => {
 
   const post = (path: string, pieces: readonly string[], headers: Record<string, string> = {}) =>
     new Promise<{ status: number | undefined; text: string }>((resolve, reject) => {
-      const request = http.request({ host: '127.0.0.1', port, method: 'POST', path, headers, agent: false }, (response) => {
-        let text = '';
-        response.setEncoding('utf8').on('data', (d: string) => (text += d));
-        response.on('end', () => resolve({ status: response.statusCode, text }));
-      });
+      const request = http.request(
+        { host: '127.0.0.1', port, method: 'POST', path, headers, agent: false },
+        (response) => {
+          let text = '';
+          response.setEncoding('utf8').on('data', (d: string) => (text += d));
+          response.on('end', () => resolve({ status: response.statusCode, text }));
+        },
+      );
       request.on('error', reject);
       void (async () => {
         for (const piece of pieces) {
@@ -58,7 +61,8 @@ describe('over the network', () => {
     ];
     const guarded = await startMember({ listen: true });
     const url = guarded.endpoints[0]!;
-    const ask = (path: string, body: object): Promise<Response> => fetch(`${url}${path}`, { method: 'POST', body: JSON.stringify(body) });
+    const ask = (path: string, body: object): Promise<Response> =>
+      fetch(`${url}${path}`, { method: 'POST', body: JSON.stringify(body) });
     try {
       for (const [path, body] of steps) expect((await ask(`/v3/auth/${path}`, body)).status).toBe(200);
       const refusal = '{"code":3,"message":"etcdserver: user name is empty"}';
@@ -73,20 +77,26 @@ describe('over the network', () => {
   });
 
   it('answers errors with their status, before and in a stream', async () => {
-    expect(await post('/v3/election/observe', ['{"x"'])).toEqual({ status: 400, text: '{"code":3,"message":"unexpected EOF"}' });
+    expect(await post('/v3/election/observe', ['{"x"'])).toEqual({
+      status: 400,
+      text: '{"code":3,"message":"unexpected EOF"}',
+    });
     expect(await post('/v3/kv/range', ['{"key":"YQ=="}'], { 'grpc-timeout': 'zz' })).toEqual({
       status: 400,
       text: '{"code":3,"message":"invalid grpc-timeout: zz"}',
     });
     const lines = await new Promise<string[]>((resolve, reject) => {
-      const request = http.request({ host: '127.0.0.1', port, method: 'POST', path: '/v3/lease/keepalive', agent: false }, (response) => {
-        let text = '';
-        response.setEncoding('utf8').on('data', (d: string) => {
-          text += d;
-          if (!request.writableEnded && text.includes('result')) request.end('{"ID":"x"}');
-        });
-        response.on('end', () => resolve(text.trim().split('\n')));
-      });
+      const request = http.request(
+        { host: '127.0.0.1', port, method: 'POST', path: '/v3/lease/keepalive', agent: false },
+        (response) => {
+          let text = '';
+          response.setEncoding('utf8').on('data', (d: string) => {
+            text += d;
+            if (!request.writableEnded && text.includes('result')) request.end('{"ID":"x"}');
+          });
+          response.on('end', () => resolve(text.trim().split('\n')));
+        },
+      );
       request.on('error', reject);
       request.write('{"ID":"7"}');
     });
@@ -159,7 +169,12 @@ class WebSocketClient {
     socket.on('end', () => socket.end());
   }
 
-  static #hello(port: number, path: string, key: string, version = 13): Promise<{ socket: net.Socket; head: string; rest: Buffer }> {
+  static #hello(
+    port: number,
+    path: string,
+    key: string,
+    version = 13,
+  ): Promise<{ socket: net.Socket; head: string; rest: Buffer }> {
     return new Promise((resolve, reject) => {
       const socket = net.connect(port, '127.0.0.1');
       socket.on('error', reject);

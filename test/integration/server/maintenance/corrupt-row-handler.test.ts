@@ -69,8 +69,12 @@ describe('a damaged row', () => {
       const { client } = member;
       expect(await client.getText('a/07')).toBe('7');
       await expect(client.getText('bad')).rejects.toThrow(damaged);
-      await expect(client.call(rpc.KV.range, { key: Buffer.from('a'), rangeEnd: Buffer.from('d') })).rejects.toThrow(damaged);
-      expect((await client.call(rpc.KV.range, { key: Buffer.from('c'), rangeEnd: Buffer.from('d') })).kvs).toHaveLength(100);
+      await expect(client.call(rpc.KV.range, { key: Buffer.from('a'), rangeEnd: Buffer.from('d') })).rejects.toThrow(
+        damaged,
+      );
+      expect((await client.call(rpc.KV.range, { key: Buffer.from('c'), rangeEnd: Buffer.from('d') })).kvs).toHaveLength(
+        100,
+      );
       await corruptRaised(member);
       // Raised, and still served: it stands for this row alone.
       await client.put('a/07', '7');
@@ -90,7 +94,9 @@ describe('a damaged row', () => {
       const { client } = member;
       expect(await client.getText('c/99')).toBe('99');
       await expect(client.getText('bad'), `round ${String(round)}`).rejects.toThrow(damaged);
-      expect((await client.call(rpc.KV.range, { key: Buffer.from('a'), rangeEnd: Buffer.from('b') })).kvs).toHaveLength(100);
+      expect((await client.call(rpc.KV.range, { key: Buffer.from('a'), rangeEnd: Buffer.from('b') })).kvs).toHaveLength(
+        100,
+      );
       await corruptRaised(member);
       await client.put('a/07', String(round));
       await member.close();
@@ -122,7 +128,9 @@ describe('a damaged row', () => {
     const range = { requestRange: { key: Buffer.from('bad') } };
     const put = (key: string): object => ({ requestPut: { key: Buffer.from(key), value: Buffer.from('x') } });
     const compare = { key: Buffer.from('bad'), target: 3, result: 0, value: Buffer.from('x') };
-    await expect(client.call(rpc.KV.txn, { compare: [compare], success: [put('t1')], failure: [put('t1')] })).rejects.toThrow(damaged);
+    await expect(
+      client.call(rpc.KV.txn, { compare: [compare], success: [put('t1')], failure: [put('t1')] }),
+    ).rejects.toThrow(damaged);
     await expect(client.call(rpc.KV.txn, { success: [range, put('t1')] })).rejects.toThrow(damaged);
     expect(await client.getText('t1')).toBeUndefined();
     await expect(client.call(rpc.KV.txn, { success: [put('t2'), range, put('t3')] })).rejects.toThrow(damaged);
@@ -138,7 +146,8 @@ describe('a damaged row', () => {
     const { client } = member;
     const [one, many] = [{ key: Buffer.from('bad') }, { key: Buffer.from('a'), rangeEnd: Buffer.from('d') }];
     const compare = { ...one, target: 3, result: 0, value: Buffer.from('x') };
-    for (const requestRange of [one, many]) await expect(client.call(rpc.KV.txn, { success: [{ requestRange }] })).rejects.toThrow(damaged);
+    for (const requestRange of [one, many])
+      await expect(client.call(rpc.KV.txn, { success: [{ requestRange }] })).rejects.toThrow(damaged);
     await expect(
       client.call(rpc.KV.txn, { compare: [compare], success: [{ requestRange: { key: Buffer.from('c/10') } }] }),
     ).rejects.toThrow(damaged);
@@ -192,7 +201,11 @@ it('asks nothing of a closed store for the alarm that is still to be raised', ()
   const run = (): void => {
     for (const fn of later.splice(0)) fn();
   };
-  const clock = { mono: () => 0, defer: (fn: () => void) => later.push(fn), after: (_ms: number, fn: () => void) => later.push(fn) };
+  const clock = {
+    mono: () => 0,
+    defer: (fn: () => void) => later.push(fn),
+    after: (_ms: number, fn: () => void) => later.push(fn),
+  };
   const backend = new ModelBackend();
   let asked = 0;
   const rows = new CorruptRowHandler({
@@ -205,7 +218,10 @@ it('asks nothing of a closed store for the alarm that is still to be raised', ()
       return backend;
     },
   });
-  rows.bind({ memberId: 1n, propose: (_request, _auth, completion) => completion.complete(errors.stopped, undefined) }, nullPeerTransport);
+  rows.bind(
+    { memberId: 1n, propose: (_request, _auth, completion) => completion.complete(errors.stopped, undefined) },
+    nullPeerTransport,
+  );
   rows.met(new StoreCorruptError({ path: 'log', offset: 0, what: 'a bad row' }));
   run();
   run();

@@ -1,7 +1,12 @@
 // Random operations give what the list of versions gives, at every revision that is not compacted, while compactions and sliced reads run.
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { CompactedError, FutureRevisionError, type RangeQuery, type RangeResult } from '../../../../src/server/mvcc/types.ts';
+import {
+  CompactedError,
+  FutureRevisionError,
+  type RangeQuery,
+  type RangeResult,
+} from '../../../../src/server/mvcc/types.ts';
 import type { Backend } from '../../../../src/store/backend.ts';
 import { readRowKeyAsLatin1 } from '../../../../src/server/mvcc/key-value.ts';
 import { bytes, decodeKv, Harness, query } from '../../../unit/server/mvcc/harness.ts';
@@ -100,12 +105,19 @@ describe.each(seeds)('seed %d', (seed) => {
             } else {
               const [from, end] = pick(5) === 0 ? span() : [key(), undefined];
               const deleted = model.delete(from, end);
-              expect(t.deleteRange({ key: bytes(from), end: end === undefined ? undefined : bytes(end) }).deleted).toBe(deleted);
+              expect(t.deleteRange({ key: bytes(from), end: end === undefined ? undefined : bytes(end) }).deleted).toBe(
+                deleted,
+              );
             }
             if (pick(8) === 0) {
               const [from, end] = span();
               const seen = t.range(query({ key: bytes(from), end: end === undefined ? undefined : bytes(end) }));
-              check(seen, model.at(Infinity, from, end), query({ key: bytes(from), end: undefined }), model.rev + (t.changed ? 1 : 0));
+              check(
+                seen,
+                model.at(Infinity, from, end),
+                query({ key: bytes(from), end: undefined }),
+                model.rev + (t.changed ? 1 : 0),
+              );
             }
           }
         });
@@ -133,7 +145,8 @@ describe.each(seeds)('seed %d', (seed) => {
       if (pick(2000) === 0) {
         h.clock.settle();
         expect(backendRows(h.backend)).toEqual(model.rows());
-        for (const k of model.keys.keys()) expect(h.backend.leaseOf(bytes(k))).toBe(model.keys.get(k)?.at(-1)?.lease ?? 0n);
+        for (const k of model.keys.keys())
+          expect(h.backend.leaseOf(bytes(k))).toBe(model.keys.get(k)?.at(-1)?.lease ?? 0n);
       }
     }
     h.clock.settle();

@@ -28,7 +28,10 @@ class World {
 
   constructor(indexRunBytes?: number) {
     this.disk.mkdir('/data/snap', 0o700);
-    this.backend = open(this.disk, this.clock, { verify: false, ...(indexRunBytes === undefined ? {} : { indexRunBytes }) });
+    this.backend = open(this.disk, this.clock, {
+      verify: false,
+      ...(indexRunBytes === undefined ? {} : { indexRunBytes }),
+    });
     this.#kv = new WatchableStore({ backend: this.backend, clock: this.clock, log: silentLog, hashedKeysMax: 0 });
     const cursor = this.backend.cursor.bind(this.backend);
     this.backend.cursor = (range, rev, options) => {
@@ -66,7 +69,8 @@ class World {
   }
 
   fill(keys: number): void {
-    for (let k = 0; k < keys; k += 100) this.write(Array.from({ length: 100 }, (_, i) => ({ key: keyOf(k + i, false), isPut: true })));
+    for (let k = 0; k < keys; k += 100)
+      this.write(Array.from({ length: 100 }, (_, i) => ({ key: keyOf(k + i, false), isPut: true })));
   }
 
   beginCompaction(rev: number): Promise<unknown> {
@@ -81,7 +85,9 @@ class World {
 
   expected(last: number, compactRev = this.compactRev): string[] {
     const visible = [...this.#history.values()].map((rows) => rows.findLast(({ main }) => main <= compactRev));
-    return visible.flatMap((r) => (r?.isPut === true && r.main < compactRev && r.main <= last ? [`${r.main}.${r.sub}`] : [])).sort();
+    return visible
+      .flatMap((r) => (r?.isPut === true && r.main < compactRev && r.main <= last ? [`${r.main}.${r.sub}`] : []))
+      .sort();
   }
 
   /** @param meanwhile  called after the first part of the list */
@@ -90,7 +96,8 @@ class World {
     const rows: string[] = [];
     for (let step = await this.#soon(lists.next()); step.done !== true; step = await this.#soon(lists.next())) {
       if (rows.length === 0) await meanwhile?.();
-      for (const reader = new ProtoReader(step.value); reader.pos < step.value.length;) rows.push(`${reader.uint64()}.${reader.uint64()}`);
+      for (const reader = new ProtoReader(step.value); reader.pos < step.value.length;)
+        rows.push(`${reader.uint64()}.${reader.uint64()}`);
     }
     return rows.sort();
   }
@@ -110,21 +117,24 @@ describe.each([
   ['one key tree', undefined],
   ['several key trees', 2000],
 ])('with %s', (_, runBytes) => {
-  it.each([1, 2, 3, 4])('the file of the index gives the rows that are visible at the compacted revision, seed %d', async (seed) => {
-    const random = new SeededRandom(seed);
-    const below = (n: number): number => random.u32() % n;
-    const w = new World(runBytes);
-    for (let round = 0; round < 8; round++) {
-      for (let i = 0; i < 150; i++) {
-        const keys = new Set(Array.from({ length: 1 + below(4) }, () => below(300)));
-        w.write([...keys].map((k) => ({ key: keyOf(k, seed === 4), isPut: below(4) > 0, lease: BigInt(below(3)) })));
-        w.backend.put('lease', utf8Bytes(String(below(50))), utf8Bytes('x'));
+  it.each([1, 2, 3, 4])(
+    'the file of the index gives the rows that are visible at the compacted revision, seed %d',
+    async (seed) => {
+      const random = new SeededRandom(seed);
+      const below = (n: number): number => random.u32() % n;
+      const w = new World(runBytes);
+      for (let round = 0; round < 8; round++) {
+        for (let i = 0; i < 150; i++) {
+          const keys = new Set(Array.from({ length: 1 + below(4) }, () => below(300)));
+          w.write([...keys].map((k) => ({ key: keyOf(k, seed === 4), isPut: below(4) > 0, lease: BigInt(below(3)) })));
+          w.backend.put('lease', utf8Bytes(String(below(50))), utf8Bytes('x'));
+        }
+        await w.compact(w.rev - below(100));
+        for (const last of [w.rev, 1 + below(w.rev)]) expect(await w.kept(last)).toEqual(w.expected(last));
       }
-      await w.compact(w.rev - below(100));
-      for (const last of [w.rev, 1 + below(w.rev)]) expect(await w.kept(last)).toEqual(w.expected(last));
-    }
-    expect([w.expected(w.rev).length > 100, w.walks]).toEqual([true, 0]);
-  });
+      expect([w.expected(w.rev).length > 100, w.walks]).toEqual([true, 0]);
+    },
+  );
 
   it('a walk passes over many deleted keys in steps', async () => {
     const w = new World(runBytes);
@@ -136,17 +146,20 @@ describe.each([
     expect(w.walkSteps).toBeGreaterThan(8);
   });
 
-  it.each(['put', 'tombstone'])('a %s that a compaction has overlooked is not listed: the next attempt walks the index', async (kind) => {
-    const w = new World(runBytes);
-    w.fill(300);
-    await w.compact(w.rev);
-    w.write([{ key: keyOf(7, false), isPut: kind === 'put' }]);
-    w.write([{ key: keyOf(1000, false), isPut: true }]);
-    w.backend.put('meta', finishedCompactKey, encodeRevisionKey(w.rev, 0));
-    Object.defineProperty(w, 'compactRev', { value: w.rev });
-    await expect(w.kept(w.rev)).rejects.toThrow(RetainedRowsChangedError);
-    expect([await w.kept(w.rev), w.walks]).toEqual([w.expected(w.rev), 1]);
-  });
+  it.each(['put', 'tombstone'])(
+    'a %s that a compaction has overlooked is not listed: the next attempt walks the index',
+    async (kind) => {
+      const w = new World(runBytes);
+      w.fill(300);
+      await w.compact(w.rev);
+      w.write([{ key: keyOf(7, false), isPut: kind === 'put' }]);
+      w.write([{ key: keyOf(1000, false), isPut: true }]);
+      w.backend.put('meta', finishedCompactKey, encodeRevisionKey(w.rev, 0));
+      Object.defineProperty(w, 'compactRev', { value: w.rev });
+      await expect(w.kept(w.rev)).rejects.toThrow(RetainedRowsChangedError);
+      expect([await w.kept(w.rev), w.walks]).toEqual([w.expected(w.rev), 1]);
+    },
+  );
 });
 
 it('during a compaction the index is walked', async () => {
@@ -199,9 +212,9 @@ describe('a list of many parts', () => {
 
   it('ends when its reader stalls, or the disk fails', async () => {
     const w = await large();
-    await expect(w.kept(w.rev, () => settle(w.clock, new Promise<void>((r) => w.clock.after(pinnedMsMax, r))))).rejects.toThrow(
-      RetainedRowsChangedError,
-    );
+    await expect(
+      w.kept(w.rev, () => settle(w.clock, new Promise<void>((r) => w.clock.after(pinnedMsMax, r)))),
+    ).rejects.toThrow(RetainedRowsChangedError);
     expect([(await w.kept(w.rev)).length, w.walks]).toEqual([keys - 100, 0]);
     const other = await large();
     const fail = (): void => void (other.disk.fault = (op) => (op === 'read' ? 'EIO' : undefined));

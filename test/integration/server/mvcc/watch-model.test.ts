@@ -41,7 +41,8 @@ class Watch {
   }
 
   #matches(v: ModelVersion): boolean {
-    const inRange = this.end === undefined ? v.key === this.from : v.key >= this.from && (this.end === '' || v.key < this.end);
+    const inRange =
+      this.end === undefined ? v.key === this.from : v.key >= this.from && (this.end === '' || v.key < this.end);
     return inRange && !(v.tombstone ? this.options.filterDelete : this.options.filterPut);
   }
 
@@ -152,7 +153,12 @@ describe.each([1, 2, 3, 4])('seed %d', (seed) => {
       const now = h.store.currentRev;
       const kind = pick(10);
       const startRev = kind < 3 ? 0 : kind < 9 ? Math.max(1, now - 100 + pick(201)) : 1;
-      const options = watchOptions(span(), { startRev, filterPut: pick(6) === 0, filterDelete: pick(6) === 0, prevKv: pick(2) === 0 });
+      const options = watchOptions(span(), {
+        startRev,
+        filterPut: pick(6) === 0,
+        filterDelete: pick(6) === 0,
+        prevKv: pick(2) === 0,
+      });
       const watch = new Watch(model, options, now);
       const id = pick(4) === 0 ? 1 + pick(50) : 0;
       const held = entry.stream as WatchStream;
@@ -226,7 +232,8 @@ describe.each([1, 2, 3, 4])('seed %d', (seed) => {
         for (const { stream, byId } of streams) {
           const askedAt = h.store.currentRev;
           h.store.watchers.requestStreamProgress(stream, (rev) => {
-            for (const watch of byId.values()) if (!watch.cancelled && watch.compactRev === 0) expectSame(watch.seen, watch.expected(rev));
+            for (const watch of byId.values())
+              if (!watch.cancelled && watch.compactRev === 0) expectSame(watch.seen, watch.expected(rev));
             expect(rev).toBeGreaterThanOrEqual(askedAt);
           });
           const { progressRev } = stream;

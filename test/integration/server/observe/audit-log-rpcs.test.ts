@@ -2,7 +2,18 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Auth, Cluster, Election, KV, Lease, Lock, Maintenance, type MethodDef, methods, Watch } from '../../../../src/api/gen/methods.ts';
+import {
+  Auth,
+  Cluster,
+  Election,
+  KV,
+  Lease,
+  Lock,
+  Maintenance,
+  type MethodDef,
+  methods,
+  Watch,
+} from '../../../../src/api/gen/methods.ts';
 import { Backup } from '../../../../src/api/gen/tsetcdpb.ts';
 import { Code } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -31,30 +42,59 @@ let ports: readonly number[];
 const peerUrl = (n: string): string => `http://127.0.0.1:${ports[n === 'grpc' ? 0 : 1]}`;
 
 const deeds: readonly Deed[] = [
-  { method: KV.put, request: (n) => ({ key: utf8Bytes(n), value: utf8Bytes('secret') }), says: (n) => ({ keys: [{ key: n }], ...revision }) },
+  {
+    method: KV.put,
+    request: (n) => ({ key: utf8Bytes(n), value: utf8Bytes('secret') }),
+    says: (n) => ({ keys: [{ key: n }], ...revision }),
+  },
   {
     method: KV.txn,
     request: (n) => ({ success: [{ requestPut: { key: utf8Bytes(`${n}t`), value: utf8Bytes('secret') } }] }),
     says: (n) => ({ keys: [{ key: `${n}t` }], succeeded: true, written: [{ key: `${n}t` }], ...revision }),
   },
-  { method: KV.deleteRange, request: (n) => ({ key: utf8Bytes(n) }), says: (n) => ({ keys: [{ key: n }], deleted: 1, ...revision }) },
-  { method: KV.compact, request: (n) => ({ revision: n === 'grpc' ? 2 : 3 }), says: (n) => ({ revision: n === 'grpc' ? 2 : 3 }) },
+  {
+    method: KV.deleteRange,
+    request: (n) => ({ key: utf8Bytes(n) }),
+    says: (n) => ({ keys: [{ key: n }], deleted: 1, ...revision }),
+  },
+  {
+    method: KV.compact,
+    request: (n) => ({ revision: n === 'grpc' ? 2 : 3 }),
+    says: (n) => ({ revision: n === 'grpc' ? 2 : 3 }),
+  },
   { method: Lease.leaseGrant, request: () => ({ TTL: 60 }), says: () => ({ ID: someLease, TTL: 60 }) },
   { method: Lease.leaseRevoke, request: () => ({ ID: 0xabcn }), says: () => ({ ID: 'abc' }), fails: true },
   {
     method: Lock.lock,
     request: (n) => ({ name: utf8Bytes(n) }),
-    says: (n) => ({ name: n, keys: [{ key: expect.stringMatching(`^${n}/[0-9a-f]+$`) as string }], lease: someLease, ...revision }),
+    says: (n) => ({
+      name: n,
+      keys: [{ key: expect.stringMatching(`^${n}/[0-9a-f]+$`) as string }],
+      lease: someLease,
+      ...revision,
+    }),
   },
-  { method: Lock.unlock, request: (n) => ({ key: utf8Bytes(`${n}/1`) }), says: (n) => ({ keys: [{ key: `${n}/1` }], ...revision }) },
+  {
+    method: Lock.unlock,
+    request: (n) => ({ key: utf8Bytes(`${n}/1`) }),
+    says: (n) => ({ keys: [{ key: `${n}/1` }], ...revision }),
+  },
   {
     method: Election.campaign,
     request: (n) => ({ name: utf8Bytes(`${n}e`), value: utf8Bytes('secret') }),
-    says: (n) => ({ name: `${n}e`, keys: [{ key: expect.stringMatching(`^${n}e/[0-9a-f]+$`) as string }], lease: someLease, ...revision }),
+    says: (n) => ({
+      name: `${n}e`,
+      keys: [{ key: expect.stringMatching(`^${n}e/[0-9a-f]+$`) as string }],
+      lease: someLease,
+      ...revision,
+    }),
   },
   {
     method: Election.proclaim,
-    request: (n) => ({ leader: { name: utf8Bytes(n), key: utf8Bytes(`${n}/9`), rev: 1, lease: 9n }, value: utf8Bytes('secret') }),
+    request: (n) => ({
+      leader: { name: utf8Bytes(n), key: utf8Bytes(`${n}/9`), rev: 1, lease: 9n },
+      value: utf8Bytes('secret'),
+    }),
     says: (n) => ({ name: n, keys: [{ key: `${n}/9` }], lease: '9' }),
     fails: true,
   },
@@ -76,10 +116,24 @@ const deeds: readonly Deed[] = [
     fails: true,
   },
   { method: Cluster.memberPromote, request: () => ({ ID: 0xabcn }), says: () => ({ ID: 'abc' }), fails: true },
-  { method: Maintenance.alarm, request: () => ({ action: 2, memberID: 0xabcn, alarm: 1 }), says: () => ({ memberID: 'abc', alarm: 1 }) },
+  {
+    method: Maintenance.alarm,
+    request: () => ({ action: 2, memberID: 0xabcn, alarm: 1 }),
+    says: () => ({ memberID: 'abc', alarm: 1 }),
+  },
   { method: Maintenance.defragment, request: () => ({}), says: () => ({}) },
-  { method: Maintenance.moveLeader, request: () => ({ targetID: 0xabcn }), says: () => ({ targetID: 'abc' }), fails: true },
-  { method: Maintenance.downgrade, request: () => ({ action: 1, version: '2.0' }), says: () => ({ version: '2.0' }), fails: true },
+  {
+    method: Maintenance.moveLeader,
+    request: () => ({ targetID: 0xabcn }),
+    says: () => ({ targetID: 'abc' }),
+    fails: true,
+  },
+  {
+    method: Maintenance.downgrade,
+    request: () => ({ action: 1, version: '2.0' }),
+    says: () => ({ version: '2.0' }),
+    fails: true,
+  },
   // It changes nothing, and carries everything away.
   { method: Maintenance.snapshot, request: () => ({}), says: () => ({}) },
   {
@@ -87,7 +141,11 @@ const deeds: readonly Deed[] = [
     request: (n) => ({ name: n, password: 'secret', options: {} }),
     says: (n) => ({ 'for-user': n, name: n, ...revision }),
   },
-  { method: Auth.userChangePassword, request: (n) => ({ name: n, password: 'secret' }), says: (n) => ({ 'for-user': n }) },
+  {
+    method: Auth.userChangePassword,
+    request: (n) => ({ name: n, password: 'secret' }),
+    says: (n) => ({ 'for-user': n }),
+  },
   { method: Auth.roleAdd, request: (n) => ({ name: n }), says: (n) => ({ name: n }) },
   {
     method: Auth.roleGrantPermission,
@@ -108,7 +166,15 @@ const deeds: readonly Deed[] = [
 ];
 
 const readOnly: readonly { readonly path: string }[] = [
-  ...[KV.range, KV.rangeStream, Watch.watch, Lease.leaseKeepAlive, Lease.leaseTimeToLive, Lease.leaseLeases, Cluster.memberList],
+  ...[
+    KV.range,
+    KV.rangeStream,
+    Watch.watch,
+    Lease.leaseKeepAlive,
+    Lease.leaseTimeToLive,
+    Lease.leaseLeases,
+    Cluster.memberList,
+  ],
   ...[Maintenance.status, Maintenance.hash, Maintenance.hashKV, Election.leader, Election.observe],
   ...[Auth.authenticate, Auth.authStatus, Auth.userGet, Auth.userList, Auth.roleGet, Auth.roleList],
 ];
@@ -157,7 +223,11 @@ async function byGrpc({ method, request }: Deed): Promise<void> {
   await snapshotOf(root);
 }
 
-async function snapshotOf(client: Client, method: MethodDef<object, object> = Maintenance.snapshot, request: object = {}): Promise<void> {
+async function snapshotOf(
+  client: Client,
+  method: MethodDef<object, object> = Maintenance.snapshot,
+  request: object = {},
+): Promise<void> {
   const { stream } = await client.connection.stream(method);
   const over = new Promise<void>((resolve, reject) => {
     stream.onEnd = (status) => (status.code === Code.OK ? resolve() : reject(new Error(status.message)));
@@ -170,7 +240,11 @@ async function snapshotOf(client: Client, method: MethodDef<object, object> = Ma
 async function byJson({ method, request }: Deed): Promise<void> {
   const def = method as MethodDef<object, object>;
   const body = messageToJson(def.request.typeName, def.request.decode(def.request.encode(request('json'))));
-  const answer = await fetch(`${member.endpoints[0]}${def.httpPath}`, { method: 'POST', body, headers: { Authorization: token } });
+  const answer = await fetch(`${member.endpoints[0]}${def.httpPath}`, {
+    method: 'POST',
+    body,
+    headers: { Authorization: token },
+  });
   const text = await answer.text();
   if (!answer.ok) throw new Error(text);
 }
@@ -186,7 +260,11 @@ describe.each([
     else await sent;
     const line = await until(`the line of ${name}`, () => entries().find((e, i) => i >= before && e['call'] === name));
     const again = name === 'Auth/AuthDisable';
-    expect(line).toMatchObject({ user: 'root', address: expect.stringMatching(/^127\.0\.0\.1:\d+$/) as string, ...deed.says(way) });
+    expect(line).toMatchObject({
+      user: 'root',
+      address: expect.stringMatching(/^127\.0\.0\.1:\d+$/) as string,
+      ...deed.says(way),
+    });
     expect(line['outcome'] === 'OK').toBe(deed.fails !== true);
     if (again) await enableAuth();
   });
@@ -199,13 +277,17 @@ it('what a lock or an election writes has lines of its own, with the lease that 
     { call: 'Lease/LeaseGrant', user: 'root', ID: held?.['lease'] },
     { call: 'KV/Txn', user: 'root', 'at-revision': held?.['at-revision'] },
   ]);
-  expect(JSON.stringify(within[1]?.['keys'])).toContain(`"key":"grpc/${String(held?.['lease'])}","lease":"${String(held?.['lease'])}"`);
+  expect(JSON.stringify(within[1]?.['keys'])).toContain(
+    `"key":"grpc/${String(held?.['lease'])}","lease":"${String(held?.['lease'])}"`,
+  );
 });
 
 it('a lease that expires has a line too: its keys were deleted by nobody', async () => {
   const { ID } = await root.grantLease(1);
   await root.put('short', 'secret', { lease: ID });
-  const line = await until('the end of the lease', () => entries().find((e) => e['asked-by'] === 'expiry' && e['ID'] === ID.toString(16)));
+  const line = await until('the end of the lease', () =>
+    entries().find((e) => e['asked-by'] === 'expiry' && e['ID'] === ID.toString(16)),
+  );
   expect(line).toMatchObject({ call: 'Lease/LeaseRevoke', ...revision, outcome: 'OK' });
   expect([line['user'], line['address']]).toEqual([undefined, undefined]);
   const put = entries().find((e) => e['lease'] === line['ID']);
@@ -219,7 +301,9 @@ it('a caller that is refused has a name too, also where a stream is refused', as
   await expect(nobody.call(KV.put, { key: utf8Bytes('') })).rejects.toThrow('key is not provided');
   await nobody.close();
   for (const call of ['Maintenance/Snapshot', 'KV/Put'])
-    await until(call, () => entries().some((e) => e['call'] === call && e['user'] === 'nobody' && e['outcome'] !== 'OK'));
+    await until(call, () =>
+      entries().some((e) => e['call'] === call && e['user'] === 'nobody' && e['outcome'] !== 'OK'),
+    );
 });
 
 it('what a backup carries away has a line, and needs the same right as a snapshot', async () => {

@@ -28,7 +28,13 @@ it('a sampled call is told to the collector, with the names from the configurati
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const config = { address, serviceName: 'etcd', instanceId: 'i1', samplesPerMillion: 1_000_000 };
-  const { tracer, spans, close } = startTracing({ config, clock, random: new SeededRandom(1), log: silentLog, serverVersion: '3.7.1' });
+  const { tracer, spans, close } = startTracing({
+    config,
+    clock,
+    random: new SeededRandom(1),
+    log: silentLog,
+    serverVersion: '3.7.1',
+  });
   const call = tracer.call('/etcdserverpb.KV/Put', new Map(), '127.0.0.1:2379', clock.mono());
   call?.child('put');
   call?.finish(0);

@@ -10,12 +10,27 @@ import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.t
 import { defaultRescueCopyPath } from '../../../../src/server/offline/rescue-copy.ts';
 import { readRaftState } from '../../../../src/server/offline/migrate-data-dir.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
-import { compareByNewestLog, countDivergentEntries, forceSingleMemberCluster, readSurvivingMember, type SurvivingMember } from '../../../../src/server/offline/survivor.ts';
+import {
+  compareByNewestLog,
+  countDivergentEntries,
+  forceSingleMemberCluster,
+  readSurvivingMember,
+  type SurvivingMember,
+} from '../../../../src/server/offline/survivor.ts';
 import type { OfflineToolContext } from '../../../../src/server/offline/tool-context.ts';
 import { markLostEntries, throwIfWalLostEntries } from '../../../../src/server/wal/lost-entries.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { newDisk, openAt, restoreDefaults, sample, snapshotOf, store, toolOn, tree } from '../../../unit/server/offline/harness.ts';
+import {
+  newDisk,
+  openAt,
+  restoreDefaults,
+  sample,
+  snapshotOf,
+  store,
+  toolOn,
+  tree,
+} from '../../../unit/server/offline/harness.ts';
 
 const url = (name: string): string => `http://10.0.0.${name.slice(1)}:2380`;
 const initialCluster = ['m1', 'm2', 'm3'].map((name) => `${name}=${url(name)}`).join(',');
@@ -25,14 +40,28 @@ let tool: OfflineToolContext;
 /** The data directory of one of three members, whose log goes on behind the restore (index 3, term 1) with entries of these terms. */
 async function member(name: string, terms: readonly number[], commit = 3, walDir = ''): Promise<string> {
   const dataDir = `/${name}`;
-  await restoreSnapshot(tool, { ...restoreDefaults, name, dataDir, walDir, initialCluster, initialAdvertisePeerUrls: url(name) });
+  await restoreSnapshot(tool, {
+    ...restoreDefaults,
+    name,
+    dataDir,
+    walDir,
+    initialCluster,
+    initialAdvertisePeerUrls: url(name),
+  });
   const dir = walDir === '' ? `${dataDir}/member/wal` : walDir;
   const { wal, hardState } = WAL.open(
     { disk, clock: new RealClock(), dir, log: silentLog, onFatal: () => undefined },
     { index: 3, term: 1 },
   );
-  const entries = terms.map((Term, i): Entry => ({ Type: EntryType.EntryNormal, Term, Index: 4 + i, Data: new Uint8Array(0) }));
-  await new Promise<void>((resolve) => wal.save(entries, { ...hardState, term: terms.at(-1) ?? 1, commit }, true, resolve));
+  const entries = terms.map((Term, i): Entry => ({
+    Type: EntryType.EntryNormal,
+    Term,
+    Index: 4 + i,
+    Data: new Uint8Array(0),
+  }));
+  await new Promise<void>((resolve) =>
+    wal.save(entries, { ...hardState, term: terms.at(-1) ?? 1, commit }, true, resolve),
+  );
   await wal.close();
   return dataDir;
 }
@@ -45,14 +74,18 @@ async function serve(dataDir: string): Promise<void> {
   );
   const Data = InternalRaftRequest.encode({ ...InternalRaftRequest.create(), ID: 1n, put: PutRequest.create() });
   const served: Entry = { Type: EntryType.EntryNormal, Term: 3, Index: hardState.commit + 1, Data };
-  await new Promise<void>((resolve) => wal.save([served], { ...hardState, term: 3, commit: served.Index }, true, resolve));
+  await new Promise<void>((resolve) =>
+    wal.save([served], { ...hardState, term: 3, commit: served.Index }, true, resolve),
+  );
   await wal.close();
 }
 
 /** What is in a directory but its lock. */
 const contentOf = (dir: string): Record<string, string> =>
   Object.fromEntries(
-    Object.entries(tree(disk, dir)).flatMap(([name, hash]) => (name.endsWith('/lock') ? [] : [[name.slice(dir.length), hash]])),
+    Object.entries(tree(disk, dir)).flatMap(([name, hash]) =>
+      name.endsWith('/lock') ? [] : [[name.slice(dir.length), hash]],
+    ),
   );
 
 beforeEach(async () => {
@@ -68,7 +101,9 @@ describe('a look at a directory', () => {
     const seen = await readSurvivingMember(tool, `${dir}/`, '');
     expect(seen).toMatchObject({ dataDir: dir, lastIndex: 6, lastTerm: 2, commit: 5 });
     expect([2, 3, 4, 5, 6, 7].map((index) => seen.termAt(index))).toEqual([undefined, 1, 1, 2, 2, undefined]);
-    expect(seen.members.map((m) => m.peerUrls)).toEqual(expect.arrayContaining(['m1', 'm2', 'm3'].map((n) => [url(n)])));
+    expect(seen.members.map((m) => m.peerUrls)).toEqual(
+      expect.arrayContaining(['m1', 'm2', 'm3'].map((n) => [url(n)])),
+    );
     expect(seen.members.find((m) => m.id === seen.memberId)?.peerUrls).toEqual([url('m1')]);
     expect(contentOf(dir)).toEqual(before);
     // Nobody is kept out afterwards.
@@ -76,7 +111,11 @@ describe('a look at a directory', () => {
   });
 
   it('of a log that ends with its snapshot, and of one that lies elsewhere', async () => {
-    expect(await readSurvivingMember(tool, await member('m1', []), '')).toMatchObject({ lastIndex: 3, lastTerm: 1, commit: 3 });
+    expect(await readSurvivingMember(tool, await member('m1', []), '')).toMatchObject({
+      lastIndex: 3,
+      lastTerm: 1,
+      commit: 3,
+    });
     const elsewhere = await member('m2', [4], 3, '/wal');
     expect(await readSurvivingMember(tool, elsewhere, '/wal')).toMatchObject({ lastIndex: 4, lastTerm: 4 });
     await expect(readSurvivingMember(tool, elsewhere, '')).rejects.toThrow('no such file or directory');
@@ -87,7 +126,9 @@ describe('a look at a directory', () => {
     const dir = await member('m1', [], 3, '/wal');
     const other = { initialCluster, initialClusterToken: 'other', initialAdvertisePeerUrls: url('m1') };
     await restoreSnapshot(tool, { ...restoreDefaults, ...other, name: 'm1', dataDir: '/other', walDir: '/other-wal' });
-    await expect(readSurvivingMember(tool, dir, '/other-wal')).rejects.toThrow('the log in /other-wal does not belong to /m1');
+    await expect(readSurvivingMember(tool, dir, '/other-wal')).rejects.toThrow(
+      'the log in /other-wal does not belong to /m1',
+    );
   });
 
   it.each([
@@ -107,14 +148,27 @@ describe('a look at a directory', () => {
   it('names the data directory when a path inside it was given', async () => {
     const dir = await member('m1', []);
     for (const inside of ['member', 'member/snap/db', 'member/wal/'])
-      await expect(readSurvivingMember(tool, `${dir}/${inside}`, '')).rejects.toMatchObject({ hint: 'give the data directory itself: /m1' });
-    await expect(readSurvivingMember(tool, '/none', '')).rejects.toMatchObject({ hint: expect.stringContaining('--data-dir') as string });
+      await expect(readSurvivingMember(tool, `${dir}/${inside}`, '')).rejects.toMatchObject({
+        hint: 'give the data directory itself: /m1',
+      });
+    await expect(readSurvivingMember(tool, '/none', '')).rejects.toMatchObject({
+      hint: expect.stringContaining('--data-dir') as string,
+    });
   });
 });
 
 describe('of several logs', () => {
   const log = (...terms: readonly number[]): SurvivingMember => ({
-    ...{ dataDir: '', memberId: 1n, clusterId: 1n, members: [], removed: new Set(), rescuedFrom: undefined, lost: undefined, commit: 0 },
+    ...{
+      dataDir: '',
+      memberId: 1n,
+      clusterId: 1n,
+      members: [],
+      removed: new Set(),
+      rescuedFrom: undefined,
+      lost: undefined,
+      commit: 0,
+    },
     lastTerm: terms.at(-1) ?? 0,
     lastIndex: terms.length,
     termAt: (index) => terms[index - 1],
@@ -169,8 +223,13 @@ describe('one that goes on alone', () => {
     ]);
     expect(wal.hardState).toMatchObject({ term: 2, commit: 7 });
     const changes = wal.entries.slice(2).map((e) => ConfChangeCodec.decode(e.Data));
-    expect(changes.map((c) => c.type)).toEqual([ConfChangeType.ConfChangeRemoveNode, ConfChangeType.ConfChangeRemoveNode]);
-    expect(new Set(changes.map((c) => c.nodeId))).toEqual(new Set(members.map((m) => m.id).filter((id) => id !== memberId)));
+    expect(changes.map((c) => c.type)).toEqual([
+      ConfChangeType.ConfChangeRemoveNode,
+      ConfChangeType.ConfChangeRemoveNode,
+    ]);
+    expect(new Set(changes.map((c) => c.nodeId))).toEqual(
+      new Set(members.map((m) => m.id).filter((id) => id !== memberId)),
+    );
     expect(contentOf('/copy')).toEqual(before);
     // Its log cannot be compared any more with those that it left behind.
     expect((await readSurvivingMember(tool, '/m1', '')).removed).toEqual(new Set(changes.map((c) => c.nodeId)));
@@ -233,7 +292,8 @@ describe('one that goes on alone', () => {
     // The volume is full.
     await serve('/m1');
     const own = volume.fault;
-    volume.fault = (op, path, ...range) => (op === 'write' && path.startsWith('/m1/before-rescue') ? 'ENOSPC' : own(op, path, ...range));
+    volume.fault = (op, path, ...range) =>
+      op === 'write' && path.startsWith('/m1/before-rescue') ? 'ENOSPC' : own(op, path, ...range);
     expect(await forceSingleMemberCluster(tool, rescue)).toBe('/m1.before-rescue');
     expect(disk.list('/m1')).toEqual(['before-rescue', 'before-rescue.2', 'lost+found', 'member']);
   });
@@ -263,20 +323,25 @@ describe('one that goes on alone', () => {
     expect(await forceSingleMemberCluster(tool, options)).toBe('/copy.2');
   });
 
-  it.each([[[1, 2, 2]], [[1, 2, 4]], [[1, 2, 4, 4, 4]]])('is refused when the member has run with the copy instead: %j', async (terms) => {
-    await member('m1', terms, 3);
-    disk.rename('/m1', '/used');
-    await member('m1', [1, 2], 3);
-    await forceSingleMemberCluster(tool, { ...options, copy: defaultRescueCopyPath('/m1') });
-    disk.removeTree('/m1.before-rescue');
-    disk.rename('/used', '/m1.before-rescue');
-    await expect(readSurvivingMember(tool, '/m1', '')).rejects.toThrow('the member has run with the copy /m1.before-rescue.');
-    await expect(readSurvivingMember(tool, '/m1', '')).rejects.toThrow('But if /m1 was restored from a backup');
-    expect(await readSurvivingMember(tool, '/m1.before-rescue', '')).toMatchObject({ lastIndex: 3 + terms.length });
-    // Each has writes of its own now.
-    await serve('/m1');
-    expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({ lastIndex: 8 });
-  });
+  it.each([[[1, 2, 2]], [[1, 2, 4]], [[1, 2, 4, 4, 4]]])(
+    'is refused when the member has run with the copy instead: %j',
+    async (terms) => {
+      await member('m1', terms, 3);
+      disk.rename('/m1', '/used');
+      await member('m1', [1, 2], 3);
+      await forceSingleMemberCluster(tool, { ...options, copy: defaultRescueCopyPath('/m1') });
+      disk.removeTree('/m1.before-rescue');
+      disk.rename('/used', '/m1.before-rescue');
+      await expect(readSurvivingMember(tool, '/m1', '')).rejects.toThrow(
+        'the member has run with the copy /m1.before-rescue.',
+      );
+      await expect(readSurvivingMember(tool, '/m1', '')).rejects.toThrow('But if /m1 was restored from a backup');
+      expect(await readSurvivingMember(tool, '/m1.before-rescue', '')).toMatchObject({ lastIndex: 3 + terms.length });
+      // Each has writes of its own now.
+      await serve('/m1');
+      expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({ lastIndex: 8 });
+    },
+  );
 
   it('is seen as it was before, until something is written: a rescue of several can be repeated', async () => {
     await member('m1', [1, 2], 3);
@@ -288,8 +353,15 @@ describe('one that goes on alone', () => {
     expect({ ...again, termAt: undefined }).toEqual({ ...before, rescuedFrom: '/m1.before-rescue', termAt: undefined });
     expect(again.termAt(6)).toBeUndefined();
     expect(await forceSingleMemberCluster(tool, rescue)).toBe('/m1.before-rescue');
-    expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({ rescuedFrom: '/m1.before-rescue', lastIndex: 5 });
+    expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({
+      rescuedFrom: '/m1.before-rescue',
+      lastIndex: 5,
+    });
     await serve('/m1');
-    expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({ rescuedFrom: undefined, lastIndex: 8, removed: { size: 2 } });
+    expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({
+      rescuedFrom: undefined,
+      lastIndex: 8,
+      removed: { size: 2 },
+    });
   });
 });

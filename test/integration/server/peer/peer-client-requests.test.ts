@@ -1,9 +1,20 @@
 // Requests to a peer without TLS: which URL is used, when it is another's turn, and that nothing stays open.
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { type AddressInfo, createServer as createNetServer, type LookupFunction, type Server as NetServer, type Socket } from 'node:net';
+import {
+  type AddressInfo,
+  createServer as createNetServer,
+  type LookupFunction,
+  type Server as NetServer,
+  type Socket,
+} from 'node:net';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { type PeerHttpResponse, type PeerRequestOptions, concurrentForwardsMax, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import {
+  type PeerHttpResponse,
+  type PeerRequestOptions,
+  concurrentForwardsMax,
+  PeerClient,
+} from '../../../../src/server/peer/peer-client.ts';
 import { forwardLeaseRenew, forwardLeaseTimeToLive } from '../../../../src/server/peer/peer-requests.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
@@ -56,7 +67,9 @@ afterAll(() => {
 const clientOf = (urls: readonly string[], lookup: LookupFunction = () => undefined, dialMs = 60_000): PeerClient =>
   new PeerClient({ urls, dialMs, lookup });
 const get: PeerRequestOptions = { method: 'GET', path: '/version', timeoutMs: 60_000, bytesMax: 1000 };
-const ask = (options: Partial<PeerRequestOptions> = {}): Promise<{ error: string | undefined; answer: PeerHttpResponse | undefined }> =>
+const ask = (
+  options: Partial<PeerRequestOptions> = {},
+): Promise<{ error: string | undefined; answer: PeerHttpResponse | undefined }> =>
   new Promise((resolve) =>
     client.ask({ ...get, ...options }, (error, got) => {
       answered++;
@@ -67,7 +80,10 @@ const ask = (options: Partial<PeerRequestOptions> = {}): Promise<{ error: string
 it('a question has its headers and the length of its body', async () => {
   answer = (_request, response) => void response.writeHead(404, { 'X-Y': 'z' }).end('no');
   const got = await ask({ method: 'POST', path: '/leases', headers: { 'Content-Type': 'x/y' }, body: 'grüße' });
-  expect(got).toMatchObject({ error: undefined, answer: { status: 404, headers: { 'x-y': 'z' }, body: Buffer.from('no') } });
+  expect(got).toMatchObject({
+    error: undefined,
+    answer: { status: 404, headers: { 'x-y': 'z' }, body: Buffer.from('no') },
+  });
   expect(asked[0]?.body).toBe('grüße');
   expect(asked[0]?.request).toMatchObject({
     method: 'POST',
@@ -143,7 +159,12 @@ it('a question is asked again when its idle connection was closed meanwhile', as
 });
 
 it.each<[string, () => void, Partial<PeerRequestOptions>, RegExp]>([
-  ['does not come', () => (answer = () => undefined), { timeoutMs: 20 }, /^GET http:\/\/127\.0\.0\.1:\d+\/version: timed out$/],
+  [
+    'does not come',
+    () => (answer = () => undefined),
+    { timeoutMs: 20 },
+    /^GET http:\/\/127\.0\.0\.1:\d+\/version: timed out$/,
+  ],
   [
     'breaks off',
     () =>

@@ -36,14 +36,20 @@ beforeEach(() => {
   [paths, connections, ended] = [[], 0, 0];
 });
 
-const clientThat = (refuses: string | undefined, { port = (server.address() as AddressInfo).port, dialMs = 5000 } = {}): PeerClient =>
+const clientThat = (
+  refuses: string | undefined,
+  { port = (server.address() as AddressInfo).port, dialMs = 5000 } = {},
+): PeerClient =>
   new PeerClient({
     urls: [`https://127.0.0.1:${port}`],
     dialMs,
     lookup: () => undefined,
     tls: { dialOptions: () => ({}), verifyServer: () => refuses },
   });
-const ask = (client: PeerClient, bytesMax = 1000): Promise<{ error: string | undefined; answer: PeerHttpResponse | undefined }> =>
+const ask = (
+  client: PeerClient,
+  bytesMax = 1000,
+): Promise<{ error: string | undefined; answer: PeerHttpResponse | undefined }> =>
   new Promise((resolve) =>
     client.ask({ method: 'GET', path: '/version', timeoutMs: 10_000, bytesMax }, (error, answer) =>
       resolve({ error: error?.message, answer }),
@@ -64,7 +70,9 @@ it('a server that is believed answers, and its connection serves the next questi
 
 it('a handshake may take longer than a connect', async () => {
   const dialMs = 500;
-  const slow = createNetServer({ pauseOnConnect: true }, (socket) => setTimeout(() => server.emit('connection', socket), 3 * dialMs));
+  const slow = createNetServer({ pauseOnConnect: true }, (socket) =>
+    setTimeout(() => server.emit('connection', socket), 3 * dialMs),
+  );
   await new Promise<void>((resolve) => slow.listen(0, '127.0.0.1', resolve));
   const client = clientThat(undefined, { port: (slow.address() as AddressInfo).port, dialMs });
   try {

@@ -25,7 +25,9 @@ beforeAll(async () => {
       asked.push(`${i} ${path}`);
       const text = (i === 0 ? first : second)?.[path];
       if (clusterId !== undefined) response.setHeader('X-Etcd-Cluster-Id', clusterId);
-      response.writeHead(text === undefined ? 500 : text.startsWith('the member is starting') ? 503 : 200).end(text ?? 'true');
+      response
+        .writeHead(text === undefined ? 500 : text.startsWith('the member is starting') ? 503 : 200)
+        .end(text ?? 'true');
     }),
   );
   for (const server of servers) await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -78,7 +80,10 @@ it('a member is found wherever it is among the URLs, by its id and that of its c
 
 it('a member that is starting is told from one that runs, and from none', async () => {
   [first, second] = [{ '/members/own-id': '5\n' }, { '/members/own-id': peerStartingMessage }];
-  expect([await remote.isStartingAt(urls, timeoutMs), await remote.isStartingAt(urls.slice(0, 1), timeoutMs)]).toEqual([true, false]);
+  expect([await remote.isStartingAt(urls, timeoutMs), await remote.isStartingAt(urls.slice(0, 1), timeoutMs)]).toEqual([
+    true,
+    false,
+  ]);
   // Nothing depends on a member without data, which may start again and again.
   for (const answers of [{}, { '/members/own-id': peerStartingEmptyMessage }]) {
     second = answers;

@@ -28,7 +28,9 @@ afterEach(() => {
 const find = (name: string): Promise<string> =>
   new Promise((resolve) => {
     lookup(name, { all: true }, (error, all) =>
-      resolve(error === null ? (all as unknown as { address: string }[]).map((a) => a.address).join(' ') : error.message),
+      resolve(
+        error === null ? (all as unknown as { address: string }[]).map((a) => a.address).join(' ') : error.message,
+      ),
     );
   });
 

@@ -20,14 +20,19 @@ beforeEach(() => {
   dns.silentOnIpv6 = false;
   dns.silentFor = 0;
   writeFileSync(files.hosts, '127.0.0.1 localhost\n127.0.0.9 one two.test two # 127.0.0.8 three\n::9 two\n');
-  writeFileSync(files.resolv, `search default.svc.cluster.local svc.cluster.local\nnameserver ${dns.address}\noptions ndots:5\n`);
+  writeFileSync(
+    files.resolv,
+    `search default.svc.cluster.local svc.cluster.local\nnameserver ${dns.address}\noptions ndots:5\n`,
+  );
 });
 afterAll(() => dns.close());
 
 const find = (lookup: ReturnType<typeof createPeerDnsLookup>, name: string): Promise<string> =>
   new Promise((resolve) => {
     lookup(name, { all: true }, (error, all) => {
-      resolve(error === null ? (all as unknown as { address: string }[]).map((a) => a.address).join(' ') : error.message);
+      resolve(
+        error === null ? (all as unknown as { address: string }[]).map((a) => a.address).join(' ') : error.message,
+      );
     });
   });
 
@@ -115,12 +120,15 @@ describe('a look-up', () => {
 
   it('gives one address, or those of one family, to who wants no more', async () => {
     const lookup = createPeerDnsLookup(() => 0, files);
-    const one = (options: object): Promise<unknown[]> => new Promise((resolve) => lookup('two', options, (...args) => resolve(args)));
+    const one = (options: object): Promise<unknown[]> =>
+      new Promise((resolve) => lookup('two', options, (...args) => resolve(args)));
     expect(await one({})).toEqual([null, '127.0.0.9', 4]);
     expect(await one({ family: 4 })).toEqual([null, '127.0.0.9', 4]);
     expect(await one({ family: 6 })).toEqual([null, '::9', 6]);
     expect(await one({ family: 6, all: true })).toEqual([null, [{ address: '::9', family: 6 }]]);
-    expect(await new Promise((resolve) => lookup('one', { family: 6 }, (error) => resolve(error?.code)))).toBe('ENOTFOUND');
+    expect(await new Promise((resolve) => lookup('one', { family: 6 }, (error) => resolve(error?.code)))).toBe(
+      'ENOTFOUND',
+    );
   });
 
   it('of a name without addresses is one that nobody has; a name server that is away is another matter', async () => {
@@ -160,7 +168,11 @@ describe('a look-up', () => {
     const asked = (): number => dns.asked.filter((name) => name.startsWith('m.')).length;
     const lookup = createPeerDnsLookup(() => now, files);
     dns.addresses.set('m.default.svc.cluster.local', ['127.0.0.7']);
-    expect(await Promise.all(['m', 'm', 'm'].map((name) => find(lookup, name)))).toEqual(['127.0.0.7', '127.0.0.7', '127.0.0.7']);
+    expect(await Promise.all(['m', 'm', 'm'].map((name) => find(lookup, name)))).toEqual([
+      '127.0.0.7',
+      '127.0.0.7',
+      '127.0.0.7',
+    ]);
     expect(asked()).toBe(2);
     await find(lookup, 'm');
     expect(dns.asked.length).toBe(2);

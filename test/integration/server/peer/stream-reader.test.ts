@@ -27,7 +27,10 @@ class RunningTime extends RealClock {
 }
 
 /** A reader that dials this server, not started yet. */
-function readerOf(server: Server, options: Partial<PeerStreamReaderOptions>): { reader: PeerStreamReader; downs: string[]; close: () => void } {
+function readerOf(
+  server: Server,
+  options: Partial<PeerStreamReaderOptions>,
+): { reader: PeerStreamReader; downs: string[]; close: () => void } {
   const { port } = server.address() as AddressInfo;
   const lookup: LookupFunction = (_host, _options, done) => done(null, '127.0.0.1', 4);
   const client = new PeerClient({ urls: [`http://127.0.0.1:${port}`], dialMs: 30_000, lookup });
@@ -80,7 +83,10 @@ it('keeps a stream that fell silent until another is there', async () => {
     const live = dials.findLast((d) => d.answered);
     // The peer must not learn of it, or it would take another way for what it has to say.
     expect(live?.closed).toBe(false);
-    await until('another one', () => dials.filter((d) => !d.answered).length >= 2 && dials.some((d) => !d.answered && d.closed));
+    await until(
+      'another one',
+      () => dials.filter((d) => !d.answered).length >= 2 && dials.some((d) => !d.answered && d.closed),
+    );
     expect(live?.closed).toBe(false);
     const before = ups;
     answers = true;

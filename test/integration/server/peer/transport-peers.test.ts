@@ -43,7 +43,10 @@ beforeEach(async () => {
   transport = new HttpTransport({
     own: { memberId: self, clusterId: 9n, serverVersion: '3.7.1', peerUrls: () => [] },
     clock: new RealClock(),
-    log: { ...silentLog, warn: (message, fields) => void (message.startsWith('peer became inactive') && reasons.push(fields?.['error'])) },
+    log: {
+      ...silentLog,
+      warn: (message, fields) => void (message.startsWith('peer became inactive') && reasons.push(fields?.['error'])),
+    },
     metrics: new PeerMetrics(new MetricsRegistry()),
     dialMs: 60_000,
     readTimeoutMs: 60_000,
@@ -143,7 +146,10 @@ describe('questions', () => {
   it('go to every peer, and are answered when all have', async () => {
     transport.addPeer(third, urls);
     answer = (request, response) => {
-      const text = request.url === '/version' ? '{"etcdserver":"3.7.1","etcdcluster":"3.7.0"}' : '{"header":{"revision":9},"hash":5}';
+      const text =
+        request.url === '/version'
+          ? '{"etcdserver":"3.7.1","etcdcluster":"3.7.0"}'
+          : '{"header":{"revision":9},"hash":5}';
       const isFirst = asked.length === 1;
       response.writeHead(isFirst ? 500 : 200).end(text);
     };
@@ -160,7 +166,8 @@ describe('questions', () => {
     await until('the connections', () => [other, third].every((id) => transport.activeSince(id) !== undefined));
     asked.length = 0;
     const reading: ServerResponse[] = [];
-    answer = (request, response) => void (request.url === '/members/hashkv' ? reading.push(response) : response.writeHead(404).end());
+    answer = (request, response) =>
+      void (request.url === '/members/hashkv' ? reading.push(response) : response.writeHead(404).end());
     const found = new Promise<ReadonlyMap<bigint, unknown>>((resolve) => transport.revisions(() => 5, resolve));
     for (let i = 1; i <= 2; i++) {
       await until('an etcd to read', () => reading.length === i);
@@ -178,12 +185,16 @@ describe('questions', () => {
       if (request.url === '/leases') response.end(LeaseKeepAliveResponse.encode({ ID: 7n, TTL: 60 }));
       else response.writeHead(404).end();
     };
-    expect(await new Promise((resolve) => transport.renewLease(other, 7n, (...got) => resolve(got)))).toEqual([undefined, 60]);
-    expect(await new Promise((resolve) => transport.leaseTimeToLive(other, 7n, true, (...got) => resolve(got)))).toEqual([
+    expect(await new Promise((resolve) => transport.renewLease(other, 7n, (...got) => resolve(got)))).toEqual([
       undefined,
-      { ttl: -1, grantedTtl: 0, keys: [] },
+      60,
     ]);
-    expect(await new Promise((resolve) => transport.promoteMember(other, 5n, (error) => resolve(error)))).toBe(errors.memberNotFound);
+    expect(
+      await new Promise((resolve) => transport.leaseTimeToLive(other, 7n, true, (...got) => resolve(got))),
+    ).toEqual([undefined, { ttl: -1, grantedTtl: 0, keys: [] }]);
+    expect(await new Promise((resolve) => transport.promoteMember(other, 5n, (error) => resolve(error)))).toBe(
+      errors.memberNotFound,
+    );
     expect(asked).toEqual(['/leases', '/leases/internal', '/members/promote/5']);
   });
 });

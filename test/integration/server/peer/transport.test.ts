@@ -108,7 +108,11 @@ describe('whom this member knows', () => {
     expect(transport.knows(other)).toBe(false);
     transport.addPeer(other, urls);
     transport.addPeer(self, urls);
-    expect([transport.knows(other), transport.knows(self), transport.activeSince(other)]).toEqual([true, false, undefined]);
+    expect([transport.knows(other), transport.knows(self), transport.activeSince(other)]).toEqual([
+      true,
+      false,
+      undefined,
+    ]);
     transport.removePeer(other);
     expect(transport.knows(other)).toBe(false);
     transport.stop();

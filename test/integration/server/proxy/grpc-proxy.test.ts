@@ -42,7 +42,9 @@ function collect(watcher: Watcher): string[] {
   watcher.onBatch = ({ events }) => {
     for (const e of events) {
       const kv = e.kv;
-      seen.push(`${e.type === 1 ? 'del' : 'put'} ${Buffer.from(kv?.key ?? []).toString()}=${Buffer.from(kv?.value ?? []).toString()}`);
+      seen.push(
+        `${e.type === 1 ? 'del' : 'put'} ${Buffer.from(kv?.key ?? []).toString()}=${Buffer.from(kv?.value ?? []).toString()}`,
+      );
     }
   };
   return seen;
@@ -88,7 +90,9 @@ describe('watches', () => {
     await until('one watch', () => watchersAtMember() - before === 1);
     await member.client.put('k', 'new');
     await until('the new event', () => [...seen, seenNow].every((s) => s.at(-1) === 'put k=new'));
-    seen.forEach((s, i) => expect(s).toEqual([...Array.from({ length: 20 - i }, (_, n) => `put k=${n + i}`), 'put k=new']));
+    seen.forEach((s, i) =>
+      expect(s).toEqual([...Array.from({ length: 20 - i }, (_, n) => `put k=${n + i}`), 'put k=new']),
+    );
     expect(seenNow).toEqual(['put k=new']);
   });
 
@@ -167,7 +171,12 @@ describe('watches', () => {
     const { stream } = await proxy.client().connection.stream(rpc.Watch.watch);
     const answers = reader(stream);
     stream.send({ createRequest: { key: Buffer.from('b'), rangeEnd: Buffer.from('a') } });
-    expect(await answers()).toMatchObject({ created: true, canceled: true, watchId: -1, cancelReason: 'mvcc: watcher range is empty' });
+    expect(await answers()).toMatchObject({
+      created: true,
+      canceled: true,
+      watchId: -1,
+      cancelReason: 'mvcc: watcher range is empty',
+    });
     stream.send({ createRequest: { key: Buffer.from('b'), startRevision: -1 } });
     expect(await answers()).toMatchObject({ created: true, canceled: true, watchId: -1 });
     stream.send({ createRequest: { key: Buffer.from('b'), watchId: 7 } });
@@ -349,7 +358,8 @@ describe('members', () => {
 
   it('are named as far as their registrations can be read, and otherwise the proxy itself is', async () => {
     const a = await open({ resolverPrefix: 'p', resolverTtlSeconds: 60, advertiseClientUrl: 'self:1' });
-    const seen = async (): Promise<string[]> => (await a.client().members()).map((m) => `${m.name}@${m.clientURLs.join()}`).sort();
+    const seen = async (): Promise<string[]> =>
+      (await a.client().members()).map((m) => `${m.name}@${m.clientURLs.join()}`).sort();
     await until('its own registration', async () => (await member.client.get('p/self:1')).count === 1);
     const values = [
       '{"Addr":"b:1","Metadata":"{\\"name\\":\\"bob\\"}"}',
@@ -395,7 +405,10 @@ describe('with its options', () => {
     const url = `http://127.0.0.1:${port}`;
     const other = await startMember({ listen: url });
     const before = { endpoints: [`127.0.0.1:${port}`], connect: connectHttp2, failFast: true };
-    const [synced, left] = [await proxyBefore(other, { client: before, autoSyncMs: 20 }), await proxyBefore(other, { client: before })];
+    const [synced, left] = [
+      await proxyBefore(other, { client: before, autoSyncMs: 20 }),
+      await proxyBefore(other, { client: before }),
+    ];
     await until('its address', () => synced.proxy.client.endpoints.join() === url);
     expect(left.proxy.client.endpoints).toEqual(before.endpoints);
     for (const p of [synced, left]) await p.close();

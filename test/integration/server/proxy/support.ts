@@ -24,7 +24,10 @@ export interface ProxyUnderTest {
   close(): Promise<void>;
 }
 
-export async function proxyBefore(member: EmbeddedMember, options: Partial<GrpcProxyOptions> = {}): Promise<ProxyUnderTest> {
+export async function proxyBefore(
+  member: EmbeddedMember,
+  options: Partial<GrpcProxyOptions> = {},
+): Promise<ProxyUnderTest> {
   const clock = new RealClock();
   const proxy = await GrpcProxy.open({
     client: { endpoints: member.endpoints, connect: connectHttp2, failFast: true },
@@ -41,7 +44,12 @@ export async function proxyBefore(member: EmbeddedMember, options: Partial<GrpcP
     resolverTtlSeconds: 0,
     ...options,
   });
-  const grpc = new GrpcServer({ table: proxy.table, limits: defaultWireLimits, clock, observer: proxy.metrics.observer() });
+  const grpc = new GrpcServer({
+    table: proxy.table,
+    limits: defaultWireLimits,
+    clock,
+    observer: proxy.metrics.observer(),
+  });
   const listener = new ClientListener({ grpc, http: (_request, response) => response.end() });
   await listener.listen({ host: '127.0.0.1' });
   const clients: Client[] = [];

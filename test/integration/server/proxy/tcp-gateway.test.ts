@@ -126,7 +126,12 @@ describe('tcp gateway', () => {
       expect(dice).toEqual([]);
       return name;
     };
-    expect([await said(both, 0), await said(both, 0.74), await said(both, 0.75), await said(both, 0.99)]).toEqual(['a', 'a', 'b', 'b']);
+    expect([await said(both, 0), await said(both, 0.74), await said(both, 0.75), await said(both, 0.99)]).toEqual([
+      'a',
+      'a',
+      'b',
+      'b',
+    ]);
     const all = await gatewayTo([...weighted, { port: c.port }], 50, silentLog, { random });
     expect([await said(all, 0.0099), await said(all, 0.01, 0), await said(all, 0.99, 0.8)]).toEqual(['c', 'a', 'b']);
   });

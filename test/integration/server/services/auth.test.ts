@@ -22,7 +22,8 @@ function server(auth: Partial<AuthStore> & { revision?: number }) {
   const context = new ServiceContext(table, member, { snapshots: new ZeroSnapshot(0) });
   registerAuthService(context);
   const channel = new InProcessChannel({ table, clock: member.clock });
-  const login = (signal?: AbortSignal) => channel.unary(Auth.authenticate, { name: 'ann', password: 'secret' }, { signal });
+  const login = (signal?: AbortSignal) =>
+    channel.unary(Auth.authenticate, { name: 'ann', password: 'secret' }, { signal });
   return { store, member, context, channel, login };
 }
 
@@ -86,7 +87,10 @@ describe('a login', () => {
 
   it('counts as a failure when the password is wrong, and for no other reason', async () => {
     let refused: Status = errors.requestTooManyRequests;
-    const { login, context, store, member } = server({ enabled: true, prepare: (_request, done) => done(refused, undefined) });
+    const { login, context, store, member } = server({
+      enabled: true,
+      prepare: (_request, done) => done(refused, undefined),
+    });
     expect(await refusal(login())).toEqual(refused);
     expect(context.logins.remembered).toBe(0);
     refused = errors.authFailed;
@@ -106,7 +110,10 @@ describe('a login', () => {
   });
 
   it('while auth is off is not held up, and told so', async () => {
-    const { login, context } = server({ enabled: false, prepare: (_request, done) => done(errors.authFailed, undefined) });
+    const { login, context } = server({
+      enabled: false,
+      prepare: (_request, done) => done(errors.authFailed, undefined),
+    });
     for (let i = 0; i < 20; i++) expect(await refusal(login())).toEqual(errors.authFailed);
     expect(context.logins.remembered).toBe(0);
   });
@@ -143,7 +150,8 @@ describe('a login', () => {
     ['apply', [undefined, { ...result, error: errors.authFailed }]],
   ] as const)('that %s refuses is told so', async (_, answer) => {
     const { login, member } = server({ enabled: true, prepare: (_request, done) => done(undefined, proposal) });
-    member.propose = (_request, _auth, completion) => completion.complete(...(answer as [Status | undefined, typeof result | undefined]));
+    member.propose = (_request, _auth, completion) =>
+      completion.complete(...(answer as [Status | undefined, typeof result | undefined]));
     expect(await refusal(login())).toEqual(answer[0] ?? errors.authFailed);
   });
 
@@ -159,7 +167,8 @@ describe('a login', () => {
     });
     member.propose = (_request, _auth, completion) => completion.complete(undefined, result);
     const abort = new AbortController();
-    const login = (name: string, signal?: AbortSignal) => channel.unary(Auth.authenticate, { name, password: 'p' }, { signal });
+    const login = (name: string, signal?: AbortSignal) =>
+      channel.unary(Auth.authenticate, { name, password: 'p' }, { signal });
     const first = ['a', 'b', 'c', 'd'].map((name) => login(name));
     await until(() => atWork.length === 4);
     const gone = refusal(login('e', abort.signal));

@@ -38,7 +38,9 @@ describe('admission', () => {
   function server(register: (context: ServiceContext) => void): InProcessChannel {
     const member = new LoneMember({ auth: strict });
     const table = new GrpcHandlerTable();
-    register(new ServiceContext(table, member, { snapshots: { open: () => Promise.reject(new Error('none')) } as never }));
+    register(
+      new ServiceContext(table, member, { snapshots: { open: () => Promise.reject(new Error('none')) } as never }),
+    );
     const peer = { address: 'test', commonName: undefined, viaGateway: false };
     const channel = new InProcessChannel({ table, clock: member.clock, peer });
     channels.push(channel);
@@ -88,8 +90,12 @@ describe('admission', () => {
     const odd = { ...methods[0], path: '/etcdserverpb.KV/Odd', name: 'Odd' } as MethodDef;
     expect(rpcAuthRequirement(odd)).toBeUndefined();
     expect(() => assertHasAuthRule(odd)).toThrow('every method that is served has a rule');
-    expect(() => server((context) => context.unary(odd, () => undefined))).toThrow('every method that is served has a rule');
-    expect(() => server((context) => context.stream(odd, () => undefined))).toThrow('every method that is served has a rule');
+    expect(() => server((context) => context.unary(odd, () => undefined))).toThrow(
+      'every method that is served has a rule',
+    );
+    expect(() => server((context) => context.stream(odd, () => undefined))).toThrow(
+      'every method that is served has a rule',
+    );
     expect(authorizeRpc({ auth: strict }, odd, { username: 'root', revision: 3 }, {})).toBe(errors.permissionDenied);
     for (const path of ['/constructor', '__proto__', '/etcdserverpb.KV/range'])
       expect(rpcAuthRequirement({ ...odd, path } as MethodDef)).toBeUndefined();

@@ -4,7 +4,12 @@ import { ResponseHeader } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Cluster, KV, Maintenance, Watch } from '../../../../src/api/gen/methods.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import { failCallOnError, ProposalCall, ServiceContext, type EncodedUnaryCall } from '../../../../src/server/services/context.ts';
+import {
+  failCallOnError,
+  ProposalCall,
+  ServiceContext,
+  type EncodedUnaryCall,
+} from '../../../../src/server/services/context.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { LoneMember, noAuth, refusal, Services, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
 import { until } from '../../../support/wait.mjs';
@@ -18,7 +23,12 @@ it.each([
   { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 },
   { clusterId: 2n ** 64n - 1n, memberId: 0n, revision: 1, raftTerm: 0 },
   { clusterId: 0n, memberId: 1n, revision: 0, raftTerm: 128 },
-  { clusterId: 2n ** 64n - 1n, memberId: 2n ** 64n - 1n, revision: Number.MAX_SAFE_INTEGER, raftTerm: Number.MAX_SAFE_INTEGER },
+  {
+    clusterId: 2n ** 64n - 1n,
+    memberId: 2n ** 64n - 1n,
+    revision: Number.MAX_SAFE_INTEGER,
+    raftTerm: Number.MAX_SAFE_INTEGER,
+  },
 ])('a header is one field with what is not zero: %o', (header) => {
   const { revision, ...member } = header;
   const context = contextOf(member);
@@ -47,7 +57,10 @@ it('a header follows revision and term', () => {
 it('a proposal answers once, with header and body or with the reason', () => {
   const context = contextOf({});
   const said: unknown[] = [];
-  const call = { fail: (s: Status) => said.push(s), replyEncoded: (parts: readonly Uint8Array[]) => said.push(parts.slice(1)) };
+  const call = {
+    fail: (s: Status) => said.push(s),
+    replyEncoded: (parts: readonly Uint8Array[]) => said.push(parts.slice(1)),
+  };
   const proposal = new ProposalCall(context, call as unknown as EncodedUnaryCall);
   const [a, b] = [utf8Bytes('a'), utf8Bytes('b')];
   const result = { error: undefined, rev: 1, whenCompacted: undefined };

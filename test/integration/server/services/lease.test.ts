@@ -59,7 +59,8 @@ describe('the time that is left', () => {
 
   it('is told to who may not see the keys, without them', async () => {
     let denied: Status | undefined;
-    const mayRead = (_info: unknown, _id: bigint, write: boolean): Status | undefined => (write ? errors.permissionDenied : denied);
+    const mayRead = (_info: unknown, _id: bigint, write: boolean): Status | undefined =>
+      write ? errors.permissionDenied : denied;
     const info = { username: 'ann', revision: 1 };
     const auth = { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }), checkLease: mayRead };
     const { channel, member } = new Services({ auth });
@@ -70,7 +71,9 @@ describe('the time that is left', () => {
       denied = errors.permissionDenied;
       ask(id, keys, done);
     };
-    expect(await refusal(channel.unary(Lease.leaseTimeToLive, { ID: 5n, keys: true }))).toEqual(errors.permissionDenied);
+    expect(await refusal(channel.unary(Lease.leaseTimeToLive, { ID: 5n, keys: true }))).toEqual(
+      errors.permissionDenied,
+    );
     expect((await channel.unary(Lease.leaseTimeToLive, { ID: 5n })).grantedTTL).toBe(60);
     denied = undefined;
     member.leaseTimeToLive = (id, keys, done) => {

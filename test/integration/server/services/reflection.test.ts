@@ -3,7 +3,11 @@ import protobuf, { type Method } from 'protobufjs';
 import descriptor from 'protobufjs/ext/descriptor.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { methods } from '../../../../src/api/gen/methods.ts';
-import { ServerReflection, type ServerReflectionRequest, type ServerReflectionResponse } from '../../../../src/api/gen/grpc-reflection.ts';
+import {
+  ServerReflection,
+  type ServerReflectionRequest,
+  type ServerReflectionResponse,
+} from '../../../../src/api/gen/grpc-reflection.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import type { Status } from '../../../../src/api/status.ts';
 import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
@@ -36,7 +40,9 @@ function ask(
 }
 
 const files = (a: ServerReflectionResponse | undefined): string[] =>
-  (a?.fileDescriptorResponse?.fileDescriptorProto ?? []).map((b) => descriptor.FileDescriptorProto.decode(b).toJSON()['name'] as string);
+  (a?.fileDescriptorResponse?.fileDescriptorProto ?? []).map(
+    (b) => descriptor.FileDescriptorProto.decode(b).toJSON()['name'] as string,
+  );
 
 describe.each([
   ['v1', v1],
@@ -88,7 +94,11 @@ describe.each([
 
   it('sends imports once over a stream, what is asked for as often as it is asked for', async () => {
     const { answers } = await ask(
-      [{ fileByFilename: 'v3lockpb/lock.proto' }, { fileByFilename: 'v3electionpb/election.proto' }, { fileByFilename: 'mvccpb/kv.proto' }],
+      [
+        { fileByFilename: 'v3lockpb/lock.proto' },
+        { fileByFilename: 'v3electionpb/election.proto' },
+        { fileByFilename: 'mvccpb/kv.proto' },
+      ],
       method,
     );
     expect(answers.map(files)).toEqual([
@@ -114,15 +124,22 @@ describe.each([
     expect(answers.slice(0, 5).map((a) => a.errorResponse)).toEqual(
       Array.from({ length: 5 }, () => ({ errorCode: 5, errorMessage: 'proto: not found' })),
     );
-    expect(answers[5]!.allExtensionNumbersResponse).toEqual({ baseTypeName: 'etcdserverpb.PutRequest', extensionNumber: [] });
+    expect(answers[5]!.allExtensionNumbersResponse).toEqual({
+      baseTypeName: 'etcdserverpb.PutRequest',
+      extensionNumber: [],
+    });
     const empty = await ask([{}], method);
     expect(empty.end.code).toBe(3);
   });
 });
 
 it('the descriptors are whole: a client builds every method and message from them', async () => {
-  const { answers } = await ask(['etcdserverpb.KV', 'v3lockpb.Lock', 'v3electionpb.Election'].map((s) => ({ fileContainingSymbol: s })));
-  const file = answers.flatMap((a) => a.fileDescriptorResponse!.fileDescriptorProto.map((b) => descriptor.FileDescriptorProto.decode(b)));
+  const { answers } = await ask(
+    ['etcdserverpb.KV', 'v3lockpb.Lock', 'v3electionpb.Election'].map((s) => ({ fileContainingSymbol: s })),
+  );
+  const file = answers.flatMap((a) =>
+    a.fileDescriptorResponse!.fileDescriptorProto.map((b) => descriptor.FileDescriptorProto.decode(b)),
+  );
   const root = protobuf.Root.fromDescriptor(descriptor.FileDescriptorSet.create({ file }) as never).resolveAll();
   for (const m of methods) {
     const found = (root.lookupService(m.service).methods[m.name] as Method).resolve() as Method;
@@ -134,6 +151,8 @@ it('the descriptors are whole: a client builds every method and message from the
   }
   const txn = root.lookupType('etcdserverpb.TxnRequest');
   const bytes = txn.encode(txn.fromObject({ success: [{ requestPut: { key: Buffer.from('a'), lease: 5 } }] })).finish();
-  const decoded = methods.find((m) => m.name === 'Txn')!.request.decode(bytes) as { success: { requestPut: { lease: bigint } }[] };
+  const decoded = methods.find((m) => m.name === 'Txn')!.request.decode(bytes) as {
+    success: { requestPut: { lease: bigint } }[];
+  };
   expect(decoded.success[0]!.requestPut.lease).toBe(5n);
 });

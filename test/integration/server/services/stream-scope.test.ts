@@ -16,10 +16,15 @@ beforeEach(() => {
 function open(metadata: Record<string, string> = {}, denied?: Status) {
   const info = { username: 'ann', revision: 1 };
   const auth =
-    denied === undefined ? noAuth : { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }), checkUser: () => denied };
+    denied === undefined
+      ? noAuth
+      : { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }), checkUser: () => denied };
   member = new LoneMember({ auth });
   const table = new GrpcHandlerTable();
-  const audit = { asked: (_m: unknown, _peer: unknown, user: unknown, message: unknown, why: unknown) => said.push([user, message, why]) };
+  const audit = {
+    asked: (_m: unknown, _peer: unknown, user: unknown, message: unknown, why: unknown) =>
+      said.push([user, message, why]),
+  };
   const context = new ServiceContext(table, member, { snapshots: new ZeroSnapshot(0), audit: audit as never });
   let scope: StreamCallScope<unknown, unknown> | undefined;
   context.stream(Lease.leaseKeepAlive, (opened) => (scope = opened as never));
@@ -47,7 +52,12 @@ it.each<[string, (o: ReturnType<typeof open>) => void, unknown[]]>([
   expect([opened.scope.over, member.listeners]).toEqual([false, 2]);
   end(opened);
   expect([opened.scope.over, member.listeners, said]).toEqual([true, 0, wanted]);
-  for (const again of [() => opened.scope.end(), () => opened.scope.fail(errors.timeout), () => opened.call.onCancel?.()]) again();
+  for (const again of [
+    () => opened.scope.end(),
+    () => opened.scope.fail(errors.timeout),
+    () => opened.call.onCancel?.(),
+  ])
+    again();
   expect(said).toEqual(wanted);
   // What is taken by one that is over is let go at once.
   opened.scope.onStreamEnd(() => said.push('late'));

@@ -30,7 +30,8 @@ async function ask(request: MessageInit<WatchRequest>, of: Stream = w): Promise<
 const create = (key: string, more: object = {}) => ask({ createRequest: { key: utf8Bytes(key), ...more } });
 const events = (m: WatchResponse | undefined): string[] =>
   (m?.events ?? []).map(
-    (e) => `${e.type === 1 ? 'delete' : 'put'} ${bytesToLatin1(e.kv!.key)}${e.prevKv === undefined ? '' : ` was ${bytesToLatin1(e.prevKv.value)}`}`,
+    (e) =>
+      `${e.type === 1 ? 'delete' : 'put'} ${bytesToLatin1(e.kv!.key)}${e.prevKv === undefined ? '' : ` was ${bytesToLatin1(e.prevKv.value)}`}`,
   );
 /** What is told of a change: so many events, each with its watcher. */
 async function eventsOf(change: () => void, count: number): Promise<string[]> {
@@ -83,7 +84,12 @@ describe('a watcher', () => {
         canceled: true,
         cancelReason: expect.stringContaining('duplicate'),
       });
-      expect(await ask({ cancelRequest: { watchId } })).toMatchObject({ watchId, canceled: true, created: false, header: { revision: 1 } });
+      expect(await ask({ cancelRequest: { watchId } })).toMatchObject({
+        watchId,
+        canceled: true,
+        created: false,
+        header: { revision: 1 },
+      });
       expect(await create('a', { watchId })).toMatchObject({ watchId, created: true, canceled: false });
     }
     // An id that nobody has is not answered.
@@ -120,29 +126,32 @@ it('a large change comes in fragments to who takes them, to others whole', async
   ]);
 });
 
-it.each([true, false])('very many events of one change come before what follows, to a client that reads: %s', async (reads) => {
-  await create('k', { rangeEnd: utf8Bytes('l') });
-  if (!reads) w.stream.pause();
-  write((txn) => {
-    for (let i = 0; i < 1100; i++) txn.put(utf8Bytes(`k${i}`), new Uint8Array(100), 0n);
-  });
-  write((txn) => txn.put(utf8Bytes('k'), utf8Bytes('later'), 0n));
-  w.stream.send({ createRequest: { key: utf8Bytes('x') } });
-  if (reads) await until(() => w.got.length > 1);
-  // Long enough for all that goes on without the client.
-  else for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
-  expect(w.got.length > 1).toBe(reads);
-  w.stream.resume();
-  await until(() => w.got.length === 4);
-  // The answer for another watcher may come before them.
-  const told = w.got.slice(1).filter((m) => !m.created);
-  expect(told.map((m) => m.events.length)).toEqual([1100, 1]);
-  expect(events(told[1]!)).toEqual(['put k']);
-  write((txn) => txn.put(utf8Bytes('k'), utf8Bytes('last'), 0n));
-  await until(() => w.got.length === 5);
-  w.stream.cancel();
-  await until(() => services.member.kv.watchers.watcherCount === 0);
-});
+it.each([true, false])(
+  'very many events of one change come before what follows, to a client that reads: %s',
+  async (reads) => {
+    await create('k', { rangeEnd: utf8Bytes('l') });
+    if (!reads) w.stream.pause();
+    write((txn) => {
+      for (let i = 0; i < 1100; i++) txn.put(utf8Bytes(`k${i}`), new Uint8Array(100), 0n);
+    });
+    write((txn) => txn.put(utf8Bytes('k'), utf8Bytes('later'), 0n));
+    w.stream.send({ createRequest: { key: utf8Bytes('x') } });
+    if (reads) await until(() => w.got.length > 1);
+    // Long enough for all that goes on without the client.
+    else for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
+    expect(w.got.length > 1).toBe(reads);
+    w.stream.resume();
+    await until(() => w.got.length === 4);
+    // The answer for another watcher may come before them.
+    const told = w.got.slice(1).filter((m) => !m.created);
+    expect(told.map((m) => m.events.length)).toEqual([1100, 1]);
+    expect(events(told[1]!)).toEqual(['put k']);
+    write((txn) => txn.put(utf8Bytes('k'), utf8Bytes('last'), 0n));
+    await until(() => w.got.length === 5);
+    w.stream.cancel();
+    await until(() => services.member.kv.watchers.watcherCount === 0);
+  },
+);
 
 it('how long messages take is told by their kind', async () => {
   const told: string[] = [];
@@ -202,10 +211,17 @@ describe('a watch id below zero', () => {
 });
 
 describe('refused', () => {
-  const refused = (cancelReason: string) => ({ watchId: -1, created: true, canceled: true, cancelReason, header: { revision: 1 } });
+  const refused = (cancelReason: string) => ({
+    watchId: -1,
+    created: true,
+    canceled: true,
+    cancelReason,
+    header: { revision: 1 },
+  });
 
   it('is a range without keys, and a revision below zero', async () => {
-    for (const end of ['a', 'b']) expect(await create('b', { rangeEnd: utf8Bytes(end) })).toMatchObject(refused('mvcc: watcher range is empty'));
+    for (const end of ['a', 'b'])
+      expect(await create('b', { rangeEnd: utf8Bytes(end) })).toMatchObject(refused('mvcc: watcher range is empty'));
     expect(await create('b', { startRevision: -1 })).toMatchObject(refused(errors.compacted.message));
     expect(services.member.kv.watchers.watcherCount).toBe(0);
   });
@@ -213,7 +229,12 @@ describe('refused', () => {
   it('is what its sender may not read', async () => {
     const info = { username: 'ann', revision: 1 };
     services = new Services({
-      auth: { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }), checkRange: () => errors.permissionDenied },
+      auth: {
+        ...noAuth,
+        enabled: true,
+        authInfo: () => ({ error: undefined, info }),
+        checkRange: () => errors.permissionDenied,
+      },
     });
     w = services.stream(Watch.watch);
     const answer = await create('a');
@@ -288,7 +309,14 @@ describe('progress', () => {
   it('includes every write before the request, also while thousands of watchers are told', async () => {
     const { watchers } = services.member.kv;
     const crowd = watchers.open(() => true);
-    const options = { key: utf8Bytes('a'), end: undefined, startRev: 0, filterPut: false, filterDelete: false, prevKv: false };
+    const options = {
+      key: utf8Bytes('a'),
+      end: undefined,
+      startRev: 0,
+      filterPut: false,
+      filterDelete: false,
+      prevKv: false,
+    };
     for (let i = 0; i < 50_000; i++) crowd.watch(options, 0);
     const idle = services.stream(Watch.watch);
     await ask({ createRequest: { key: utf8Bytes('b') } }, idle);

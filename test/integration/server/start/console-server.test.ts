@@ -26,12 +26,23 @@ const open: WebConsole[] = [];
 afterAll(() => open.forEach((console) => console.close()));
 function consoleOf(...args: readonly string[]): WebConsole {
   const channel = () => member.channel();
-  const console = openMemberConsole({ config: configOf(args), clock, log: silentLog, channel, metrics: () => member.metrics() });
+  const console = openMemberConsole({
+    config: configOf(args),
+    clock,
+    log: silentLog,
+    channel,
+    metrics: () => member.metrics(),
+  });
   open.push(console);
   return console;
 }
 
-const ask = (console: WebConsole, method: string, question: object = {}, options: RequestOptions = {}): Promise<Reply> =>
+const ask = (
+  console: WebConsole,
+  method: string,
+  question: object = {},
+  options: RequestOptions = {},
+): Promise<Reply> =>
   request(console, `/api/${method}`, {
     method: 'POST',
     body: JSON.stringify(question),
@@ -65,7 +76,10 @@ describe('without users', () => {
 
   it('a login says why there is none', async () => {
     const { status, text } = await ask(consoleOf(), 'login', { name: 'a', password: 'b' });
-    expect([status, text]).toEqual([401, expect.stringContaining("without them the console is for the member's own machine")]);
+    expect([status, text]).toEqual([
+      401,
+      expect.stringContaining("without them the console is for the member's own machine"),
+    ]);
   });
 
   it.each(['forwarded', 'x-forwarded-for', 'x-forwarded-proto', 'x-real-ip', 'via'])(
@@ -89,7 +103,9 @@ it('answers under the names of its URLs and of the whitelist', async () => {
     '--advertise-client-urls=http://own.test:2379',
     '--host-whitelist=Other.test',
   );
-  const statuses = ['own.test:80', 'other.test', 'strange.test'].map(async (host) => (await request(console, '/', { host })).status);
+  const statuses = ['own.test:80', 'other.test', 'strange.test'].map(
+    async (host) => (await request(console, '/', { host })).status,
+  );
   expect(await Promise.all(statuses)).toEqual([200, 200, 403]);
 });
 
@@ -140,13 +156,22 @@ describe('with users', () => {
       expect(await statusOf('ann', 'low')).toEqual(['ann', 403]);
       expect((await ask(console, 'key', { key: 'secret' })).status).toBe(401);
       // Without users every name may do everything: a login that was one of several does not become that of an administrator.
-      const { token } = JSON.parse((await ask(console, 'login', { name: 'ann', password: 'low' })).text) as { token: string };
+      const { token } = JSON.parse((await ask(console, 'login', { name: 'ann', password: 'low' })).text) as {
+        token: string;
+      };
       const byAnn = { headers: { authorization: `Bearer ${token}` }, peer: '10.0.0.1:5' };
       expect((await ask(console, 'key', { key: 'secret' }, byAnn)).status).toBe(403);
-      const root = new Client({ endpoints: ['in-process'], connect: () => guarded.channel(), username: 'root', password: 'top' });
+      const root = new Client({
+        endpoints: ['in-process'],
+        connect: () => guarded.channel(),
+        username: 'root',
+        password: 'top',
+      });
       await root.call(Auth.authDisable, {});
       root.close();
-      await expect.poll(async () => (await ask(console, 'key', { key: 'secret' }, byAnn)).status, { timeout: 10_000 }).toBe(401);
+      await expect
+        .poll(async () => (await ask(console, 'key', { key: 'secret' }, byAnn)).status, { timeout: 10_000 })
+        .toBe(401);
     } finally {
       console.close();
       await guarded.close();

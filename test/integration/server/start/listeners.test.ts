@@ -7,7 +7,13 @@ import type { ProcessMetricsSource } from '../../../../src/server/observe/server
 import type { ServerOptions } from '../../../../src/server/server.ts';
 import type { ReservedPort } from '../../../../src/server/http/addresses.ts';
 import { fdsPerExtraMember } from '../../../../src/server/start/file-descriptors.ts';
-import { openPeerServer, openPeerTls, openClientTls, reservePorts, wireLimitsFromConfig } from '../../../../src/server/start/listeners.ts';
+import {
+  openPeerServer,
+  openPeerTls,
+  openClientTls,
+  reservePorts,
+  wireLimitsFromConfig,
+} from '../../../../src/server/start/listeners.ts';
 import type { CleanupStack } from '../../../../src/server/start/cleanup-stack.ts';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
 import { until } from '../../../support/wait.mjs';
@@ -44,9 +50,17 @@ async function takenPort(): Promise<number> {
 describe('the ports of a configuration', () => {
   it('are taken for each of its lists', async () => {
     const url = 'http://127.0.0.1:0';
-    const lists = ['listenPeerUrls', 'listenClientUrls', 'listenClientHttpUrls', 'listenMetricsUrls', 'listenConsoleUrls'];
+    const lists = [
+      'listenPeerUrls',
+      'listenClientUrls',
+      'listenClientHttpUrls',
+      'listenMetricsUrls',
+      'listenConsoleUrls',
+    ];
     const ports = await reservePorts(configOf(Object.fromEntries(lists.map((list) => [list, [url]]))), silentLog, undo);
-    const numbers = Object.values(ports).flatMap((list: readonly { readonly number: number }[]) => list.map((port) => port.number));
+    const numbers = Object.values(ports).flatMap((list: readonly { readonly number: number }[]) =>
+      list.map((port) => port.number),
+    );
     expect(new Set(numbers).size).toBe(5);
     expect(numbers).not.toContain(0);
     expect(undo).toHaveLength(5);
@@ -71,7 +85,8 @@ describe('the ports of a configuration', () => {
   });
 
   it('keep no place for clients that gave up, and lose nothing of those that wait', async () => {
-    const [port] = (await reservePorts(configOf({ listenClientUrls: ['http://127.0.0.1:0'] }), silentLog, undo)).client as [ReservedPort];
+    const [port] = (await reservePorts(configOf({ listenClientUrls: ['http://127.0.0.1:0'] }), silentLog, undo))
+      .client as [ReservedPort];
     const [gone, waiting] = [connect(port.number, '127.0.0.1'), connect(port.number, '127.0.0.1')];
     for (const socket of [gone, waiting]) socket.on('error', () => undefined).write('request');
     await until('two waiting clients', () => port.room.shared.open === 2);
@@ -85,7 +100,8 @@ describe('the ports of a configuration', () => {
   it('count together with those of other members in the process, which need descriptors for their files', async () => {
     const figures = { maxFds: () => 400 } as ProcessMetricsSource;
     const reserve = async (steps: CleanupStack): Promise<ReservedPort> =>
-      (await reservePorts(configOf({ listenClientUrls: ['http://127.0.0.1:0'] }), silentLog, steps, figures)).client[0] as ReservedPort;
+      (await reservePorts(configOf({ listenClientUrls: ['http://127.0.0.1:0'] }), silentLog, steps, figures))
+        .client[0] as ReservedPort;
     const { shared } = (await reserve(undo)).room;
     const undoSecond: CleanupStack = [];
     expect((await reserve(undoSecond)).room.shared).toBe(shared);
@@ -114,22 +130,35 @@ describe('the ports of a configuration', () => {
     );
     expect(client.map((p) => [p.url, p.plainToo])).toEqual([[`https://${at}`, true]]);
     // Two that the system picks are two.
-    const picked = await reservePorts(configOf({ listenClientUrls: ['http://127.0.0.1:0', 'https://127.0.0.1:0'] }), silentLog, undo);
+    const picked = await reservePorts(
+      configOf({ listenClientUrls: ['http://127.0.0.1:0', 'https://127.0.0.1:0'] }),
+      silentLog,
+      undo,
+    );
     expect(picked.client.map((p) => p.plainToo)).toEqual([false, false]);
   });
 });
 
 describe('the ports for peers', () => {
   /** Opens `count` connections to each of two ports in turn. @returns how many of them each port answers */
-  async function answered(descriptors: number, count: number, before?: (client: number) => Promise<void>): Promise<number[]> {
-    const config = configOf({ listenPeerUrls: ['http://127.0.0.1:0', 'http://127.0.0.1:00'], listenClientUrls: ['http://127.0.0.1:0'] });
+  async function answered(
+    descriptors: number,
+    count: number,
+    before?: (client: number) => Promise<void>,
+  ): Promise<number[]> {
+    const config = configOf({
+      listenPeerUrls: ['http://127.0.0.1:0', 'http://127.0.0.1:00'],
+      listenClientUrls: ['http://127.0.0.1:0'],
+    });
     const options = {
       config,
       clock: new FakeClock({ startMs: 1000, defer: setImmediate }),
       log: silentLog,
       figures: { maxFds: () => descriptors },
     };
-    const serve = await openPeerServer(options as unknown as ServerOptions, undefined, (_request, response) => response.end('here'));
+    const serve = await openPeerServer(options as unknown as ServerOptions, undefined, (_request, response) =>
+      response.end('here'),
+    );
     const counts = [];
     const ports = await reservePorts(config, silentLog, undo, options.figures as ProcessMetricsSource);
     await before?.(ports.client[0]?.number ?? 0);
@@ -168,17 +197,22 @@ describe('the ports for peers', () => {
 
 it('certificates are opened only where something is served by TLS', async () => {
   const plain = 'http://127.0.0.1:1';
-  expect(await openClientTls(configOf({ listenClientUrls: [plain], listenMetricsUrls: [plain] }), silentLog)).toBeUndefined();
+  expect(
+    await openClientTls(configOf({ listenClientUrls: [plain], listenMetricsUrls: [plain] }), silentLog),
+  ).toBeUndefined();
   expect(await openPeerTls(configOf({ listenPeerUrls: [plain] }), silentLog)).toBeUndefined();
   const clientTls = { ...base.clientTls, certFile: '/none', keyFile: '/none' };
   for (const list of ['listenClientUrls', 'listenClientHttpUrls', 'listenMetricsUrls', 'listenConsoleUrls'])
-    await expect(openClientTls(configOf({ [list]: [plain, 'https://127.0.0.1:2'], clientTls }), silentLog)).rejects.toThrow('/none');
+    await expect(
+      openClientTls(configOf({ [list]: [plain, 'https://127.0.0.1:2'], clientTls }), silentLog),
+    ).rejects.toThrow('/none');
   for (const given of [{ certFile: '/none' }, { keyFile: '/none' }])
     await expect(openPeerTls(configOf({ peerTls: { ...base.peerTls, ...given } }), silentLog)).rejects.toThrow();
 });
 
 describe('what clients may ask for', () => {
-  const limits = (...args: readonly string[]): ReturnType<typeof wireLimitsFromConfig> => wireLimitsFromConfig(parsedConfig(args));
+  const limits = (...args: readonly string[]): ReturnType<typeof wireLimitsFromConfig> =>
+    wireLimitsFromConfig(parsedConfig(args));
 
   it('is 512 KiB more than a request may have, for all that is around it', () => {
     expect(limits('--max-request-bytes=1000')).toMatchObject({ recvMessageBytesMax: 525_288 });

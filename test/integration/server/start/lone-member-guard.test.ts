@@ -79,7 +79,11 @@ describe('a member that is alone by its data', () => {
   });
 
   it('asks again while a caller gives no answer, or does not know that it has served', async () => {
-    const answers = [undefined, { clusterId: 12n, members: [member(1n, { clientUrls: [] }), member(2n)] }, { ...grown(), clusterId: 13n }];
+    const answers = [
+      undefined,
+      { clusterId: 12n, members: [member(1n, { clientUrls: [] }), member(2n)] },
+      { ...grown(), clusterId: 13n },
+    ];
     const w = new World(() => answers.shift());
     w.recovered();
     await w.lone.started();

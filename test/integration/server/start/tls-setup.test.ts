@@ -24,7 +24,10 @@ describe('a certificate of the member’s own', () => {
       '--listen-client-http-urls=https://127.0.0.2:2',
       '--listen-peer-urls=https://127.0.0.3:3',
     ]);
-    const sides = { client: await loadClientTlsFiles(config, silentLog), peer: await loadPeerTlsFiles(config, silentLog) };
+    const sides = {
+      client: await loadClientTlsFiles(config, silentLog),
+      peer: await loadPeerTlsFiles(config, silentLog),
+    };
     const names = { client: 'IP Address:127.0.0.1, IP Address:127.0.0.2', peer: 'IP Address:127.0.0.3' };
     for (const side of ['client', 'peer'] as const) {
       const made = readFileSync(`${dir}/fixtures/${side}/cert.pem`);
@@ -36,22 +39,44 @@ describe('a certificate of the member’s own', () => {
 
   it('is not made where there are files, and those must be there', async () => {
     const both = ['--auto-tls', '--peer-auto-tls', `--data-dir=${dir}`];
-    const files = ['--cert-file=/none.pem', '--key-file=/none.key', '--peer-cert-file=/none.pem', '--peer-key-file=/none.key'];
+    const files = [
+      '--cert-file=/none.pem',
+      '--key-file=/none.key',
+      '--peer-cert-file=/none.pem',
+      '--peer-key-file=/none.key',
+    ];
     const config = configOf([...both, ...files]);
-    await expect(loadClientTlsFiles(config, silentLog)).rejects.toMatchObject({ message: 'open /none.pem: no such file or directory' });
+    await expect(loadClientTlsFiles(config, silentLog)).rejects.toMatchObject({
+      message: 'open /none.pem: no such file or directory',
+    });
     await expect(loadPeerTlsFiles(config, silentLog)).rejects.toThrow('/none.pem');
     const half = configOf([...both, '--cert-file=/none.pem', '--peer-key-file=/none.key']);
-    await expect(loadClientTlsFiles(half, silentLog)).rejects.toThrow('KeyFile and CertFile must both be present[key: , cert: /none.pem]');
-    await expect(loadPeerTlsFiles(half, silentLog)).rejects.toThrow('KeyFile and CertFile must both be present[key: /none.key, cert: ]');
+    await expect(loadClientTlsFiles(half, silentLog)).rejects.toThrow(
+      'KeyFile and CertFile must both be present[key: , cert: /none.pem]',
+    );
+    await expect(loadPeerTlsFiles(half, silentLog)).rejects.toThrow(
+      'KeyFile and CertFile must both be present[key: /none.key, cert: ]',
+    );
     expect(existsSync(`${dir}/fixtures`)).toBe(false);
   });
 
   it('is told when it cannot be made; a listener’s fault is told where etcd has it', async () => {
     const config = configOf([`--data-dir=${dir}`, '--auto-tls', '--peer-auto-tls', '--self-signed-cert-validity=0']);
     const why = 'selfSignedCertValidity is invalid,it should be greater than 0';
-    await expect(loadClientTlsFiles(config, silentLog)).rejects.toMatchObject({ message: why, summary: 'failed to get client self-signed certs' });
-    await expect(loadPeerTlsFiles(config, silentLog)).rejects.toMatchObject({ message: why, summary: 'failed to get peer self-signed certs' });
-    const missing = configOf(['--cert-file=/none', '--key-file=/none', '--peer-cert-file=/none', '--peer-key-file=/none']);
+    await expect(loadClientTlsFiles(config, silentLog)).rejects.toMatchObject({
+      message: why,
+      summary: 'failed to get client self-signed certs',
+    });
+    await expect(loadPeerTlsFiles(config, silentLog)).rejects.toMatchObject({
+      message: why,
+      summary: 'failed to get peer self-signed certs',
+    });
+    const missing = configOf([
+      '--cert-file=/none',
+      '--key-file=/none',
+      '--peer-cert-file=/none',
+      '--peer-key-file=/none',
+    ]);
     await expect(loadClientTlsFiles(missing, silentLog)).rejects.toMatchObject({ summary: 'listener failed' });
     await expect(loadPeerTlsFiles(missing, silentLog)).rejects.toMatchObject({ summary: 'discovery failed' });
   });

@@ -51,7 +51,10 @@ function offsetsOf(bytes: Uint8Array): number[] {
 }
 
 /** Content with the last `n` records missing. */
-async function build(write: (m: Machine, wal: WAL) => Promise<void>, segmentBytes = 16_384): Promise<Record<string, Uint8Array>> {
+async function build(
+  write: (m: Machine, wal: WAL) => Promise<void>,
+  segmentBytes = 16_384,
+): Promise<Record<string, Uint8Array>> {
   const m = machine({ segmentBytes });
   const wal = WAL.create(m.options, metadata);
   await write(m, wal);
@@ -115,7 +118,8 @@ describe('a torn tail', () => {
     // Each subset of the sectors that the record lies in, the first cut at the record's start as the rest of it was there before.
     for (let subset = 1; subset < 1 << sectors.length; subset++) {
       const torn = bytes.slice();
-      for (const [i, s] of sectors.entries()) if (subset & (1 << i)) torn.fill(0, Math.max(s, start), Math.min(s + 512, end));
+      for (const [i, s] of sectors.entries())
+        if (subset & (1 << i)) torn.fill(0, Math.max(s, start), Math.min(s + 512, end));
       const opened = open(withSegments({ [firstName]: torn }));
       if (opened instanceof WalError) throw opened;
       expect(opened.lastIndex).toBe(4);
@@ -142,7 +146,9 @@ describe('a torn tail', () => {
     const zeroed = second.slice();
     zeroed.fill(0, 1024, 1536);
     expect((open(withSegments({ ...files, [names[1] as string]: zeroed }, 4096)) as WalError).code).toBe('corrupt');
-    expect((open(withSegments({ ...files, [names[1] as string]: second.slice(0, 3000) }, 4096)) as WalError).code).toBe('corrupt');
+    expect((open(withSegments({ ...files, [names[1] as string]: second.slice(0, 3000) }, 4096)) as WalError).code).toBe(
+      'corrupt',
+    );
     const zeroTail = second.slice();
     zeroTail.fill(0, 3584);
     expect((open(withSegments({ ...files, [names[1] as string]: zeroTail }, 4096)) as WalError).code).toBe('corrupt');
@@ -223,7 +229,12 @@ describe('rot', () => {
       await saved(m, wal, entries(2, 4, 2), state(2, 3));
       await saved(m, wal, [entry(5, 2, Buffer.alloc(300, 9))], state(2, 5));
       wal.saveSnapshot({ index: 3, term: 2, confState }, () => {});
-      await saved(m, wal, [{ Type: 2, Term: 3, Index: 6, Data: new Uint8Array(0) }, ...entries(7, 12, 3, 130)], state(3, 9, 0n));
+      await saved(
+        m,
+        wal,
+        [{ Type: 2, Term: 3, Index: 6, Data: new Uint8Array(0) }, ...entries(7, 12, 3, 130)],
+        state(3, 9, 0n),
+      );
       await saved(m, wal, entries(13, 14, 4), state(4, 12));
     }, 1024);
     const names = Object.keys(files);
@@ -268,7 +279,8 @@ describe('rot', () => {
   test('random damage never gives other content', async () => {
     const random = new SeededRandom(11);
     const files = await build(async (m, wal) => {
-      for (let i = 1; i <= 12; i++) await saved(m, wal, [entry(i, 1, random.bytes(40 + (i % 5) * 100))], state(1, i - 1));
+      for (let i = 1; i <= 12; i++)
+        await saved(m, wal, [entry(i, 1, random.bytes(40 + (i % 5) * 100))], state(1, i - 1));
     });
     const bytes = files[firstName] as Uint8Array;
     const want = open(withSegments(files)) as OpenedWal;

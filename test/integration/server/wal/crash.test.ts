@@ -5,7 +5,16 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
 import { SimCrash } from '../../../simulation/sim-disk.ts';
-import { confState, dir, entry, machine, metadata, noSnapshot, state, type Machine } from '../../../unit/server/wal/harness.ts';
+import {
+  confState,
+  dir,
+  entry,
+  machine,
+  metadata,
+  noSnapshot,
+  state,
+  type Machine,
+} from '../../../unit/server/wal/harness.ts';
 
 /** What a member was promised, and what it has asked for. */
 interface Ledger {
@@ -60,7 +69,13 @@ function open(m: Machine, ledger: Ledger): WAL {
   return opened.wal;
 }
 
-function check(entries: readonly Entry[], hardState: HardState, lastIndex: number, snapshots: readonly number[], ledger: Ledger): void {
+function check(
+  entries: readonly Entry[],
+  hardState: HardState,
+  lastIndex: number,
+  snapshots: readonly number[],
+  ledger: Ledger,
+): void {
   // Nothing acknowledged is missing.
   expect(lastIndex).toBeGreaterThanOrEqual(ledger.ackedLast);
   for (const e of entries) {
@@ -74,7 +89,8 @@ function check(entries: readonly Entry[], hardState: HardState, lastIndex: numbe
   if (hardState.term === ledger.ackedState.term) expect(hardState.vote).toBe(ledger.ackedState.vote);
   for (const s of ledger.ackedSnapshots) expect(snapshots).toContain(s);
   // Nothing is there that was never asked for.
-  for (const e of entries) expect(ledger.asked.has(`${e.Index}/${e.Term}/${Buffer.from(e.Data).toString('base64')}`)).toBe(true);
+  for (const e of entries)
+    expect(ledger.asked.has(`${e.Index}/${e.Term}/${Buffer.from(e.Data).toString('base64')}`)).toBe(true);
   expect(hardState.commit).toBeLessThanOrEqual(ledger.commitAsked);
 }
 
@@ -91,14 +107,18 @@ function live(m: Machine, ledger: Ledger, random: SeededRandom, steps: number): 
       const snapshot = { index, term: ledger.ackedEntries.get(index)?.Term ?? 0, confState };
       wal.saveSnapshot(snapshot, () => ledger.ackedSnapshots.push(index));
     } else if (kind === 1) {
-      ledger.commitAsked = Math.max(ledger.commitAsked, Math.min(ledger.ackedLast, ledger.commitAsked + 1 + (random.u32() % 5)));
+      ledger.commitAsked = Math.max(
+        ledger.commitAsked,
+        Math.min(ledger.ackedLast, ledger.commitAsked + 1 + (random.u32() % 5)),
+      );
       wal.save([], state(term, ledger.commitAsked, BigInt(term)), false, () => {});
     } else {
       if (kind === 2) term = ++ledger.termAsked;
       // Now and then a new leader replaces what was not committed.
       const from = kind === 2 ? Math.max(ledger.commitAsked + 1, ledger.lastAsked - 1) : ledger.lastAsked + 1;
       const list: Entry[] = [];
-      for (let n = 0; n < 1 + (random.u32() % 4); n++) list.push(entry(from + n, term, random.bytes(random.u32() % 700)));
+      for (let n = 0; n < 1 + (random.u32() % 4); n++)
+        list.push(entry(from + n, term, random.bytes(random.u32() % 700)));
       for (const e of list) ledger.asked.add(`${e.Index}/${e.Term}/${Buffer.from(e.Data).toString('base64')}`);
       ledger.lastAsked = from + list.length - 1;
       // A replacement that is under way takes the promise back from what it replaces, acknowledged or about to be.
@@ -155,7 +175,10 @@ describe('a crash at every disk operation', () => {
           if (!more) break;
           crashes++;
         } catch (error) {
-          throw new Error(`seed ${seed}, operation ${k}: ${error instanceof WalError ? error.message : String(error)}`, { cause: error });
+          throw new Error(
+            `seed ${seed}, operation ${k}: ${error instanceof WalError ? error.message : String(error)}`,
+            { cause: error },
+          );
         }
       }
     }
@@ -195,32 +218,35 @@ describe('a crash at every disk operation', () => {
 });
 
 describe('errors of the disk', () => {
-  test.each(['writeError', 'syncError'] as const)('%s at any operation: the log stops, and nothing acknowledged is lost', (fault) => {
-    let failed = 0;
-    for (let seed = 1; seed <= 120; seed++) {
-      const m = machine({ seed, segmentBytes });
-      const ledger = newLedger();
-      epochOf.set(m, m.disk.epoch);
-      open(m, ledger);
-      m.disk.settle();
-      m.disk.crash();
-      epochOf.set(m, m.disk.epoch);
-      m.disk.faults[fault] = 0.05;
-      try {
-        live(m, ledger, new SeededRandom(seed), 24);
-      } catch (error) {
-        // Opening is synchronous and throws.
-        expect((error as { code: string }).code).toBe('EIO');
+  test.each(['writeError', 'syncError'] as const)(
+    '%s at any operation: the log stops, and nothing acknowledged is lost',
+    (fault) => {
+      let failed = 0;
+      for (let seed = 1; seed <= 120; seed++) {
+        const m = machine({ seed, segmentBytes });
+        const ledger = newLedger();
+        epochOf.set(m, m.disk.epoch);
+        open(m, ledger);
+        m.disk.settle();
+        m.disk.crash();
+        epochOf.set(m, m.disk.epoch);
+        m.disk.faults[fault] = 0.05;
+        try {
+          live(m, ledger, new SeededRandom(seed), 24);
+        } catch (error) {
+          // Opening is synchronous and throws.
+          expect((error as { code: string }).code).toBe('EIO');
+        }
+        m.disk.faults[fault] = 0;
+        failed += m.fatal.length;
+        expect(m.fatal.length).toBeLessThanOrEqual(1);
+        m.disk.crash();
+        epochOf.set(m, m.disk.epoch);
+        open(m, ledger);
       }
-      m.disk.faults[fault] = 0;
-      failed += m.fatal.length;
-      expect(m.fatal.length).toBeLessThanOrEqual(1);
-      m.disk.crash();
-      epochOf.set(m, m.disk.epoch);
-      open(m, ledger);
-    }
-    expect(failed).toBeGreaterThan(40);
-  });
+      expect(failed).toBeGreaterThan(40);
+    },
+  );
 
   test('after a failed sync the next start, on the same running machine, trusts nothing that the disk may lack', () => {
     let failed = 0;

@@ -99,7 +99,9 @@ describe('recorded', () => {
       [0, 0],
       [11, 2],
     ]);
-    expect(readWal(disk, `${recorded}/wal`, { index: 11, term: 2 }).entries.map((e) => e.Index)).toEqual([12, 13, 14, 15, 16, 17, 18, 19]);
+    expect(readWal(disk, `${recorded}/wal`, { index: 11, term: 2 }).entries.map((e) => e.Index)).toEqual([
+      12, 13, 14, 15, 16, 17, 18, 19,
+    ]);
   });
 
   test('our frames of the same records are the same bytes', () => expectSameFrames(`${recorded}/wal`));
@@ -121,7 +123,12 @@ describe('recorded', () => {
     expect(r.entries).toHaveLength(8);
     expect(r.repair).toBeUndefined();
     await new Promise<void>((resolve) =>
-      r.wal.save([{ Type: 0, Term: 3, Index: 20, Data: Buffer.from('x') }], { term: 3, vote: 1n, commit: 19 }, true, resolve),
+      r.wal.save(
+        [{ Type: 0, Term: 3, Index: 20, Data: Buffer.from('x') }],
+        { term: 3, vote: 1n, commit: 19 },
+        true,
+        resolve,
+      ),
     );
     await r.wal.close();
     expect(readWal(disk, join(top, 'recorded/wal'), noSnapshot).lastIndex).toBe(20);
@@ -140,47 +147,58 @@ if (existsSync(etcd)) {
       [clientUrl = '', peerUrl = ''] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
     });
 
-    test('its log with a cut is read; it goes on from what we appended, and from a log that we wrote', { timeout: 300_000 }, async () => {
-      let member = await start();
-      for (let i = 0; i < 66; i++) await put(`key${i}`, Buffer.alloc(1_000_000, i).toString('base64'));
-      await stop(member);
-      expect(readdirSync(walDir()).filter((n) => n.endsWith('.wal')).length).toBe(2);
-      expectSameFrames(walDir());
-      const before = readWal(disk, walDir(), noSnapshot);
-      expect(before.entries.length).toBe(before.lastIndex);
+    test(
+      'its log with a cut is read; it goes on from what we appended, and from a log that we wrote',
+      { timeout: 300_000 },
+      async () => {
+        let member = await start();
+        for (let i = 0; i < 66; i++) await put(`key${i}`, Buffer.alloc(1_000_000, i).toString('base64'));
+        await stop(member);
+        expect(readdirSync(walDir()).filter((n) => n.endsWith('.wal')).length).toBe(2);
+        expectSameFrames(walDir());
+        const before = readWal(disk, walDir(), noSnapshot);
+        expect(before.entries.length).toBe(before.lastIndex);
 
-      // Opened for writing and closed by us: nothing changes for it.
-      const opened = WAL.open(optionsFor(walDir()), noSnapshot);
-      expect(opened.lastIndex).toBe(before.lastIndex);
-      await opened.wal.close();
-      member = await start();
-      expect(await get('key65')).toBe(Buffer.alloc(1_000_000, 65).toString('base64'));
-      await put('after', Buffer.from('ours').toString('base64'));
-      await stop(member);
+        // Opened for writing and closed by us: nothing changes for it.
+        const opened = WAL.open(optionsFor(walDir()), noSnapshot);
+        expect(opened.lastIndex).toBe(before.lastIndex);
+        await opened.wal.close();
+        member = await start();
+        expect(await get('key65')).toBe(Buffer.alloc(1_000_000, 65).toString('base64'));
+        await put('after', Buffer.from('ours').toString('base64'));
+        await stop(member);
 
-      // The same content, written by our log with our own cuts.
-      const content = readWal(disk, walDir(), noSnapshot);
-      const ours = join(top, 'ours/wal');
-      mkdirSync(join(top, 'ours'));
-      const wal = WAL.create(optionsFor(ours), content.metadata);
-      for (const e of content.entries)
-        await new Promise<void>((resolve) => wal.save([e], { ...content.hardState, commit: e.Index }, true, resolve));
-      expect(wal.segmentNames).toHaveLength(2);
-      await wal.close();
-      renameSync(walDir(), join(top, 'theirs'));
-      renameSync(ours, walDir());
-      member = await start();
-      expect(await get('after')).toBe(Buffer.from('ours').toString('base64'));
-      await put('more', Buffer.from('theirs').toString('base64'));
-      await stop(member);
-      const after = readWal(disk, walDir(), noSnapshot);
-      expect(after.lastIndex).toBeGreaterThan(content.lastIndex);
-      expectSameFrames(walDir());
-    });
+        // The same content, written by our log with our own cuts.
+        const content = readWal(disk, walDir(), noSnapshot);
+        const ours = join(top, 'ours/wal');
+        mkdirSync(join(top, 'ours'));
+        const wal = WAL.create(optionsFor(ours), content.metadata);
+        for (const e of content.entries)
+          await new Promise<void>((resolve) => wal.save([e], { ...content.hardState, commit: e.Index }, true, resolve));
+        expect(wal.segmentNames).toHaveLength(2);
+        await wal.close();
+        renameSync(walDir(), join(top, 'theirs'));
+        renameSync(ours, walDir());
+        member = await start();
+        expect(await get('after')).toBe(Buffer.from('ours').toString('base64'));
+        await put('more', Buffer.from('theirs').toString('base64'));
+        await stop(member);
+        const after = readWal(disk, walDir(), noSnapshot);
+        expect(after.lastIndex).toBeGreaterThan(content.lastIndex);
+        expectSameFrames(walDir());
+      },
+    );
 
     async function start(): Promise<ChildProcess> {
       const args = ['--name', 'a', '--data-dir', data(), '--log-level', 'error', '--listen-client-urls', clientUrl];
-      args.push('--advertise-client-urls', clientUrl, '--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl);
+      args.push(
+        '--advertise-client-urls',
+        clientUrl,
+        '--listen-peer-urls',
+        peerUrl,
+        '--initial-advertise-peer-urls',
+        peerUrl,
+      );
       args.push('--initial-cluster', `a=${peerUrl}`);
       const member = spawn(etcd, args, { stdio: ['ignore', 'ignore', 'pipe'] });
       let errors = '';

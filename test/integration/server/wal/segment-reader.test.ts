@@ -107,19 +107,22 @@ it('long records behind the first megabyte are checked to their last byte', () =
   expect([...ends, undefined].map((at) => soundRecords(at))).toEqual([1, 2, 3, 4, 5, 6, 7]);
 });
 
-it.each([undefined, 600, 4096, megabyte + 511, 8 * megabyte + 99])('in a sparse file, an unsynced byte at %s is found', (at) => {
-  const folder = scratch();
-  const file = new RealDisk().open(`${folder.dir}/segment`, { write: true, create: true });
-  try {
-    const w = new WalRecordWriter(4096);
-    w.crcRecord();
-    file.truncate(8 * megabyte + 100);
-    file.write(w.bytes.subarray(0, w.length), 0);
-    if (at !== undefined) file.write(Buffer.of(1), at);
-    const reader = new WalSegmentReader(file, { crc: 0, isLast: true });
-    expect([reader.next(), reader.next()]).toEqual(['record', at === undefined ? 'end' : 'torn']);
-  } finally {
-    file.close();
-    folder.remove();
-  }
-});
+it.each([undefined, 600, 4096, megabyte + 511, 8 * megabyte + 99])(
+  'in a sparse file, an unsynced byte at %s is found',
+  (at) => {
+    const folder = scratch();
+    const file = new RealDisk().open(`${folder.dir}/segment`, { write: true, create: true });
+    try {
+      const w = new WalRecordWriter(4096);
+      w.crcRecord();
+      file.truncate(8 * megabyte + 100);
+      file.write(w.bytes.subarray(0, w.length), 0);
+      if (at !== undefined) file.write(Buffer.of(1), at);
+      const reader = new WalSegmentReader(file, { crc: 0, isLast: true });
+      expect([reader.next(), reader.next()]).toEqual(['record', at === undefined ? 'end' : 'torn']);
+    } finally {
+      file.close();
+      folder.remove();
+    }
+  },
+);

@@ -31,7 +31,8 @@ describe('key index', () => {
             Buffer.alloc([1, 300, 396, 398, 400, 402, 3000][i % 7] as number, 'x'),
             Buffer.from(String(random.u32() % 50)),
           ]);
-        if (shape === 'shared prefixes') return Buffer.from(`/registry/${'a'.repeat(random.u32() % 40)}/${random.u32() % 300}`);
+        if (shape === 'shared prefixes')
+          return Buffer.from(`/registry/${'a'.repeat(random.u32() % 40)}/${random.u32() % 300}`);
         return Buffer.from(random.bytes(1 + (random.u32() % 12)));
       };
       for (let i = 0; i < total; i++) {
@@ -54,7 +55,8 @@ describe('key index', () => {
           const names = [...model.keys()];
           const victim = names[random.u32() % Math.min(names.length, 500)] as string;
           const list = model.get(victim) as number[];
-          if (list.length > 1) expect(index.kill(Buffer.from(victim, 'latin1'), { main: list.shift() as number, sub: 0 })).toHaveLength(1);
+          if (list.length > 1)
+            expect(index.kill(Buffer.from(victim, 'latin1'), { main: list.shift() as number, sub: 0 })).toHaveLength(1);
         }
         if (i % 997 === 0) index.verify();
       }
@@ -144,7 +146,8 @@ describe('key index', () => {
     const random = new SeededRandom(5);
     const { index } = makeIndex();
     let main = 1;
-    for (let i = 0; i < 500; i++) index.append(Buffer.from(`k${String(i).padStart(4, '0')}`), ++main, 0, false, 1, i, 40, 0n);
+    for (let i = 0; i < 500; i++)
+      index.append(Buffer.from(`k${String(i).padStart(4, '0')}`), ++main, 0, false, 1, i, 40, 0n);
     const at = main;
     const list = new VersionList();
     for (const max of [0, 1, 2, 7, versionBatchMax]) {
@@ -229,7 +232,8 @@ describe('key index', () => {
       const wanted = image.map(([k, v]) => [Buffer.from(k.subarray(1)), v]);
       expect(index.entries(bucketNames[bucket] as BucketName)).toEqual(wanted);
       const values: Uint8Array[] = [];
-      const show = (bytes: Uint8Array, from: number, to: number): void => void values.push(Buffer.from(bytes.subarray(from, to)));
+      const show = (bytes: Uint8Array, from: number, to: number): void =>
+        void values.push(Buffer.from(bytes.subarray(from, to)));
       for (let from: Uint8Array | undefined = Buffer.alloc(0); from !== undefined;)
         from = index.eachValue(bucketNames[bucket] as BucketName, from, 1 + (random.u32() % 5), show);
       expect(values).toEqual(wanted.map(([, v]) => v));

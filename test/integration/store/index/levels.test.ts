@@ -4,7 +4,12 @@ import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import type { VersionCursor } from '../../../../src/store/backend.ts';
-import { firstKeyIndexPosition, type IndexRoots, KeyIndex, type IndexVersionWithKey } from '../../../../src/store/index/key-index.ts';
+import {
+  firstKeyIndexPosition,
+  type IndexRoots,
+  KeyIndex,
+  type IndexVersionWithKey,
+} from '../../../../src/store/index/key-index.ts';
 import { indexPageLayout } from '../../../../src/store/index/page-format.ts';
 import { IndexPageStore, type IndexPageTable } from '../../../../src/store/index/page-store.ts';
 import { verifyIndexPageOwnership } from '../../../../src/store/index/verify-pages.ts';
@@ -85,7 +90,8 @@ function compare(index: KeyIndex, store: IndexPageStore, model: Model, lastMain:
     expect([index.latest(key)?.main, index.latest(key)?.sub]).toEqual([newest?.main, newest?.sub]);
     expect(index.leaseOf(key)).toBe(newest?.lease ?? 0n);
     expect(index.countLatest({ key, end: undefined })).toBe(newest === undefined || newest.tombstone ? 0 : 1);
-    if (newest !== undefined && newest.lease !== 0n) leases.set(newest.lease, [...(leases.get(newest.lease) ?? []), name]);
+    if (newest !== undefined && newest.lease !== 0n)
+      leases.set(newest.lease, [...(leases.get(newest.lease) ?? []), name]);
     for (const v of versions) {
       expect(index.find(key, v)?.main).toBe(v.main);
       const last = at(versions, v.main);
@@ -110,13 +116,16 @@ function compare(index: KeyIndex, store: IndexPageStore, model: Model, lastMain:
     const within = live.filter((name) => name >= from && name < to);
     expect(index.countLatest({ key: bytesOf(from), end: bytesOf(to) })).toBe(within.length);
   }
-  for (let lease = 1n; lease <= 3n; lease++) expect(index.leaseKeys(lease).map(nameOf)).toEqual(leases.get(lease) ?? []);
+  for (let lease = 1n; lease <= 3n; lease++)
+    expect(index.leaseKeys(lease).map(nameOf)).toEqual(leases.get(lease) ?? []);
   const mains = { from: lastMain >> 1, to: lastMain - 3 };
   const found: IndexVersionWithKey[] = [];
   for (let place: typeof firstKeyIndexPosition | undefined = firstKeyIndexPosition; place !== undefined;)
     place = index.versionsOf(mains, place, 1 + (random.u32() % 50), found);
   const wanted = names.flatMap((name) =>
-    (model.get(name) ?? []).toReversed().flatMap((v) => (v.main >= mains.from && v.main <= mains.to ? [`${name} ${v.main}`] : [])),
+    (model.get(name) ?? [])
+      .toReversed()
+      .flatMap((v) => (v.main >= mains.from && v.main <= mains.to ? [`${name} ${v.main}`] : [])),
   );
   expect(found.map(({ key, version }) => `${nameOf(key)} ${version.main}`)).toEqual(wanted);
 }
@@ -240,7 +249,12 @@ class Trial {
   #reopen(): void {
     const durable = this.#durable as { table: IndexPageTable; roots: IndexRoots; model: Model };
     this.store.close();
-    this.store = IndexPageStore.open({ disk: this.#disk, path, cacheBytes: this.#options.cachePages * 4096, table: durable.table });
+    this.store = IndexPageStore.open({
+      disk: this.#disk,
+      path,
+      cacheBytes: this.#options.cachePages * 4096,
+      table: durable.table,
+    });
     this.index = new KeyIndex(this.store, durable.roots, this.#options.runBytes);
     this.model = new Map(durable.model);
     this.#held = [];
@@ -254,17 +268,33 @@ class Trial {
     this.index = new KeyIndex(this.store, empty, this.#options.runBytes);
     this.#held = [];
     this.#durable = undefined;
-    const load = new IndexBulkLoader(this.index, { disk: this.#disk, dir: '', batchBytes: 1 + (random.u32() % 20_000) });
+    const load = new IndexBulkLoader(this.index, {
+      disk: this.#disk,
+      dir: '',
+      batchBytes: 1 + (random.u32() % 20_000),
+    });
     const rows = [...model].flatMap(([name, versions]) => versions.map((v) => ({ name, ...v })));
     for (const { name, main, sub, tombstone, lease } of rows.sort((a, b) => a.main - b.main || a.sub - b.sub))
-      load.add({ key: bytesOf(name), main, sub, tombstone, segment: 1, offset: main, size: 40, lease, version: 0, createRevision: 0 });
+      load.add({
+        key: bytesOf(name),
+        main,
+        sub,
+        tombstone,
+        segment: 1,
+        offset: main,
+        size: 40,
+        lease,
+        version: 0,
+        createRevision: 0,
+      });
     load.finish();
   }
 
   /** Removes everything. Then there is one tree again, and no page is left over. */
   clear(): void {
     const { index, store, model } = this;
-    for (const [name, versions] of model) for (const v of versions) expect(index.forget(bytesOf(name), v)?.main).toBe(v.main);
+    for (const [name, versions] of model)
+      for (const v of versions) expect(index.forget(bytesOf(name), v)?.main).toBe(v.main);
     model.clear();
     const key = Buffer.from('last');
     for (let i = 0; i < 5000 && index.roots.runs !== undefined; i++) {
@@ -290,7 +320,8 @@ describe('an index that is much larger than its cache', () => {
     const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 64 * 4096 });
     const index = new KeyIndex(store, empty);
     const keys = 140_000;
-    for (let i = 1; i <= keys; i++) index.append(Buffer.from(keyAt(i).toString(16).padStart(8, '0')), i, 0, false, 1, i, 40, 0n);
+    for (let i = 1; i <= keys; i++)
+      index.append(Buffer.from(keyAt(i).toString(16).padStart(8, '0')), i, 0, false, 1, i, 40, 0n);
     expect([index.roots.runs !== undefined, store.layout > indexPageLayout.plain]).toEqual([hasRuns, hasRuns]);
     expect(index.countLatest(all)).toBe(keys);
   });
@@ -303,7 +334,16 @@ it('merges runs often enough that there are few', () => {
   const keys = 30_000;
   let sum = 0;
   for (let i = 1; i <= keys; i++) {
-    index.append(Buffer.from((Math.imul(i, 2654435761) >>> 0).toString(16).padStart(8, '0')), i, 0, false, 1, i, 40, 0n);
+    index.append(
+      Buffer.from((Math.imul(i, 2654435761) >>> 0).toString(16).padStart(8, '0')),
+      i,
+      0,
+      false,
+      1,
+      i,
+      40,
+      0n,
+    );
     if (i % 100 === 0) sum += index.roots.runs?.length ?? 1;
   }
   const runs = index.roots.runs ?? [];
@@ -312,11 +352,24 @@ it('merges runs often enough that there are few', () => {
 });
 
 it('the pages that writes change do not grow with the runs that are merged', () => {
-  const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 10_000 * 4096 });
+  const store = IndexPageStore.create({
+    disk: new MemoryDisk({ defer: (fn) => fn() }),
+    path,
+    cacheBytes: 10_000 * 4096,
+  });
   const index = new KeyIndex(store, empty, 40_000);
   let dirtyMax = 0;
   for (let i = 1; i <= 400_000; i++) {
-    index.append(Buffer.from((Math.imul(i, 2654435761) >>> 0).toString(16).padStart(8, '0')), i, 0, false, 1, i, 40, 0n);
+    index.append(
+      Buffer.from((Math.imul(i, 2654435761) >>> 0).toString(16).padStart(8, '0')),
+      i,
+      0,
+      false,
+      1,
+      i,
+      40,
+      0n,
+    );
     if (i % 100 > 0) continue;
     dirtyMax = Math.max(dirtyMax, store.dirtyPages);
     store.beginCheckpoint();

@@ -102,7 +102,10 @@ function drawKeys(random: SeededRandom): string[] {
   const lengths = [1, 59, 60, 61, 64, 65, 399, 400, 401, 402, 465, 4079, 4080, 4081, 8160, 12_000];
   while (names.size < 30) {
     const length = random.u32() % 3 === 0 ? 1 + (random.u32() % 12_000) : lengths[random.u32() % lengths.length]!;
-    const common = Math.min(length - 1, [0, 55, 58, 60, 62, 64, 67, 395, 397, 399, 400, 4080, 11_000][random.u32() % 13]!);
+    const common = Math.min(
+      length - 1,
+      [0, 55, 58, 60, 62, 64, 67, 395, 397, 399, 400, 4080, 11_000][random.u32() % 13]!,
+    );
     names.add(
       'k'.repeat(common) +
         Buffer.from(random.bytes(Math.min(length - common, 6)))
@@ -181,7 +184,8 @@ describe('random versions of keys of 1 to 12,000 bytes, kills in any order, chec
     }
     compare(index, store, model);
     for (const [name, versions] of model)
-      for (const v of versions) expect(index.forget(Buffer.from(name, 'latin1'), { main: v.main, sub: 0 })?.main).toBe(v.main);
+      for (const v of versions)
+        expect(index.forget(Buffer.from(name, 'latin1'), { main: v.main, sub: 0 })?.main).toBe(v.main);
     // Three roots are left.
     expect(store.livePages).toBe(3);
     index.verify();

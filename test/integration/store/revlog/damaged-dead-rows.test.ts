@@ -8,7 +8,13 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 import { kvBytes, open, settle, tombstoneBytes } from '../../../unit/store/revlog/harness.ts';
 
 const dir = '/data/snap/db';
-const options = { verify: false, opensDamaged: true, segmentBytes: 1 << 20, checkpointBytes: 1 << 30, batchOps: 10_000 };
+const options = {
+  verify: false,
+  opensDamaged: true,
+  segmentBytes: 1 << 20,
+  checkpointBytes: 1 << 30,
+  batchOps: 10_000,
+};
 const keyOf = (main: number): Buffer => Buffer.from(`key/${main}`);
 const tombstoneBytesCount = 38;
 /** Each put has this size, so that one more bit in a length leads to the start of another row. */
@@ -86,7 +92,9 @@ const flip =
   (b: Buffer): void =>
     void (b[at] = (b[at] as number) ^ mask);
 const left = Array.from({ length: 50 }, (_, i) => i + 10).filter((main) => main !== 20 && main !== 40);
-const tombstoneFlips = Array.from({ length: tombstoneBytesCount }, (_, at) => [1, 0xff].map((mask) => [at, mask] as const)).flat();
+const tombstoneFlips = Array.from({ length: tombstoneBytesCount }, (_, at) =>
+  [1, 0xff].map((mask) => [at, mask] as const),
+).flat();
 
 describe.each([
   ['as it was written', false],
@@ -102,14 +110,19 @@ describe.each([
       store.disk.unlink(`${dir}/index.ckpt`);
       const backend = store.start();
       expect(backend.visible(keyOf(20), Infinity), `byte ${at}`).toBeUndefined();
-      expect(backend.damagedAtOpen.map((e) => [e.revision?.main, Buffer.from(e.key ?? []).toString()])).toEqual([[40, 'key/20']]);
+      expect(backend.damagedAtOpen.map((e) => [e.revision?.main, Buffer.from(e.key ?? []).toString()])).toEqual([
+        [40, 'key/20'],
+      ]);
       await store.compact();
       expect(store.scan(), `byte ${at}`).toEqual(left);
     }
   });
 
   it('a damaged tombstone that a compaction has removed stays removed after a crash', async () => {
-    const changes = [...tombstoneFlips.map(([at, mask]) => flip(at, mask)), (b: Buffer) => void b.fill(0, 8, tombstoneBytesCount)];
+    const changes = [
+      ...tombstoneFlips.map(([at, mask]) => flip(at, mask)),
+      (b: Buffer) => void b.fill(0, 8, tombstoneBytesCount),
+    ];
     for (const [i, change] of changes.entries()) {
       const store = await Store.make(isRewritten);
       store.damage(40, change);

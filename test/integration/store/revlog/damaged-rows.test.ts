@@ -24,7 +24,14 @@ async function make(): Promise<{
   for (let main = 2; main <= last; main++) {
     const key = Buffer.from(`key/${main}`);
     const bytes = main % 97 === 0 ? 200_000 : (main * 37) % 900;
-    backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(bytes, main), 0n), lease: 0n });
+    backend.append({
+      main,
+      sub: 0,
+      tombstone: false,
+      key,
+      kv: kvBytes(key, main, Buffer.alloc(bytes, main), 0n),
+      lease: 0n,
+    });
     backend.setConsistentIndex(main, 1);
     if (main % 40 === 0) await turns(clock, 20);
   }
@@ -37,7 +44,8 @@ async function make(): Promise<{
     file.read(b, 0);
     file.close();
     for (let at = 0; at < b.length; at += b.readUInt32LE(at + 4))
-      if (b[at + 8] === 1) places.set(b.readUInt32BE(at + recordHeaderBytes + 4), { path, offset: at, size: b.readUInt32LE(at + 4) });
+      if (b[at + 8] === 1)
+        places.set(b.readUInt32BE(at + recordHeaderBytes + 4), { path, offset: at, size: b.readUInt32LE(at + 4) });
   }
   return { clock, disk, places };
 }
@@ -90,7 +98,14 @@ describe('a damaged row', () => {
     const firstOfSegment = all.find((main) => places.get(main)?.path !== places.get(2)?.path) as number;
     const backend = open(disk, clock, { verify: false, segmentBytes: 400_000 });
     const random = new SeededRandom(1);
-    for (const main of [2, firstOfSegment, 97, 194, last, ...Array.from({ length: 60 }, () => 2 + (random.u32() % (last - 1)))]) {
+    for (const main of [
+      2,
+      firstOfSegment,
+      97,
+      194,
+      last,
+      ...Array.from({ length: 60 }, () => 2 + (random.u32() % (last - 1))),
+    ]) {
       const { path, offset, size } = places.get(main) as { path: string; offset: number; size: number };
       // In the value, in the length, in the type, in the checksum.
       for (const at of [size - 1, 4, 5, 8, 0]) {
@@ -100,7 +115,11 @@ describe('a damaged row', () => {
         expect(found, `row ${main}, byte ${at}`).toEqual(all.filter((m) => m !== main));
         expect(errors).toHaveLength(1);
         expect(errors[0]).toMatchObject({ path, offset });
-        if (at !== 8) expect(errors[0]).toMatchObject({ revision: { main, sub: 0 }, key: Uint8Array.from(Buffer.from(`key/${main}`)) });
+        if (at !== 8)
+          expect(errors[0]).toMatchObject({
+            revision: { main, sub: 0 },
+            key: Uint8Array.from(Buffer.from(`key/${main}`)),
+          });
         flip(disk, path, offset + at, 1);
       }
     }
@@ -137,7 +156,14 @@ describe('a damaged row', () => {
     for (let main = 2; main <= last; main += 2) {
       const key = Buffer.from(`key/${main}`);
       const next = last + main;
-      backend.append({ main: next, sub: 0, tombstone: false, key, kv: kvBytes(key, next, Buffer.alloc(9), 0n), lease: 0n });
+      backend.append({
+        main: next,
+        sub: 0,
+        tombstone: false,
+        key,
+        kv: kvBytes(key, next, Buffer.alloc(9), 0n),
+        lease: 0n,
+      });
       backend.kill(key, { main, sub: 0 });
       backend.setConsistentIndex(next, 1);
     }
@@ -150,41 +176,51 @@ describe('a damaged row', () => {
   });
 });
 
-it.each(['as it was written', 'in a rewritten segment'])('a damaged row that died keeps no store from opening, %s', async (where) => {
-  const { clock, disk, places } = await make();
-  const options = { verify: false, segmentBytes: 400_000, checkpointBytes: 1 << 30 };
-  let backend = open(disk, clock, options);
-  const replace = (main: number, next: number): void => {
-    const key = Buffer.from(`key/${main}`);
-    backend.append({ main: next, sub: 0, tombstone: false, key, kv: kvBytes(key, next, Buffer.alloc(9), 0n), lease: 0n });
-    backend.kill(key, { main, sub: 0 });
-    backend.setConsistentIndex(next, 1);
-  };
-  let { path, offset, size } = places.get(20) as { path: string; offset: number; size: number };
-  if (where === 'in a rewritten segment') {
-    replace(10, last + 1);
-    await settle(clock, backend.defragment());
-    path = `${dir}/${disk.list(dir).find((name) => name.startsWith('000000001-') && !name.endsWith('-0000.seg')) as string}`;
-    const file = disk.open(path, { write: false });
-    const b = Buffer.alloc(file.size());
-    file.read(b, 0);
-    file.close();
-    offset = b.indexOf(Buffer.from('key/20\x10', 'latin1')) - recordHeaderBytes - 19;
-    size = b.readUInt32LE(offset + 4);
-  }
-  flip(disk, path, offset + size - 1, 0);
-  replace(20, last + 2);
-  await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
-  // Killed: the next start replays the death of a row that it cannot read.
-  backend.abandon();
-  clock.clear();
-  backend = open(disk, clock, options);
-  expect(backend.consistentIndex).toBe(last + 2);
-  const main = (n: number): number | undefined => backend.visible(Buffer.from(`key/${n}`), last)?.main;
-  expect([main(19), main(20), main(21)]).toEqual([19, undefined, 21]);
-  expect(mainsOf(backend.scan(19, 22))).toEqual([19, 21]);
-  await settle(clock, backend.close());
-});
+it.each(['as it was written', 'in a rewritten segment'])(
+  'a damaged row that died keeps no store from opening, %s',
+  async (where) => {
+    const { clock, disk, places } = await make();
+    const options = { verify: false, segmentBytes: 400_000, checkpointBytes: 1 << 30 };
+    let backend = open(disk, clock, options);
+    const replace = (main: number, next: number): void => {
+      const key = Buffer.from(`key/${main}`);
+      backend.append({
+        main: next,
+        sub: 0,
+        tombstone: false,
+        key,
+        kv: kvBytes(key, next, Buffer.alloc(9), 0n),
+        lease: 0n,
+      });
+      backend.kill(key, { main, sub: 0 });
+      backend.setConsistentIndex(next, 1);
+    };
+    let { path, offset, size } = places.get(20) as { path: string; offset: number; size: number };
+    if (where === 'in a rewritten segment') {
+      replace(10, last + 1);
+      await settle(clock, backend.defragment());
+      path = `${dir}/${disk.list(dir).find((name) => name.startsWith('000000001-') && !name.endsWith('-0000.seg')) as string}`;
+      const file = disk.open(path, { write: false });
+      const b = Buffer.alloc(file.size());
+      file.read(b, 0);
+      file.close();
+      offset = b.indexOf(Buffer.from('key/20\x10', 'latin1')) - recordHeaderBytes - 19;
+      size = b.readUInt32LE(offset + 4);
+    }
+    flip(disk, path, offset + size - 1, 0);
+    replace(20, last + 2);
+    await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
+    // Killed: the next start replays the death of a row that it cannot read.
+    backend.abandon();
+    clock.clear();
+    backend = open(disk, clock, options);
+    expect(backend.consistentIndex).toBe(last + 2);
+    const main = (n: number): number | undefined => backend.visible(Buffer.from(`key/${n}`), last)?.main;
+    expect([main(19), main(20), main(21)]).toEqual([19, undefined, 21]);
+    expect(mainsOf(backend.scan(19, 22))).toEqual([19, 21]);
+    await settle(clock, backend.close());
+  },
+);
 
 describe('a log that is read because its index is gone', () => {
   const options = { verify: false, segmentBytes: 400_000 };
@@ -212,70 +248,90 @@ describe('a log that is read because its index is gone', () => {
     await settle(clock, backend.close());
   });
 
-  it.each([1, 2, 3, 4, 5, 6])('loses what lay in a damaged place and nothing else, seed %d', { timeout: 120_000 }, async (seed) => {
-    const random = new SeededRandom(seed);
-    const { clock, disk, places } = await make();
-    if (seed % 2 === 0) {
-      // A rewritten segment among them.
-      const backend = open(disk, clock, options);
-      const key = Buffer.from('key/10');
-      backend.append({ main: last + 1, sub: 0, tombstone: false, key, kv: kvBytes(key, last + 1, Buffer.alloc(9), 0n), lease: 0n });
-      backend.kill(key, { main: 10, sub: 0 });
-      backend.setConsistentIndex(last + 1, 1);
-      await settle(clock, backend.defragment());
-      await settle(clock, backend.close());
-    }
-    const files = new Map<string, Buffer>();
-    for (const name of disk.list(dir).filter((n) => n.endsWith('.seg'))) files.set(`${dir}/${name}`, read(disk, `${dir}/${name}`));
-    places.clear();
-    for (const [path, b] of files)
-      for (let at = 0; at < b.length; at += b.readUInt32LE(at + 4))
-        if (b[at + 8] === 1) places.set(b.readUInt32BE(at + recordHeaderBytes + 4), { path, offset: at, size: b.readUInt32LE(at + 4) });
-    for (let round = 0; round < 25; round++) {
-      for (const name of disk.list(dir)) disk.unlink(`${dir}/${name}`);
-      for (const [path, b] of files) write(disk, path, b);
-      const [path, b] = [...files][random.u32() % files.size] as [string, Buffer];
-      // The last two commits were not known to be durable: damage there is a torn tail, and the WAL has what it held.
-      const end = path === [...files.keys()].at(-1) ? b.length - 600 : b.length;
-      const bytes = [1, 16, 700, 4096][round % 4] as number;
-      const from = round < 2 ? 0 : random.u32() % Math.max(1, end - bytes);
-      const to = Math.min(end, from + bytes);
-      const copy = Buffer.from(b);
-      for (let i = from; i < to; i++) copy[i] = round % 3 === 0 ? 0 : (copy[i] as number) ^ (1 + (random.u32() % 255));
-      write(disk, path, copy);
-      const what = `${path}: ${from} to ${to}`;
-      const backend = open(disk, clock, { ...options, opensDamaged: true });
-      for (const [main, place] of places) {
-        const isHit = place.path === path && place.offset < to && place.offset + place.size > from;
-        const key = keyAt(files.get(place.path) as Buffer, place.offset);
-        const version = backend.visible(key, main);
-        if (!isHit) {
-          expect(version?.main, `${what}: row ${main}`).toBe(main);
-          backend.read(version as StoredVersion);
-        } else if (version?.main === main && !copy.equals(b)) expect(() => backend.read(version), what).toThrow(StoreCorruptError);
+  it.each([1, 2, 3, 4, 5, 6])(
+    'loses what lay in a damaged place and nothing else, seed %d',
+    { timeout: 120_000 },
+    async (seed) => {
+      const random = new SeededRandom(seed);
+      const { clock, disk, places } = await make();
+      if (seed % 2 === 0) {
+        // A rewritten segment among them.
+        const backend = open(disk, clock, options);
+        const key = Buffer.from('key/10');
+        backend.append({
+          main: last + 1,
+          sub: 0,
+          tombstone: false,
+          key,
+          kv: kvBytes(key, last + 1, Buffer.alloc(9), 0n),
+          lease: 0n,
+        });
+        backend.kill(key, { main: 10, sub: 0 });
+        backend.setConsistentIndex(last + 1, 1);
+        await settle(clock, backend.defragment());
+        await settle(clock, backend.close());
       }
-      const hit = [...places.values()].some((p) => p.path === path && p.offset < to && p.offset + p.size > from);
-      if (hit && !copy.equals(b)) expect(backend.damagedAtOpen.length, what).toBeGreaterThan(0);
-      // It goes on being written and opened.
-      const key = Buffer.from('new');
-      const main = backend.lastMain + 1;
-      backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(9), 0n), lease: 0n });
-      backend.setConsistentIndex(main, 1);
-      await settle(clock, backend.close());
-      clock.clear();
-      const again = open(disk, clock, { ...options, opensDamaged: true });
-      expect(again.latest(key)?.main).toBe(main);
-      again.abandon();
-      clock.clear();
-    }
-  });
+      const files = new Map<string, Buffer>();
+      for (const name of disk.list(dir).filter((n) => n.endsWith('.seg')))
+        files.set(`${dir}/${name}`, read(disk, `${dir}/${name}`));
+      places.clear();
+      for (const [path, b] of files)
+        for (let at = 0; at < b.length; at += b.readUInt32LE(at + 4))
+          if (b[at + 8] === 1)
+            places.set(b.readUInt32BE(at + recordHeaderBytes + 4), { path, offset: at, size: b.readUInt32LE(at + 4) });
+      for (let round = 0; round < 25; round++) {
+        for (const name of disk.list(dir)) disk.unlink(`${dir}/${name}`);
+        for (const [path, b] of files) write(disk, path, b);
+        const [path, b] = [...files][random.u32() % files.size] as [string, Buffer];
+        // The last two commits were not known to be durable: damage there is a torn tail, and the WAL has what it held.
+        const end = path === [...files.keys()].at(-1) ? b.length - 600 : b.length;
+        const bytes = [1, 16, 700, 4096][round % 4] as number;
+        const from = round < 2 ? 0 : random.u32() % Math.max(1, end - bytes);
+        const to = Math.min(end, from + bytes);
+        const copy = Buffer.from(b);
+        for (let i = from; i < to; i++)
+          copy[i] = round % 3 === 0 ? 0 : (copy[i] as number) ^ (1 + (random.u32() % 255));
+        write(disk, path, copy);
+        const what = `${path}: ${from} to ${to}`;
+        const backend = open(disk, clock, { ...options, opensDamaged: true });
+        for (const [main, place] of places) {
+          const isHit = place.path === path && place.offset < to && place.offset + place.size > from;
+          const key = keyAt(files.get(place.path) as Buffer, place.offset);
+          const version = backend.visible(key, main);
+          if (!isHit) {
+            expect(version?.main, `${what}: row ${main}`).toBe(main);
+            backend.read(version as StoredVersion);
+          } else if (version?.main === main && !copy.equals(b))
+            expect(() => backend.read(version), what).toThrow(StoreCorruptError);
+        }
+        const hit = [...places.values()].some((p) => p.path === path && p.offset < to && p.offset + p.size > from);
+        if (hit && !copy.equals(b)) expect(backend.damagedAtOpen.length, what).toBeGreaterThan(0);
+        // It goes on being written and opened.
+        const key = Buffer.from('new');
+        const main = backend.lastMain + 1;
+        backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(9), 0n), lease: 0n });
+        backend.setConsistentIndex(main, 1);
+        await settle(clock, backend.close());
+        clock.clear();
+        const again = open(disk, clock, { ...options, opensDamaged: true });
+        expect(again.latest(key)?.main).toBe(main);
+        again.abandon();
+        clock.clear();
+      }
+    },
+  );
 });
 
 describe('a damaged place that held other things than rows', () => {
   const options = { verify: false, segmentBytes: 1 << 20 };
 
   /** @returns the log's only segment, and where a text lies in it */
-  async function with100Leases(): Promise<{ clock: FakeClock; disk: MemoryDisk; path: string; find: (text: string) => number }> {
+  async function with100Leases(): Promise<{
+    clock: FakeClock;
+    disk: MemoryDisk;
+    path: string;
+    find: (text: string) => number;
+  }> {
     const clock = new FakeClock();
     const disk = new FaultyDisk(clock);
     disk.mkdir('/data/snap', 0o700);
@@ -293,18 +349,21 @@ describe('a damaged place that held other things than rows', () => {
   it.each([
     ['lease', 'entry30.'],
     ['auth', 'entry50.'],
-  ] as const)('costs the entry of %s that lay there, and the store says which bucket lacks something', async (bucket, entry) => {
-    const { clock, disk, path, find } = await with100Leases();
-    flip(disk, path, find(entry) + 2, 0);
-    loseIndex(disk);
-    expect(() => open(disk, clock, options)).toThrow(StoreCorruptError);
-    const backend = open(disk, clock, { ...options, opensDamaged: true });
-    expect(backend.entries('lease').length + backend.entries('auth').length).toBe(99);
-    expect(backend.get(bucket, Buffer.from(entry))).toBeUndefined();
-    expect(backend.damagedAtOpen).toHaveLength(1);
-    expect(backend.incompleteAtOpen).toEqual([bucket]);
-    backend.abandon();
-  });
+  ] as const)(
+    'costs the entry of %s that lay there, and the store says which bucket lacks something',
+    async (bucket, entry) => {
+      const { clock, disk, path, find } = await with100Leases();
+      flip(disk, path, find(entry) + 2, 0);
+      loseIndex(disk);
+      expect(() => open(disk, clock, options)).toThrow(StoreCorruptError);
+      const backend = open(disk, clock, { ...options, opensDamaged: true });
+      expect(backend.entries('lease').length + backend.entries('auth').length).toBe(99);
+      expect(backend.get(bucket, Buffer.from(entry))).toBeUndefined();
+      expect(backend.damagedAtOpen).toHaveLength(1);
+      expect(backend.incompleteAtOpen).toEqual([bucket]);
+      backend.abandon();
+    },
+  );
 
   it('may be the last commit, with its index: the WAL has what it ended, and the bytes are kept', async () => {
     const { clock, disk, path, find } = await with100Leases();
@@ -327,7 +386,8 @@ describe('a bad sector', () => {
     const { clock, disk, places } = await make();
     const { path, offset } = places.get(50) as { path: string; offset: number };
     const bad = Math.floor(offset / page) * page;
-    disk.fault = (op, where, from, to) => (op === 'read' && where === path && from < bad + page && to > bad ? 'EIO' : undefined);
+    disk.fault = (op, where, from, to) =>
+      op === 'read' && where === path && from < bad + page && to > bad ? 'EIO' : undefined;
     const backend = open(disk, clock, { verify: false, segmentBytes: 400_000 });
     const lost = all.filter((main) => {
       const place = places.get(main) as { path: string; offset: number; size: number };
@@ -340,7 +400,9 @@ describe('a bad sector', () => {
       else expect(backend.read(version).length).toBeGreaterThan(0);
     }
     const errors: StoreCorruptError[] = [];
-    expect(mainsOf(backend.scan(0, Infinity, { onCorrupt: (error) => errors.push(error) }))).toEqual(all.filter((m) => !lost.includes(m)));
+    expect(mainsOf(backend.scan(0, Infinity, { onCorrupt: (error) => errors.push(error) }))).toEqual(
+      all.filter((m) => !lost.includes(m)),
+    );
     expect(errors.length).toBeGreaterThan(0);
     backend.abandon();
   });
@@ -350,7 +412,8 @@ describe('a bad sector', () => {
     const { path, offset } = places.get(last) as { path: string; offset: number };
     const bytes = disk.stat(path)?.bytes;
     loseIndex(disk);
-    disk.fault = (op, where, from, to) => (op === 'read' && where === path && from <= offset && to > offset ? 'EIO' : undefined);
+    disk.fault = (op, where, from, to) =>
+      op === 'read' && where === path && from <= offset && to > offset ? 'EIO' : undefined;
     expect(() => open(disk, clock)).toThrow(/EIO|checksum/);
     expect(disk.stat(path)?.bytes).toBe(bytes);
     // Where nothing tells that it was durable it may have been all that was acknowledged.
@@ -398,7 +461,9 @@ it('a damaged length of a key does not make a new key of what follows the row', 
   flip(disk, path, offset, 0);
   disk.unlink(`${dir}/index.ckpt`);
   const backend = open(disk, clock, { segmentBytes: 400_000, opensDamaged: true, verify: false });
-  expect(backend.damagedAtOpen.map((error) => error.message)).toEqual([expect.stringContaining('bytes that cannot be recognised')]);
+  expect(backend.damagedAtOpen.map((error) => error.message)).toEqual([
+    expect.stringContaining('bytes that cannot be recognised'),
+  ]);
   expect(backend.countLatest({ key: Buffer.alloc(0), end: Buffer.alloc(0) })).toBe(places.size - 1);
   backend.abandon();
 });

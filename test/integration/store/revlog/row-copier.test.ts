@@ -25,7 +25,13 @@ it('the module is made from its text', () => {
 it('copies rows of every length from every offset', () => {
   const expected = new RangeRowCollector();
   const copied = new RangeRowCollector();
-  const lengths = [...Array.from({ length: 300 }, (_, i) => i), 16_383, 16_384, 60_000, rowCopierInputBytes - recordHeaderBytes - 20];
+  const lengths = [
+    ...Array.from({ length: 300 }, (_, i) => i),
+    16_383,
+    16_384,
+    60_000,
+    rowCopierInputBytes - recordHeaderBytes - 20,
+  ];
   for (const [i, length] of lengths.entries()) {
     const kv = Buffer.from(Array.from({ length }, () => random.u32() & 255));
     const main = random.u32() % 2 === 0 ? i + 1 : 2 ** 47 + random.u32();

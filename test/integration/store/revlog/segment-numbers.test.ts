@@ -18,7 +18,14 @@ function storeThatBeginsAt(first: number, clock: FakeClock): MemoryDisk {
   const disk = new MemoryDisk(clock);
   disk.mkdir(dir, 0o700);
   const none = { segment: 0, offset: 0 };
-  const old = { first: 1, last: first - 1, generation: 1, before: none, commitsBefore: 0, deadAsOf: { segment: first, offset: 0 } };
+  const old = {
+    first: 1,
+    last: first - 1,
+    generation: 1,
+    before: none,
+    commitsBefore: 0,
+    deadAsOf: { segment: first, offset: 0 },
+  };
   const file = LogSegmentFile.create(disk, dir, old);
   const head = encodeSegmentHeader(old);
   file.file.write(head, 0);
@@ -26,7 +33,14 @@ function storeThatBeginsAt(first: number, clock: FakeClock): MemoryDisk {
   file.setDirectory(new RowDirectory());
   file.file.write(file.finish([]), file.end);
   file.file.close();
-  const tail = { ...old, first, last: first, generation: 0, before: { segment: first - 1, offset: head.length }, deadAsOf: none };
+  const tail = {
+    ...old,
+    first,
+    last: first,
+    generation: 0,
+    before: { segment: first - 1, offset: head.length },
+    deadAsOf: none,
+  };
   const t = disk.open(`${dir}/${formatSegmentName(first, first, 0)}`, { write: true, create: true });
   t.write(encodeSegmentHeader(tail), 0);
   t.close();

@@ -21,12 +21,17 @@ const bytes = (field, value) => {
   return Buffer.concat([Buffer.from([(field << 3) | 2, ...length, n]), body]);
 };
 const open = (options = {}) =>
-  new grpc.Client(hosts, grpc.credentials.createInsecure(), { 'grpc.max_receive_message_length': 64 << 20, ...options });
+  new grpc.Client(hosts, grpc.credentials.createInsecure(), {
+    'grpc.max_receive_message_length': 64 << 20,
+    ...options,
+  });
 const same = (b) => b;
 /** The reply, or the error. */
 const call = (channel, method, request, { metadata = new grpc.Metadata(), options = {}, cancelMs } = {}) =>
   new Promise((resolve) => {
-    const c = channel.makeUnaryRequest(method, same, same, request, metadata, options, (error, reply) => resolve(error ?? reply));
+    const c = channel.makeUnaryRequest(method, same, same, request, metadata, options, (error, reply) =>
+      resolve(error ?? reply),
+    );
     if (cancelMs !== undefined) setTimeout(() => c.cancel(), cancelMs);
   });
 const put = '/etcdserverpb.KV/Put';
@@ -52,9 +57,17 @@ const checks = {
     equal(await client.getAll().prefix('n/r/').count(), 20);
   },
   async txn() {
-    const r = await client.if('n/t', 'Create', '==', 0).then(client.put('n/t').value('x')).else(client.get('n/t')).commit();
+    const r = await client
+      .if('n/t', 'Create', '==', 0)
+      .then(client.put('n/t').value('x'))
+      .else(client.get('n/t'))
+      .commit();
     equal(r.succeeded, true);
-    const again = await client.if('n/t', 'Value', '==', 'y').then(client.put('n/t').value('z')).else(client.get('n/t')).commit();
+    const again = await client
+      .if('n/t', 'Value', '==', 'y')
+      .then(client.put('n/t').value('z'))
+      .else(client.get('n/t'))
+      .commit();
     equal(again.succeeded, false);
     equal(again.responses[0].response_range.kvs[0].value.toString(), 'x');
   },
@@ -102,7 +115,8 @@ const checks = {
   },
   async stm() {
     await client.put('n/s').value('0');
-    const add = () => client.stm().transact(async (tx) => tx.put('n/s').value(Number(await tx.get('n/s').string()) + 1));
+    const add = () =>
+      client.stm().transact(async (tx) => tx.put('n/s').value(Number(await tx.get('n/s').string()) + 1));
     await Promise.all([add(), add(), add(), add()]);
     equal(await client.get('n/s').string(), '4');
   },
@@ -113,17 +127,25 @@ const checks = {
     const all = await call(channel, range, Buffer.concat([bytes(1, 'n/large/'), bytes(2, 'n/large0')]));
     equal(all.length > 12_000_000, true);
     for (let i = 0; i < 20; i++) {
-      const cut = await call(channel, range, Buffer.concat([bytes(1, 'n/large/'), bytes(2, 'n/large0')]), { cancelMs: i });
+      const cut = await call(channel, range, Buffer.concat([bytes(1, 'n/large/'), bytes(2, 'n/large0')]), {
+        cancelMs: i,
+      });
       equal(cut.code === undefined || cut.code === grpc.status.CANCELLED, true);
     }
-    code(await call(channel, put, Buffer.concat([bytes(1, 'n/large'), bytes(2, Buffer.alloc(1_600_000))])), 'INVALID_ARGUMENT');
+    code(
+      await call(channel, put, Buffer.concat([bytes(1, 'n/large'), bytes(2, Buffer.alloc(1_600_000))])),
+      'INVALID_ARGUMENT',
+    );
     await client.delete().prefix('n/large/');
     channel.close();
   },
   async deadlines() {
     const channel = open();
     await call(channel, lock, bytes(1, 'n-deadline'));
-    code(await call(channel, lock, bytes(1, 'n-deadline'), { options: { deadline: Date.now() + 300 } }), 'DEADLINE_EXCEEDED');
+    code(
+      await call(channel, lock, bytes(1, 'n-deadline'), { options: { deadline: Date.now() + 300 } }),
+      'DEADLINE_EXCEEDED',
+    );
     await queue('n-deadline', 1);
     channel.close();
   },
@@ -160,7 +182,9 @@ const checks = {
   async many() {
     const channel = open();
     for (let i = 0; i < 50; i++) {
-      const answers = await Promise.all(Array.from({ length: 200 }, (_, k) => call(channel, put, bytes(1, `n/many/${k}`))));
+      const answers = await Promise.all(
+        Array.from({ length: 200 }, (_, k) => call(channel, put, bytes(1, `n/many/${k}`))),
+      );
       for (const a of answers) equal(a.code, undefined);
     }
     channel.close();

@@ -10,7 +10,11 @@ const secure = url.startsWith('https:');
 const [username, password] = login.split(':');
 const client = new Etcd3({
   hosts: url,
-  ...(secure ? { credentials: { rootCertificate: read('ca.crt'), privateKey: read(`${who}.key`), certChain: read(`${who}.crt`) } } : {}),
+  ...(secure
+    ? {
+        credentials: { rootCertificate: read('ca.crt'), privateKey: read(`${who}.key`), certChain: read(`${who}.crt`) },
+      }
+    : {}),
   ...(login === '' ? {} : { auth: { username, password } }),
 });
 try {
@@ -21,7 +25,8 @@ try {
     (e) => e.message,
   );
   // Who is root may read everything; alice may not.
-  if (login === '' ? other !== 'allowed' : !/permission denied/i.test(other)) throw new Error(`reading elsewhere: ${other}`);
+  if (login === '' ? other !== 'allowed' : !/permission denied/i.test(other))
+    throw new Error(`reading elsewhere: ${other}`);
   console.log('ok login');
 } catch (error) {
   console.log(`fail login: ${error?.stack ?? error}`);

@@ -21,7 +21,14 @@ describe.skipIf(reference('etcd') === undefined)('S-083, S-096: auth beside a re
       members.push(member);
       const channel = connectGrpcJs(
         { text: member.endpoint, address: member.endpoint, secure: false, unix: false },
-        { tls: undefined, connectTimeoutMs: 10_000, keepaliveMs: 0, keepaliveTimeoutMs: 0, sendBytesMax: 1e9, receiveBytesMax: 1e9 },
+        {
+          tls: undefined,
+          connectTimeoutMs: 10_000,
+          keepaliveMs: 0,
+          keepaliveTimeoutMs: 0,
+          sendBytesMax: 1e9,
+          receiveBytesMax: 1e9,
+        },
       );
       channels.push(channel);
       subjects.push(new Subject(kind, channel));
@@ -41,7 +48,8 @@ describe.skipIf(reference('etcd') === undefined)('S-083, S-096: auth beside a re
       const [a, b] = await Promise.all([theirs.take(step), ours.take(step)]);
       steps.slots = Math.min(theirs.tokens.length, ours.tokens.length);
       outcomes.set(`${step.method.name} ${a.slice(0, 60)}`, at);
-      if (a !== b) differences.push(`seed ${seed} step ${at} ${step.method.name} ${show(step)}\n  etcd:   ${a}\n  tsetcd: ${b}`);
+      if (a !== b)
+        differences.push(`seed ${seed} step ${at} ${step.method.name} ${show(step)}\n  etcd:   ${a}\n  tsetcd: ${b}`);
     };
     let at = 0;
     for (const step of steps.opening()) await take(step, at++);

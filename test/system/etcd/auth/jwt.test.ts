@@ -47,7 +47,8 @@ const methods: readonly Method[] = [
   { name: 'EdDSA', option: keyFiles('ed', ed), sign: (c) => sign(null, Buffer.from(c), ed.privateKey) },
 ];
 
-const part = (value: unknown): string => Buffer.from(typeof value === 'string' ? value : JSON.stringify(value)).toString('base64url');
+const part = (value: unknown): string =>
+  Buffer.from(typeof value === 'string' ? value : JSON.stringify(value)).toString('base64url');
 const now = Math.floor(Date.now() / 1000);
 
 /** Tokens by what is odd about them. */
@@ -149,16 +150,31 @@ describe.skipIf(reference('etcd') === undefined)('JWTs beside a real etcd', () =
       for (const kind of ['etcd', 'tsetcd'] as const) {
         const member = await oneMember({
           kind,
-          args: ['--bcrypt-cost', '4', '--log-level', 'error', '--auth-token', `jwt,sign-method=${m.name},${m.option},ttl=1h`],
+          args: [
+            '--bcrypt-cost',
+            '4',
+            '--log-level',
+            'error',
+            '--auth-token',
+            `jwt,sign-method=${m.name},${m.option},ttl=1h`,
+          ],
         });
         ends.push(() => member.remove());
         const channel = connectGrpcJs(
           { text: member.endpoint, address: member.endpoint, secure: false, unix: false },
-          { tls: undefined, connectTimeoutMs: 30_000, keepaliveMs: 0, keepaliveTimeoutMs: 0, sendBytesMax: 1e9, receiveBytesMax: 1e9 },
+          {
+            tls: undefined,
+            connectTimeoutMs: 30_000,
+            keepaliveMs: 0,
+            keepaliveTimeoutMs: 0,
+            sendBytesMax: 1e9,
+            receiveBytesMax: 1e9,
+          },
         );
         ends.push(() => channel.close());
         channels.push(channel);
-        const call = (name: string, request: object): Promise<unknown> => channel.unary(methodOf(name), request, { timeoutMs: 30_000 });
+        const call = (name: string, request: object): Promise<unknown> =>
+          channel.unary(methodOf(name), request, { timeoutMs: 30_000 });
         await call('UserAdd', { name: 'root', password: 'secret-1' });
         await call('UserGrantRole', { user: 'root', role: 'root' });
         await call('AuthEnable', {});

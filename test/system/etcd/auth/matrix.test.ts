@@ -44,9 +44,19 @@ const questions: readonly Question[] = [
   { method: 'Put', keys: 'read and write', as: 'prev_kv', request: () => ({ ...put, prevKv: true }) },
   { method: 'Put', keys: 'write', as: 'lease', request: () => ({ ...put, key: b('m/l2'), lease: 8n }) },
   { method: 'DeleteRange', keys: 'write', request: () => ({ key: b('m/d'), rangeEnd: b('m/e') }) },
-  { method: 'DeleteRange', keys: 'read and write', as: 'prev_kv', request: () => ({ key: b('m/d'), rangeEnd: b('m/e'), prevKv: true }) },
+  {
+    method: 'DeleteRange',
+    keys: 'read and write',
+    as: 'prev_kv',
+    request: () => ({ key: b('m/d'), rangeEnd: b('m/e'), prevKv: true }),
+  },
   { method: 'Txn', keys: 'nothing', as: 'empty', request: () => ({}) },
-  { method: 'Txn', keys: 'read', as: 'compare', request: () => ({ compare: [{ key: b('m/c'), target: 0, version: 1 }], success: [] }) },
+  {
+    method: 'Txn',
+    keys: 'read',
+    as: 'compare',
+    request: () => ({ compare: [{ key: b('m/c'), target: 0, version: 1 }], success: [] }),
+  },
   {
     method: 'Txn',
     keys: 'read and write',
@@ -137,10 +147,13 @@ function expected(q: Question, who: Who): Outcome {
 }
 
 function wrapped(q: Question, request: object, form: Form): object | undefined {
-  const field = { Range: 'requestRange', Put: 'requestPut', DeleteRange: 'requestDeleteRange', Txn: 'requestTxn' }[q.method];
+  const field = { Range: 'requestRange', Put: 'requestPut', DeleteRange: 'requestDeleteRange', Txn: 'requestTxn' }[
+    q.method
+  ];
   if (field === undefined) return undefined;
   let op: object = { [field]: request };
-  if (form === 'nested') for (let i = 0; i < 3; i++) op = { requestTxn: i % 2 === 0 ? { success: [op] } : { failure: [op] } };
+  if (form === 'nested')
+    for (let i = 0; i < 3; i++) op = { requestTxn: i % 2 === 0 ? { success: [op] } : { failure: [op] } };
   return { success: [op] };
 }
 
@@ -154,14 +167,25 @@ class Server {
     this.member = member;
     this.channel = connectGrpcJs(
       { text: member.endpoint, address: member.endpoint, secure: false, unix: false },
-      { tls: undefined, connectTimeoutMs: 30_000, keepaliveMs: 0, keepaliveTimeoutMs: 0, sendBytesMax: 1e9, receiveBytesMax: 1e9 },
+      {
+        tls: undefined,
+        connectTimeoutMs: 30_000,
+        keepaliveMs: 0,
+        keepaliveTimeoutMs: 0,
+        sendBytesMax: 1e9,
+        receiveBytesMax: 1e9,
+      },
     );
   }
 
   async prepare(): Promise<void> {
     const call = (name: string, request: object, token?: string): Promise<unknown> =>
-      this.channel.unary(methodOf(name), request, { timeoutMs: 30_000, ...(token === undefined ? {} : { metadata: { token } }) });
-    for (const name of ['without', 'reader', 'writer', 'both', 'root']) await call('UserAdd', { name, password: 'secret-1' });
+      this.channel.unary(methodOf(name), request, {
+        timeoutMs: 30_000,
+        ...(token === undefined ? {} : { metadata: { token } }),
+      });
+    for (const name of ['without', 'reader', 'writer', 'both', 'root'])
+      await call('UserAdd', { name, password: 'secret-1' });
     for (const [role, permType] of [
       ['reader', 0],
       ['writer', 1],
@@ -230,19 +254,24 @@ class Server {
       // Refused for what was asked, not for who asked: such an answer counts as served. Never to be reached is neither.
       const outcome = ofText([12, 4].includes(e.code) ? `not implemented or too late: ${e.message}` : e.message);
       // Locks and elections know errors by their text alone.
-      const plain = { 'no user': errors.userEmpty, 'bad token': errors.invalidAuthToken, denied: errors.permissionDenied } as Record<
-        string,
-        Status
-      >;
+      const plain = {
+        'no user': errors.userEmpty,
+        'bad token': errors.invalidAuthToken,
+        denied: errors.permissionDenied,
+      } as Record<string, Status>;
       const wanted = rpcAuthRequirement(method) === 'inner' ? 2 : plain[outcome]?.code;
-      if (outcome !== 'served' && wanted !== e.code) throw new Error(`${method.name}: ${outcome} as code ${e.code}`, { cause: e });
+      if (outcome !== 'served' && wanted !== e.code)
+        throw new Error(`${method.name}: ${outcome} as code ${e.code}`, { cause: e });
       return outcome;
     }
   }
 
   async #byGateway(method: MethodDef, request: object, token: string | undefined): Promise<Outcome> {
     const abort = new AbortController();
-    const body = messageToJson(method.request.typeName, method.request.decode(method.request.encode(request)) as object);
+    const body = messageToJson(
+      method.request.typeName,
+      method.request.decode(method.request.encode(request)) as object,
+    );
     const response = await fetch(`${this.member.url}${method.httpPath}`, {
       method: 'POST',
       body,
@@ -315,7 +344,8 @@ describe('S-001, S-003, S-006, S-049: the table of rules', () => {
             if (outcome === undefined) continue;
             asked++;
             const rule = expected(q, who);
-            if (outcome !== rule) wrong.push(`${q.method} ${q.as ?? ''} ${form} by ${who}: ${outcome}, by the table ${rule}`);
+            if (outcome !== rule)
+              wrong.push(`${q.method} ${q.as ?? ''} ${form} by ${who}: ${outcome}, by the table ${rule}`);
           }
       expect(wrong).toEqual([]);
       expect(asked).toBeGreaterThan(700);

@@ -59,7 +59,8 @@ export class Steps {
   #lease = (): bigint => (this.#chance(0.3) ? this.#pick(leases) : 0n);
 
   #token(): Step['token'] {
-    if (this.slots === 0 || this.#chance(0.08)) return this.#pick([undefined, undefined, 'none.7', 'AAAAAAAAAAAAAAAA.3', '']);
+    if (this.slots === 0 || this.#chance(0.08))
+      return this.#pick([undefined, undefined, 'none.7', 'AAAAAAAAAAAAAAAA.3', '']);
     // Mostly one of the latest.
     return this.#chance(0.9) ? Math.max(0, this.slots - 1 - (this.#r.u32() % 6)) : this.#r.u32() % this.slots;
   }
@@ -67,7 +68,8 @@ export class Steps {
   /** What makes the steps behind it worth something: root, roles, auth on. */
   opening(): Step[] {
     const all: Step[] = [];
-    const add = (name: string, request: object, token?: Step['token']): void => void all.push({ method: methodOf(name), request, token });
+    const add = (name: string, request: object, token?: Step['token']): void =>
+      void all.push({ method: methodOf(name), request, token });
     add('UserAdd', { name: 'root', password: 'secret-1' });
     add('UserGrantRole', { user: 'root', role: 'root' });
     for (const name of ['u1', 'u2']) add('UserAdd', { name, password: 'secret-1' });
@@ -84,12 +86,17 @@ export class Steps {
   next(): Step {
     let [name, request] = this.#request();
     while (waits.has(name) && this.#waitsLeft-- <= 0) [name, request] = this.#request();
-    return { method: methodOf(name), request, token: name === 'Authenticate' && this.#chance(0.7) ? undefined : this.#token() };
+    return {
+      method: methodOf(name),
+      request,
+      token: name === 'Authenticate' && this.#chance(0.7) ? undefined : this.#token(),
+    };
   }
 
   #request(): [string, object] {
     const x = this.#r.u32() % 100;
-    if (x < 12) return ['Authenticate', { name: this.#user(), password: this.#often(passwords.slice(0, 1), passwords) }];
+    if (x < 12)
+      return ['Authenticate', { name: this.#user(), password: this.#often(passwords.slice(0, 1), passwords) }];
     if (x < 40) return this.#admin();
     return this.#data();
   }
@@ -108,7 +115,11 @@ export class Steps {
       case 4:
         return [
           'UserAdd',
-          { name, password: this.#pick(passwords), ...(this.#chance(0.2) ? { options: { noPassword: this.#chance(0.7) } } : {}) },
+          {
+            name,
+            password: this.#pick(passwords),
+            ...(this.#chance(0.2) ? { options: { noPassword: this.#chance(0.7) } } : {}),
+          },
         ];
       case 5:
       case 6:
@@ -139,7 +150,10 @@ export class Steps {
         return ['RoleRevokePermission', { role, ...this.#range() }];
       default:
         if (this.#chance(0.05)) return ['RoleGrantPermission', { name: role }];
-        return ['RoleGrantPermission', { name: role, perm: { permType: this.#often([0, 1, 2], [3, -1, 0]), ...this.#range() } }];
+        return [
+          'RoleGrantPermission',
+          { name: role, perm: { permType: this.#often([0, 1, 2], [3, -1, 0]), ...this.#range() } },
+        ];
     }
   }
 
@@ -151,7 +165,12 @@ export class Steps {
     ...(this.#chance(0.05) ? { value: b(''), ignoreValue: true } : {}),
   });
   #delete = (): object => ({ ...this.#range(), prevKv: this.#chance(0.3) });
-  #get = (): object => ({ ...this.#range(), serializable: this.#chance(0.3), countOnly: this.#chance(0.2), limit: this.#r.u32() % 3 });
+  #get = (): object => ({
+    ...this.#range(),
+    serializable: this.#chance(0.3),
+    countOnly: this.#chance(0.2),
+    limit: this.#r.u32() % 3,
+  });
   #txn(depth: number): object {
     const ops = (): object[] =>
       Array.from({ length: this.#r.u32() % 3 }, () => {
@@ -275,7 +294,10 @@ export class Subject {
   async take(step: Step): Promise<string> {
     const { method, request } = step;
     const token = typeof step.token === 'number' ? this.tokens[step.token] : step.token;
-    const options = { timeoutMs: waits.has(method.name) ? waitMs : 30_000, ...(token === undefined ? {} : { metadata: { token } }) };
+    const options = {
+      timeoutMs: waits.has(method.name) ? waitMs : 30_000,
+      ...(token === undefined ? {} : { metadata: { token } }),
+    };
     try {
       if (!method.requestStream && !method.responseStream) {
         const response = (await this.channel.unary(method, request, options)) as { token?: string };
@@ -323,7 +345,8 @@ function shown(name: string, response: object): string {
     if (field === 'TTL' && name === 'LeaseTimeToLive') return Number(value) > 0;
     // In the order of a Go map.
     if (field === 'leases' && Array.isArray(value)) return (value as { ID: unknown }[]).map((l) => String(l.ID)).sort();
-    if (field === 'keys' && Array.isArray(value)) return (value as Uint8Array[]).map((k) => Buffer.from(k).toString('latin1')).sort();
+    if (field === 'keys' && Array.isArray(value))
+      return (value as Uint8Array[]).map((k) => Buffer.from(k).toString('latin1')).sort();
     if (typeof value === 'bigint') return String(value);
     if (value instanceof Uint8Array) return Buffer.from(value).toString('latin1');
     if (typeof value === 'object' && value !== null && (value as { type?: unknown }).type === 'Buffer')

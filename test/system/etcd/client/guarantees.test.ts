@@ -27,7 +27,12 @@ for (const release of releases)
       const proxy = await startProxy('grpc-proxy', cluster.endpoints);
       onTestFinished(() => proxy.remove());
       const direct = connect({ endpoints: cluster.endpoints });
-      const clients = [direct, connect({ endpoints: cluster.endpoints.toReversed() }), connect(proxy.endpoint), connect(proxy.endpoint)];
+      const clients = [
+        direct,
+        connect({ endpoints: cluster.endpoints.toReversed() }),
+        connect(proxy.endpoint),
+        connect(proxy.endpoint),
+      ];
       onTestFinished(() => clients.forEach((client) => client.close()));
 
       const writer = new Writer(direct, random(seed + 1));
@@ -48,7 +53,9 @@ for (const release of releases)
       };
       const compact = async (): Promise<void> => {
         // Older releases omit deletions at the compacted revision without an error.
-        const step = writer.steps.slice(0, -roundSteps / 3).findLast(({ changes }) => changes.every(({ value }) => value !== undefined));
+        const step = writer.steps
+          .slice(0, -roundSteps / 3)
+          .findLast(({ changes }) => changes.every(({ value }) => value !== undefined));
         if (step === undefined || step.revision <= compacted) return;
         compacted = step.revision;
         await direct.compact(compacted, { timeoutMs: 1000 }).catch(() => undefined);
@@ -77,7 +84,9 @@ for (const release of releases)
       for (const watch of watches) watch.verify(writer.steps, compacted);
       expect(locks.violations).toEqual([]);
       if (process.env['TSETCD_WATCH_EVENTS'] !== undefined)
-        console.log(`${release}: ${events()} events in ${watches.length} watches, ${writer.steps.length} writes, ${locks.checks} owners`);
+        console.log(
+          `${release}: ${events()} events in ${watches.length} watches, ${writer.steps.length} writes, ${locks.checks} owners`,
+        );
     },
     60_000 + eventsMin,
   );

@@ -30,7 +30,8 @@ export class LockWorkload {
   async #repeat(action: () => Promise<void>): Promise<void> {
     while (!this.#stop.signal.aborted) {
       await action().catch((error: unknown) => {
-        const isExpected = this.#stop.signal.aborted || isClusterOutageError(error) || error instanceof LeaseExpiredError;
+        const isExpected =
+          this.#stop.signal.aborted || isClusterOutageError(error) || error instanceof LeaseExpiredError;
         if (!isExpected && !String(error).includes('election: not leader')) this.violations.push(String(error));
       });
       await sleep(this.#random() * 100);
@@ -71,7 +72,8 @@ export class LockWorkload {
       .then(op.get(`${name}/`, { prefix: true }))
       .commit({ timeoutMs });
     for (const kv of responses[0]?.responseRange?.kvs ?? [])
-      if (String(kv.key) !== own && kv.createRevision <= revision) this.violations.push(`${own} is the owner beside ${String(kv.key)}`);
+      if (String(kv.key) !== own && kv.createRevision <= revision)
+        this.violations.push(`${own} is the owner beside ${String(kv.key)}`);
     this.checks += responses.length;
   }
 

@@ -36,9 +36,15 @@ export interface ReleaseCluster {
 export async function startRelease(release: string, size: number): Promise<ReleaseCluster> {
   const place = scratch();
   const ports = await freePorts(2 * size);
-  const own = Array.from({ length: size }, (_, i) => ({ name: `m${i}`, clientPort: ports[2 * i] ?? 0, peerPort: ports[2 * i + 1] ?? 0 }));
+  const own = Array.from({ length: size }, (_, i) => ({
+    name: `m${i}`,
+    clientPort: ports[2 * i] ?? 0,
+    peerPort: ports[2 * i + 1] ?? 0,
+  }));
   const initialCluster = own.map(({ name, peerPort }) => `${name}=http://127.0.0.1:${peerPort}`).join(',');
-  const members = own.map((options) => new ReleaseMember({ ...options, initialCluster, dataDir: join(place.dir, options.name) }));
+  const members = own.map(
+    (options) => new ReleaseMember({ ...options, initialCluster, dataDir: join(place.dir, options.name) }),
+  );
   const remove = atEnd(async () => {
     await Promise.all(members.map((member) => member.stop('SIGKILL')));
     place.remove();

@@ -8,28 +8,32 @@ import { checkViews } from '../../../support/view-property.ts';
 const rounds = Number(process.env['TSETCD_VIEW_ROUNDS'] ?? 4);
 const kinds: Kind[] = reference('etcd') === undefined ? ['tsetcd'] : ['tsetcd', 'etcd'];
 
-it.each(kinds)('a view equals the store of %s under kills and partitions', { timeout: 120_000 + rounds * 20_000 }, async (kind) => {
-  const args = ['--heartbeat-interval=50', '--election-timeout=500', '--unsafe-no-fsync'];
-  const cluster = await ProcessCluster.start({ kinds: [kind, kind, kind], args, network: true });
-  const all = cluster.members.map((m) => m.endpoint);
-  const [client, ...readers] = [all, all, ...all].map((endpoints) => connect(endpoints));
-  onTestFinished(async () => {
-    for (const c of [client!, ...readers]) c.close();
-    await cluster.remove();
-  });
-  /** The writer leaves the failed member alone, so that the others get ahead of it. */
-  const avoid = (i: number): void => void (client!.endpoints = all.filter((_, other) => other !== i));
-  const faults = [
-    async (i: number) => {
-      avoid(i);
-      await cluster.member(i).stop('SIGKILL');
-      return () => cluster.member(i).start();
-    },
-    async (i: number) => {
-      avoid(i);
-      for (const other of [0, 1, 2]) if (other !== i) cluster.net?.sever(`m${i}`, `m${other}`);
-      return async () => cluster.net?.heal();
-    },
-  ];
-  await checkViews({ client: client!, readers, faults }, Number(process.env['TSETCD_SEED'] ?? 1), rounds);
-});
+it.each(kinds)(
+  'a view equals the store of %s under kills and partitions',
+  { timeout: 120_000 + rounds * 20_000 },
+  async (kind) => {
+    const args = ['--heartbeat-interval=50', '--election-timeout=500', '--unsafe-no-fsync'];
+    const cluster = await ProcessCluster.start({ kinds: [kind, kind, kind], args, network: true });
+    const all = cluster.members.map((m) => m.endpoint);
+    const [client, ...readers] = [all, all, ...all].map((endpoints) => connect(endpoints));
+    onTestFinished(async () => {
+      for (const c of [client!, ...readers]) c.close();
+      await cluster.remove();
+    });
+    /** The writer leaves the failed member alone, so that the others get ahead of it. */
+    const avoid = (i: number): void => void (client!.endpoints = all.filter((_, other) => other !== i));
+    const faults = [
+      async (i: number) => {
+        avoid(i);
+        await cluster.member(i).stop('SIGKILL');
+        return () => cluster.member(i).start();
+      },
+      async (i: number) => {
+        avoid(i);
+        for (const other of [0, 1, 2]) if (other !== i) cluster.net?.sever(`m${i}`, `m${other}`);
+        return async () => cluster.net?.heal();
+      },
+    ];
+    await checkViews({ client: client!, readers, faults }, Number(process.env['TSETCD_SEED'] ?? 1), rounds);
+  },
+);

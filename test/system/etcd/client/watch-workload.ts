@@ -37,13 +37,19 @@ export class Writer {
     const deletes = share < 1 && this.#random() < 0.5;
     const changes = keys
       .filter(() => this.#random() < share)
-      .map((key) => ({ key, value: deletes && this.#existing.has(key) && this.#random() < 0.3 ? undefined : String(number) }));
+      .map((key) => ({
+        key,
+        value: deletes && this.#existing.has(key) && this.#random() < 0.3 ? undefined : String(number),
+      }));
     const revision = await until('a write to be answered', async () => {
       try {
         const { succeeded, header, responses } = await this.#client
           .txn()
           .if(compare.version('step', '=', number))
-          .then(op.put('step', ''), ...changes.map(({ key, value }) => (value === undefined ? op.delete(key) : op.put(key, value))))
+          .then(
+            op.put('step', ''),
+            ...changes.map(({ key, value }) => (value === undefined ? op.delete(key) : op.put(key, value))),
+          )
           .else(op.get('step'))
           .commit({ timeoutMs: 1000 });
         return succeeded ? header.revision : responses[0]?.responseRange?.kvs[0]?.modRevision;
@@ -79,7 +85,9 @@ export class RecordedWatch {
       const first = events[0]?.kv.modRevision ?? Infinity;
       if (first <= this.#reached) this.#violations.push(`an event at ${first} after revision ${this.#reached}`);
       for (const { type, kv } of events)
-        this.#events.push(describeChange(kv.modRevision, { key: String(kv.key), value: type === 1 ? undefined : String(kv.value) }));
+        this.#events.push(
+          describeChange(kv.modRevision, { key: String(kv.key), value: type === 1 ? undefined : String(kv.value) }),
+        );
       this.#reached = Math.max(this.#reached, events.at(-1)?.kv.modRevision ?? revision);
     };
   }

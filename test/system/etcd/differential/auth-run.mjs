@@ -75,7 +75,11 @@ export async function authRun(pair, rng, steps) {
         break;
       case 'grantperm': {
         const { key, range_end } = g.range();
-        const perm = { permType: rng.chance(0.03) ? 5 : rng.int(3), key, ...(range_end === undefined ? {} : { range_end }) };
+        const perm = {
+          permType: rng.chance(0.03) ? 5 : rng.int(3),
+          key,
+          ...(range_end === undefined ? {} : { range_end }),
+        };
         await call('Auth/RoleGrantPermission', { name: role, ...(rng.chance(0.97) ? { perm } : {}) });
         break;
       }
@@ -122,7 +126,12 @@ export async function authRun(pair, rng, steps) {
         break;
       case 'flight':
         if (tokens.has('root'))
-          await inFlight(pair, { g, token: tokens.get(current), root: tokens.get('root'), change: changeOf(rng, g, { user, role }) });
+          await inFlight(pair, {
+            g,
+            token: tokens.get(current),
+            root: tokens.get('root'),
+            change: changeOf(rng, g, { user, role }),
+          });
         break;
       case 'other': {
         const grant = g.grantRequest();
@@ -171,7 +180,10 @@ async function inFlight(pair, { g, token, root, change }) {
   const reads = Array.from({ length: readsInFlight }, () =>
     g.rng.chance(0.5)
       ? ['KV/Range', g.rangeRequest()]
-      : ['KV/Txn', { success: [{ request_range: g.rangeRequest() }, { request_range: g.rangeRequest() }], failure: [] }],
+      : [
+          'KV/Txn',
+          { success: [{ request_range: g.rangeRequest() }, { request_range: g.rangeRequest() }], failure: [] },
+        ],
   );
   const inTurn = async () => {
     const answers = [];

@@ -33,7 +33,8 @@ export class Normaliser {
       );
     }
     // Revisions are numbers in tsetcd: the nearest one stands for what lies beyond 2^53, which no store reaches.
-    if (key === 'hash_revision' && !Number.isSafeInteger(Number(value))) return `${Math.sign(Number(value)) * Number.MAX_SAFE_INTEGER}`;
+    if (key === 'hash_revision' && !Number.isSafeInteger(Number(value)))
+      return `${Math.sign(Number(value)) * Number.MAX_SAFE_INTEGER}`;
     if (idFields.has(key)) return this.#names.get(String(value)) ?? 'an id';
     if (typeof value === 'string') {
       let text = this.#names.get(value) ?? value;
@@ -55,7 +56,11 @@ export function difference(a, b, path = '') {
   }
   if (a !== null && b !== null && typeof a === 'object' && typeof b === 'object') {
     for (const k of new Set([...Object.keys(a), ...Object.keys(b)])) {
-      const near = secondFields.has(k) && a[k] !== undefined && b[k] !== undefined && Math.abs(Number(a[k]) - Number(b[k])) <= secondsOff;
+      const near =
+        secondFields.has(k) &&
+        a[k] !== undefined &&
+        b[k] !== undefined &&
+        Math.abs(Number(a[k]) - Number(b[k])) <= secondsOff;
       if (near && Number(a[k]) > 0) continue;
       const d = difference(a[k], b[k], `${path}.${k}`);
       if (d !== undefined) return d;

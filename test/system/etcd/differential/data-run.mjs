@@ -39,7 +39,9 @@ export async function dataRun(pair, rng, steps) {
         // A watch that has not caught up may or may not be cancelled.
         if (behind) await watches.settle(catchUpMs);
         behind = false;
-        const revision = rng.chance(0.2) ? g.someRevision() : g.compacted + rng.int(Math.max(1, g.revision - g.compacted));
+        const revision = rng.chance(0.2)
+          ? g.someRevision()
+          : g.compacted + rng.int(Math.max(1, g.revision - g.compacted));
         const { reply } = await both('KV/Compact', { revision, physical: rng.chance(0.5) });
         if (reply !== undefined) g.compacted = Number(revision);
         break;
@@ -119,7 +121,8 @@ async function alarms(both, rng, g) {
     );
   }
   const grant = g.grantRequest();
-  if ((await both('Lease/LeaseGrant', grant)).reply !== undefined && !g.leases.includes(grant.ID)) g.leases.push(grant.ID);
+  if ((await both('Lease/LeaseGrant', grant)).reply !== undefined && !g.leases.includes(grant.ID))
+    g.leases.push(grant.ID);
   for (const kind of [1, 2]) await both('Maintenance/Alarm', { action: 2, alarm: kind });
   await both('Maintenance/Alarm', { action: 2, alarm: 1 });
 }
@@ -136,7 +139,9 @@ async function admin(pair, rng) {
       ['Cluster/MemberList', { linearizable: rng.chance(0.5) }],
       [
         'Cluster/MemberAdd',
-        { peerURLs: rng.pick([[], [''], ['x'], ['http://127.0.0.1'], ['ftp://127.0.0.1:1'], ['http://127.0.0.1:1/a']]) },
+        {
+          peerURLs: rng.pick([[], [''], ['x'], ['http://127.0.0.1'], ['ftp://127.0.0.1:1'], ['http://127.0.0.1:1/a']]),
+        },
       ],
       ['Cluster/MemberRemove', { ID: rng.pick([0, 1, '12345']) }],
       ['Cluster/MemberUpdate', { ID: rng.pick([0, 1]), peerURLs: rng.pick([[], ['http://127.0.0.1:7'], ['y']]) }],
@@ -163,7 +168,9 @@ class Watches {
     const before = stream.sides.map((s) => s.messages.filter((m) => m.created || m.canceled).length);
     for (const s of stream.sides) s.send(request);
     await Promise.all(
-      stream.sides.map((s, i) => s.until(() => s.messages.filter((m) => m.created || m.canceled).length >= before[i] + count, 5000)),
+      stream.sides.map((s, i) =>
+        s.until(() => s.messages.filter((m) => m.created || m.canceled).length >= before[i] + count, 5000),
+      ),
     );
   }
 
@@ -182,8 +189,9 @@ class Watches {
       const made = s.messages.filter((m) => m.created && !m.canceled && Number(m.watch_id ?? 0) === watch_id).length;
       return (
         made >
-        s.messages.filter((m) => m.canceled && !m.created && m.compact_revision === undefined && Number(m.watch_id ?? 0) === watch_id)
-          .length
+        s.messages.filter(
+          (m) => m.canceled && !m.created && m.compact_revision === undefined && Number(m.watch_id ?? 0) === watch_id,
+        ).length
       );
     };
     if (stream.sides.every(known)) await this.#answered(stream, { cancel_request: { watch_id } }, 1);

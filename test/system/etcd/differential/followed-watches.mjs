@@ -108,7 +108,10 @@ export class FollowedWatches {
     this.#pair.note('Watch/Watch', request);
     // A member that has not applied a compaction would still tell what it took away.
     await this.#pair.ours.each('KV/Range', { key: Buffer.from('a'), count_only: true });
-    const watch = { request, sides: this.#pair.targets.map((t) => new Follower(() => t.stream('Watch/Watch'), request)) };
+    const watch = {
+      request,
+      sides: this.#pair.targets.map((t) => new Follower(() => t.stream('Watch/Watch'), request)),
+    };
     this.#watches.push(watch);
     return watch;
   }
@@ -128,7 +131,11 @@ export class FollowedWatches {
     while (sides.some(isBehind)) {
       if (Date.now() > end) {
         const [reference, ours] = sides.map((s) => s.reached);
-        return this.#pair.report('Watch/Watch', { progress: revision, of: request }, { path: '.header.revision', reference, ours });
+        return this.#pair.report(
+          'Watch/Watch',
+          { progress: revision, of: request },
+          { path: '.header.revision', reference, ours },
+        );
       }
       for (const s of sides.filter(isBehind)) s.ask();
       await sleep(askAgainMs);
@@ -154,7 +161,8 @@ export class FollowedWatches {
     for (;;) {
       const d = this.#pair.differ(...sides.map((s) => s.told));
       if (d === undefined && sides[0].notes.length > 0) return;
-      if (Date.now() > end) return this.#pair.report('Watch/Watch', request, d ?? { path: '', reference: 'no answer', ours: 'no answer' });
+      if (Date.now() > end)
+        return this.#pair.report('Watch/Watch', request, d ?? { path: '', reference: 'no answer', ours: 'no answer' });
       await sleep(20);
     }
   }

@@ -25,7 +25,11 @@ const avoided = new Set([
 const routes = services.flatMap((s) =>
   Object.values(root.lookupService(`etcdserverpb.${s}`).methods)
     .filter((m) => m.options?.['(google.api.http).post'] !== undefined && !avoided.has(m.name))
-    .map((m) => ({ path: m.options['(google.api.http).post'], type: root.lookupType(`etcdserverpb.${m.requestType}`), name: m.name })),
+    .map((m) => ({
+      path: m.options['(google.api.http).post'],
+      type: root.lookupType(`etcdserverpb.${m.requestType}`),
+      name: m.name,
+    })),
 );
 
 /** Headers that are compared; others are of the HTTP library. */
@@ -59,7 +63,9 @@ function ask(server, { method, path, headers: sent = {}, body, firstLine }) {
         const done = () => {
           // Go's protojson varies a blank, by build.
           const text = Buffer.concat(parts).toString('utf8').replaceAll('\u00a0', ' ');
-          const of = Object.fromEntries(headers.filter((h) => response.headers[h] !== undefined).map((h) => [h, response.headers[h]]));
+          const of = Object.fromEntries(
+            headers.filter((h) => response.headers[h] !== undefined).map((h) => [h, response.headers[h]]),
+          );
           // Go's protojson puts a blank behind commas, by build.
           if (parts.length > 0 || method === 'HEAD' || firstLine) delete of['content-length'];
           resolve({ status: response.statusCode, headers: of, body: parsed(text) });
@@ -206,7 +212,8 @@ function jsonValue(g, field, depth) {
         [0.3, 'true'],
       ]);
     default:
-      if (field.name === 'TTL') return rng.chance(0.8) ? `${5000 + rng.int(9) * 1000}` : rng.pick(['"x"', '9000000001', '"6000"', '6e3']);
+      if (field.name === 'TTL')
+        return rng.chance(0.8) ? `${5000 + rng.int(9) * 1000}` : rng.pick(['"x"', '9000000001', '"6000"', '6e3']);
       return rng.chance(0.55) ? `"${rng.int(g.revision + 2)}"` : int64s(g);
   }
 }
@@ -219,7 +226,13 @@ function jsonMessage(g, type, depth = 0) {
     if (!rng.chance(wanted) || (depth > 3 && f.repeated)) continue;
     // What a real etcd does not survive, or what would answer differently each time.
     if (['ignore_value', 'ignore_lease', 'hashedPassword', 'physical', 'no_password'].includes(f.name)) continue;
-    if (f.partOf !== null && f.partOf !== undefined && entries.some((e) => e.oneof === f.partOf.name) && rng.chance(0.9)) continue;
+    if (
+      f.partOf !== null &&
+      f.partOf !== undefined &&
+      entries.some((e) => e.oneof === f.partOf.name) &&
+      rng.chance(0.9)
+    )
+      continue;
     const name = rng.chance(0.25) ? f.name.replace(/_([a-z])/g, (_, c) => c.toUpperCase()) : f.name;
     const value = f.repeated
       ? rng.chance(0.95)
@@ -230,7 +243,16 @@ function jsonMessage(g, type, depth = 0) {
     if (rng.chance(0.01)) entries.push({ text: `"${f.name}":${value}` });
   }
   if (rng.chance(0.05))
-    entries.push({ text: rng.pick(['"nosuch":1', '"Key":"YQ=="', '"":{}', '"@type":"x"', '"[a.b]":1', '"nosuch":{"a":[1,{"b":null}]}']) });
+    entries.push({
+      text: rng.pick([
+        '"nosuch":1',
+        '"Key":"YQ=="',
+        '"":{}',
+        '"@type":"x"',
+        '"[a.b]":1',
+        '"nosuch":{"a":[1,{"b":null}]}',
+      ]),
+    });
   const blank = rng.chance(0.1) ? rng.pick([' ', '\n', '\t\r\n', '\v']) : '';
   return `{${blank}${entries.map((e) => e.text).join(`,${blank}`)}${blank}}`;
 }
@@ -335,7 +357,12 @@ const methods = ['POST', 'GET', 'PUT', 'DELETE', 'HEAD', 'OPTIONS', 'PATCH', 'TR
 export async function gatewayRun(pair, rng, steps) {
   const g = new Generator(rng);
   const both = async (r) => {
-    const answer = await pair.each('HTTP', r, (server) => ask(server, r), r.path.includes('lease/leases') ? leasesEndMs : 0);
+    const answer = await pair.each(
+      'HTTP',
+      r,
+      (server) => ask(server, r),
+      r.path.includes('lease/leases') ? leasesEndMs : 0,
+    );
     const revision = Number(answer.body?.json?.header?.revision ?? 0);
     if (revision > g.revision) g.revision = revision;
   };
@@ -363,7 +390,11 @@ export async function gatewayRun(pair, rng, steps) {
         const method = rng.pick(methods);
         // Broken escapes are answered with a body, also to HEAD: no client takes that.
         const broken = /%(?![0-9a-f]{2})/i.test(path);
-        await both({ method: broken && method === 'HEAD' ? 'GET' : method, path, body: rng.chance(0.3) ? '{}' : undefined });
+        await both({
+          method: broken && method === 'HEAD' ? 'GET' : method,
+          path,
+          body: rng.chance(0.3) ? '{}' : undefined,
+        });
         break;
       }
       case 'header':

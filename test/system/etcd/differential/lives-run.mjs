@@ -53,9 +53,16 @@ export async function livesRun(pair, rng, steps) {
 /** A transaction of 1.2 MB, twice: with the former values its events are more than the 2 MB of a message. */
 async function fragments({ both, watches, g }) {
   const value = (k) => Buffer.alloc(100_000, k);
-  const success = Array.from({ length: 12 }, (_, k) => ({ request_put: { key: Buffer.from(`large ${k}`), value: value(k) } }));
+  const success = Array.from({ length: 12 }, (_, k) => ({
+    request_put: { key: Buffer.from(`large ${k}`), value: value(k) },
+  }));
   await both('KV/Txn', { success });
-  const request = { key: Buffer.from('large '), range_end: Buffer.from('large!'), start_revision: g.revision + 1, prev_kv: true };
+  const request = {
+    key: Buffer.from('large '),
+    range_end: Buffer.from('large!'),
+    start_revision: g.revision + 1,
+    prev_kv: true,
+  };
   await watches.fragments(request, async () => {
     await both('KV/Txn', { success });
     return g.revision;
@@ -69,7 +76,8 @@ async function fragments({ both, watches, g }) {
 async function sameHashes(pair, revision) {
   const { ours, theirs } = pair;
   const name = 'Maintenance/HashKV';
-  const hashOf = ({ reply, error }) => (error === undefined ? `${reply.hash} of ${reply.compact_revision}` : error.message);
+  const hashOf = ({ reply, error }) =>
+    error === undefined ? `${reply.hash} of ${reply.compact_revision}` : error.message;
   const end = Date.now() + hashMs;
   for (;;) {
     const wanted = hashOf(await theirs.unary(name, { revision }));

@@ -28,8 +28,17 @@ export class OurSide {
     for (let i = 0; i < members; i++) {
       // Three members catch up by snapshots after a few entries.
       const flags =
-        members === 1 ? [] : ['--snapshot-count=30', '--snapshot-catchup-entries=10', '--heartbeat-interval=50', '--election-timeout=500'];
-      side.#members.push(new ServerProcess('tsetcd', { name: `m${i}`, ports: ports.slice(2 * i, 2 * i + 2), program, flags }));
+        members === 1
+          ? []
+          : [
+              '--snapshot-count=30',
+              '--snapshot-catchup-entries=10',
+              '--heartbeat-interval=50',
+              '--election-timeout=500',
+            ];
+      side.#members.push(
+        new ServerProcess('tsetcd', { name: `m${i}`, ports: ports.slice(2 * i, 2 * i + 2), program, flags }),
+      );
     }
     for (const m of side.#members) m.launch(side.#cluster);
     await side.settled();

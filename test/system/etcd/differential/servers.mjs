@@ -6,7 +6,12 @@ import '../../../support/register-type-stripping.mjs';
 const { freePorts, MemberProcess, referenceBin, scratch } = await import('../../../support/member.ts');
 
 export const referenceEtcd = join(referenceBin, 'etcd');
-const commonFlags = ['--unsafe-no-fsync', '--log-level=warn', '--bcrypt-cost=4', '--advertise-client-urls=http://127.0.0.1:1'];
+const commonFlags = [
+  '--unsafe-no-fsync',
+  '--log-level=warn',
+  '--bcrypt-cost=4',
+  '--advertise-client-urls=http://127.0.0.1:1',
+];
 
 /** A member with its own directory, and with the flags that make both kinds answer alike. It may be started several times. */
 export class ServerProcess extends MemberProcess {
@@ -16,7 +21,15 @@ export class ServerProcess extends MemberProcess {
   constructor(kind, { name = 'default', ports: [clientPort, peerPort], program, flags = [] }) {
     const directory = scratch();
     const link = kind === 'etcd' ? undefined : program;
-    super({ kind, name, link, dataDir: join(directory.dir, 'data'), clientPort, peerPort, args: [...commonFlags, ...flags] });
+    super({
+      kind,
+      name,
+      link,
+      dataDir: join(directory.dir, 'data'),
+      clientPort,
+      peerPort,
+      args: [...commonFlags, ...flags],
+    });
     this.#scratch = directory;
     this.kind = kind;
     this.name = name;

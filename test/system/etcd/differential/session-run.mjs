@@ -43,7 +43,8 @@ export async function sessionRun(pair, rng, steps) {
         if (led.some((l) => l.name.equals(name) && l.lease !== lease)) break;
         {
           const { reply } = await pair.unary('Election/Campaign', { name, lease, value: Buffer.from(`c${i}`) });
-          if (reply !== undefined) led = [...led.filter((l) => !l.name.equals(name)), { name, lease, leader: bytes(reply.leader) }];
+          if (reply !== undefined)
+            led = [...led.filter((l) => !l.name.equals(name)), { name, lease, leader: bytes(reply.leader) }];
         }
         break;
       case 'proclaim':
@@ -75,4 +76,8 @@ export async function sessionRun(pair, rng, steps) {
   }
 }
 
-const bytes = (leader) => ({ ...leader, name: Buffer.from(leader.name ?? '', 'base64'), key: Buffer.from(leader.key ?? '', 'base64') });
+const bytes = (leader) => ({
+  ...leader,
+  name: Buffer.from(leader.name ?? '', 'base64'),
+  key: Buffer.from(leader.key ?? '', 'base64'),
+});

@@ -4,7 +4,12 @@ import { runServer } from '../../../../src/commands/server/run.ts';
 import { mvccStoreDefaults } from '../../../../src/server/mvcc/store.ts';
 import { defaultBackendOptions } from '../../../../src/store/revlog/log-backend.ts';
 
-Object.assign(defaultBackendOptions, { segmentBytes: 16 * 1024, cacheBytes: 512 * 1024, checkpointBytes: 8 * 1024, indexRunBytes: 2000 });
+Object.assign(defaultBackendOptions, {
+  segmentBytes: 16 * 1024,
+  cacheBytes: 512 * 1024,
+  checkpointBytes: 8 * 1024,
+  indexRunBytes: 2000,
+});
 // Compactions read only what was written since the last one, as those of a large store.
 mvccStoreDefaults.hashedKeysMax = -1;
 await runServer('tsetcd server', process.argv.slice(2));

@@ -8,7 +8,12 @@ interface Result {
   readonly outcome: 'pass' | 'fail' | 'skip';
   readonly output: string;
 }
-const run = runTest as (options: { suite: string; name: string; bin: string; timeoutSeconds: number }) => Promise<Result>;
+const run = runTest as (options: {
+  suite: string;
+  name: string;
+  bin: string;
+  timeoutSeconds: number;
+}) => Promise<Result>;
 
 const prepared = (isPrepared as (suite: string) => boolean)('e2e');
 const bin = prepared ? (programs as (lastRelease?: string) => string)() : '';

@@ -89,11 +89,15 @@ describe.skipIf(etcd === undefined).each(clusters)('%s, %s, %s', (...kinds) => {
       const rev = (await leader.get('x')).header?.revision ?? 0;
       await leader.compact(rev - 3, { physical: true });
       await cluster.converged();
-      const hashes = await Promise.all(cluster.members.map((m) => cluster.client(m).call(rpc.Maintenance.hashKV, { revision: rev })));
+      const hashes = await Promise.all(
+        cluster.members.map((m) => cluster.client(m).call(rpc.Maintenance.hashKV, { revision: rev })),
+      );
       expect(new Set(hashes.map((h) => `${h.hash} ${h.compactRevision} ${h.hashRevision}`)).size).toBe(1);
       await until(
         'a check of the compaction',
-        () => first(kind).log.includes('finished compaction hash check') || first(kind).log.includes('finished peer corruption check'),
+        () =>
+          first(kind).log.includes('finished compaction hash check') ||
+          first(kind).log.includes('finished peer corruption check'),
       );
       expect(first(kind).log).not.toContain('hash mismatch');
     }
@@ -122,10 +126,13 @@ describe.skipIf(etcd === undefined).each(clusters)('%s, %s, %s', (...kinds) => {
 
   it('members of tsetcd know when each change was made, whoever took it, and an etcd does not', async () => {
     const revisions: number[] = [];
-    for (const m of cluster.members) revisions.push((await cluster.client(m).put('timed', String(m.options.kind))).header?.revision ?? 0);
+    for (const m of cluster.members)
+      revisions.push((await cluster.client(m).put('timed', String(m.options.kind))).header?.revision ?? 0);
     await cluster.converged();
     for (const m of cluster.members) {
-      const written = await fetchRevisionTimesAndUsers(cluster.client(m), Buffer.from('timed'), revisions, { timeoutMs: 5000 });
+      const written = await fetchRevisionTimesAndUsers(cluster.client(m), Buffer.from('timed'), revisions, {
+        timeoutMs: 5000,
+      });
       expect([...written.keys()]).toEqual(m.options.kind === 'etcd' ? [] : revisions);
     }
   }, 60_000);

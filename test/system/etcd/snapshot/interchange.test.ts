@@ -63,7 +63,11 @@ async function stop(member: MemberProcess): Promise<void> {
   members.delete(member);
 }
 
-async function withClient<T>(member: MemberProcess, body: (client: Client) => Promise<T>, as: object = login): Promise<T> {
+async function withClient<T>(
+  member: MemberProcess,
+  body: (client: Client) => Promise<T>,
+  as: object = login,
+): Promise<T> {
   const client = connect({ endpoints: [member.endpoint], requestTimeoutMs: 30_000, ...as });
   try {
     return await body(client);
@@ -219,20 +223,32 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
     expect(etcdSeen.count).toBeGreaterThan(keys - 100);
   });
 
-  it.each(['etcd', 'tsetcd'] as const)('status and hashkv of a snapshot of %s are told alike by both tools', async (kind) => {
-    const { snapshot, seen } = origin[kind];
-    const before = readFileSync(path(snapshot));
-    const status = JSON.parse(await ok(util('snapshot', 'status', snapshot, '-w', 'json'))) as Record<string, unknown>;
-    expect(status).toMatchObject({ revision: seen.revision, totalKey: seen.count, version: '3.7.0' });
-    expect(await ok(util('hashkv', snapshot))).toBe(`${seen.hash}, ${seen.revision}, ${seen.compactRevision}\n`);
-    expect(readFileSync(path(snapshot)).equals(before)).toBe(true);
-    expect(JSON.parse(await ok(realUtil('snapshot', 'status', snapshot, '-w', 'json')))).toEqual(status);
-    // The real one changes what it hashes.
-    copyFileSync(path(snapshot), path('hashed.db'));
-    expect(await ok(realUtil('hashkv', 'hashed.db'))).toBe(`${seen.hash}, ${seen.revision}, ${seen.compactRevision}\n`);
-    if (kind === 'tsetcd') expect(await ok(util('hashkv', origin.tsetcd.dir))).toBe(await ok(util('hashkv', snapshot)));
-    else expect(await ok(util('hashkv', join(origin.etcd.dir, 'member/snap/db')))).toBe(await ok(util('hashkv', snapshot)));
-  });
+  it.each(['etcd', 'tsetcd'] as const)(
+    'status and hashkv of a snapshot of %s are told alike by both tools',
+    async (kind) => {
+      const { snapshot, seen } = origin[kind];
+      const before = readFileSync(path(snapshot));
+      const status = JSON.parse(await ok(util('snapshot', 'status', snapshot, '-w', 'json'))) as Record<
+        string,
+        unknown
+      >;
+      expect(status).toMatchObject({ revision: seen.revision, totalKey: seen.count, version: '3.7.0' });
+      expect(await ok(util('hashkv', snapshot))).toBe(`${seen.hash}, ${seen.revision}, ${seen.compactRevision}\n`);
+      expect(readFileSync(path(snapshot)).equals(before)).toBe(true);
+      expect(JSON.parse(await ok(realUtil('snapshot', 'status', snapshot, '-w', 'json')))).toEqual(status);
+      // The real one changes what it hashes.
+      copyFileSync(path(snapshot), path('hashed.db'));
+      expect(await ok(realUtil('hashkv', 'hashed.db'))).toBe(
+        `${seen.hash}, ${seen.revision}, ${seen.compactRevision}\n`,
+      );
+      if (kind === 'tsetcd')
+        expect(await ok(util('hashkv', origin.tsetcd.dir))).toBe(await ok(util('hashkv', snapshot)));
+      else
+        expect(await ok(util('hashkv', join(origin.etcd.dir, 'member/snap/db')))).toBe(
+          await ok(util('hashkv', snapshot)),
+        );
+    },
+  );
 
   it('a snapshot of tsetcd restores into an etcd, which goes on with it', async () => {
     const { snapshot, seen } = origin.tsetcd;
@@ -265,7 +281,17 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
       const dir = `same-${kind}`;
       await ok(
         tool(
-          ...['snapshot', 'restore', origin.etcd.snapshot, '--data-dir', dir, '--name', 'm', '--initial-cluster-token', 'tok'],
+          ...[
+            'snapshot',
+            'restore',
+            origin.etcd.snapshot,
+            '--data-dir',
+            dir,
+            '--name',
+            'm',
+            '--initial-cluster-token',
+            'tok',
+          ],
           ...[
             '--initial-cluster',
             'm=http://10.0.0.1:2380,n=http://10.0.0.2:2380',
@@ -282,7 +308,11 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
       const wal = readFileSync(join(path(dir), 'member/wal/0000000000000000-0000000000000000.wal'))
         .subarray(0, 4096)
         .toString('latin1');
-      ids.push([snap.slice(snap.indexOf('{"Root"'), snap.indexOf('"WatcherHub"')), wal.match(/\{"id":\d+[^}]*\}/g), wal.slice(0, 80)]);
+      ids.push([
+        snap.slice(snap.indexOf('{"Root"'), snap.indexOf('"WatcherHub"')),
+        wal.match(/\{"id":\d+[^}]*\}/g),
+        wal.slice(0, 80),
+      ]);
     }
     expect(ids[0]).toEqual(ids[1]);
   }, 60_000);
@@ -303,7 +333,16 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
         ),
       );
       const args = ['--wal-dir', path(`${dir}-wal`)];
-      three.push(new MemberProcess({ name: `m${i}`, dataDir: path(dir), clientPort: ports[2 * i] ?? 0, peerPort, initialCluster, args }));
+      three.push(
+        new MemberProcess({
+          name: `m${i}`,
+          dataDir: path(dir),
+          clientPort: ports[2 * i] ?? 0,
+          peerPort,
+          initialCluster,
+          args,
+        }),
+      );
     }
     for (const m of three) {
       members.add(m);
@@ -321,7 +360,9 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
   it('a member of etcd moves to tsetcd and back, as itself', async () => {
     const { dir, seen } = origin.etcd;
     const before = readFileSync(join(path(dir), 'member/snap/db'));
-    expect(await ok(util('migrate-from-etcd', '--data-dir', dir, '--to', 'moved'))).toContain(seen.memberId.toString(16));
+    expect(await ok(util('migrate-from-etcd', '--data-dir', dir, '--to', 'moved'))).toContain(
+      seen.memberId.toString(16),
+    );
     expect(readFileSync(join(path(dir), 'member/snap/db')).equals(before)).toBe(true);
     const ours = await start('tsetcd', 'moved');
     expect(await look(ours)).toEqual({ ...seen, leased: expect.any(Array) as unknown });
@@ -340,7 +381,9 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
 
   it('a directory that etcdutl restored moves before it was ever started', async () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
-    await ok(realUtil('snapshot', 'restore', origin.etcd.snapshot, '--data-dir', 'fresh', ...restoreFlags({ peerPort })));
+    await ok(
+      realUtil('snapshot', 'restore', origin.etcd.snapshot, '--data-dir', 'fresh', ...restoreFlags({ peerPort })),
+    );
     await ok(util('migrate-from-etcd', '--data-dir', 'fresh', '--to', 'fresh-moved'));
     const member = new MemberProcess({ dataDir: path('fresh-moved'), clientPort, peerPort });
     members.add(member);
@@ -391,8 +434,16 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
     for (const kind of ['etcd', 'tsetcd'] as const) {
       const bytes = readFileSync(path(origin[kind].snapshot));
       for (const [name, change, told] of [
-        ['flipped.db', (b: Buffer): Buffer => b.fill((b[123_456] ?? 0) ^ 1, 123_456, 123_457), /expected sha256 \[.*\], got \[/],
-        ['digest.db', (b: Buffer): Buffer => b.fill((b.at(-1) ?? 0) ^ 1, b.length - 1), /expected sha256 \[.*\], got \[/],
+        [
+          'flipped.db',
+          (b: Buffer): Buffer => b.fill((b[123_456] ?? 0) ^ 1, 123_456, 123_457),
+          /expected sha256 \[.*\], got \[/,
+        ],
+        [
+          'digest.db',
+          (b: Buffer): Buffer => b.fill((b.at(-1) ?? 0) ^ 1, b.length - 1),
+          /expected sha256 \[.*\], got \[/,
+        ],
         ['short.db', (b: Buffer): Buffer => b.subarray(0, b.length - 5), /snapshot missing hash/],
       ] as const) {
         writeFileSync(path(name), change(Buffer.from(bytes)));
@@ -401,7 +452,14 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
         expect(result.stderr).toMatch(told);
       }
       writeFileSync(path('third.db'), bytes.subarray(0, Math.floor(bytes.length / 3)));
-      const skipped = await util('snapshot', 'restore', 'third.db', '--data-dir', `refused-${kind}-skip`, '--skip-hash-check');
+      const skipped = await util(
+        'snapshot',
+        'restore',
+        'third.db',
+        '--data-dir',
+        `refused-${kind}-skip`,
+        '--skip-hash-check',
+      );
       expect(skipped.code).toBe(1);
       expect(skipped.stderr).toContain('third.db');
       expect((await util('snapshot', 'status', 'third.db')).stderr).toContain('third.db');

@@ -1,4 +1,16 @@
-import { Code, compare, connect, EtcdError, Mutex, op, prefixEnd, Session, type Client, type KeyValue, type WatchBatch } from 'tsetcd';
+import {
+  Code,
+  compare,
+  connect,
+  EtcdError,
+  Mutex,
+  op,
+  prefixEnd,
+  Session,
+  type Client,
+  type KeyValue,
+  type WatchBatch,
+} from 'tsetcd';
 
 /** Everything that a program usually wants of the client, for the compiler's eyes. */
 export async function tour(endpoint: string): Promise<string[]> {

@@ -21,7 +21,9 @@ class PutLoad {
   readonly #timer: NodeJS.Timeout;
 
   constructor(endpoint: string, rate: number) {
-    this.#clients = Array.from({ length: 8 }, () => connect({ endpoints: [endpoint], requestTimeoutMs: 20_000, connect: connectHttp2 }));
+    this.#clients = Array.from({ length: 8 }, () =>
+      connect({ endpoints: [endpoint], requestTimeoutMs: 20_000, connect: connectHttp2 }),
+    );
     const began = performance.now();
     const value = 'v'.repeat(256);
     this.#timer = setInterval(() => {
@@ -116,7 +118,8 @@ describe('catching up', () => {
     await there.client(leader).put('x', 'x');
     await away.stop('SIGKILL');
     const client = there.client(leader);
-    for (let i = 0; i < 8; i++) await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`away/${n}`, `${i}`)));
+    for (let i = 0; i < 8; i++)
+      await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`away/${n}`, `${i}`)));
     await besidePuts(leader, async () => {
       away.spawn();
       return Promise.resolve(away);
@@ -127,7 +130,8 @@ describe('catching up', () => {
     const there = (cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args }));
     const leader = await there.leader();
     const client = there.client(leader);
-    for (let i = 0; i < 20; i++) await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`there/${i}/${n}`, 'v'.repeat(256))));
+    for (let i = 0; i < 20; i++)
+      await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`there/${i}/${n}`, 'v'.repeat(256))));
     await besidePuts(leader, async () => {
       const joiner = await there.joiner('m3', 'tsetcd', async (url) => {
         // Members connected for less than five seconds count as unhealthy.

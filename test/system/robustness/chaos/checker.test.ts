@@ -8,7 +8,13 @@ const log: Revision[] = [
   { revision: 4, events: [{ key: 'a', value: 'v3', createRevision: 2, version: 2 }] },
   { revision: 5, events: [{ key: 'b', value: undefined, createRevision: 0, version: 0 }] },
 ];
-const put = (key: string, value: string, revision: number, began: number, more: Partial<Operation> = {}): Operation => ({
+const put = (
+  key: string,
+  value: string,
+  revision: number,
+  began: number,
+  more: Partial<Operation> = {},
+): Operation => ({
   kind: 'write',
   changes: [{ key, value }],
   outcome: 'ok',
@@ -23,7 +29,13 @@ const remove = (key: string, revision: number, began: number, more: Partial<Oper
   deleted: true,
   ...more,
 });
-const get = (key: string, revision: number, began: number, pairs: Operation['pairs'], more: Partial<Operation> = {}): Operation => ({
+const get = (
+  key: string,
+  revision: number,
+  began: number,
+  pairs: Operation['pairs'],
+  more: Partial<Operation> = {},
+): Operation => ({
   kind: 'read',
   changes: [],
   range: { key, end: undefined },
@@ -37,7 +49,12 @@ const get = (key: string, revision: number, began: number, pairs: Operation['pai
 const a3 = { key: 'a', value: 'v3', createRevision: 2, modRevision: 4, version: 2 };
 const a1 = { key: 'a', value: 'v1', createRevision: 2, modRevision: 2, version: 1 };
 /** At 10, 20, 30 and 40. */
-const sound = (): Operation[] => [put('a', 'v1', 2, 10), put('b', 'v2', 3, 20), put('a', 'v3', 4, 30), remove('b', 5, 40)];
+const sound = (): Operation[] => [
+  put('a', 'v1', 2, 10),
+  put('b', 'v2', 3, 20),
+  put('a', 'v3', 4, 30),
+  remove('b', 5, 40),
+];
 const others = (...more: Operation[]): Operation[] => [...sound(), ...more];
 const without = (i: number, ...more: Operation[]): Operation[] =>
   [...sound().filter((_, n) => n !== i), ...more].sort((x, y) => x.began - y.began);
@@ -48,13 +65,26 @@ describe('accepts', () => {
     ['reads of the state they were told', others(get('a', 4, 41, [a3]), get('b', 5, 50, []), get('b', 5, 50, []))],
     ['a read beside a write', others(get('a', 3, 29.5, [a1]))],
     ['an old read of one member alone', others(get('a', 2, 60, [a1], { kind: 'serializable' }))],
-    ['a write without an answer that happened later', without(2, put('a', 'v3', 0, 5, { outcome: 'unknown', ended: Infinity }))],
+    [
+      'a write without an answer that happened later',
+      without(2, put('a', 'v3', 0, 5, { outcome: 'unknown', ended: Infinity })),
+    ],
     ['one that never happened', others(put('a', 'v9', 0, 5, { outcome: 'unknown', ended: Infinity }))],
     ['a delete without an answer', without(3, remove('b', 0, 5, { outcome: 'unknown', ended: Infinity }))],
     ['a delete of nothing', others(remove('c', 5, 60, { deleted: false }))],
-    ['what others write', sound(), [...log, { revision: 6, events: [{ key: 'other', value: 'x', createRevision: 6, version: 1 }] }]],
-    ['a comparison that held', without(2, put('a', 'v3', 4, 30, { kind: 'cas', expects: { key: 'a', modRevision: 2 }, succeeded: true }))],
-    ['one that did not', others(put('a', 'v9', 5, 60, { kind: 'cas', expects: { key: 'a', modRevision: 2 }, succeeded: false }))],
+    [
+      'what others write',
+      sound(),
+      [...log, { revision: 6, events: [{ key: 'other', value: 'x', createRevision: 6, version: 1 }] }],
+    ],
+    [
+      'a comparison that held',
+      without(2, put('a', 'v3', 4, 30, { kind: 'cas', expects: { key: 'a', modRevision: 2 }, succeeded: true })),
+    ],
+    [
+      'one that did not',
+      others(put('a', 'v9', 5, 60, { kind: 'cas', expects: { key: 'a', modRevision: 2 }, succeeded: false })),
+    ],
   ])('%s', (_name, operations, there = log) => {
     expect(check(operations, there, (key) => key === 'other')).toEqual([]);
   });
@@ -62,8 +92,16 @@ describe('accepts', () => {
 
 describe('finds', () => {
   it.each<[string, RegExp, Operation[], Revision[]?]>([
-    ['an acknowledged write that is lost', /of "c" .* is not in the log at its revision, but nowhere/, others(put('c', 'v9', 6, 60))],
-    ['one at another revision', /of "a" .* is not in the log at its revision, but at 4/, without(2, put('a', 'v3', 5, 30))],
+    [
+      'an acknowledged write that is lost',
+      /of "c" .* is not in the log at its revision, but nowhere/,
+      others(put('c', 'v9', 6, 60)),
+    ],
+    [
+      'one at another revision',
+      /of "a" .* is not in the log at its revision, but at 4/,
+      without(2, put('a', 'v3', 5, 30)),
+    ],
     [
       'a refused one that happened',
       /of "a" .* was not done and is in the log at 4/,
@@ -90,7 +128,11 @@ describe('finds', () => {
       /unknown, value v1.* took place at 2, after 4 had been told/,
       without(0, put('a', 'v1', 0, 35, { outcome: 'unknown', ended: Infinity })),
     ],
-    ['a write that was read before it was asked for', /took place at 3, after 4 had been told/, others(get('a', 4, 15, [a3]))],
+    [
+      'a write that was read before it was asked for',
+      /took place at 3, after 4 had been told/,
+      others(get('a', 4, 15, [a3])),
+    ],
     [
       'a comparison that did not hold',
       /expected a of 3, met 2 and succeeded/,
@@ -119,7 +161,11 @@ describe('finds', () => {
       sound(),
       log.map((r) => (r.revision === 4 ? { ...r, events: r.events.map((e) => ({ ...e, version: 1 })) } : r)),
     ],
-    ['a revision from nowhere', /has a revision that is not in the log, which ends at 5/, others(get('a', 9, 60, [a3]))],
+    [
+      'a revision from nowhere',
+      /has a revision that is not in the log, which ends at 5/,
+      others(get('a', 9, 60, [a3])),
+    ],
   ])('%s', (_name, rule, operations, there = log) => {
     // Others may follow from it.
     expect(check(operations, there, (key) => key === 'other')[0]).toMatch(rule);

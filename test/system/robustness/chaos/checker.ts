@@ -105,7 +105,10 @@ export function check(
       }
     } else if (o.changes.length > 0) {
       if (o.outcome === 'unknown') unanswered.push(o);
-      const there = eventsAt.get(o.revision)?.events.every((e) => e.value === undefined && o.changes.some((c) => c.key === e.key)) === true;
+      const there =
+        eventsAt
+          .get(o.revision)
+          ?.events.every((e) => e.value === undefined && o.changes.some((c) => c.key === e.key)) === true;
       if (o.outcome === 'ok' && (o.deleted ?? there)) {
         if (!there) fail(`${text(o)} is not in the log at its revision`);
         placed.set(o, o.revision);
@@ -146,7 +149,8 @@ const text = (o: Operation): string =>
 /** A revision has the changes of its request and no other. A delete of a key that is not there leaves no event. */
 function compare(o: Operation, at: Revision, fail: (text: string) => void): void {
   for (const e of at.events)
-    if (!o.changes.some((c) => c.key === e.key && c.value === e.value)) fail(`${text(o)} did not ask for ${e.key} at ${at.revision}`);
+    if (!o.changes.some((c) => c.key === e.key && c.value === e.value))
+      fail(`${text(o)} did not ask for ${e.key} at ${at.revision}`);
   for (const c of o.changes)
     if (c.value !== undefined && !at.events.some((e) => e.key === c.key && e.value === c.value))
       fail(`${text(o)} lacks ${c.key} at ${at.revision}`);
@@ -183,8 +187,10 @@ function realTime(
   }
   for (const [o, before] of floors) {
     const at = placed.get(o);
-    if (at !== undefined && at <= before) fail(`${text(o)} took place at ${at}, after ${before} had been told before it began`);
-    if (at === undefined && o.outcome === 'ok' && o.revision < before) fail(`${text(o)} is stale: ${before} had been told before it began`);
+    if (at !== undefined && at <= before)
+      fail(`${text(o)} took place at ${at}, after ${before} had been told before it began`);
+    if (at === undefined && o.outcome === 'ok' && o.revision < before)
+      fail(`${text(o)} is stale: ${before} had been told before it began`);
   }
 }
 

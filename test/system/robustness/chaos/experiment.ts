@@ -71,13 +71,24 @@ export async function experiment(options: ExperimentOptions): Promise<Experiment
   const dice = new SeededRandom(options.seed);
   const cluster = await ProcessCluster.start({
     kinds: options.kinds,
-    args: ['--snapshot-count', '2000', '--snapshot-catchup-entries', '500', '--log-level', 'info', ...(options.args ?? [])],
+    args: [
+      '--snapshot-count',
+      '2000',
+      '--snapshot-catchup-entries',
+      '500',
+      '--log-level',
+      'info',
+      ...(options.args ?? []),
+    ],
     network: true,
   });
   const endpoints = cluster.members.map((m) => m.endpoint);
   const probe = new LeadershipProbe(cluster.members);
   const traffic = new Traffic({ endpoints, random, clients: options.clients, rate: options.rate });
-  const watches = [...endpoints.map((e, i) => new WatchLog(`the watch at m${i}`, [e])), new WatchLog('the watch at any member', endpoints)];
+  const watches = [
+    ...endpoints.map((e, i) => new WatchLog(`the watch at m${i}`, [e])),
+    new WatchLog('the watch at any member', endpoints),
+  ];
   try {
     await until('a first leader', () => probe.leader() !== undefined);
     const run = new Run(cluster, probe, dice);
@@ -92,7 +103,11 @@ export async function experiment(options: ExperimentOptions): Promise<Experiment
     const end = await cluster.converged();
 
     const problems: string[] = [];
-    await until('the watches to be told everything', () => watches.every((w) => w.last >= end || w.problems.length > 0), 60_000);
+    await until(
+      'the watches to be told everything',
+      () => watches.every((w) => w.last >= end || w.problems.length > 0),
+      60_000,
+    );
     const [log] = watches as [WatchLog];
     for (const w of watches) {
       problems.push(...w.problems);
@@ -123,7 +138,11 @@ export async function experiment(options: ExperimentOptions): Promise<Experiment
 }
 
 /** Far enough behind that no watch is cut off. */
-async function compactNowAndThen(cluster: ProcessCluster, watches: readonly WatchLog[], goOn: () => boolean): Promise<void> {
+async function compactNowAndThen(
+  cluster: ProcessCluster,
+  watches: readonly WatchLog[],
+  goOn: () => boolean,
+): Promise<void> {
   for (let n = 0; goOn(); n++) {
     await sleep(3000);
     const rev = Math.min(...watches.map((w) => w.last)) - 200;
@@ -215,7 +234,10 @@ class Run {
           { term, side: followers },
         );
       case 'isolate follower':
-        return this.#cut([...[leader, other].flatMap((m) => [[follower, m] as const, [m, follower] as const])], undefined);
+        return this.#cut(
+          [...[leader, other].flatMap((m) => [[follower, m] as const, [m, follower] as const])],
+          undefined,
+        );
       case 'mute leader':
         return this.#cut(
           followers.map((f) => [leader, f] as const),
@@ -229,7 +251,10 @@ class Run {
       case 'cut one link':
         return this.#cut([[leader, follower] as const, [follower, leader] as const], undefined);
       case 'cut one way':
-        return this.#cut([this.#random.u32() % 2 === 0 ? ([leader, follower] as const) : ([follower, leader] as const)], undefined);
+        return this.#cut(
+          [this.#random.u32() % 2 === 0 ? ([leader, follower] as const) : ([follower, leader] as const)],
+          undefined,
+        );
     }
   }
 

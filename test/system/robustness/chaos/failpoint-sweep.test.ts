@@ -18,7 +18,16 @@ const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
 type Role = 'leader' | 'follower';
 /** What leads a member there. Nothing: the traffic does. */
 type Cause =
-  'traffic' | 'compact' | 'defrag' | 'snapshot' | 'members' | 'start' | 'rangeStream' | 'timeToLive' | 'renewElsewhere' | 'askElsewhere';
+  | 'traffic'
+  | 'compact'
+  | 'defrag'
+  | 'snapshot'
+  | 'members'
+  | 'start'
+  | 'rangeStream'
+  | 'timeToLive'
+  | 'renewElsewhere'
+  | 'askElsewhere';
 
 interface Place {
   readonly role: Role;
@@ -83,13 +92,17 @@ const places: Readonly<Record<string, Place>> = {
 };
 
 it('knows every place', () => {
-  expect([...failpointNames].filter((n) => n !== 'beforeCheckpointInLeaseRenew').sort()).toEqual(Object.keys(places).sort());
+  expect([...failpointNames].filter((n) => n !== 'beforeCheckpointInLeaseRenew').sort()).toEqual(
+    Object.keys(places).sort(),
+  );
 });
 
 describe.each([1, 3])(`%d members, one dies (seed ${seed})`, (size) => {
   const random = new SeededRandom(seed);
   const names = Object.entries(places).flatMap(([name, p]) =>
-    (size === 1 && p.three === true) || (!all && (p.sample !== true || (size === 1 && p.cause === 'traffic'))) ? [] : [name],
+    (size === 1 && p.three === true) || (!all && (p.sample !== true || (size === 1 && p.cause === 'traffic')))
+      ? []
+      : [name],
   );
   let cluster: ProcessCluster;
   let control: readonly number[];
@@ -101,7 +114,12 @@ describe.each([1, 3])(`%d members, one dies (seed ${seed})`, (size) => {
     control = await freePorts(size);
     cluster = await ProcessCluster.start({
       kinds: Array.from({ length: size }, () => 'tsetcd' as const),
-      args: ['--snapshot-count=100', '--snapshot-catchup-entries=50', '--compaction-batch-limit=50', '--compaction-sleep-interval=1ms'],
+      args: [
+        '--snapshot-count=100',
+        '--snapshot-catchup-entries=50',
+        '--compaction-batch-limit=50',
+        '--compaction-sleep-interval=1ms',
+      ],
       envOf: (i) => ({ GOFAIL_HTTP: `127.0.0.1:${control[i]}` }),
     });
     const endpoints = cluster.members.map((m) => m.endpoint);
@@ -155,7 +173,9 @@ describe.each([1, 3])(`%d members, one dies (seed ${seed})`, (size) => {
           await victim.stop('SIGKILL');
           await written(400);
           victim.spawn(on);
-          const served = await Promise.race([victim.exit?.then(() => false), victim.ready().then(() => true)]).catch(() => false);
+          const served = await Promise.race([victim.exit?.then(() => false), victim.ready().then(() => true)]).catch(
+            () => false,
+          );
           if (served !== true) return;
           await sleep(5000);
         }
@@ -166,7 +186,9 @@ describe.each([1, 3])(`%d members, one dies (seed ${seed})`, (size) => {
         cause !== 'members'
           ? { member: undefined }
           : await until('the members to be connected', () =>
-              elsewhere.call(rpc.Cluster.memberAdd, { peerURLs: ['http://127.0.0.1:1'], isLearner: true }).catch(() => undefined),
+              elsewhere
+                .call(rpc.Cluster.memberAdd, { peerURLs: ['http://127.0.0.1:1'], isLearner: true })
+                .catch(() => undefined),
             );
       expect(await enable(victim, name, terms)).toBe(204);
       switch (cause) {
@@ -221,7 +243,10 @@ describe.each([1, 3])(`%d members, one dies (seed ${seed})`, (size) => {
           ? leader
           : (cluster.members.filter((m) => m !== leader)[random.u32() % (size - 1)] as MemberProcess);
       await lead(name, place, victim);
-      const exit = await Promise.race([victim.exit, new Promise((resolve) => setTimeout(() => resolve('still there'), 30_000).unref())]);
+      const exit = await Promise.race([
+        victim.exit,
+        new Promise((resolve) => setTimeout(() => resolve('still there'), 30_000).unref()),
+      ]);
       if (exit === 'still there') await victim.stop('SIGKILL');
       expect(exit).toEqual({ code: 2, signal: null });
       expect(victim.log.split('\n').filter((l) => l.startsWith('panic: failpoint panic')).length).toBeGreaterThan(0);
@@ -263,11 +288,17 @@ describe.each([1, 3])(`%d members, one dies (seed ${seed})`, (size) => {
       await traffic.stop();
       const stopped = performance.now();
       const end = await cluster.converged();
-      await until('the watches to be told everything', () => watches.every((w) => w.last >= end || w.problems.length > 0), 60_000);
+      await until(
+        'the watches to be told everything',
+        () => watches.every((w) => w.last >= end || w.problems.length > 0),
+        60_000,
+      );
       const told = performance.now();
       for (const w of watches) {
         expect(w.problems).toEqual([]);
-        expect(JSON.stringify(w.revisions) === JSON.stringify(watches[0]?.revisions), 'all watches tell the same').toBe(true);
+        expect(JSON.stringify(w.revisions) === JSON.stringify(watches[0]?.revisions), 'all watches tell the same').toBe(
+          true,
+        );
       }
       expect(check(traffic.operations, watches[0]?.revisions ?? [], (key) => !key.startsWith(prefix))).toEqual([]);
       if (all) {

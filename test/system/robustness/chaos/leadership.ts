@@ -40,7 +40,13 @@ export class LeadershipProbe {
       // Of several under way the last asked counts: one that was stopped answers when it goes on, with what it thought then.
       const s = await client.call(rpc.Maintenance.status, {}, { timeoutMs: answerMs }).catch(() => undefined);
       if (s === undefined) this.#views.delete(member);
-      else this.#views.set(member, { at: performance.now(), id: s.header?.memberId ?? 0n, leader: s.leader, term: s.raftTerm });
+      else
+        this.#views.set(member, {
+          at: performance.now(),
+          id: s.header?.memberId ?? 0n,
+          leader: s.leader,
+          term: s.raftTerm,
+        });
       await new Promise((resolve) => setTimeout(resolve, Math.max(1, pollMs - (performance.now() - at))));
     }
   }

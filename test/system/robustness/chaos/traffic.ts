@@ -1,6 +1,15 @@
 /** Mixed requests of many clients, each with what was asked, when, and what came back. */
 import type { Random } from '../../../../src/base/random.ts';
-import { Code, compare, connect, EtcdError, op, rpc, type Client, type KeyValue } from '../../../../src/client/index.ts';
+import {
+  Code,
+  compare,
+  connect,
+  EtcdError,
+  op,
+  rpc,
+  type Client,
+  type KeyValue,
+} from '../../../../src/client/index.ts';
 import { sleep } from '../../../support/wait.mjs';
 import type { Change, Operation, Pair, Revision } from './checker.ts';
 
@@ -22,14 +31,24 @@ export interface TrafficOptions {
 const text = (b: Uint8Array): string => Buffer.from(b).toString('latin1');
 
 function pairOf(kv: KeyValue): Pair {
-  return { key: text(kv.key), value: text(kv.value), createRevision: kv.createRevision, modRevision: kv.modRevision, version: kv.version };
+  return {
+    key: text(kv.key),
+    value: text(kv.value),
+    createRevision: kv.createRevision,
+    modRevision: kv.modRevision,
+    version: kv.version,
+  };
 }
 
 /** Whether the request may have been done although it failed. */
 function unknown(error: unknown): boolean {
   if (!(error instanceof EtcdError)) throw error;
   // What is refused before it is proposed; everything else, such as a member that stops, leaves it open.
-  return error.code !== Code.ResourceExhausted && error.code !== Code.FailedPrecondition && error.code !== Code.InvalidArgument;
+  return (
+    error.code !== Code.ResourceExhausted &&
+    error.code !== Code.FailedPrecondition &&
+    error.code !== Code.InvalidArgument
+  );
 }
 
 export class Traffic {
@@ -99,7 +118,9 @@ export class Traffic {
       });
     } else if (dice < 0.6) {
       const key = this.#key();
-      await this.#record({ kind: 'read', changes: [], range: { key, end: undefined } }, async (o) => this.#read(o, await client.get(key)));
+      await this.#record({ kind: 'read', changes: [], range: { key, end: undefined } }, async (o) =>
+        this.#read(o, await client.get(key)),
+      );
     } else if (dice < 0.65) {
       const key = this.#key();
       await this.#record({ kind: 'serializable', changes: [], range: { key, end: undefined } }, async (o) =>
@@ -172,7 +193,10 @@ export class Traffic {
     });
   }
 
-  #read(o: Operation, r: { readonly header?: { readonly revision: number } | undefined; readonly kvs: readonly KeyValue[] }): void {
+  #read(
+    o: Operation,
+    r: { readonly header?: { readonly revision: number } | undefined; readonly kvs: readonly KeyValue[] },
+  ): void {
     o.revision = revisionOf(r);
     o.pairs = r.kvs.map(pairOf);
     this.#learn(o.pairs);
@@ -182,7 +206,10 @@ export class Traffic {
     for (const p of pairs) this.#seen.set(p.key, p.modRevision);
   }
 
-  async #record(what: Pick<Operation, 'kind' | 'changes' | 'expects' | 'range'>, ask: (o: Operation) => Promise<void>): Promise<void> {
+  async #record(
+    what: Pick<Operation, 'kind' | 'changes' | 'expects' | 'range'>,
+    ask: (o: Operation) => Promise<void>,
+  ): Promise<void> {
     const o: Operation = { ...what, began: performance.now(), ended: Infinity, outcome: 'unknown', revision: 0 };
     this.operations.push(o);
     try {

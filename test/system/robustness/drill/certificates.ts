@@ -1,5 +1,10 @@
 /** The certificates of a drill's cluster, made without openssl: a process for each would take longer than the drill. */
-import { type IssuedCertificate, issueCertificate, createCa, type CertificatePurpose } from '../../../../src/ops/certificates.ts';
+import {
+  type IssuedCertificate,
+  issueCertificate,
+  createCa,
+  type CertificatePurpose,
+} from '../../../../src/ops/certificates.ts';
 
 const dayMs = 24 * 60 * 60 * 1000;
 
@@ -30,7 +35,12 @@ export async function makeCertificates(dir: string, peersEndSoon: boolean): Prom
 
 /** Flags of a member that wants certificates from clients and from members. */
 export const tlsFlags = ({ caFile, member, peer }: Certificates): readonly string[] => [
-  ...[`--cert-file=${member.certFile}`, `--key-file=${member.keyFile}`, `--trusted-ca-file=${caFile}`, '--client-cert-auth'],
+  ...[
+    `--cert-file=${member.certFile}`,
+    `--key-file=${member.keyFile}`,
+    `--trusted-ca-file=${caFile}`,
+    '--client-cert-auth',
+  ],
   ...[
     `--peer-cert-file=${peer.certFile}`,
     `--peer-key-file=${peer.keyFile}`,

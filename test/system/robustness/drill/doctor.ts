@@ -38,10 +38,12 @@ export const doctor: Deed = async (scene) => {
   } catch {
     return { fault: `doctor gives no report: ${stdout}${stderr}` };
   }
-  if (report.findings.some((f) => /login is refused/.test(f.what))) return { fault: 'doctor cannot log in, and other commands can' };
+  if (report.findings.some((f) => /login is refused/.test(f.what)))
+    return { fault: 'doctor cannot log in, and other commands can' };
   const isTold = report.findings.some((f) => f.id === 'certificate-ends');
   // Without an answer, or a way to any peer port, nobody can see them; the report says so.
-  const isHidden = report.members === 0 || report.unseen.some((what) => /shows other members: the handshake failed/.test(what));
+  const isHidden =
+    report.members === 0 || report.unseen.some((what) => /shows other members: the handshake failed/.test(what));
   if (stage.options.tls === 'peers end soon' && !isTold && !isHidden)
     return { fault: 'doctor does not tell that the certificates which members show each other end tomorrow' };
   const badAdvice = await pasted(scene, report.findings);
@@ -74,7 +76,9 @@ async function corruptAlarm({ stage, note }: Scene, action: AlarmAction): Promis
 /** What was wrong with a verdict. */
 function untrue({ stage }: Scene, code: number | null, report: Report): string | undefined {
   const { spare, fit, voters } = stage.health;
-  const critical = report.findings.filter((f) => f.severity === 'critical' && f.id !== 'certificate-ends').map((f) => f.what);
+  const critical = report.findings
+    .filter((f) => f.severity === 'critical' && f.id !== 'certificate-ends')
+    .map((f) => f.what);
   if (spare < 0) return code === 0 ? 'doctor finds nothing wrong with a cluster that takes no writes' : undefined;
   if (fit.length < voters) {
     if (code === 0) return `doctor finds nothing wrong, and ${voters - fit.length} of ${voters} members take no part`;
@@ -85,7 +89,8 @@ function untrue({ stage }: Scene, code: number | null, report: Report): string |
     return 'doctor advises to give up members while the cluster serves';
   if (critical.some((what) => /too few to write/.test(what)))
     return `doctor says that a cluster takes no writes that does: ${critical.join('; ')}`;
-  if (fit.length === voters && critical.length > 0) return `doctor finds a healthy cluster in a critical state: ${critical.join('; ')}`;
+  if (fit.length === voters && critical.length > 0)
+    return `doctor finds a healthy cluster in a critical state: ${critical.join('; ')}`;
   return undefined;
 }
 
@@ -99,7 +104,8 @@ async function pasted(scene: Scene, findings: readonly Finding[]): Promise<strin
       const words = [...rest.split(' '), ...(rest.startsWith('member') ? ['--dry-run'] : [])];
       const at = scene.stage.seats.filter((s) => place?.split(',').includes(s.clientUrl));
       const { code, stderr } = await type(scene, words, at.length === 0 ? {} : { at });
-      if (code === 128 || /conflicting|user name is empty/.test(stderr)) return `what doctor advises cannot be pasted: ${line}: ${stderr}`;
+      if (code === 128 || /conflicting|user name is empty/.test(stderr))
+        return `what doctor advises cannot be pasted: ${line}: ${stderr}`;
     }
   return undefined;
 }

@@ -48,7 +48,8 @@ export async function drill(seed: number, only: readonly string[] | undefined, s
   const next = random(seed);
   const dice: Dice = (n) => Math.floor(next() * n);
   const start = performance.now();
-  const note = (text: string): void => void steps.push(`${((performance.now() - start) / 1000).toFixed(1).padStart(5)} s  ${text}`);
+  const note = (text: string): void =>
+    void steps.push(`${((performance.now() - start) / 1000).toFixed(1).padStart(5)} s  ${text}`);
   const members = [1, 1, 2, 3, 3, 3, 3, 4, 5][dice(9)] ?? 3;
   const hidden = dice(4) === 0;
   const users = dice(3) === 0;
@@ -76,7 +77,13 @@ export async function drill(seed: number, only: readonly string[] | undefined, s
       const [, deed] = wanted[dice(wanted.length)] ?? [];
       if (deed === undefined) throw new Error('nothing to do');
       const before = { ...stage.health, up: stage.up };
-      const outcome = await deed({ stage, dice, note, acknowledged: load.acknowledged, further: (n) => load.further(n) });
+      const outcome = await deed({
+        stage,
+        dice,
+        note,
+        acknowledged: load.acknowledged,
+        further: (n) => load.further(n),
+      });
       await stage.look();
       const stranger = sockets.refused.find((address) => !former.has(Number(address.split(':').at(-1))));
       if (stranger !== undefined)
@@ -122,7 +129,11 @@ interface Before {
   readonly spare: number;
 }
 
-async function changed(stage: Stage, before: Before, { mayEnd = [], mayCost = false }: Outcome): Promise<string | undefined> {
+async function changed(
+  stage: Stage,
+  before: Before,
+  { mayEnd = [], mayCost = false }: Outcome,
+): Promise<string | undefined> {
   const ended = before.up.find((s) => s.fatal !== undefined && !mayEnd.includes(s));
   if (ended !== undefined) return `${ended.name} served, and has ended: ${ended.fatal?.message}`;
   if (mayCost || stage.health.spare >= before.spare) return undefined;

@@ -53,7 +53,9 @@ async function bundle(changes) {
     target: 'node20',
     format: 'esm',
     external: ['fs-native-extensions'],
-    banner: { js: "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);" },
+    banner: {
+      js: "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);",
+    },
     logLevel: 'silent',
     plugins: [changing(changes), page],
   });

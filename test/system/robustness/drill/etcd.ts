@@ -14,7 +14,9 @@ export interface Running {
     readonly isLeader: boolean;
     /** 0 when it knows none. */
     readonly leader: bigint;
-    readonly cluster: { members(): readonly { readonly id: bigint; readonly name: string; readonly isLearner: boolean }[] };
+    readonly cluster: {
+      members(): readonly { readonly id: bigint; readonly name: string; readonly isLearner: boolean }[];
+    };
   };
   readonly metrics: { readonly registry: { text(): string } };
   stop(): Promise<void>;
@@ -117,7 +119,8 @@ export class EtcdMember implements Running {
     // Cut off from the others, and asked for a login, it gives no answer.
     this.#leader = status?.leader ?? 0n;
     // A learner does not tell its members.
-    if (list !== undefined) this.#members = list.members.map(({ ID, name, isLearner }) => ({ id: ID, name, isLearner }));
+    if (list !== undefined)
+      this.#members = list.members.map(({ ID, name, isLearner }) => ({ id: ID, name, isLearner }));
     this.#metrics = metrics ?? this.#metrics;
   }
 
@@ -128,14 +131,20 @@ export class EtcdMember implements Running {
   #readMetrics(): Promise<string> {
     const { url, tls } = this.#options;
     const files =
-      tls === undefined ? {} : { ca: readFileSync(tls.caFile), cert: readFileSync(tls.certFile), key: readFileSync(tls.keyFile) };
+      tls === undefined
+        ? {}
+        : { ca: readFileSync(tls.caFile), cert: readFileSync(tls.certFile), key: readFileSync(tls.keyFile) };
     return new Promise((resolve, reject) => {
       const get = tls === undefined ? getPlain : getSecure;
-      const request = get(`${url}/metrics`, { agent: false, signal: AbortSignal.timeout(answerMs), ...files }, (response) => {
-        let text = '';
-        response.setEncoding('utf8').on('data', (part: string) => (text += part));
-        response.on('end', () => resolve(text)).on('error', reject);
-      });
+      const request = get(
+        `${url}/metrics`,
+        { agent: false, signal: AbortSignal.timeout(answerMs), ...files },
+        (response) => {
+          let text = '';
+          response.setEncoding('utf8').on('data', (part: string) => (text += part));
+          response.on('end', () => resolve(text)).on('error', reject);
+        },
+      );
       request.on('error', reject);
     });
   }

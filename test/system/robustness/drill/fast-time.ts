@@ -15,9 +15,12 @@ export function liveFaster(factor: number): () => void {
   const start = now();
   const restore = [
     replace(globalThis, {
-      setTimeout: Object.assign((fn: (...args: unknown[]) => void, ms = 0, ...args: unknown[]) => later(fn, ms / factor, ...args), {
-        __promisify__: later.__promisify__,
-      }) as typeof setTimeout,
+      setTimeout: Object.assign(
+        (fn: (...args: unknown[]) => void, ms = 0, ...args: unknown[]) => later(fn, ms / factor, ...args),
+        {
+          __promisify__: later.__promisify__,
+        },
+      ) as typeof setTimeout,
     }),
     replace(timers, { setTimeout: (ms = 0, value, options) => pause(ms / factor, value, options) }),
     replace(AbortSignal, { timeout: (ms) => timeout(Math.ceil(ms / factor)) }),

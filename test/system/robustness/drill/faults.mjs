@@ -36,6 +36,7 @@ for (const { name, commands, changes, shows, gone } of faults.filter(
   const it = found.find((f) => f.isIt);
   if (it === undefined) missed++;
   console.log(`${name}\n  ${it === undefined ? `not found in ${tried} drills` : `seed ${it.seed}: ${it.fault}`}`);
-  for (const other of found.filter((f) => !f.isIt).slice(0, 3)) console.log(`  also seed ${other.seed}: ${other.fault}`);
+  for (const other of found.filter((f) => !f.isIt).slice(0, 3))
+    console.log(`  also seed ${other.seed}: ${other.fault}`);
 }
 process.exitCode = missed === 0 ? 0 : 1;

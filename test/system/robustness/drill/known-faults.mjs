@@ -7,13 +7,26 @@
 export const faults = [
   {
     name: 'rescue-any-failure-is-no-answer',
-    about: 'rescue goes on while the cluster serves, when its members refuse the login or advertise addresses that lead nowhere',
+    about:
+      'rescue goes on while the cluster serves, when its members refuse the login or advertise addresses that lead nowhere',
     commands: 'rescue',
     shows: /a rescue goes on while the cluster serves/,
     changes: [
-      ['src/commands/cluster/rescue.ts', "if (doubts.length === 0 || inv.flags.bool('end-other-members')) return;", 'return;'],
-      ['src/commands/cluster/rescue.ts', 'if (serving !== undefined)', "if (serving?.status !== undefined && serving.endpoint !== '')"],
-      ['src/commands/cluster/rescue.ts', 'endpoints: isNamed ? options.endpoints.filter((e) => e !== nowhere) : []', 'endpoints: []'],
+      [
+        'src/commands/cluster/rescue.ts',
+        "if (doubts.length === 0 || inv.flags.bool('end-other-members')) return;",
+        'return;',
+      ],
+      [
+        'src/commands/cluster/rescue.ts',
+        'if (serving !== undefined)',
+        "if (serving?.status !== undefined && serving.endpoint !== '')",
+      ],
+      [
+        'src/commands/cluster/rescue.ts',
+        'endpoints: isNamed ? options.endpoints.filter((e) => e !== nowhere) : []',
+        'endpoints: []',
+      ],
     ],
   },
   {
@@ -34,7 +47,9 @@ export const faults = [
     about: 'two members of one name',
     commands: 'replaceMember',
     shows: /replace takes the name/,
-    changes: [['src/ops/replace-plan.ts', 'if (namesake !== undefined)', 'if (namesake !== undefined && namesake === old)']],
+    changes: [
+      ['src/ops/replace-plan.ts', 'if (namesake !== undefined)', 'if (namesake !== undefined && namesake === old)'],
+    ],
   },
   {
     name: 'replace-takes-unreachable-for-dead',
@@ -65,7 +80,13 @@ export const faults = [
     about: 'a member that answers and knows no leader counts as one that serves',
     commands: 'doctor',
     shows: /take no part|in truth/,
-    changes: [['src/client/health/presence.ts', "return as('cut-off', false, 'it knows no leader')", "return as('serves', true, '')"]],
+    changes: [
+      [
+        'src/client/health/presence.ts',
+        "return as('cut-off', false, 'it knows no leader')",
+        "return as('serves', true, '')",
+      ],
+    ],
   },
   {
     name: 'doctor-takes-unreachable-for-dead',
@@ -73,7 +94,11 @@ export const faults = [
     commands: 'doctor',
     shows: /takes no writes that does/,
     changes: [
-      ['src/client/health/presence.ts', "if (seen === true) return as('unreachable', true,", "if (seen === true) return as('gone', false,"],
+      [
+        'src/client/health/presence.ts',
+        "if (seen === true) return as('unreachable', true,",
+        "if (seen === true) return as('gone', false,",
+      ],
     ],
   },
   {
@@ -82,7 +107,11 @@ export const faults = [
     commands: 'doctor',
     shows: /advises to give up members/,
     changes: [
-      ['src/ops/doctor/member-rules.ts', 'yield mayLeadElsewhere(c)', 'yield mayLeadElsewhere(c) && c.met.length === 0'],
+      [
+        'src/ops/doctor/member-rules.ts',
+        'yield mayLeadElsewhere(c)',
+        'yield mayLeadElsewhere(c) && c.met.length === 0',
+      ],
     ],
   },
   {
@@ -123,7 +152,9 @@ export const faults = [
     about: 'remedies of doctor end in --endpoints, which is refused where ETCDCTL_ENDPOINTS is set',
     commands: 'doctor',
     shows: /cannot be pasted/,
-    changes: [['src/commands/cluster/remedy-command.ts', 'place !== undefined && byVariable', "place === '' && byVariable"]],
+    changes: [
+      ['src/commands/cluster/remedy-command.ts', 'place !== undefined && byVariable', "place === '' && byVariable"],
+    ],
   },
   {
     name: 'rescue-keeps-the-first-copy',
@@ -169,7 +200,11 @@ export const faults = [
     commands: 'replaceMember',
     shows: /does not put a new disk/,
     changes: [
-      ['src/ops/replace-plan.ts', 'if (old === undefined || was?.mayLive !== true) return;', 'if (old === undefined) return;'],
+      [
+        'src/ops/replace-plan.ts',
+        'if (old === undefined || was?.mayLive !== true) return;',
+        'if (old === undefined) return;',
+      ],
     ],
   },
   {

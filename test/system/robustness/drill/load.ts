@@ -44,7 +44,8 @@ export class Load {
   async further(n: number): Promise<void> {
     const wanted = this.acknowledged.size + n;
     const end = performance.now() + furtherMs;
-    while (this.acknowledged.size < wanted && this.#stage.health.spare >= 0 && performance.now() < end) await sleep(pauseMs);
+    while (this.acknowledged.size < wanted && this.#stage.health.spare >= 0 && performance.now() < end)
+      await sleep(pauseMs);
   }
 
   #clientOf(seat: Seat): Client {

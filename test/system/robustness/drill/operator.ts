@@ -17,7 +17,11 @@ function logOf(dir: string): string {
 }
 
 /** Asks for a rescue, and says which member goes on, or what was wrong. */
-async function rescued(scene: Scene, dirs: readonly Seat[], options: LineOptions): Promise<{ kept?: Seat; fault?: string }> {
+async function rescued(
+  scene: Scene,
+  dirs: readonly Seat[],
+  options: LineOptions,
+): Promise<{ kept?: Seat; fault?: string }> {
   const words = ['cluster', 'rescue', ...dirs.map((s) => s.dir), '--yes'];
   const isInterrupted = scene.dice(3) === 0;
   if (isInterrupted) await typeAndInterrupt(scene, words, options).done;
@@ -99,7 +103,10 @@ const protectedAdd: Deed = async (scene) => {
   const { code, stderr } = await type(scene, words, { isProtected: true, ...(answer === undefined ? {} : { answer }) });
   const isAsked = answer !== undefined && /Go on/.test(stderr);
   // Without a majority it may end before it has anything to ask.
-  if (!isAsked) return { fault: code === 0 || count() !== before ? 'a protected cluster takes a member without a question' : undefined };
+  if (!isAsked)
+    return {
+      fault: code === 0 || count() !== before ? 'a protected cluster takes a member without a question' : undefined,
+    };
   return { mayCost: /takes no writes|may fail/.test(stderr) };
 };
 

@@ -2,7 +2,17 @@
 import { startLine } from '../../../support/command-line.ts';
 import { sleep } from '../../../support/wait.mjs';
 import type { Seat } from './stage.ts';
-import { type Deed, environment, type LineOptions, names, type Outcome, pick, type Scene, type Typed, typeAndInterrupt } from './typing.ts';
+import {
+  type Deed,
+  environment,
+  type LineOptions,
+  names,
+  type Outcome,
+  pick,
+  type Scene,
+  type Typed,
+  typeAndInterrupt,
+} from './typing.ts';
 
 interface Plan {
   readonly old: Seat;
@@ -39,7 +49,11 @@ async function followed({ stage, note }: Scene, line: Typed, { next }: Plan): Pr
   return fewest;
 }
 
-async function typed(scene: Scene, plan: Plan, options: LineOptions = {}): Promise<{ code: number | null; fewest: number }> {
+async function typed(
+  scene: Scene,
+  plan: Plan,
+  options: LineOptions = {},
+): Promise<{ code: number | null; fewest: number }> {
   scene.note(`${plan.words.join(' ')}, asked: ${names(options.at ?? scene.stage.up)}`);
   const line = startLine(plan.words, { env: environment(scene, options) });
   const fewest = await followed(scene, line, plan);
@@ -91,10 +105,14 @@ export const replaceMember: Deed = async (scene) => {
   const { code, fewest } = await typed(scene, planOf(old, next, mistake), asked === undefined ? {} : { at: asked });
   const isChanged = ids !== undefined && (memberIds(scene) ?? ids) !== ids;
   if ((code === 0 || isChanged) && (kind === 'url' || kind === 'name'))
-    return { mayEnd: [old], fault: `replace takes the ${kind} of another member, and ${code === 0 ? 'ends well' : 'changes the members'}` };
+    return {
+      mayEnd: [old],
+      fault: `replace takes the ${kind} of another member, and ${code === 0 ? 'ends well' : 'changes the members'}`,
+    };
   if (wasFit && fewest < before.running.length)
     return { mayEnd: [old], fault: `replace took out ${old.name}, which served, before its successor was there` };
-  if (alone && code !== 0) return { mayEnd: [old], fault: 'replace does not end well when it is told of the old member only' };
+  if (alone && code !== 0)
+    return { mayEnd: [old], fault: 'replace does not end well when it is told of the old member only' };
   return { mayEnd: code === 0 ? [old] : [], mayCost: false };
 };
 
@@ -106,7 +124,9 @@ async function newDisk(scene: Scene): Promise<Outcome> {
   if (old === undefined || stage.health.spare < 0 || !stage.knows(old)) return {};
   stage.loseData(old);
   const { code } = await typed(scene, planOf(old, old));
-  return { fault: code === 0 ? undefined : `replace does not put a new disk in the place of ${old.name}, which is down` };
+  return {
+    fault: code === 0 ? undefined : `replace does not put a new disk in the place of ${old.name}, which is down`,
+  };
 }
 
 /** What was interrupted is typed again, and has to end in what was wanted. */

@@ -115,7 +115,8 @@ export class Stage {
     const { options } = this;
     const [port = 0] = await freePorts(1);
     this.#ports.push(port);
-    if (options.tls !== 'none') this.#certificates = await makeCertificates(join(this.dir, 'pki'), options.tls === 'peers end soon');
+    if (options.tls !== 'none')
+      this.#certificates = await makeCertificates(join(this.dir, 'pki'), options.tls === 'peers end soon');
     // Nobody listens there, and it is nobody else's.
     this.#nowhereUrl = this.#url(port);
     for (let i = 0; i < options.members; i++) await this.seat();
@@ -199,7 +200,9 @@ export class Stage {
   }
 
   async start(seat: Seat, more: readonly string[] = []): Promise<void> {
-    await (seat.program === 'etcd' ? this.#runEtcd(seat, this.#flags(seat, more)) : this.#run(seat, this.#config(seat, more)));
+    await (seat.program === 'etcd'
+      ? this.#runEtcd(seat, this.#flags(seat, more))
+      : this.#run(seat, this.#config(seat, more)));
   }
 
   async #runEtcd(seat: Seat, flags: readonly string[]): Promise<void> {
@@ -245,7 +248,12 @@ export class Stage {
       disk: new LightDisk(),
       log,
       hasher: lightHasher,
-      tokens: createTokenProvider(parseAuthTokenOptions('simple'), { clock, random, simpleTtlMs: 3_600_000, readFile: noFiles }),
+      tokens: createTokenProvider(parseAuthTokenOptions('simple'), {
+        clock,
+        random,
+        simpleTtlMs: 3_600_000,
+        readFile: noFiles,
+      }),
       runtime: { name: 'drill', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
       listen: true,
       onBuilt: (made) => {
@@ -280,7 +288,11 @@ export class Stage {
     const user = this.options.users ? ['--join-user=root'] : [];
     const config = this.#config(seat, [`--join=${at.clientUrl}`, ...user]);
     if (config.join === undefined) throw new Error('--join is not understood');
-    const options = { config: { ...config, join: config.join }, log: silentLog, env: { TSETCD_JOIN_PASSWORD: rootPassword } };
+    const options = {
+      config: { ...config, join: config.join },
+      log: silentLog,
+      env: { TSETCD_JOIN_PASSWORD: rootPassword },
+    };
     seat.program = 'tsetcd';
     const server = await this.#run(seat, await joinCluster(options));
     requestPromotionToVoter(server, silentLog);
@@ -325,7 +337,13 @@ export class Stage {
       files === undefined
         ? undefined
         : loadTlsFromFiles({ caFile: files.caFile, certFile: files.client.certFile, keyFile: files.client.keyFile });
-    return new Client({ endpoints: seats.map((s) => s.clientUrl), requestTimeoutMs: 20_000, connect: connectHttp2, tls, ...login });
+    return new Client({
+      endpoints: seats.map((s) => s.clientUrl),
+      requestTimeoutMs: 20_000,
+      connect: connectHttp2,
+      tls,
+      ...login,
+    });
   }
 
   get up(): Seat[] {
@@ -343,7 +361,12 @@ export class Stage {
   }
 
   /** `running`: voters that run and are reached by the others. `fit`: those of them that follow the leader, which few do while it hands over. */
-  get health(): { readonly voters: number; readonly running: readonly Seat[]; readonly fit: readonly Seat[]; readonly spare: number } {
+  get health(): {
+    readonly voters: number;
+    readonly running: readonly Seat[];
+    readonly fit: readonly Seat[];
+    readonly spare: number;
+  } {
     const { leader } = this;
     const members = (leader ?? this.up[0])?.server?.member.cluster.members() ?? [];
     const voters = members.filter((m) => !m.isLearner);
@@ -366,7 +389,8 @@ export class Stage {
       const members = leader?.server?.member.cluster.members() ?? [];
       // A member that was removed counts, since it has yet to end.
       const able = this.up.filter((s) => !s.cut && !members.some((m) => m.id === s.id && m.isLearner));
-      const isDone = spare === undefined ? leader !== undefined && health.fit.length >= able.length : health.spare >= spare;
+      const isDone =
+        spare === undefined ? leader !== undefined && health.fit.length >= able.length : health.spare >= spare;
       if (isDone || (spare === undefined && able.length <= health.voters / 2)) return;
       await sleep(50);
     }
@@ -380,7 +404,9 @@ export class Stage {
       this.up.every((s) => !s.cut || s.server?.member.leader === 0n) &&
       others.every(({ server }) => {
         const text = server?.metrics.registry.text() ?? '';
-        return away.every((s) => !new RegExp(`^etcd_network_active_peers{.*Remote="${s.id.toString(16)}"} 1`, 'm').test(text));
+        return away.every(
+          (s) => !new RegExp(`^etcd_network_active_peers{.*Remote="${s.id.toString(16)}"} 1`, 'm').test(text),
+        );
       });
     for (const end = performance.now() + settleMs; !isKnown() && performance.now() < end;) await sleep(200);
   }

@@ -70,10 +70,13 @@ export function environment(
   }
   const file = join(stage.dir, 'password');
   if (passwordFile) writeFileSync(file, rootPassword, { mode: 0o600 });
-  const named = passwordFile ? { ETCDCTL_USER: 'root', ETCDCTL_PASSWORD_FILE: file } : { ETCDCTL_USER: `root:${rootPassword}` };
+  const named = passwordFile
+    ? { ETCDCTL_USER: 'root', ETCDCTL_PASSWORD_FILE: file }
+    : { ETCDCTL_USER: `root:${rootPassword}` };
   const login = stage.options.users && !nobody ? named : {};
   const files = stage.certificates;
-  const own = nobody || files === undefined ? {} : { ETCDCTL_CERT: files.client.certFile, ETCDCTL_KEY: files.client.keyFile };
+  const own =
+    nobody || files === undefined ? {} : { ETCDCTL_CERT: files.client.certFile, ETCDCTL_KEY: files.client.keyFile };
   const tls = files === undefined ? {} : { ETCDCTL_CACERT: files.caFile, ...own };
   return { HOME: isProtected ? home : join(stage.dir, 'stranger'), ETCDCTL_ENDPOINTS: endpoints, ...login, ...tls };
 }
@@ -85,8 +88,13 @@ export async function type(scene: Scene, words: readonly string[], options: Line
   scene.note(
     `${words.join(' ')}${at === '' ? '' : `, asked: ${at}${way}`}${options.nobody === true ? ', without login and certificate' : ''}`,
   );
-  const ran = await commandLine(words, { env, ...(options.answer === undefined ? {} : { terminal: true, stdin: `${options.answer}\n` }) });
-  scene.note(`  exit ${ran.code}: ${`${ran.stdout.trimEnd()}\n${ran.stderr.trimEnd()}`.trim().replaceAll('\n', '\n    ')}`);
+  const ran = await commandLine(words, {
+    env,
+    ...(options.answer === undefined ? {} : { terminal: true, stdin: `${options.answer}\n` }),
+  });
+  scene.note(
+    `  exit ${ran.code}: ${`${ran.stdout.trimEnd()}\n${ran.stderr.trimEnd()}`.trim().replaceAll('\n', '\n    ')}`,
+  );
   return ran;
 }
 
@@ -120,7 +128,9 @@ export function typeAndInterrupt(scene: Scene, words: readonly string[], options
     child.once('error', reject);
     child.once('close', (code) => {
       clearTimeout(timer);
-      scene.note(`  ${code === null ? 'ended' : `exit ${code}`}: ${`${typed.stdout}${typed.stderr}`.trim().replaceAll('\n', '\n    ')}`);
+      scene.note(
+        `  ${code === null ? 'ended' : `exit ${code}`}: ${`${typed.stdout}${typed.stderr}`.trim().replaceAll('\n', '\n    ')}`,
+      );
       resolve({ code, ...typed });
     });
   });

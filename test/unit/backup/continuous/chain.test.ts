@@ -3,11 +3,21 @@ import { expect, it } from 'vitest';
 import * as backups from '../../../../src/backup/backups.ts';
 import { describeOrphanedChains } from '../../../../src/backup/continuous/verify-chains.ts';
 import { planChainRetention } from '../../../../src/backup/retention/chain-retention.ts';
-import { findChainsMissingManifest, groupSegmentsByChain, contiguousSegmentsAfter } from '../../../../src/backup/continuous/chain.ts';
+import {
+  findChainsMissingManifest,
+  groupSegmentsByChain,
+  contiguousSegmentsAfter,
+} from '../../../../src/backup/continuous/chain.ts';
 import { chainStateFileName, buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
 import { formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
-import { backupDataFileName, type Manifest, manifestFileName, encodeManifest, newBackupId } from '../../../../src/backup/catalog.ts';
+import {
+  backupDataFileName,
+  type Manifest,
+  manifestFileName,
+  encodeManifest,
+  newBackupId,
+} from '../../../../src/backup/catalog.ts';
 import type { StorageFileInfo } from '../../../../src/backup/storage/storage.ts';
 import { pruneBackups } from '../../../../src/commands/backup/prune.ts';
 import { MemoryPlace } from '../../../support/backup-place.ts';
@@ -29,7 +39,9 @@ const spans = (files: readonly StorageFileInfo[], after: number): string =>
 it('leads on without a gap, over the pieces of two machines', () => {
   expect(spans([file(11, 20), file(1, 10), file(31, 40)], 4)).toBe('1-10 11-20');
   expect(spans([file(1, 10), file(11, 20)], 20)).toBe('');
-  expect(spans([file(1, 10), file(8, 15), file(11, 20), file(16, 17), file(16, 30), file(21, 25)], 3)).toBe('1-10 11-20 16-30');
+  expect(spans([file(1, 10), file(8, 15), file(11, 20), file(16, 17), file(16, 30), file(21, 25)], 3)).toBe(
+    '1-10 11-20 16-30',
+  );
   expect(spans([file(5, 10)], 3)).toBe('');
 });
 
@@ -71,8 +83,17 @@ it('keeps every moment for as long as the part of --keep that reaches least far 
 
 it('keeps the newest state of every line, whatever the clocks say', () => {
   const other = '11111111';
-  const entries = [base('lost', 5, now - 900 * day), base('old', 7, now - 800 * day, other), base('new', 90, now + 500 * day, other)];
-  const files = [file(6, 30, now - 900 * day), file(8, 95, now, other), file(96, 99, now - 700 * day, other), file(3, 9, now, '22222222')];
+  const entries = [
+    base('lost', 5, now - 900 * day),
+    base('old', 7, now - 800 * day, other),
+    base('new', 90, now + 500 * day, other),
+  ];
+  const files = [
+    file(6, 30, now - 900 * day),
+    file(8, 95, now, other),
+    file(96, 99, now - 700 * day, other),
+    file(3, 9, now, '22222222'),
+  ];
   const needs = planChainRetention(entries, files, [{ unit: 'h', count: 1 }]);
   expect([...needs.bases]).toEqual(expect.arrayContaining(['lost', 'new']));
   // The first piece of the second line also has what follows the base.
@@ -82,9 +103,17 @@ it('keeps the newest state of every line, whatever the clocks say', () => {
 it('lets no moment go because a clock was years ahead for a day', () => {
   const days = Array.from({ length: 5 }, (_, i) => i);
   const entries = [...days.map((i) => base(`day ${i}`, i * 10, now + i * day)), base('ahead', 55, now + 1000 * day)];
-  const files = [...days.map((i) => file(i * 10 + 1, i * 10 + 10, now + i * day + day / 2)), file(51, 60, now + 1000 * day)];
+  const files = [
+    ...days.map((i) => file(i * 10 + 1, i * 10 + 10, now + i * day + day / 2)),
+    file(51, 60, now + 1000 * day),
+  ];
   expect(planChainRetention(entries, files, [{ unit: 'd', count: 7 }]).gone).toEqual([]);
-  expect([...planChainRetention(entries, files, [{ unit: 'd', count: 2 }]).bases]).toEqual(['day 2', 'day 3', 'day 4', 'ahead']);
+  expect([...planChainRetention(entries, files, [{ unit: 'd', count: 2 }]).bases]).toEqual([
+    'day 2',
+    'day 3',
+    'day 4',
+    'ahead',
+  ]);
 });
 
 it('lets no moment go because the clock was behind for one backup, or ahead for some days', () => {
@@ -97,7 +126,9 @@ it('lets no moment go because the clock was behind for one backup, or ahead for 
   const behind = [...entries, base('behind', 75, now - 400 * day)];
   expect([...planChainRetention(behind, files, keep).bases]).toEqual([...kept, 'behind']);
   expect(planChainRetention(behind, files, keep).gone.map(({ to }) => to)).toEqual([10, 20, 30, 40]);
-  const ahead = entries.map((e) => (e.revision === 50 || e.revision === 60 ? { ...e, timeMs: e.timeMs + 30 * day } : e));
+  const ahead = entries.map((e) =>
+    e.revision === 50 || e.revision === 60 ? { ...e, timeMs: e.timeMs + 30 * day } : e,
+  );
   expect([...planChainRetention(ahead, files, keep).bases]).toEqual(kept);
 });
 
@@ -120,7 +151,9 @@ it('any moment of three days can be restored on each of 60 days, though one back
     entries = entries.filter((e) => bases.has(e.name));
     files = files.filter(({ name }) => !gone.some((piece) => piece.name === name));
     const pieces = groupSegmentsByChain(files).get(line) ?? [];
-    const ends = entries.map((e) => [e.revision, contiguousSegmentsAfter(pieces, e.revision).at(-1)?.to ?? e.revision] as const);
+    const ends = entries.map(
+      (e) => [e.revision, contiguousSegmentsAfter(pieces, e.revision).at(-1)?.to ?? e.revision] as const,
+    );
     for (let revision = to; revision > 0 && (madeMs[revision] ?? 0) > timeMs - 3 * day; revision--)
       if (!ends.some(([first, last]) => first <= revision && revision <= last))
         throw new Error(`hour ${hour}: revision ${revision} is lost`);
@@ -132,7 +165,10 @@ it('any moment of three days can be restored on each of 60 days, though one back
 it('keeps the changes behind a backup whose entry was not copied', async () => {
   const lone = 'etcd-20260102T030405Z-0000000a.db';
   const place = new MemoryPlace('place', () => 0);
-  const state = { ...buildChainState(new ChainTailChecksums(20), false, { clusterId: 'c', timeMs: now, idle: 0 }), bases: [lone] };
+  const state = {
+    ...buildChainState(new ChainTailChecksums(20), false, { clusterId: 'c', timeMs: now, idle: 0 }),
+    bases: [lone],
+  };
   place.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
   const entries = [base('next', 20, now)];
   const needs = async (): Promise<number> => {
@@ -152,11 +188,23 @@ it('tells that old changes made room when every whole backup stays', async () =>
     place.put(backupDataFileName(stem), Buffer.from('x'));
     place.put(
       manifestFileName(stem),
-      encodeManifest({ ...ids, name: backupDataFileName(stem), time: new Date(timeMs).toISOString(), revision: 10 + i * 10, bytes: 1, line }),
+      encodeManifest({
+        ...ids,
+        name: backupDataFileName(stem),
+        time: new Date(timeMs).toISOString(),
+        revision: 10 + i * 10,
+        bytes: 1,
+        line,
+      }),
     );
   }
   place.put(file(11, 20, now + day).name, Buffer.from('x'));
-  expect(await pruneBackups(backups, place, backups.parseRetentionRules(['1d', '4w']), { clusterId: 'c', tell: () => undefined })).toBe(1);
+  expect(
+    await pruneBackups(backups, place, backups.parseRetentionRules(['1d', '4w']), {
+      clusterId: 'c',
+      tell: () => undefined,
+    }),
+  ).toBe(1);
   expect([...place.files.keys()].filter((name) => name.endsWith('.db'))).toHaveLength(3);
 });
 
@@ -169,14 +217,22 @@ it('keeps the changes before the backup of a corrupt member', () => {
 
 it('lets the backups of a cluster go in which nothing changes', () => {
   const entries = Array.from({ length: 30 }, (_, i) => base(`day ${i}`, 5, now + i * (day + 1000))).reverse();
-  expect([...planChainRetention(entries, [], [{ unit: 'd', count: 2 }]).bases].sort()).toEqual(['day 27', 'day 28', 'day 29']);
+  expect([...planChainRetention(entries, [], [{ unit: 'd', count: 2 }]).bases].sort()).toEqual([
+    'day 27',
+    'day 28',
+    'day 29',
+  ]);
 });
 
 it('lets old changes go at any hour when --keep reaches back less than a day', () => {
   const days = Array.from({ length: 9 }, (_, i) => i);
   const entries = days.map((i) => base(`day ${i}`, i * 10, now + i * (day + 1000) + 0.6 * day));
   for (const files of [[], days.slice(0, 8).map((i) => file(i * 10 + 1, i * 10 + 10, now + (i + 1.5) * day))])
-    for (const rule of [{ unit: 'h', count: 1 } as const, { unit: 'h', count: 12 } as const, { unit: 'd', count: 1 } as const])
+    for (const rule of [
+      { unit: 'h', count: 1 } as const,
+      { unit: 'h', count: 12 } as const,
+      { unit: 'd', count: 1 } as const,
+    ])
       expect([...planChainRetention(entries, files, [rule]).bases].length, JSON.stringify(rule)).toBeLessThanOrEqual(3);
 });
 

@@ -19,7 +19,12 @@ beforeEach(() => {
   script = new ScriptLayer();
   tail = new ChainTailChecksums(10);
   taken = [];
-  follower = new ChangeStream({ connection: script.layer, dialMs: 0, tail, take: (main, rows) => taken.push([main, rows.length]) });
+  follower = new ChangeStream({
+    connection: script.layer,
+    dialMs: 0,
+    tail,
+    take: (main, rows) => taken.push([main, rows.length]),
+  });
 });
 afterEach(() => void vi.useRealTimers());
 
@@ -81,7 +86,10 @@ it('ends with its connection, and the next watch goes to another member and comp
 });
 
 it.each([
-  ['the connection is refused', () => script.refusals.push(new RpcError({ code: Code.Unavailable, message: 'refused' }, { unsent: true }))],
+  [
+    'the connection is refused',
+    () => script.refusals.push(new RpcError({ code: Code.Unavailable, message: 'refused' }, { unsent: true })),
+  ],
   ['the connection is lost first', () => setTimeout(() => script.last.break())],
   ['no member answers', () => undefined],
 ])('fails if %s', async (_, fail) => {
@@ -163,7 +171,11 @@ it('asks for undivided messages if no changes arrive, until they do', async () =
 it('gets a new token once', async () => {
   const { end } = await follow();
   const refuse = (): void =>
-    answer({ created: true, canceled: true, cancelReason: `rpc error: code = Unauthenticated desc = ${errors.invalidAuthToken.message}` });
+    answer({
+      created: true,
+      canceled: true,
+      cancelReason: `rpc error: code = Unauthenticated desc = ${errors.invalidAuthToken.message}`,
+    });
   refuse();
   await vi.advanceTimersByTimeAsync(1);
   expect([script.streams.length, script.logins]).toEqual([2, 1]);

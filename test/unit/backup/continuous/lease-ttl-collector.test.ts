@@ -72,7 +72,9 @@ it('does not hold up changes if more leases are granted than the cluster answers
 
 it('learns a TTL before the changes are stored, and invents none for an expired lease', async () => {
   const alive = new Set([1n]);
-  const call = async (_: unknown, { ID }: { ID: bigint }): Promise<unknown> => ({ grantedTTL: alive.has(ID) ? 3600 : 0 });
+  const call = async (_: unknown, { ID }: { ID: bigint }): Promise<unknown> => ({
+    grantedTTL: alive.has(ID) ? 3600 : 0,
+  });
   const times = new LeaseTtlCollector({ call } as unknown as Client, 1, new RealClock());
   for (const id of [1n, 2n]) times.see(id);
   times.prefetchTtls();

@@ -1,7 +1,14 @@
 import { expect, it } from 'vitest';
 import { classifyWatchProgress, nextRecorderState } from '../../../../src/backup/continuous/recorder-state.ts';
 
-const healthy = { hasEnded: false, isStopRequested: false, isBufferFull: false, hasFault: false, hasBase: true, isWatchOpen: true };
+const healthy = {
+  hasEnded: false,
+  isStopRequested: false,
+  isBufferFull: false,
+  hasFault: false,
+  hasBase: true,
+  isWatchOpen: true,
+};
 
 it.each([
   [{}, 'following'],
@@ -18,8 +25,13 @@ it.each([
 
 it('gives up a watch only if it delivers nothing although there are changes', () => {
   const before = { revision: 5, partialRows: 2, atMs: 0 };
-  expect([5000, 10_000, 25_000].map((atMs) => classifyWatchProgress(before, { ...before, atMs }, false))).toEqual(['waiting', 'slow', 'stuck']);
+  expect([5000, 10_000, 25_000].map((atMs) => classifyWatchProgress(before, { ...before, atMs }, false))).toEqual([
+    'waiting',
+    'slow',
+    'stuck',
+  ]);
   const late = { ...before, atMs: 25_000 };
   expect(classifyWatchProgress(before, late, true)).toBe('healthy');
-  for (const progress of [{ revision: 6 }, { partialRows: 3 }]) expect(classifyWatchProgress(before, { ...late, ...progress }, false)).toBe('healthy');
+  for (const progress of [{ revision: 6 }, { partialRows: 3 }])
+    expect(classifyWatchProgress(before, { ...late, ...progress }, false)).toBe('healthy');
 });

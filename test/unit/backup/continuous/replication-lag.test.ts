@@ -31,7 +31,11 @@ it('tells each failure of an outage once, and ends the outage when all that it h
   const standing = new ReplicationLag(tail, 0, new RealClock());
   expect(standing.tryClearFault(true)).toBe(false);
   vi.setSystemTime(1000);
-  expect([standing.fails('cluster', 'a'), standing.fails('watch', 'b'), standing.fails('watch', 'c')]).toEqual([true, true, false]);
+  expect([standing.fails('cluster', 'a'), standing.fails('watch', 'b'), standing.fails('watch', 'c')]).toEqual([
+    true,
+    true,
+    false,
+  ]);
   expect(standing.fault).toBe('c');
   standing.saw(11, 2000);
   expect(standing.tryClearFault(true)).toBe(false);
@@ -39,7 +43,11 @@ it('tells each failure of an outage once, and ends the outage when all that it h
   // Without a watch, the next change would not arrive.
   expect(standing.tryClearFault(false)).toBe(false);
   expect(standing.tryClearFault(true)).toBe(true);
-  expect([standing.fault, standing.tryClearFault(true), standing.fails('watch', 'd')]).toEqual([undefined, false, true]);
+  expect([standing.fault, standing.tryClearFault(true), standing.fails('watch', 'd')]).toEqual([
+    undefined,
+    false,
+    true,
+  ]);
 });
 
 it('goes by the present time after the clock was set back', () => {

@@ -3,10 +3,19 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { BackupError } from '../../../../src/backup/backup-error.ts';
 import { backupDataFileName, manifestFileName, encodeManifest, newBackupId } from '../../../../src/backup/catalog.ts';
-import { groupSegmentsByChain, contiguousSegmentsAfter, readChainStates } from '../../../../src/backup/continuous/chain.ts';
+import {
+  groupSegmentsByChain,
+  contiguousSegmentsAfter,
+  readChainStates,
+} from '../../../../src/backup/continuous/chain.ts';
 import { SegmentWriter } from '../../../../src/backup/continuous/segment-writer.ts';
 import { readWholeStorageFile } from '../../../../src/backup/restore/replayed-store.ts';
-import { decryptSegment, parseSegmentFile, parseSegmentName, decompressSegmentRecords } from '../../../../src/backup/continuous/segment.ts';
+import {
+  decryptSegment,
+  parseSegmentFile,
+  parseSegmentName,
+  decompressSegmentRecords,
+} from '../../../../src/backup/continuous/segment.ts';
 import { decodeSegmentRecords, SegmentRecordType } from '../../../../src/backup/continuous/segment-records.ts';
 import { SegmentScratchFile } from '../../../../src/backup/restore/scratch-file.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
@@ -22,18 +31,34 @@ beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] 
 afterEach(() => void vi.useRealTimers());
 
 const rowsOf = (main: number): { tombstone: boolean; value: Uint8Array }[] => [
-  { tombstone: false, value: KeyValue.encode({ key: Buffer.from('k'), value: Buffer.from(String(main)), modRevision: main }) },
+  {
+    tombstone: false,
+    value: KeyValue.encode({ key: Buffer.from('k'), value: Buffer.from(String(main)), modRevision: main }),
+  },
 ];
 
 /** Revisions that a restore reads behind revision 10, each with the right value. */
 async function restorable(place: MemoryPlace): Promise<number> {
-  const keys = await DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+  const keys = await DecryptionKeyRing.of({
+    key: undefined,
+    identities: [],
+    passphrase: undefined,
+    allowUnencrypted: false,
+  });
   const scratch = new SegmentScratchFile(createOfflineToolContext(0).disk);
   let last = 10;
   for (const { name } of contiguousSegmentsAfter(groupSegmentsByChain(await place.list()).get(line) ?? [], last))
-    for (const record of decodeSegmentRecords(decompressSegmentRecords(await decryptSegment(parseSegmentFile(await readWholeStorageFile(place, name), name), name, keys, scratch)), name)) {
+    for (const record of decodeSegmentRecords(
+      decompressSegmentRecords(
+        await decryptSegment(parseSegmentFile(await readWholeStorageFile(place, name), name), name, keys, scratch),
+      ),
+      name,
+    )) {
       if (record.type !== SegmentRecordType.revision || record.main <= last) continue;
-      if (record.main !== last + 1 || !Buffer.from(record.rows[0]?.value ?? []).equals(rowsOf(record.main)[0]?.value ?? Buffer.alloc(0)))
+      if (
+        record.main !== last + 1 ||
+        !Buffer.from(record.rows[0]?.value ?? []).equals(rowsOf(record.main)[0]?.value ?? Buffer.alloc(0))
+      )
         throw new Error(`revision ${last + 1} is not in ${name}`);
       last = record.main;
     }
@@ -196,7 +221,8 @@ it('says at the end which changes the place has not stored', async () => {
   const place = new MemoryPlace('place', () => 0);
   const tail = new ChainTailChecksums(10);
   const writer = writerOf(place, tail, [], () => undefined);
-  place.write = () => Promise.reject(Object.assign(new Error('full'), { code: 'ENOSPC', syscall: 'write', path: 'x.changes' }));
+  place.write = () =>
+    Promise.reject(Object.assign(new Error('full'), { code: 'ENOSPC', syscall: 'write', path: 'x.changes' }));
   tail.add(rowsOf(11));
   writer.add(11, rowsOf(11));
   const why = 'changes behind revision 10 are missing in the backup: write x.changes: no space left on device';
@@ -249,7 +275,17 @@ it('goes on when its last piece was removed, since a later backup contains it', 
   const stem = newBackupId(1000);
   const ids = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: 's' };
   place.put(backupDataFileName(stem), Buffer.from('x'));
-  place.put(manifestFileName(stem), encodeManifest({ ...ids, name: backupDataFileName(stem), time: new Date(1000).toISOString(), revision: 11, bytes: 1, line }));
+  place.put(
+    manifestFileName(stem),
+    encodeManifest({
+      ...ids,
+      name: backupDataFileName(stem),
+      time: new Date(1000).toISOString(),
+      revision: 11,
+      bytes: 1,
+      line,
+    }),
+  );
   // A cluster without changes is not worth reading the whole catalogue every few seconds.
   const list = place.list.bind(place);
   let lists = 0;
@@ -275,7 +311,8 @@ it('never says that changes are complete until a time before the last one', asyn
 
 it('names the backups of all machines that write the line, so that each can be listed again', async () => {
   const place = new MemoryPlace('place', () => 0);
-  for (const bases of [['a'], ['a', 'c'], ['a', 'b']]) await writerOf(place, new ChainTailChecksums(10), bases).cover(0);
+  for (const bases of [['a'], ['a', 'c'], ['a', 'b']])
+    await writerOf(place, new ChainTailChecksums(10), bases).cover(0);
   expect((await readChainStates(place, await place.list())).get(line)?.bases).toEqual(['a', 'b', 'c']);
 });
 
@@ -310,7 +347,10 @@ it('writes new changes while the merge of earlier ones takes long', { timeout: 6
 });
 
 it('goes on merging after a failure that passed, and where nothing may be removed', { timeout: 60_000 }, async () => {
-  const filesAfter = async (count: number, fails: (what: 'write' | 'remove', merges: number) => boolean): Promise<number> => {
+  const filesAfter = async (
+    count: number,
+    fails: (what: 'write' | 'remove', merges: number) => boolean,
+  ): Promise<number> => {
     const place = new MemoryPlace('place', () => 0);
     const tail = new ChainTailChecksums(10);
     let merges = 0;

@@ -2,8 +2,19 @@
 import { expect, it } from 'vitest';
 import { BackupError } from '../../../../src/backup/backup-error.ts';
 import { buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
-import { compressSegmentRecords, parseSegmentFile, parseSegmentName, encodeSegmentFile, formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
-import { type SegmentRecord, SegmentRecordWriter, decodeSegmentRecords, SegmentRecordType } from '../../../../src/backup/continuous/segment-records.ts';
+import {
+  compressSegmentRecords,
+  parseSegmentFile,
+  parseSegmentName,
+  encodeSegmentFile,
+  formatSegmentName,
+} from '../../../../src/backup/continuous/segment.ts';
+import {
+  type SegmentRecord,
+  SegmentRecordWriter,
+  decodeSegmentRecords,
+  SegmentRecordType,
+} from '../../../../src/backup/continuous/segment-records.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
 
 const records: SegmentRecord[] = [
@@ -36,7 +47,9 @@ it.each([1, 127, 128, 2 ** 28 - 1, 2 ** 28, 2 ** 35 + 5, Number.MAX_SAFE_INTEGER
   const rows = [0, 1, 300].map((length) => ({ tombstone: length === 1, value: Buffer.alloc(length, 7) }));
   const writer = new SegmentRecordWriter();
   writer.addRevision(main, 1_797_981_162_302, rows);
-  expect([...decodeSegmentRecords(writer.take(), 'x')]).toEqual([{ type: SegmentRecordType.revision, main, timeMs: 1_797_981_162_302, rows }]);
+  expect([...decodeSegmentRecords(writer.take(), 'x')]).toEqual([
+    { type: SegmentRecordType.revision, main, timeMs: 1_797_981_162_302, rows },
+  ]);
 });
 
 it('passes over records of a later version', () => {

@@ -6,11 +6,23 @@ import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { storedRowsWatchMethod } from '../../../../src/backup/continuous/stored-rows.ts';
 
 const { decode } = storedRowsWatchMethod.response;
-const kv = { key: Buffer.from('k'), createRevision: 3, modRevision: 2 ** 40, version: 300, value: Buffer.alloc(1000, 7), lease: -5n };
+const kv = {
+  key: Buffer.from('k'),
+  createRevision: 3,
+  modRevision: 2 ** 40,
+  version: 300,
+  value: Buffer.alloc(1000, 7),
+  lease: -5n,
+};
 
 it('gives the bytes of each row, its revision and its lease', () => {
   const deleted = { key: Buffer.from('gone'), modRevision: 2 ** 40 };
-  const message = { header: { clusterId: 7n, revision: 9 }, watchId: 4, fragment: true, events: [{ kv }, { type: 1, kv: deleted }] };
+  const message = {
+    header: { clusterId: 7n, revision: 9 },
+    watchId: 4,
+    fragment: true,
+    events: [{ kv }, { type: 1, kv: deleted }],
+  };
   const read = decode(WatchResponse.encode(message));
   expect([read.watchId, read.fragment]).toEqual([4, true]);
   expect(read.rows.map(({ tombstone, main, lease }) => [tombstone, main, lease])).toEqual([
@@ -18,7 +30,9 @@ it('gives the bytes of each row, its revision and its lease', () => {
     [true, 2 ** 40, 0n],
   ]);
   // A tombstone has only its key.
-  expect(read.rows.map(({ value }) => Buffer.from(value))).toEqual([kv, { key: deleted.key }].map((row) => KeyValue.encode(row)));
+  expect(read.rows.map(({ value }) => Buffer.from(value))).toEqual(
+    [kv, { key: deleted.key }].map((row) => KeyValue.encode(row)),
+  );
 });
 
 it.each<[string, MessageInit<KeyValue>, MessageInit<Event>?]>([
@@ -33,17 +47,28 @@ it.each<[string, MessageInit<KeyValue>, MessageInit<Event>?]>([
 ])('reads a message of one row: %s', (_, row, event = {}) => {
   const whole = { ...kv, lease: 0n, ...row };
   const { rows } = decode(
-    WatchResponse.encode({ header: { clusterId: 2n ** 63n, memberId: 7n, revision: 9 }, events: [{ kv: whole, ...event }] }),
+    WatchResponse.encode({
+      header: { clusterId: 2n ** 63n, memberId: 7n, revision: 9 },
+      events: [{ kv: whole, ...event }],
+    }),
   );
   const tombstone = 'type' in event;
-  expect(rows).toEqual([{ tombstone, value: expect.anything() as unknown, main: whole.modRevision, lease: whole.lease }]);
-  expect(Buffer.from(rows[0]?.value ?? [])).toEqual(Buffer.from(KeyValue.encode(tombstone ? { key: whole.key } : whole)));
+  expect(rows).toEqual([
+    { tombstone, value: expect.anything() as unknown, main: whole.modRevision, lease: whole.lease },
+  ]);
+  expect(Buffer.from(rows[0]?.value ?? [])).toEqual(
+    Buffer.from(KeyValue.encode(tombstone ? { key: whole.key } : whole)),
+  );
 });
 
 it('reads the message of many revisions that a member has gathered', () => {
   const rows = [kv, { ...kv, lease: 0n }, { ...kv, lease: 0n, key: Buffer.from('other'), modRevision: 2 ** 40 + 1 }];
   const gone = { key: Buffer.from('gone'), modRevision: 2 ** 40 + 2 };
-  const events = [...rows.map((row) => ({ kv: row })), { type: 1, kv: gone }, { kv: { ...rows[2], modRevision: 2 ** 40 + 3 } }];
+  const events = [
+    ...rows.map((row) => ({ kv: row })),
+    { type: 1, kv: gone },
+    { kv: { ...rows[2], modRevision: 2 ** 40 + 3 } },
+  ];
   const read = decode(WatchResponse.encode({ header: { revision: 2 ** 40 + 3 }, events })).rows;
   expect(read.map(({ tombstone, main, lease }) => [tombstone, main - 2 ** 40, lease])).toEqual([
     [false, 0, -5n],

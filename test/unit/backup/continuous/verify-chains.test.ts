@@ -3,12 +3,17 @@ import { expect, it } from 'vitest';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { verifyBackupChains } from '../../../../src/backup/continuous/verify-chains.ts';
 import { buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
-import { compressSegmentRecords, encodeSegmentFile, formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
+import {
+  compressSegmentRecords,
+  encodeSegmentFile,
+  formatSegmentName,
+} from '../../../../src/backup/continuous/segment.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
 import { MemoryPlace } from '../../../support/backup-place.ts';
 
 const line = '0000000a';
-const base = (revision: number): Manifest => ({ name: String(revision), revision, timeMs: revision, clusterId: 'c', line }) as Manifest;
+const base = (revision: number): Manifest =>
+  ({ name: String(revision), revision, timeMs: revision, clusterId: 'c', line }) as Manifest;
 
 /** What is said of changes from and to these revisions. */
 async function said(pieces: readonly (readonly [number, number])[], bases: readonly Manifest[]): Promise<string[]> {
@@ -19,7 +24,8 @@ async function said(pieces: readonly (readonly [number, number])[], bases: reado
     place.put(formatSegmentName({ line, from, to, timeMs: to * 1000 }), encodeSegmentFile([packed], note, undefined));
   }
   const texts: string[] = [];
-  for await (const { isSound, text } of verifyBackupChains(place, await place.list(), bases)) texts.push(`${isSound} ${text}`);
+  for await (const { isSound, text } of verifyBackupChains(place, await place.list(), bases))
+    texts.push(`${isSound} ${text}`);
   return texts;
 }
 

@@ -14,7 +14,9 @@ let other = '';
 let encryption: AgeEncryption;
 beforeAll(async () => {
   [identity, other] = [await generateIdentity(), await generateIdentity()];
-  encryption = new AgeEncryption({ recipients: [await identityToRecipient(identity), await identityToRecipient(other)] });
+  encryption = new AgeEncryption({
+    recipients: [await identityToRecipient(identity), await identityToRecipient(other)],
+  });
 });
 
 function whole(file: DiskFile): Buffer {
@@ -44,7 +46,9 @@ it.each([0, 1, chunk - 1, chunk, chunk + 1, 3 * chunk])(
     const bytes = await encrypted(text);
     expect(isAgeFile(fileOf(bytes))).toBe(true);
     for (const one of [identity, other]) {
-      expect(whole(await openAgeFile(fileOf(bytes), { identities: [one], passphrase: undefined })).equals(text)).toBe(true);
+      expect(whole(await openAgeFile(fileOf(bytes), { identities: [one], passphrase: undefined })).equals(text)).toBe(
+        true,
+      );
       const decrypter = new Decrypter();
       decrypter.addIdentity(one);
       expect(Buffer.from(await decrypter.decrypt(bytes)).equals(text)).toBe(true);
@@ -53,8 +57,13 @@ it.each([0, 1, chunk - 1, chunk, chunk + 1, 3 * chunk])(
 );
 
 it('a passphrase does as well', async () => {
-  const bytes = await encrypted(Buffer.from('text'), new AgeEncryption({ passphrase: 'correct horse', workFactor: 10 }));
-  expect(whole(await openAgeFile(fileOf(bytes), { identities: [], passphrase: 'correct horse' })).toString()).toBe('text');
+  const bytes = await encrypted(
+    Buffer.from('text'),
+    new AgeEncryption({ passphrase: 'correct horse', workFactor: 10 }),
+  );
+  expect(whole(await openAgeFile(fileOf(bytes), { identities: [], passphrase: 'correct horse' })).toString()).toBe(
+    'text',
+  );
   for (const wrong of [
     { identities: [identity], passphrase: undefined },
     { identities: [], passphrase: 'battery staple' },
@@ -70,7 +79,12 @@ it('any number of recipients leaves an entry that can be read', async () => {
   const recipient = await identityToRecipient(secret);
   const seal = await new AgeEncryption({ recipients: Array.from({ length: 17 }, () => recipient) }).begin();
   expect(seal.note).toEqual({ keyId: 'age' });
-  const ring = await DecryptionKeyRing.of({ key: undefined, identities: [secret], passphrase: undefined, allowUnencrypted: false });
+  const ring = await DecryptionKeyRing.of({
+    key: undefined,
+    identities: [secret],
+    passphrase: undefined,
+    allowUnencrypted: false,
+  });
   expect(() => ring.check({ name: 'x.db', ...seal.note })).not.toThrow();
 });
 
@@ -98,9 +112,10 @@ it('what was changed, cut off or exchanged is refused', async () => {
     'without the header’s end': bytes.subarray(0, 60),
   };
   for (const [what, b] of Object.entries(wrong))
-    await expect(openAgeFile(fileOf(b), { identities: [identity], passphrase: undefined }).then(whole), what).rejects.toThrow(
-      /altered, damaged or cut short|cannot be opened|header has no end/,
-    );
+    await expect(
+      openAgeFile(fileOf(b), { identities: [identity], passphrase: undefined }).then(whole),
+      what,
+    ).rejects.toThrow(/altered, damaged or cut short|cannot be opened|header has no end/);
 });
 
 describe('keys', () => {

@@ -1,6 +1,10 @@
 import { createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { BackupSecretKey, SecretKeyDecryptingFile, SecretKeyEncryptingWriter } from '../../../../src/backup/crypto/encrypted-file.ts';
+import {
+  BackupSecretKey,
+  SecretKeyDecryptingFile,
+  SecretKeyEncryptingWriter,
+} from '../../../../src/backup/crypto/encrypted-file.ts';
 import { fileOf } from '../../../support/bytes-file.ts';
 
 const secret = 'f'.repeat(64);
@@ -56,7 +60,10 @@ describe('an encrypted file', () => {
       return Buffer.concat([d.update(sealed.subarray(from, to - 16)), d.final()]);
     };
     const second = headerBytes + chunk + 16;
-    const parts = [open(headerBytes, second, '000000000000000000000000'), open(second, sealed.length, '000000010000000000000001')];
+    const parts = [
+      open(headerBytes, second, '000000000000000000000000'),
+      open(second, sealed.length, '000000010000000000000001'),
+    ];
     expect(Buffer.concat(parts).equals(text)).toBe(true);
   });
 
@@ -83,12 +90,15 @@ describe('an encrypted file', () => {
       'changed text': flipped(headerBytes + step + 100),
       'changed tag': flipped(sealed.length - 1),
     };
-    for (const [what, bytes] of Object.entries(wrong)) expect(() => all(bytes), what).toThrow('altered, damaged or cut short');
+    for (const [what, bytes] of Object.entries(wrong))
+      expect(() => all(bytes), what).toThrow('altered, damaged or cut short');
   });
 
   it('names the key that it wants', () => {
     const other = new BackupSecretKey(Buffer.from('0'.repeat(32)));
-    expect(() => all(seal(randomBytes(5)), other)).toThrow(`was encrypted with the key ${key.id}, and this one is ${other.id}`);
+    expect(() => all(seal(randomBytes(5)), other)).toThrow(
+      `was encrypted with the key ${key.id}, and this one is ${other.id}`,
+    );
     expect(() => new BackupSecretKey(Buffer.from('password'))).toThrow('openssl rand -hex 32');
     expect(() => all(randomBytes(500))).toThrow('not an encrypted backup');
   });

@@ -20,8 +20,25 @@ const megabytes = 10 * 2 ** 20;
 function entry(n: number, more: Partial<Manifest> = {}): Manifest {
   const name = `etcd-20260102T0${n}0000Z-0000000${n}.db`;
   const timeMs = n * hourMs;
-  const fixed = { format: 1, time: '', host: 'h', memberId: 'm', version: '3.7.1', sha256: String(n).repeat(64), clusterId: 'c' };
-  return { ...fixed, name, timeMs, revision: n, bytes: megabytes, mark: String(n), trace: { ...trace, compacted: n }, ...more };
+  const fixed = {
+    format: 1,
+    time: '',
+    host: 'h',
+    memberId: 'm',
+    version: '3.7.1',
+    sha256: String(n).repeat(64),
+    clusterId: 'c',
+  };
+  return {
+    ...fixed,
+    name,
+    timeMs,
+    revision: n,
+    bytes: megabytes,
+    mark: String(n),
+    trace: { ...trace, compacted: n },
+    ...more,
+  };
 }
 
 it('the last whole backup is continued, unless it is old, or the difference large', () => {
@@ -41,13 +58,18 @@ it('the last whole backup is continued, unless it is old, or the difference larg
   // From a wrong revision on, rows would be missing.
   expect(chosen([{ ...whole, revision: 2 }])).toBeUndefined();
   expect(chosen([{ ...whole, isAltered: true }])).toBeUndefined();
-  expect(chosen([{ ...whole, revision: 7, trace: { ...trace, compacted: 1, tail: '6.0/1/0/0,7.1/1/0/0' } }])).toBe(whole.name);
+  expect(chosen([{ ...whole, revision: 7, trace: { ...trace, compacted: 1, tail: '6.0/1/0/0,7.1/1/0/0' } }])).toBe(
+    whole.name,
+  );
   // A time that has not come yet says nothing.
   expect(chosen([entry(9), small, whole])).toBe(whole.name);
   // It opens with the same key.
   const sealed = entry(1, { keyId: 'k1' });
   const withKey = (keyId: string, recipients?: readonly string[]): string | undefined =>
-    chooseBaseFullBackup({ entries: [sealed], problems: [] }, { ...options, note: { keyId, ...(recipients && { recipients }) } })?.name;
+    chooseBaseFullBackup(
+      { entries: [sealed], problems: [] },
+      { ...options, note: { keyId, ...(recipients && { recipients }) } },
+    )?.name;
   expect([withKey('k1'), withKey('k2'), withKey('age', [])]).toEqual([sealed.name, undefined, undefined]);
 });
 
@@ -57,7 +79,8 @@ it('a whole backup stays with those that need it, and goes after them', () => {
   const last = entry(4);
   const all = [last, other, one, whole];
   const files = all.map(({ name, bytes }) => ({ name, bytes, changedMs: 0 }));
-  const names = (gone: readonly Manifest[], there = files): string[] => filterRemovableBackups(gone, all, there).map((e) => e.name);
+  const names = (gone: readonly Manifest[], there = files): string[] =>
+    filterRemovableBackups(gone, all, there).map((e) => e.name);
   expect(names([whole, one])).toEqual([one.name]);
   expect(names([whole, one, other])).toEqual([one.name, other.name, whole.name]);
   // One without an entry may need any that was there before it.
@@ -95,59 +118,67 @@ function slow(place: BackupStorage, next: () => number): BackupStorage {
   };
 }
 
-it('a run that continues a whole backup, and one that removes it, give way to one another', { timeout: 60_000 }, async () => {
-  const counts = { continued: 0, removed: 0 };
-  for (let seed = 1; seed <= 150; seed++) {
-    const next = random(seed);
-    let nowMs = Date.UTC(2026, 0, 5);
-    const place = new MemoryPlace('place', () => nowMs);
-    const store = new ModelStore();
-    const states: ModelStore[] = [];
-    const check = async (file: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }> => {
-      const text = Buffer.alloc(file.size());
-      file.read(text, 0);
-      const [number, after] = text.toString('latin1').trim().split(' ').map(Number);
-      states[number ?? 0]?.show(tracer, after);
-      return { revision: 0 };
-    };
-    const run = async (at: BackupStorage, everyMs: number): Promise<Manifest> => {
-      const { entry: made, marksServed = [] } = await backups.makeBackup({
-        place: at,
-        key: undefined,
-        timeMs: nowMs,
-        silenceMs: 600_000,
-        wholeEveryMs: everyMs,
-        take: async (write, _restart, mark, wholeOf) => {
-          const since = await wholeOf('c');
-          if (since !== undefined) write(encodeDifferentialHeader(since, 0, new RetainedRowSet()));
-          write(Buffer.from(`${states.push(store.copy()) - 1} ${since?.revision ?? 0}`));
-          store.grant(mark);
-          return { clusterId: 'c', memberId: 'm', version: '3.7.1', since };
-        },
-        check,
+it(
+  'a run that continues a whole backup, and one that removes it, give way to one another',
+  { timeout: 60_000 },
+  async () => {
+    const counts = { continued: 0, removed: 0 };
+    for (let seed = 1; seed <= 150; seed++) {
+      const next = random(seed);
+      let nowMs = Date.UTC(2026, 0, 5);
+      const place = new MemoryPlace('place', () => nowMs);
+      const store = new ModelStore();
+      const states: ModelStore[] = [];
+      const check = async (file: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }> => {
+        const text = Buffer.alloc(file.size());
+        file.read(text, 0);
+        const [number, after] = text.toString('latin1').trim().split(' ').map(Number);
+        states[number ?? 0]?.show(tracer, after);
+        return { revision: 0 };
+      };
+      const run = async (at: BackupStorage, everyMs: number): Promise<Manifest> => {
+        const { entry: made, marksServed = [] } = await backups.makeBackup({
+          place: at,
+          key: undefined,
+          timeMs: nowMs,
+          silenceMs: 600_000,
+          wholeEveryMs: everyMs,
+          take: async (write, _restart, mark, wholeOf) => {
+            const since = await wholeOf('c');
+            if (since !== undefined) write(encodeDifferentialHeader(since, 0, new RetainedRowSet()));
+            write(Buffer.from(`${states.push(store.copy()) - 1} ${since?.revision ?? 0}`));
+            store.grant(mark);
+            return { clusterId: 'c', memberId: 'm', version: '3.7.1', since };
+          },
+          check,
+        });
+        for (const lease of marksServed) store.revoke(lease);
+        return made;
+      };
+      store.put('a', '1');
+      const whole = await run(place, 0);
+      nowMs += 60_000;
+      store.put('b', '1');
+      const making = run(slow(place, next), hourMs).catch((error: unknown) => {
+        if (!(error instanceof backups.BaseMismatch)) throw error;
       });
-      for (const lease of marksServed) store.revoke(lease);
-      return made;
-    };
-    store.put('a', '1');
-    const whole = await run(place, 0);
-    nowMs += 60_000;
-    store.put('b', '1');
-    const making = run(slow(place, next), hourMs).catch((error: unknown) => {
-      if (!(error instanceof backups.BaseMismatch)) throw error;
-    });
-    const clearing = (async () => {
-      // Another whole one takes the place of the first.
-      const at = slow(place, next);
-      const made = await run(at, 0);
-      await pruneBackups(backups, at, backups.parseRetentionRules(['1h']), { clusterId: 'c', made, tell: () => undefined });
-    })();
-    await Promise.all([making, clearing]);
-    const { entries, problems } = await backups.readBackupCatalog(place);
-    expect(problems, `seed ${seed}`).toEqual([]);
-    if (entries.some((e) => e.since === whole.name)) counts.continued++;
-    if (!entries.some((e) => e.name === whole.name)) counts.removed++;
-  }
-  expect(counts.continued).toBeGreaterThan(10);
-  expect(counts.removed).toBeGreaterThan(10);
-});
+      const clearing = (async () => {
+        // Another whole one takes the place of the first.
+        const at = slow(place, next);
+        const made = await run(at, 0);
+        await pruneBackups(backups, at, backups.parseRetentionRules(['1h']), {
+          clusterId: 'c',
+          made,
+          tell: () => undefined,
+        });
+      })();
+      await Promise.all([making, clearing]);
+      const { entries, problems } = await backups.readBackupCatalog(place);
+      expect(problems, `seed ${seed}`).toEqual([]);
+      if (entries.some((e) => e.since === whole.name)) counts.continued++;
+      if (!entries.some((e) => e.name === whole.name)) counts.removed++;
+    }
+    expect(counts.continued).toBeGreaterThan(10);
+    expect(counts.removed).toBeGreaterThan(10);
+  },
+);

@@ -1,6 +1,10 @@
 // A difference is of use only with the whole backup that it was made for.
 import { describe, expect, it } from 'vitest';
-import { DifferentialBackup, encodeDifferentialHeader, type FullBackupRef } from '../../../../src/backup/differential/differential-backup.ts';
+import {
+  DifferentialBackup,
+  encodeDifferentialHeader,
+  type FullBackupRef,
+} from '../../../../src/backup/differential/differential-backup.ts';
 import { RetainedRowSet } from '../../../../src/backup/differential/retained-rows.ts';
 import { fileOf } from '../../../support/bytes-file.ts';
 
@@ -54,7 +58,10 @@ describe('a file', () => {
   };
 
   it('that begins otherwise is a whole backup', () => {
-    expect([DifferentialBackup.in(fileOf(changed(0, 0))), DifferentialBackup.in(fileOf(head.subarray(0, 9)))]).toEqual([undefined, undefined]);
+    expect([DifferentialBackup.in(fileOf(changed(0, 0))), DifferentialBackup.in(fileOf(head.subarray(0, 9)))]).toEqual([
+      undefined,
+      undefined,
+    ]);
   });
 
   it.each([

@@ -1,7 +1,11 @@
 // The list of rows that a compaction left: sorted, packed, and read again.
 import { describe, expect, it } from 'vitest';
 import { writeVarint } from '../../../../src/base/varint.ts';
-import { RetainedRowReader, RetainedRowSet, TooManyRetainedRowsError } from '../../../../src/backup/differential/retained-rows.ts';
+import {
+  RetainedRowReader,
+  RetainedRowSet,
+  TooManyRetainedRowsError,
+} from '../../../../src/backup/differential/retained-rows.ts';
 import { random } from '../../../support/random.ts';
 
 type Row = readonly [main: number, sub: number];
@@ -15,7 +19,8 @@ function encoded(rows: readonly Row[]): Buffer {
 
 function read(packed: Uint8Array): Row[] {
   const rows: Row[] = [];
-  for (const reader = new RetainedRowReader(packed, 'x'); reader.main !== Infinity; reader.next()) rows.push([reader.main, reader.sub]);
+  for (const reader = new RetainedRowReader(packed, 'x'); reader.main !== Infinity; reader.next())
+    rows.push([reader.main, reader.sub]);
   return rows;
 }
 

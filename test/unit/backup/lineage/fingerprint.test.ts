@@ -14,7 +14,14 @@ function traced(store: ModelStore, history = 'h', sealed = false, unmarked = fal
   expect(isFingerprint(trace)).toBe(true);
   marks++;
   if (!unmarked) store.grant(marks);
-  return { clusterId: 'c', history, revision: tracer.revision, trace, mark: marks.toString(16).padStart(16, '0'), unmarked };
+  return {
+    clusterId: 'c',
+    history,
+    revision: tracer.revision,
+    trace,
+    mark: marks.toString(16).padStart(16, '0'),
+    unmarked,
+  };
 }
 
 function from(store: ModelStore, ...earlier: FingerprintedBackup[]): string | undefined {
@@ -200,5 +207,12 @@ it('a mark that the run did not count on proves nothing, though it could not be 
 });
 
 it('names beside an encrypted backup cannot be guessed', () => {
-  expect(traced(used(), 'h', true).trace).toEqual({ term: 2, index: 64, compacted: 0, below: 0, keys: '', tail: '3d.0' });
+  expect(traced(used(), 'h', true).trace).toEqual({
+    term: 2,
+    index: 64,
+    compacted: 0,
+    below: 0,
+    keys: '',
+    tail: '3d.0',
+  });
 });

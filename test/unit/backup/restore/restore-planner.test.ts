@@ -9,7 +9,12 @@ const minute = 60_000;
 const start = Date.UTC(2026, 5, 1);
 const entry = (name: string, revision: number, at: number, more: Partial<Manifest> = {}): Manifest =>
   ({ name, revision, timeMs: start + at * minute, clusterId: 'c', history: 'h', ...more }) as Manifest;
-const changes = (line: string, from: number, to: number, at: number): { name: string; bytes: number; changedMs: number } => ({
+const changes = (
+  line: string,
+  from: number,
+  to: number,
+  at: number,
+): { name: string; bytes: number; changedMs: number } => ({
   name: formatSegmentName({ line, from, to, timeMs: start + at * minute }),
   bytes: 1,
   changedMs: 0,
@@ -19,7 +24,11 @@ const [a, b] = ['0000000a', '0000000b'] as const;
 /** Name and flags of the backup that is taken in place of the newest. */
 function taken(files: ReturnType<typeof changes>[], at: number | undefined, ...entries: Manifest[]): string[] {
   const graph = new RestoreGraph(entries, files);
-  const [{ base }] = planRestore(graph, { clusterId: '', atMs: at === undefined ? undefined : start + at * minute }, '');
+  const [{ base }] = planRestore(
+    graph,
+    { clusterId: '', atMs: at === undefined ? undefined : start + at * minute },
+    '',
+  );
   const { revision } = graph.pathFrom(base);
   return [base.name, revision > base.revision ? `--backup=${base.name} --revision=${revision}` : '--backup'];
 }
@@ -27,13 +36,15 @@ function taken(files: ReturnType<typeof changes>[], at: number | undefined, ...e
 it('begins with the backup whose changes go on, not with one that was made by hand since', () => {
   const files = [changes(a, 11, 20, 30), changes(a, 21, 30, 70)];
   const [hand, first] = [entry('hand', 15, 20), entry('first', 10, 0, { line: a })];
-  for (const at of [undefined, 25, 80]) expect(taken(files, at, hand, first)).toEqual(['first', '--backup=first --revision=30']);
+  for (const at of [undefined, 25, 80])
+    expect(taken(files, at, hand, first)).toEqual(['first', '--backup=first --revision=30']);
   // The clock of the machine that follows the cluster is behind.
   expect(taken([changes(a, 11, 20, 14)], undefined, hand, first)[0]).toBe('first');
   expect(taken([changes(a, 11, 15, 14)], undefined, hand, first)).toEqual(['hand', '--backup']);
   // The clock of the other machine was ahead.
   const ahead = entry('ahead', 15, 99_999);
-  const latest = (nowMs = Infinity): string => choose({ entries: [ahead, first], problems: [] }, '', { clusterId: '', nowMs }, files).name;
+  const latest = (nowMs = Infinity): string =>
+    choose({ entries: [ahead, first], problems: [] }, '', { clusterId: '', nowMs }, files).name;
   expect([latest(start + 71 * minute), latest()]).toEqual(['first', 'ahead']);
   for (const other of [{ history: 'i' }, { corrupt: true }])
     expect(taken(files, undefined, hand, entry('first', 10, 0, { line: a, ...other }))[0]).toBe('hand');
@@ -63,7 +74,10 @@ it('takes the changes of a run whose clock was wrong for a while', () => {
     ).name;
   for (const wrong of [year, -year])
     for (const at of [undefined, 50, 80]) {
-      expect(latest(at, changes(a, 11, 12, wrong), changes(a, 13, 20, 40), changes(a, 21, 30, 70)), `${wrong} ${at}`).toBe('first');
+      expect(
+        latest(at, changes(a, 11, 12, wrong), changes(a, 13, 20, 40), changes(a, 21, 30, 70)),
+        `${wrong} ${at}`,
+      ).toBe('first');
       expect(latest(at, changes(a, 11, 20, 40), changes(a, 21, 30, wrong)), `${wrong} ${at}`).toBe('first');
     }
 });
@@ -77,8 +91,13 @@ it('takes the line of the run that went on longest, and none that was lost befor
 });
 
 it('takes the changes that went on after a backup without proof, which began a history of its own', () => {
-  const trace = (index: number): Partial<Manifest> => ({ trace: { term: 2, index, compacted: 0, below: 0, keys: '', tail: '' } });
-  const [hand, first] = [entry('hand', 15, 600, { history: 'i', ...trace(30) }), entry('first', 10, 0, { line: a, ...trace(20) })];
+  const trace = (index: number): Partial<Manifest> => ({
+    trace: { term: 2, index, compacted: 0, below: 0, keys: '', tail: '' },
+  });
+  const [hand, first] = [
+    entry('hand', 15, 600, { history: 'i', ...trace(30) }),
+    entry('first', 10, 0, { line: a, ...trace(20) }),
+  ];
   expect(taken([changes(a, 11, 40, 700)], undefined, hand, first)[0]).toBe('first');
   expect(taken([changes(a, 11, 40, 599)], undefined, hand, first)[0]).toBe('hand');
 });

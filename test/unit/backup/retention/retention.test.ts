@@ -1,14 +1,27 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { retainedBackupNames, sortNewestFirst, expiredBackups, parseRetentionRules, type PositionedBackup } from '../../../../src/backup/retention/retention.ts';
+import {
+  retainedBackupNames,
+  sortNewestFirst,
+  expiredBackups,
+  parseRetentionRules,
+  type PositionedBackup,
+} from '../../../../src/backup/retention/retention.ts';
 
 type Historic = PositionedBackup & { readonly clusterId: string; readonly history?: string };
 const at = (time: string): { name: string; timeMs: number } => ({ name: time, timeMs: Date.parse(time) });
-const names = (times: readonly string[], rules: string): string[] => [...retainedBackupNames(times.map(at), parseRetentionRules(rules.split(',')))].sort();
+const names = (times: readonly string[], rules: string): string[] =>
+  [...retainedBackupNames(times.map(at), parseRetentionRules(rules.split(',')))].sort();
 
 describe('what stays', () => {
   it('is the newest backup of each period', () => {
-    const times = ['2026-01-05T00:10Z', '2026-01-05T00:50Z', '2026-01-05T02:00Z', '2026-01-04T23:59Z', '2026-01-04T01:00Z'];
+    const times = [
+      '2026-01-05T00:10Z',
+      '2026-01-05T00:50Z',
+      '2026-01-05T02:00Z',
+      '2026-01-04T23:59Z',
+      '2026-01-04T01:00Z',
+    ];
     expect(names(times, '2h')).toEqual(['2026-01-05T00:50Z', '2026-01-05T02:00Z']);
     expect(names(times, '7d')).toEqual(['2026-01-04T23:59Z', '2026-01-05T02:00Z']);
     // The fifth of January 2026 is a Monday.
@@ -28,7 +41,8 @@ describe('what stays', () => {
     revision,
     trace: { term: 2, index: 3 + revision, compacted: 0, below: 2 ** 32, keys: '', tail: '' },
   });
-  const gone = (all: readonly Historic[], rules: string): string[] => expiredBackups(all, parseRetentionRules(rules.split(','))).map((b) => b.name);
+  const gone = (all: readonly Historic[], rules: string): string[] =>
+    expiredBackups(all, parseRetentionRules(rules.split(','))).map((b) => b.name);
 
   it('is the one that goes furthest, whatever the clock said', () => {
     const week = [1, 2, 3, 4, 5, 6, 7].map((day) => far(`2026-02-0${day}T00:00Z`, day));
@@ -79,7 +93,8 @@ describe('what stays', () => {
     ));
 
   it('refuses what it does not know', () => {
-    for (const wrong of ['', '0h', '24', 'h', '24m', '1h2d', '-1d', '1.5d']) expect(() => parseRetentionRules([wrong]), wrong).toThrow('--keep');
+    for (const wrong of ['', '0h', '24', 'h', '24m', '1h2d', '-1d', '1.5d'])
+      expect(() => parseRetentionRules([wrong]), wrong).toThrow('--keep');
   });
 });
 
@@ -95,7 +110,8 @@ describe('whatever the backups and the rules', () => {
     return of.filter((b) => set.has(b.name));
   };
 
-  it('the newest stays', () => fc.assert(fc.property(backups, rules, (b, r) => retainedBackupNames(b, r).has(sortNewestFirst(b)[0]?.name ?? ''))));
+  it('the newest stays', () =>
+    fc.assert(fc.property(backups, rules, (b, r) => retainedBackupNames(b, r).has(sortNewestFirst(b)[0]?.name ?? ''))));
 
   it('a second time removes nothing more', () =>
     fc.assert(fc.property(backups, rules, (b, r) => stay(stay(b, r), r).length === stay(b, r).length)));

@@ -25,10 +25,17 @@ it.each([
   ['a\nb\n\xff\nc', 3],
   ['a\nb\n', 3],
   ['', 1],
-])('the fault of %j is in line %i', (text, line) => expect(findInvalidUtf8Line(Buffer.from(text, 'latin1'))).toBe(line));
+])('the fault of %j is in line %i', (text, line) =>
+  expect(findInvalidUtf8Line(Buffer.from(text, 'latin1'))).toBe(line),
+);
 
 it('a mark has both of its bytes, in one order or the other', () => {
   const marked = (...bytes: number[]): string | undefined => detectUtf16Bom(Uint8Array.from(bytes));
   expect([marked(0xff, 0xfe), marked(0xfe, 0xff)]).toEqual(['utf-16le', 'utf-16be']);
-  expect([marked(0xff, 0xff), marked(0xfe, 0xfe), marked(0xff), marked()]).toEqual([undefined, undefined, undefined, undefined]);
+  expect([marked(0xff, 0xff), marked(0xfe, 0xfe), marked(0xff), marked()]).toEqual([
+    undefined,
+    undefined,
+    undefined,
+    undefined,
+  ]);
 });

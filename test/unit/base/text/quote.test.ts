@@ -1,7 +1,14 @@
 // Where a character of UTF-8 ends, and what of it a terminal may see.
 import { describe, expect, it } from 'vitest';
 import { utf8RuneLength } from '../../../../src/base/text/go-escapes.ts';
-import { escapeBytesForTerminal, bytesToArgument, isValidUtf8, quoteIfUnprintable, quote, argumentToBytes } from '../../../../src/base/text/quote.ts';
+import {
+  escapeBytesForTerminal,
+  bytesToArgument,
+  isValidUtf8,
+  quoteIfUnprintable,
+  quote,
+  argumentToBytes,
+} from '../../../../src/base/text/quote.ts';
 
 const bytes = (hex: string): Uint8Array => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 
@@ -47,7 +54,8 @@ describe('a character', () => {
 });
 
 it('is quoted only where it does not print', () => {
-  for (const text of ['a b', 'ü', '€', '😀', '~', '{"x":"a\\nb"}', '\\', 'say "hi"']) expect(quoteIfUnprintable(argumentToBytes(text))).toBe(text);
+  for (const text of ['a b', 'ü', '€', '😀', '~', '{"x":"a\\nb"}', '\\', 'say "hi"'])
+    expect(quoteIfUnprintable(argumentToBytes(text))).toBe(text);
   expect(['\x1f', '\x7f', '"', '"a"', '\u00a0', '\ue000'].map((t) => quoteIfUnprintable(argumentToBytes(t)))).toEqual([
     '"\\x1f"',
     '"\\x7f"',

@@ -12,7 +12,8 @@ let script: ScriptLayer<WatchRequest, WatchResponse>;
 let session: AbortController;
 let held: LockKeyMonitor;
 const key = Buffer.from('k');
-const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+const answer = (message: MessageInit<WatchResponse>): void =>
+  script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
 const settled = (): Promise<unknown> => vi.advanceTimersByTimeAsync(1);
 const compacted = async (): Promise<void> => {
   answer({ watchId: 0, canceled: true, compactRevision: 20 });
@@ -53,7 +54,10 @@ it('a deletion is told, and ends the watch', async () => {
   expect(lost.aborted).toBe(false);
   answer({ header: { revision: 12 }, watchId: 0, events: [{ type: 1, kv: { key, modRevision: 12 } }] });
   await settled();
-  expect([String(lost.reason), script.last.cancelled]).toEqual(['LeaseExpiredError: the key of the lock was deleted', true]);
+  expect([String(lost.reason), script.last.cancelled]).toEqual([
+    'LeaseExpiredError: the key of the lock was deleted',
+    true,
+  ]);
   expect(getEventListeners(session.signal, 'abort')).toEqual([]);
 });
 
@@ -70,7 +74,11 @@ it('a lock that is given up leaves nothing behind', async () => {
   const lost = await watched();
   held.end();
   await settled();
-  expect([String(lost.reason), script.last.cancelled, vi.getTimerCount()]).toEqual(['LeaseExpiredError: the lock was given up', true, 0]);
+  expect([String(lost.reason), script.last.cancelled, vi.getTimerCount()]).toEqual([
+    'LeaseExpiredError: the lock was given up',
+    true,
+    0,
+  ]);
   expect(getEventListeners(session.signal, 'abort')).toEqual([]);
 });
 
@@ -78,7 +86,11 @@ it('after a compaction the key is looked up, and watched from there on', async (
   const lost = await watched();
   script.answers.push({ header: { revision: 30 }, kvs: [{ key, createRevision: 7 }] });
   await compacted();
-  expect([lost.aborted, script.called.length, script.last.sent.at(-1)?.createRequest?.startRevision]).toEqual([false, 1, 31]);
+  expect([lost.aborted, script.called.length, script.last.sent.at(-1)?.createRequest?.startRevision]).toEqual([
+    false,
+    1,
+    31,
+  ]);
   answer({ header: { revision: 31 }, watchId: 0, created: true });
   // No answer: the watch asks once more.
   script.answers.push(new Error('away'));
@@ -95,5 +107,8 @@ it('a key that may not be watched is as good as lost', async () => {
   const lost = await watched();
   answer({ watchId: 0, canceled: true, cancelReason: 'no' });
   await settled();
-  expect([String(lost.reason), script.called]).toEqual(['LeaseExpiredError: the key of the lock can no longer be watched', []]);
+  expect([String(lost.reason), script.called]).toEqual([
+    'LeaseExpiredError: the key of the lock can no longer be watched',
+    [],
+  ]);
 });

@@ -1,6 +1,10 @@
 // What is told of a cluster's health, at the borders from which something is worth a word.
 import { describe, expect, it } from 'vitest';
-import { diagnoseClusterHealth, type MemberOverview, type MemberStatus } from '../../../../src/client/health/cluster-health.ts';
+import {
+  diagnoseClusterHealth,
+  type MemberOverview,
+  type MemberStatus,
+} from '../../../../src/client/health/cluster-health.ts';
 
 const MiB = 1024 * 1024;
 const fine: MemberStatus = {
@@ -25,10 +29,14 @@ const line = (id: string, more: Partial<MemberOverview> = {}): MemberOverview =>
   status: fine,
   ...more,
 });
-const away = (id: string, more: Partial<MemberOverview> = {}): MemberOverview => line(id, { status: undefined, unreachable: 'refused', ...more });
-const withStatus = (id: string, status: Partial<MemberStatus>): MemberOverview => line(id, { status: { ...fine, ...status } });
+const away = (id: string, more: Partial<MemberOverview> = {}): MemberOverview =>
+  line(id, { status: undefined, unreachable: 'refused', ...more });
+const withStatus = (id: string, status: Partial<MemberStatus>): MemberOverview =>
+  line(id, { status: { ...fine, ...status } });
 const kinds = (members: readonly MemberOverview[], leader = 'a'): string[] =>
-  diagnoseClusterHealth(members, leader).map(({ kind, severe, member }) => `${kind}${member === undefined ? '' : ` ${member}`}${severe ? '!' : ''}`);
+  diagnoseClusterHealth(members, leader).map(
+    ({ kind, severe, member }) => `${kind}${member === undefined ? '' : ` ${member}`}${severe ? '!' : ''}`,
+  );
 
 describe('quorum', () => {
   it.each<[string, MemberOverview[], string[]]>([
@@ -40,10 +48,18 @@ describe('quorum', () => {
       [...'abc'].map((id) => line(id)).concat(away('d'), away('e')),
       ['quorum-at-risk!', 'unreachable d!', 'unreachable e!'],
     ],
-    ['one of four away: no other may go', [...'abc'].map((id) => line(id)).concat(away('d')), ['quorum-at-risk!', 'unreachable d!']],
+    [
+      'one of four away: no other may go',
+      [...'abc'].map((id) => line(id)).concat(away('d')),
+      ['quorum-at-risk!', 'unreachable d!'],
+    ],
     ['a learner that is away has no vote', [line('a'), away('b', { learner: true })], ['unreachable b']],
     ['a learner that is there is told', [line('a'), line('b', { learner: true })], ['learner b']],
-    ['a member that never started has no address', [line('a'), away('b', { clientUrls: [] })], ['quorum-at-risk!', 'unstarted b']],
+    [
+      'a member that never started has no address',
+      [line('a'), away('b', { clientUrls: [] })],
+      ['quorum-at-risk!', 'unstarted b'],
+    ],
   ])('%s', (_, members, found) => expect(kinds(members)).toEqual(found));
 
   it('a cluster without a leader is told so, whoever is away', () => {

@@ -10,7 +10,9 @@ describe('the text of metrics', () => {
     calls.with('Put', 'a "b" }').inc(3);
     calls.with('Get', 'OK').inc(4);
     const metrics = new ScrapedMetrics(registry.text());
-    expect([metrics.sum('bytes'), metrics.sum('calls_total'), metrics.sum('calls_total', 'method="Put"')]).toEqual([1.5e9, 7, 3]);
+    expect([metrics.sum('bytes'), metrics.sum('calls_total'), metrics.sum('calls_total', 'method="Put"')]).toEqual([
+      1.5e9, 7, 3,
+    ]);
     expect([metrics.sum('calls'), metrics.sum('calls_total', 'method="Del"')]).toEqual([undefined, undefined]);
   });
 
@@ -63,7 +65,9 @@ describe('lines of metrics', () => {
     // 10 up to 1, 20 more up to 3, 10 beyond.
     const at = (q: number): number | undefined => metrics.quantile('lat', q);
     expect([at(0), at(0.125), at(0.25), at(0.5), at(0.75), at(0.9), at(1)]).toEqual([0, 0.5, 1, 2, 3, 3, 3]);
-    expect([metrics.quantile('lat', 0.5, { labels: /t="x"/ }), metrics.quantile('lat', 0.5, { least: 40 })]).toEqual([2, 2]);
+    expect([metrics.quantile('lat', 0.5, { labels: /t="x"/ }), metrics.quantile('lat', 0.5, { least: 40 })]).toEqual([
+      2, 2,
+    ]);
     expect(metrics.quantile('lat', 0.5, { least: 41 })).toBeUndefined();
     expect(metrics.quantile('lat', 0.5, { before: metrics })).toBeUndefined();
   });

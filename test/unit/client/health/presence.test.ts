@@ -19,9 +19,14 @@ const member = (id: number, more: Partial<Member> = {}): Member => ({
   isLearner: false,
   ...more,
 });
-const at = (id: number): Pick<Observation, 'endpoint' | 'address'> => ({ endpoint: `${host(id)}:2379`, address: `http://${host(id)}:2379` });
-const metrics = (...lines: readonly string[]): ScrapedMetrics => new ScrapedMetrics(lines.map((l) => `${l}\n`).join(''));
-const connected = (from: number, to: number, value: 0 | 1): string => `etcd_network_active_peers{Local="${from}",Remote="${to}"} ${value}`;
+const at = (id: number): Pick<Observation, 'endpoint' | 'address'> => ({
+  endpoint: `${host(id)}:2379`,
+  address: `http://${host(id)}:2379`,
+});
+const metrics = (...lines: readonly string[]): ScrapedMetrics =>
+  new ScrapedMetrics(lines.map((l) => `${l}\n`).join(''));
+const connected = (from: number, to: number, value: 0 | 1): string =>
+  `etcd_network_active_peers{Local="${from}",Remote="${to}"} ${value}`;
 
 function answers(id: number, leader = 1, ...lines: readonly string[]): Observation {
   const { response } = Maintenance.status;
@@ -33,22 +38,49 @@ const trouble = (id: number, kind: ProbeFailureKind, ...lines: readonly string[]
   trouble: { kind, text: kind },
   ...(lines.length === 0 ? {} : { metrics: metrics(...lines) }),
 });
-const door = (id: number, is: PeerPortProbe['door']): PeerPortProbe => ({ url: `http://${host(id)}:2380`, door: is, why: is === 'open' ? '' : is });
+const door = (id: number, is: PeerPortProbe['door']): PeerPortProbe => ({
+  url: `http://${host(id)}:2380`,
+  door: is,
+  why: is === 'open' ? '' : is,
+});
 
 /** Of three members, the first of which serves: what the third one is. */
-const third = (signs: readonly Observation[], knocks: readonly PeerPortProbe[] = [], m: Partial<Member> = {}): MemberPresence | undefined =>
-  classifyMembers([member(1), member(2), member(3, m)], signs, knocks)[2];
+const third = (
+  signs: readonly Observation[],
+  knocks: readonly PeerPortProbe[] = [],
+  m: Partial<Member> = {},
+): MemberPresence | undefined => classifyMembers([member(1), member(2), member(3, m)], signs, knocks)[2];
 
-it.each<[string, readonly Observation[], readonly PeerPortProbe[], MemberPresence['presence'], takesPart: boolean | undefined]>([
+it.each<
+  [string, readonly Observation[], readonly PeerPortProbe[], MemberPresence['presence'], takesPart: boolean | undefined]
+>([
   ['an answer', [answers(3)], [], 'serves', true],
   ['an answer without a leader', [answers(1), answers(3, 0)], [], 'cut-off', false],
   ['a login that is refused', [trouble(3, 'login')], [], 'refuses', undefined],
-  ['a login that is refused, beside metrics with a leader', [trouble(3, 'login', 'etcd_server_has_leader 1')], [], 'refuses', true],
+  [
+    'a login that is refused, beside metrics with a leader',
+    [trouble(3, 'login', 'etcd_server_has_leader 1')],
+    [],
+    'refuses',
+    true,
+  ],
   ['the same without a leader', [trouble(3, 'login', 'etcd_server_has_leader 0')], [], 'cut-off', false],
   ['a certificate that is refused', [trouble(3, 'client-certificate')], [], 'refuses', undefined],
   ['TLS where none was expected', [trouble(3, 'needs-tls')], [], 'refuses', undefined],
-  ['silence, but a peer that is connected with it', [answers(1, 1, connected(1, 3, 1)), trouble(3, 'silent')], [], 'unreachable', true],
-  ['silence, and a peer that has lost it', [answers(1, 1, connected(1, 3, 0)), trouble(3, 'silent')], [], 'gone', false],
+  [
+    'silence, but a peer that is connected with it',
+    [answers(1, 1, connected(1, 3, 1)), trouble(3, 'silent')],
+    [],
+    'unreachable',
+    true,
+  ],
+  [
+    'silence, and a peer that has lost it',
+    [answers(1, 1, connected(1, 3, 0)), trouble(3, 'silent')],
+    [],
+    'gone',
+    false,
+  ],
   [
     'a peer that has lost everybody itself is no witness',
     [answers(1, 1, connected(1, 3, 1)), answers(2, 0, connected(2, 3, 0)), trouble(3, 'refused')],
@@ -60,8 +92,20 @@ it.each<[string, readonly Observation[], readonly PeerPortProbe[], MemberPresenc
   ['an open peer port that no peer uses', [answers(1, 1, connected(1, 3, 0))], [door(3, 'open')], 'unknown', false],
   ['both ports closed', [trouble(3, 'refused')], [door(3, 'closed')], 'gone', false],
   ['silence at both ports', [trouble(3, 'silent')], [door(3, 'silent')], 'unknown', undefined],
-  ['silence at one of its peer URLs', [trouble(3, 'refused')], [door(3, 'closed'), door(3, 'silent')], 'unknown', undefined],
-  ['silence at both ports, and a peer that has lost it', [answers(1, 1, connected(1, 3, 0))], [door(3, 'silent')], 'gone', false],
+  [
+    'silence at one of its peer URLs',
+    [trouble(3, 'refused')],
+    [door(3, 'closed'), door(3, 'silent')],
+    'unknown',
+    undefined,
+  ],
+  [
+    'silence at both ports, and a peer that has lost it',
+    [answers(1, 1, connected(1, 3, 0))],
+    [door(3, 'silent')],
+    'gone',
+    false,
+  ],
   ['names that nobody knows here', [trouble(3, 'unknown-name')], [door(3, 'unclear')], 'unknown', undefined],
   ['a closed client port alone', [trouble(3, 'refused')], [door(3, 'unclear')], 'unknown', undefined],
   [
@@ -102,8 +146,10 @@ it('a learner that has lost its leader proves none, though it names that one for
 
 it('nobody relies on a member that is down, cut off or hangs', () => {
   const hangs: Observation = { ...at(3), trouble: { kind: 'silent', text: '', hangs: true } };
-  for (const signs of [[hangs], [answers(3, 0)], [answers(1, 1, connected(1, 3, 0))]]) expect(canCountOnForQuorum(third(signs))).toBe(false);
-  for (const signs of [[], [answers(3)], [trouble(3, 'login')], [trouble(3, 'unknown-name')]]) expect(canCountOnForQuorum(third(signs))).toBe(true);
+  for (const signs of [[hangs], [answers(3, 0)], [answers(1, 1, connected(1, 3, 0))]])
+    expect(canCountOnForQuorum(third(signs))).toBe(false);
+  for (const signs of [[], [answers(3)], [trouble(3, 'login')], [trouble(3, 'unknown-name')]])
+    expect(canCountOnForQuorum(third(signs))).toBe(true);
 });
 
 it('an address of this machine is not that of a member elsewhere', () => {
@@ -119,28 +165,50 @@ it('a member is known by its metrics where it refuses the login, whatever addres
 });
 
 it('behind a load balancer, status and metrics may come from two members: both run, and tell of the third', () => {
-  const metricsOf2 = ['etcd_server_id{server_id="2"} 1', 'etcd_server_has_leader 1', connected(2, 1, 1), connected(2, 3, 1)];
+  const metricsOf2 = [
+    'etcd_server_id{server_id="2"} 1',
+    'etcd_server_has_leader 1',
+    connected(2, 1, 1),
+    connected(2, 3, 1),
+  ];
   const one = { ...answers(1, 1, ...metricsOf2), endpoint: 'balancer', address: 'http://balancer' };
-  expect(classifyMembers([member(1), member(2), member(3)], [one], []).map((m) => m.takesPart)).toEqual([true, true, true]);
+  expect(classifyMembers([member(1), member(2), member(3)], [one], []).map((m) => m.takesPart)).toEqual([
+    true,
+    true,
+    true,
+  ]);
   expect([metricsIfSameMember(one), metricsIfSameMember(answers(1))?.size]).toEqual([undefined, 0]);
 });
 
 it('behind a load balancer, one that is cut off is no witness against members that nobody here reaches', () => {
-  const metricsOf2 = ['etcd_server_id{server_id="2"} 1', 'etcd_server_has_leader 0', connected(2, 1, 0), connected(2, 3, 0)];
+  const metricsOf2 = [
+    'etcd_server_id{server_id="2"} 1',
+    'etcd_server_has_leader 0',
+    connected(2, 1, 0),
+    connected(2, 3, 0),
+  ];
   const one = { ...answers(1, 1, ...metricsOf2), endpoint: 'balancer', address: 'http://balancer' };
   const found = classifyMembers([member(1), member(2), member(3)], [one], []);
-  expect(found.map((m) => [m.takesPart, m.mayLive])).toEqual([true, undefined, undefined].map((takesPart) => [takesPart, true]));
+  expect(found.map((m) => [m.takesPart, m.mayLive])).toEqual(
+    [true, undefined, undefined].map((takesPart) => [takesPart, true]),
+  );
 });
 
 it('a member that is cut off is no witness against the others, also when nobody knows a leader', () => {
   const alone = answers(1, 0, connected(1, 2, 1), connected(1, 3, 0));
-  const found = classifyMembers([member(1), member(2), member(3)], [alone, trouble(2, 'silent'), trouble(3, 'silent')], [door(3, 'silent')]);
+  const found = classifyMembers(
+    [member(1), member(2), member(3)],
+    [alone, trouble(2, 'silent'), trouble(3, 'silent')],
+    [door(3, 'silent')],
+  );
   expect(found.map((m) => [m.presence, m.takesPart])).toEqual([
     ['cut-off', false],
     ['unreachable', true],
     ['unknown', undefined],
   ]);
-  expect(classifyMembers([member(1), member(3)], [alone, trouble(3, 'refused')], [door(3, 'closed')])[1]?.presence).toBe('gone');
+  expect(
+    classifyMembers([member(1), member(3)], [alone, trouble(3, 'refused')], [door(3, 'closed')])[1]?.presence,
+  ).toBe('gone');
 });
 
 it('a member that was added and never started is not gone', () => {
@@ -151,10 +219,18 @@ it('a member that was added and never started is not gone', () => {
 
 it('two members that reach each other only through the third cannot go on without it', () => {
   const three = [member(1), member(2), member(3)];
-  const apartOf = (signs: readonly Observation[], later = signs) => classifyMembers(three, signs, [], later).map((m) => m.apartFrom);
-  const view = (id: number, leader: number, ...lines: readonly string[]): Observation => ({ ...answers(id, leader, ...lines), upMs: 60_000 });
+  const apartOf = (signs: readonly Observation[], later = signs) =>
+    classifyMembers(three, signs, [], later).map((m) => m.apartFrom);
+  const view = (id: number, leader: number, ...lines: readonly string[]): Observation => ({
+    ...answers(id, leader, ...lines),
+    upMs: 60_000,
+  });
   const hub = view(3, 3, connected(3, 1, 1), connected(3, 2, 1));
-  const lost = [view(1, 3, connected(1, 3, 1), connected(1, 2, 0)), view(2, 3, connected(2, 3, 1), connected(2, 1, 0)), hub];
+  const lost = [
+    view(1, 3, connected(1, 3, 1), connected(1, 2, 0)),
+    view(2, 3, connected(2, 3, 1), connected(2, 1, 0)),
+    hub,
+  ];
   expect(apartOf(lost)).toEqual([[2n], [1n], undefined]);
   expect(faultTolerance(classifyMembers(three, lost, []))).toBe(0);
   // Members name only peers with which they were connected. Those that have just started may still connect.
@@ -162,8 +238,16 @@ it('two members that reach each other only through the third cannot go on withou
   expect(apartOf(never)).toEqual([[2n], [1n], undefined]);
   expect(apartOf(never.map((s) => ({ ...s, upMs: 500 })))).toEqual([undefined, undefined, undefined]);
   // One of them can open a connection, which is enough for both; or it came back; or nobody shows metrics.
-  const oneWay = [view(1, 3, connected(1, 3, 1), connected(1, 2, 0)), view(2, 3, connected(2, 3, 1), connected(2, 1, 1)), hub];
-  for (const found of [apartOf(oneWay), apartOf(lost, oneWay), apartOf([1, 2, 3].map((id) => ({ ...answers(id, 3), metrics: undefined })))])
+  const oneWay = [
+    view(1, 3, connected(1, 3, 1), connected(1, 2, 0)),
+    view(2, 3, connected(2, 3, 1), connected(2, 1, 1)),
+    hub,
+  ];
+  for (const found of [
+    apartOf(oneWay),
+    apartOf(lost, oneWay),
+    apartOf([1, 2, 3].map((id) => ({ ...answers(id, 3), metrics: undefined }))),
+  ])
     expect(found).toEqual([undefined, undefined, undefined]);
 });
 
@@ -211,7 +295,10 @@ const withBytes = (from2: number, from3: number, leaderIsConnected: 0 | 1 = 1): 
   answers(2, 1, connected(2, 1, 1), connected(2, 3, 1)),
   trouble(3, 'silent'),
 ];
-const healthBetween = (first: readonly Observation[], later: readonly Observation[]): ReturnType<typeof computeClusterHealth> =>
+const healthBetween = (
+  first: readonly Observation[],
+  later: readonly Observation[],
+): ReturnType<typeof computeClusterHealth> =>
   computeClusterHealth(
     [member(1), member(2), member(3)],
     first.map((s) => ({ ...s, given: true })),
@@ -219,17 +306,23 @@ const healthBetween = (first: readonly Observation[], later: readonly Observatio
     later,
   );
 
-it.each([1, 0] as const)('a member that the leader does not hear is missed, though peers report a connection (leader: %i)', (active) => {
-  const { members, spare } = healthBetween(withBytes(100, 100, active), withBytes(900, 100, active));
-  expect(spare).toBe(0);
-  expect(members[2]).toMatchObject({ presence: 'unknown', takesPart: false, mayLive: true });
-  expect(members.map((m) => m.apartFrom)).toEqual([undefined, undefined, undefined]);
-});
+it.each([1, 0] as const)(
+  'a member that the leader does not hear is missed, though peers report a connection (leader: %i)',
+  (active) => {
+    const { members, spare } = healthBetween(withBytes(100, 100, active), withBytes(900, 100, active));
+    expect(spare).toBe(0);
+    expect(members[2]).toMatchObject({ presence: 'unknown', takesPart: false, mayLive: true });
+    expect(members.map((m) => m.apartFrom)).toEqual([undefined, undefined, undefined]);
+  },
+);
 
 it.each([
   ['the leader hears it', withBytes(900, 900)],
   ['the leader has heard nobody meanwhile', withBytes(100, 100)],
   ['the leader does not answer again', withBytes(900, 100).slice(1)],
 ])('a member that only its peers reach takes part when %s', (_, later) => {
-  expect(healthBetween(withBytes(100, 100), later)).toMatchObject({ spare: 1, members: [{}, {}, { presence: 'unreachable' }] });
+  expect(healthBetween(withBytes(100, 100), later)).toMatchObject({
+    spare: 1,
+    members: [{}, {}, { presence: 'unreachable' }],
+  });
 });

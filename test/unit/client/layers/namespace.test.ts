@@ -33,11 +33,23 @@ describe('requests', () => {
     ['one key', asked(rpc.KV.range, { key: b('a'), limit: 3 }), { key: 'p/a', rangeEnd: '', limit: 3 }],
     ['a range', asked(rpc.KV.range, range), { key: 'p/a', rangeEnd: 'p/c' }],
     ['from a key on', asked(rpc.KV.range, { key: b('a'), rangeEnd: b('\0') }), { key: 'p/a', rangeEnd: 'p0' }],
-    ['an end of one other byte', asked(rpc.KV.range, { key: b('a'), rangeEnd: b('b') }), { key: 'p/a', rangeEnd: 'p/b' }],
-    ['an end that begins with zero', asked(rpc.KV.range, { key: b('\0'), rangeEnd: b('\0\0') }), { key: 'p/\0', rangeEnd: 'p/\0\0' }],
+    [
+      'an end of one other byte',
+      asked(rpc.KV.range, { key: b('a'), rangeEnd: b('b') }),
+      { key: 'p/a', rangeEnd: 'p/b' },
+    ],
+    [
+      'an end that begins with zero',
+      asked(rpc.KV.range, { key: b('\0'), rangeEnd: b('\0\0') }),
+      { key: 'p/\0', rangeEnd: 'p/\0\0' },
+    ],
     ['a streamed range', asked(rpc.KV.rangeStream, range), { key: 'p/a', rangeEnd: 'p/c' }],
     ['a put', asked(rpc.KV.put, { key: b('a'), value: b('v') }), { key: 'p/a', value: 'v' }],
-    ['a deletion', asked(rpc.KV.deleteRange, { ...range, prevKv: true }), { key: 'p/a', rangeEnd: 'p/c', prevKv: true }],
+    [
+      'a deletion',
+      asked(rpc.KV.deleteRange, { ...range, prevKv: true }),
+      { key: 'p/a', rangeEnd: 'p/c', prevKv: true },
+    ],
     ['a lock', asked(rpc.Lock.lock, { name: b('l'), lease: 1n }), { name: 'p/l', lease: 1n }],
     ['an unlock', asked(rpc.Lock.unlock, { key: b('l/1') }), { key: 'p/l/1' }],
     ['a candidacy', asked(rpc.Election.campaign, { name: b('e'), value: b('v') }), { name: 'p/e', value: 'v' }],
@@ -46,7 +58,11 @@ describe('requests', () => {
       asked(rpc.Election.proclaim, { leader: { name: b('e'), key: b('e/1'), rev: 4 }, value: b('v') }),
       { leader: { name: 'p/e', key: 'p/e/1', rev: 4 }, value: 'v' },
     ],
-    ['a resignation', asked(rpc.Election.resign, { leader: { name: b('e'), key: b('e/1') } }), { leader: { name: 'p/e', key: 'p/e/1' } }],
+    [
+      'a resignation',
+      asked(rpc.Election.resign, { leader: { name: b('e'), key: b('e/1') } }),
+      { leader: { name: 'p/e', key: 'p/e/1' } },
+    ],
     ['a resignation of nobody', asked(rpc.Election.resign, {}), { leader: undefined }],
     ['a question for the leader', asked(rpc.Election.leader, { name: b('e') }), { name: 'p/e' }],
     ['an observer', asked(rpc.Election.observe, { name: b('e') }), { name: 'p/e' }],
@@ -104,7 +120,11 @@ describe('answers', () => {
   const found = { responseRange: { kvs: [pair] } };
   it.each<[string, unknown, unknown]>([
     ['of a range', told(rpc.KV.range, { kvs: [pair, pair] }), { kvs: [inner, inner] }],
-    ['of a streamed range', told(rpc.KV.rangeStream, { rangeResponse: { kvs: [pair] } }), { rangeResponse: { kvs: [inner] } }],
+    [
+      'of a streamed range',
+      told(rpc.KV.rangeStream, { rangeResponse: { kvs: [pair] } }),
+      { rangeResponse: { kvs: [inner] } },
+    ],
     ['of a streamed range without a part', told(rpc.KV.rangeStream, {}), {}],
     ['of a put', told(rpc.KV.put, { prevKv: pair }), { prevKv: inner }],
     ['of a put without one before', told(rpc.KV.put, {}), { prevKv: undefined }],
@@ -134,7 +154,11 @@ describe('answers', () => {
       { events: [{ kv: inner, prevKv: inner }, { kv: inner }] },
     ],
     // Keys of a lease that lie elsewhere are nobody's business here.
-    ['of a lease', told(rpc.Lease.leaseTimeToLive, { keys: [b('p/a'), b('p'), b('q/a'), b('p/')] }), { keys: [b('a'), b('')] }],
+    [
+      'of a lease',
+      told(rpc.Lease.leaseTimeToLive, { keys: [b('p/a'), b('p'), b('q/a'), b('p/')] }),
+      { keys: [b('a'), b('')] },
+    ],
     ['of a lock', told(rpc.Lock.lock, { key: b('p/l/1') }), { key: b('l/1') }],
     [
       'of a candidacy',
@@ -152,7 +176,9 @@ it('a call is changed on both ways', async () => {
   const script = new ScriptLayer<object, object>();
   script.answers.push({ kvs: [{ ...pair }] });
   expect(await withNamespace(new Client(script.layer), 'p/').getOne('k', { timeoutMs: 5 })).toEqual(inner);
-  expect(readable(script.called)).toMatchObject([{ method: 'Range', request: { key: 'p/k' }, options: { timeoutMs: 5 } }]);
+  expect(readable(script.called)).toMatchObject([
+    { method: 'Range', request: { key: 'p/k' }, options: { timeoutMs: 5 } },
+  ]);
 });
 
 it('a stream is changed on both ways, and otherwise as the one below', async () => {
@@ -162,7 +188,8 @@ it('a stream is changed on both ways, and otherwise as the one below', async () 
   const { stream } = await layer.stream(rpc.Watch.watch, { timeoutMs: 5 });
   expect(script.asked).toMatchObject([{ path: rpc.Watch.watch.path, options: { timeoutMs: 5 } }]);
   const calls: string[] = [];
-  for (const name of ['halfClose', 'cancel', 'pause', 'resume'] as const) Object.assign(script.last, { [name]: () => calls.push(name) });
+  for (const name of ['halfClose', 'cancel', 'pause', 'resume'] as const)
+    Object.assign(script.last, { [name]: () => calls.push(name) });
   stream.send({ createRequest: { key: b('a') } });
   expect(readable(script.last.sent)).toEqual([{ createRequest: { key: 'p/a', rangeEnd: '' } }]);
   const got: unknown[] = [];

@@ -7,7 +7,8 @@ import { ScriptLayer } from '../script-layer.ts';
 let script: ScriptLayer<object, object>;
 let layer: OrderingLayer;
 let client: Client;
-const revisions = (...all: number[]): number => script.answers.push(...all.map((revision) => ({ header: { revision }, kvs: [] })));
+const revisions = (...all: number[]): number =>
+  script.answers.push(...all.map((revision) => ({ header: { revision }, kvs: [] })));
 
 beforeEach(async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });

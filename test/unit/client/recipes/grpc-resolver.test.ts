@@ -13,7 +13,10 @@ type Outcome =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly error: { readonly code: number; readonly details: string } };
 type ResolverClass = {
-  new (target: { path: string }, listener: (outcome: Outcome, attributes: object, config: null, note: string) => boolean): Resolver;
+  new (
+    target: { path: string },
+    listener: (outcome: Outcome, attributes: object, config: null, note: string) => boolean,
+  ): Resolver;
   getDefaultAuthority(target: { path: string }): string;
 };
 
@@ -26,7 +29,10 @@ const grpc: GrpcModule = {
   experimental: { registerResolver: (scheme, made) => void schemes.set(scheme, made as unknown as ResolverClass) },
 };
 const registered = (...addresses: string[]): void => {
-  const kvs = addresses.map((Addr, i) => ({ key: Buffer.from(`s/${i}`), value: Buffer.from(JSON.stringify({ Op: 0, Addr })) }));
+  const kvs = addresses.map((Addr, i) => ({
+    key: Buffer.from(`s/${i}`),
+    value: Buffer.from(JSON.stringify({ Op: 0, Addr })),
+  }));
   script.answers.push({ header: { revision: 5 }, kvs });
 };
 const pass = (ms: number): Promise<unknown> => vi.advanceTimersByTimeAsync(ms);
@@ -60,7 +66,15 @@ it('all that are registered are told, as grpc-js has addresses, and again when s
   expect(told).toEqual([[{ ok: true, value: addresses.map((a) => ({ addresses: [a] })) }, '']]);
   expect(script.called.map(({ request }) => String((request as RangeRequest).key))).toEqual(['s/']);
   expect(script.last.sent.map((m) => m.createRequest?.startRevision)).toEqual([6]);
-  const base = { header: undefined, watchId: 1, created: false, canceled: false, compactRevision: 0, cancelReason: '', fragment: false };
+  const base = {
+    header: undefined,
+    watchId: 1,
+    created: false,
+    canceled: false,
+    compactRevision: 0,
+    cancelReason: '',
+    fragment: false,
+  };
   script.last.answer({ ...base, created: true, events: [] });
   script.last.answer({
     ...base,

@@ -24,7 +24,8 @@ describe('a change', () => {
     { key: Buffer.from('a'), type: 'put' },
     { key: Buffer.from('b'), prefix: true, type: 'delete' },
   ];
-  const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+  const answer = (message: MessageInit<WatchResponse>): void =>
+    script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
   let abort: AbortController;
   /** How the wait ended. */
   let outcome: unknown;
@@ -43,11 +44,20 @@ describe('a change', () => {
   it('is looked for behind the revision, each of its kind, and no mark of progress is one', async () => {
     const [put, removal] = script.last.sent.map((m) => m.createRequest);
     expect(put).toMatchObject({ key: Buffer.from('a'), startRevision: 8, filters: [1] });
-    expect(removal).toMatchObject({ key: Buffer.from('b'), rangeEnd: Buffer.from('c'), startRevision: 8, filters: [0] });
+    expect(removal).toMatchObject({
+      key: Buffer.from('b'),
+      rangeEnd: Buffer.from('c'),
+      startRevision: 8,
+      filters: [0],
+    });
     answer({ header: { revision: 10 }, watchId: -1 });
     await settled();
     expect(outcome).toBe('waits');
-    answer({ header: { revision: 11 }, watchId: 1, events: [{ type: 1, kv: { key: Buffer.from('b1'), modRevision: 11 } }] });
+    answer({
+      header: { revision: 11 },
+      watchId: 1,
+      events: [{ type: 1, kv: { key: Buffer.from('b1'), modRevision: 11 } }],
+    });
     await settled();
     expect(outcome).toBe('over');
   });

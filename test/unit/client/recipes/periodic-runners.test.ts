@@ -8,7 +8,8 @@ import { ScriptLayer } from '../script-layer.ts';
 
 let script: ScriptLayer<object, object>;
 const calls = (): string[] => script.called.map(({ method }) => method);
-const failure = (status: { readonly code: Code; readonly message: string }): EtcdError => new EtcdError(new RpcError(status), 'script');
+const failure = (status: { readonly code: Code; readonly message: string }): EtcdError =>
+  new EtcdError(new RpcError(status), 'script');
 /** Answers up to the question whether the lock is still held, and that. */
 const round = (lease: bigint, isOwner: boolean): object[] => [
   { ID: lease, TTL: 10 },
@@ -26,7 +27,12 @@ afterEach(() => vi.useRealTimers());
 it('a member that is away is asked again after half a second; who lost the lock runs nothing and stands in line again', async () => {
   const stop = new AbortController();
   let runs = 0;
-  script.answers.push(failure({ code: Code.Unavailable, message: 'away' }), ...round(7n, false), {}, ...round(8n, true));
+  script.answers.push(
+    failure({ code: Code.Unavailable, message: 'away' }),
+    ...round(7n, false),
+    {},
+    ...round(8n, true),
+  );
   const over = runPeriodically(new Client(script.layer), 'task', { everyMs: 1000, signal: stop.signal }, () => {
     runs++;
     stop.abort();
@@ -42,5 +48,7 @@ it('a member that is away is asked again after half a second; who lost the lock 
 it('any other failure ends its part', async () => {
   const denied = failure(errors.permissionDenied);
   script.answers.push(denied);
-  await expect(runPeriodically(new Client(script.layer), 'task', { everyMs: 1000 }, () => undefined)).rejects.toBe(denied);
+  await expect(runPeriodically(new Client(script.layer), 'task', { everyMs: 1000 }, () => undefined)).rejects.toBe(
+    denied,
+  );
 });

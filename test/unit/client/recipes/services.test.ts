@@ -9,7 +9,13 @@ let script: ScriptLayer<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 let client: Client;
 const sent = (): unknown[] =>
   script.called.splice(0).map(({ method, request }) => {
-    const { TTL, ID, key, value, lease } = request as { TTL?: number; ID?: bigint; key?: Uint8Array; value?: Uint8Array; lease?: bigint };
+    const { TTL, ID, key, value, lease } = request as {
+      TTL?: number;
+      ID?: bigint;
+      key?: Uint8Array;
+      value?: Uint8Array;
+      lease?: bigint;
+    };
     return method === 'Put' ? [method, String(key), String(value), lease] : [method, TTL ?? ID];
   });
 const pass = (ms: number): Promise<unknown> => vi.advanceTimersByTimeAsync(ms);
@@ -71,9 +77,17 @@ it('is found with what it says of itself; keys that hold something else are pass
 });
 
 it('a service does not have the endpoints of one whose name continues its own', async () => {
-  const entry = (key: string, Addr: string): object => ({ key: Buffer.from(key), value: Buffer.from(JSON.stringify({ Addr })) });
+  const entry = (key: string, Addr: string): object => ({
+    key: Buffer.from(key),
+    value: Buffer.from(JSON.stringify({ Addr })),
+  });
   script.answers.push({
-    kvs: [entry('api/a:1', 'a:1'), entry('api/by-go', 'b:1'), entry('api/unix:/s', 'unix:/s'), entry('api/v2/c:1', 'c:1')],
+    kvs: [
+      entry('api/a:1', 'a:1'),
+      entry('api/by-go', 'b:1'),
+      entry('api/unix:/s', 'unix:/s'),
+      entry('api/v2/c:1', 'c:1'),
+    ],
   });
   expect((await listService(client, 'api')).map(({ address }) => address)).toEqual(['a:1', 'b:1', 'unix:/s']);
 });

@@ -12,11 +12,14 @@ let news: AsyncGenerator<Message, void, void>;
 let first: Promise<IteratorResult<Message, void>>;
 
 const b = (text: string): Buffer => Buffer.from(text);
-const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+const answer = (message: MessageInit<WatchResponse>): void =>
+  script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
 const published = (...revisions: number[]): void =>
   answer({
     header: { revision: revisions.at(-1) },
-    events: revisions.map((modRevision) => ({ kv: { key: b('t/messages/x'), value: b(`at ${modRevision}`), modRevision } })),
+    events: revisions.map((modRevision) => ({
+      kv: { key: b('t/messages/x'), value: b(`at ${modRevision}`), modRevision },
+    })),
   });
 /** The watch of a new stream, once it was asked for. */
 async function watched(stream: number): Promise<number | undefined> {
@@ -46,10 +49,17 @@ describe('a subscriber', () => {
     published(12);
     expect((await first).value).toMatchObject({ text: 'at 12', revision: 12 });
     // Written by nobody else since; then what is kept behind it: one message.
-    script.answers.push(written(13), { header: { revision: 30 }, kvs: [{ value: b('kept'), modRevision: 20 }] }, written(31));
+    script.answers.push(
+      written(13),
+      { header: { revision: 30 }, kvs: [{ value: b('kept'), modRevision: 20 }] },
+      written(31),
+    );
     const second = news.next();
     await vi.waitFor(() => expect(script.called.length).toBe(3));
-    expect(script.called[2]?.request).toMatchObject({ compare: [{ modRevision: 10 }], success: [{ requestPut: { value: b('12') } }] });
+    expect(script.called[2]?.request).toMatchObject({
+      compare: [{ modRevision: 10 }],
+      success: [{ requestPut: { value: b('12') } }],
+    });
     await new Promise((resolve) => setImmediate(resolve));
     answer({ canceled: true, compactRevision: 25 });
     expect((await second).value).toMatchObject({ text: 'kept', revision: 20 });
@@ -57,7 +67,10 @@ describe('a subscriber', () => {
     const third = news.next();
     // Behind all that there was when it looked.
     expect(await watched(2)).toBe(31);
-    expect(script.called[4]?.request).toMatchObject({ compare: [{ modRevision: 13 }], success: [{ requestPut: { value: b('20') } }] });
+    expect(script.called[4]?.request).toMatchObject({
+      compare: [{ modRevision: 13 }],
+      success: [{ requestPut: { value: b('20') } }],
+    });
     published(33);
     expect((await third).value).toMatchObject({ text: 'at 33' });
     await news.return();

@@ -12,7 +12,11 @@ const specs: readonly FlagSpec[] = [
 ];
 
 it('each flag has its variable', () => {
-  expect(specs.map((s) => envVariableForFlag(s.name))).toEqual(['ETCDCTL_ENDPOINTS', 'ETCDCTL_DIAL_TIMEOUT', 'ETCDCTL_HEX']);
+  expect(specs.map((s) => envVariableForFlag(s.name))).toEqual([
+    'ETCDCTL_ENDPOINTS',
+    'ETCDCTL_DIAL_TIMEOUT',
+    'ETCDCTL_HEX',
+  ]);
 });
 
 function read(env: NodeJS.ProcessEnv, ...words: string[]): { flags: ParsedFlags; warned: unknown[]; error: unknown } {
@@ -33,12 +37,12 @@ function read(env: NodeJS.ProcessEnv, ...words: string[]): { flags: ParsedFlags;
 
 it('they fill what was not given; what is empty or makes no sense is passed over', () => {
   const { flags, warned, error } = read({ ETCDCTL_ENDPOINTS: 'b,c', ETCDCTL_DIAL_TIMEOUT: 'soon', ETCDCTL_HEX: '' });
-  expect([flags.strings('endpoints'), flags.duration('dial-timeout'), flags.given('dial-timeout'), flags.given('hex')]).toEqual([
-    ['b', 'c'],
-    2000,
-    false,
-    false,
-  ]);
+  expect([
+    flags.strings('endpoints'),
+    flags.duration('dial-timeout'),
+    flags.given('dial-timeout'),
+    flags.given('hex'),
+  ]).toEqual([['b', 'c'], 2000, false, false]);
   expect([warned, error]).toEqual([[], undefined]);
 });
 
@@ -57,7 +61,13 @@ it('a variable beside its flag is refused, whatever it says', () => {
 });
 
 it('those that name no flag are told, but for those that watch reads', () => {
-  const env = { ETCDCTL_NOPE: '1', ETCDCTL_WATCH_KEY: 'k', ETCDCTL_WATCH_RANGE_END: 'l', ETCD_NAME: 'm', ETCDCTL_HEX: 'true' };
+  const env = {
+    ETCDCTL_NOPE: '1',
+    ETCDCTL_WATCH_KEY: 'k',
+    ETCDCTL_WATCH_RANGE_END: 'l',
+    ETCD_NAME: 'm',
+    ETCDCTL_HEX: 'true',
+  };
   const { flags, warned } = read(env);
   expect(flags.bool('hex')).toBe(true);
   expect(warned).toEqual([['warn', 'unrecognized environment variable', 'ETCDCTL_NOPE=1']]);

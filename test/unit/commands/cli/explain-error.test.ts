@@ -10,7 +10,11 @@ import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
 
 const flags = new ParsedFlags(allGlobalFlags);
 flags.parse(['--endpoints=h:1', '--command-timeout=3s']);
-const inv = new CommandInvocation({ name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} }, { spec: clientRootCommand, parents: [] }, flags);
+const inv = new CommandInvocation(
+  { name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} },
+  { spec: clientRootCommand, parents: [] },
+  flags,
+);
 
 const told = (code: Code, ...causes: string[]): string | undefined => {
   const cause = causes.reduceRight<Error | undefined>((inner, text) => new Error(text, { cause: inner }), undefined);
@@ -40,8 +44,14 @@ it.each([
 it('of several endpoints, only those are named that refused', () => {
   const several = new ParsedFlags(allGlobalFlags);
   several.parse(['--endpoints=a:1,b:2,c:3']);
-  const cause = new RpcError({ code: Code.Unavailable, message: 'failed' }, { cause: new Error('connect ECONNREFUSED 127.0.0.1:2') });
-  const hint = explainError(new CommandError(1, 'x', { cause }), new CommandInvocation(inv.program, { spec: clientRootCommand, parents: [] }, several));
+  const cause = new RpcError(
+    { code: Code.Unavailable, message: 'failed' },
+    { cause: new Error('connect ECONNREFUSED 127.0.0.1:2') },
+  );
+  const hint = explainError(
+    new CommandError(1, 'x', { cause }),
+    new CommandInvocation(inv.program, { spec: clientRootCommand, parents: [] }, several),
+  );
   expect(hint).toBe('nobody listens at 127.0.0.1:2: is the member running, and is this its client port?');
 });
 

@@ -69,12 +69,18 @@ describe('flags', () => {
     expect(refusal('--limit')).toBe('flag needs an argument: --limit');
     expect(refusal('-w')).toBe("flag needs an argument: 'w' in -w");
     expect(refusal('--=x')).toBe('bad flag syntax: --=x');
-    expect(refusal('--limit=x')).toBe('invalid argument "x" for "--limit" flag: strconv.ParseInt: parsing "x": invalid syntax');
-    expect(refusal('--max=-1')).toBe('invalid argument "-1" for "--max" flag: strconv.ParseUint: parsing "-1": invalid syntax');
+    expect(refusal('--limit=x')).toBe(
+      'invalid argument "x" for "--limit" flag: strconv.ParseInt: parsing "x": invalid syntax',
+    );
+    expect(refusal('--max=-1')).toBe(
+      'invalid argument "-1" for "--max" flag: strconv.ParseUint: parsing "-1": invalid syntax',
+    );
     expect(refusal('-i=maybe')).toBe(
       'invalid argument "maybe" for "-i, --interactive" flag: strconv.ParseBool: parsing "maybe": invalid syntax',
     );
-    expect(refusal('--timeout=5')).toBe('invalid argument "5" for "--timeout" flag: time: missing unit in duration "5"');
+    expect(refusal('--timeout=5')).toBe(
+      'invalid argument "5" for "--timeout" flag: time: missing unit in duration "5"',
+    );
     expect(refusal('--limit=99999999999999999999')).toContain('value out of range');
   });
 });
@@ -87,7 +93,10 @@ describe('commands', () => {
 
   it('are found by unambiguous beginnings, behind flags', () => {
     expect(look('pu', 'a', 'b')).toEqual({ name: ' put', argv: ['a', 'b'] });
-    expect(look('--write-out', 'json', 'lease', 'gr', '5')).toEqual({ name: ' lease grant', argv: ['--write-out', 'json', '5'] });
+    expect(look('--write-out', 'json', 'lease', 'gr', '5')).toEqual({
+      name: ' lease grant',
+      argv: ['--write-out', 'json', '5'],
+    });
     expect(look('endp', '--cluster', 'health').name).toBe(' endpoint health');
     expect(look('--', 'get', 'a').name).toBe('');
     expect(look('lease', 'nope').name).toBe(' lease');

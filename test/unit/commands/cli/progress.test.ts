@@ -26,12 +26,22 @@ const spinner = vi.hoisted(() => {
   };
   return it;
 });
-vi.mock('ora', () => ({ default: (options: { readonly text: string }) => Object.assign(spinner, { text: options.text, options }) }));
+vi.mock('ora', () => ({
+  default: (options: { readonly text: string }) => Object.assign(spinner, { text: options.text, options }),
+}));
 
 const spec = { name: '', summary: '' };
-const begin = (env: NodeJS.ProcessEnv = {}, name = 'tsetcd', unit?: (n: number) => string): Promise<ProgressIndicator> =>
+const begin = (
+  env: NodeJS.ProcessEnv = {},
+  name = 'tsetcd',
+  unit?: (n: number) => string,
+): Promise<ProgressIndicator> =>
   startProgressIndicator(
-    new CommandInvocation({ name, root: spec, globals: allGlobalFlags, env }, { spec, parents: [] }, new ParsedFlags(allGlobalFlags)),
+    new CommandInvocation(
+      { name, root: spec, globals: allGlobalFlags, env },
+      { spec, parents: [] },
+      new ParsedFlags(allGlobalFlags),
+    ),
     'copy',
     unit,
   );
@@ -112,7 +122,11 @@ describe('what takes its time', () => {
     spinner.isSpinning = false;
     vi.advanceTimersByTime(1700);
     meter.update(6, 0);
-    expect([spinner.drawn, spinner.isSpinning, spinner.options.color]).toEqual([['copy: 6 keys, 3 keys/s'], true, false]);
+    expect([spinner.drawn, spinner.isSpinning, spinner.options.color]).toEqual([
+      ['copy: 6 keys, 3 keys/s'],
+      true,
+      false,
+    ]);
     meter.end();
   });
 

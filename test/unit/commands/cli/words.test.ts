@@ -15,7 +15,9 @@ describe('a line', () => {
   });
 
   it('with an escape that there is not is refused', () => {
-    expect(() => splitLineIntoWords('put k "\\z"')).toThrow(expect.objectContaining({ exit: 3, message: 'invalid syntax' }) as Error);
+    expect(() => splitLineIntoWords('put k "\\z"')).toThrow(
+      expect.objectContaining({ exit: 3, message: 'invalid syntax' }) as Error,
+    );
   });
 
   it('loses the blanks around it, those of Unicode too', () => {
@@ -29,5 +31,7 @@ it('a condition may have any blank between its parts', () => {
 });
 
 it('a very long line takes linear time, and no stack', () => {
-  expect(splitLineIntoWords(trimGoWhitespace(`put a "${'x'.repeat(10_000_000)}"${' '.repeat(1_000_000)}b`))).toHaveLength(4);
+  expect(
+    splitLineIntoWords(trimGoWhitespace(`put a "${'x'.repeat(10_000_000)}"${' '.repeat(1_000_000)}b`)),
+  ).toHaveLength(4);
 });

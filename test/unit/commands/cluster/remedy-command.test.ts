@@ -2,7 +2,11 @@
 import { expect, it } from 'vitest';
 import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
-import { type DoctorConnectionArgs, captureConnectionArgs, formatRemedyCommand } from '../../../../src/commands/cluster/remedy-command.ts';
+import {
+  type DoctorConnectionArgs,
+  captureConnectionArgs,
+  formatRemedyCommand,
+} from '../../../../src/commands/cluster/remedy-command.ts';
 
 const called = (words: readonly string[], more: Partial<DoctorConnectionArgs> = {}): DoctorConnectionArgs => {
   const flags = new ParsedFlags(allGlobalFlags);
@@ -16,8 +20,18 @@ it.each<[string, DoctorConnectionArgs, everywhere: string, toOne: string]>([
   ['ETCDCTL_ENDPOINTS', called([], { byVariable: true }), 'tsetcd x', 'ETCDCTL_ENDPOINTS=a:1 tsetcd x'],
   ['the context in use', called([], { context: 'prod' }), 'tsetcd x', 'tsetcd x --endpoints=a:1 --context=prod'],
   ['a named context', called(['--context=prod']), 'tsetcd x --context=prod', 'tsetcd x --endpoints=a:1 --context=prod'],
-  ['a domain', called(['--discovery-srv=example.test']), 'tsetcd x --discovery-srv=example.test', 'tsetcd x --endpoints=a:1'],
-  ['ETCDCTL_DISCOVERY_SRV', called([], { byDomain: true }), 'tsetcd x', 'ETCDCTL_DISCOVERY_SRV= tsetcd x --endpoints=a:1'],
+  [
+    'a domain',
+    called(['--discovery-srv=example.test']),
+    'tsetcd x --discovery-srv=example.test',
+    'tsetcd x --endpoints=a:1',
+  ],
+  [
+    'ETCDCTL_DISCOVERY_SRV',
+    called([], { byDomain: true }),
+    'tsetcd x',
+    'ETCDCTL_DISCOVERY_SRV= tsetcd x --endpoints=a:1',
+  ],
   [
     'certificates and a user with a password',
     called(['--cacert=my ca.crt', '--user=root:secret', '--password=secret', '--insecure-skip-tls-verify']),

@@ -16,7 +16,8 @@ it('many small changes do not fill the memory', () => {
   }
   expect(files).toBe(1);
   let next = 0;
-  for (const batch of plan.batches()) for (const { key } of batch) if (Buffer.from(key).toString() === `k${next}`) next++;
+  for (const batch of plan.batches())
+    for (const { key } of batch) if (Buffer.from(key).toString() === `k${next}`) next++;
   expect(next).toBe(keys);
   plan.close();
 });

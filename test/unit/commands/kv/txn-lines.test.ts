@@ -1,5 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { TxnLineError, parseInteractiveCompare, parseInteractiveRequestOp } from '../../../../src/commands/kv/txn-lines.ts';
+import {
+  TxnLineError,
+  parseInteractiveCompare,
+  parseInteractiveRequestOp,
+} from '../../../../src/commands/kv/txn-lines.ts';
 import { parseCompare, parseTxnRequestOp } from '../../../../src/commands/kv/txn-syntax.ts';
 
 /** Expects the mistake of a line at the position of its `‸`. */
@@ -40,10 +44,17 @@ describe('a typed request', () => {
     expect(parseInteractiveRequestOp(line)).toEqual(parseTxnRequestOp(line)),
   );
 
-  it('get --prefix reads all keys', () => expect(parseInteractiveRequestOp('get --prefix')).toEqual(parseTxnRequestOp('get "" --prefix')));
+  it('get --prefix reads all keys', () =>
+    expect(parseInteractiveRequestOp('get --prefix')).toEqual(parseTxnRequestOp('get "" --prefix')));
 
-  it.each(['‸pt a 1', 'put a‸', 'put a b ‸c', 'put a ‸"b', 'put a ‸"\\q"', 'get a ‸--prefx', 'del --prefix‸', 'put a 1 ‸--lease'])(
-    'is refused: %s',
-    (marked) => expectMistake(parseInteractiveRequestOp, marked),
-  );
+  it.each([
+    '‸pt a 1',
+    'put a‸',
+    'put a b ‸c',
+    'put a ‸"b',
+    'put a ‸"\\q"',
+    'get a ‸--prefx',
+    'del --prefix‸',
+    'put a 1 ‸--lease',
+  ])('is refused: %s', (marked) => expectMistake(parseInteractiveRequestOp, marked));
 });

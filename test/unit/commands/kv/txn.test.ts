@@ -26,15 +26,22 @@ describe('compares', () => {
       exit: 3,
       text: 'malformed comparison: value("k") = v; got value("k") = ""',
     });
-    expect(failure(() => parseCompare('mod("k") = "x"'))).toEqual({ exit: 3, text: 'invalid txn compare request: mod("k") = "x"' });
+    expect(failure(() => parseCompare('mod("k") = "x"'))).toEqual({
+      exit: 3,
+      text: 'invalid txn compare request: mod("k") = "x"',
+    });
     expect(failure(() => parseCompare('value("k") ~ "x"')).exit).toBe(128);
   });
 });
 
 describe('requests', () => {
   it('are put, get and del with their flags', () => {
-    expect(parseTxnRequestOp('put a "b c" --prev-kv')).toMatchObject({ requestPut: { prevKv: true, value: Buffer.from('b c') } });
-    expect(parseTxnRequestOp('get a --prefix --limit 2')).toMatchObject({ requestRange: { limit: 2, rangeEnd: Buffer.from('b') } });
+    expect(parseTxnRequestOp('put a "b c" --prev-kv')).toMatchObject({
+      requestPut: { prevKv: true, value: Buffer.from('b c') },
+    });
+    expect(parseTxnRequestOp('get a --prefix --limit 2')).toMatchObject({
+      requestRange: { limit: 2, rangeEnd: Buffer.from('b') },
+    });
     expect(parseTxnRequestOp('del a c')).toMatchObject({ requestDeleteRange: { rangeEnd: Buffer.from('c') } });
   });
 
@@ -53,7 +60,9 @@ describe('watch lines', () => {
     expect(parseWatchArgs([], -1, { key: 'a', rangeEnd: 'c' }, false)).toEqual({ args: ['a', 'c'], exec: [] });
   });
   it('refuse what is missing or double', () => {
-    expect(failure(() => parseWatchArgs(['k'], 1, none, true)).text).toBe('bad number of arguments (found separator --, but no commands)');
+    expect(failure(() => parseWatchArgs(['k'], 1, none, true)).text).toBe(
+      'bad number of arguments (found separator --, but no commands)',
+    );
     expect(failure(() => parseWatchArgs(['k'], -1, { key: 'k', rangeEnd: '' }, false)).text).toBe(
       'bad number of arguments (found conflicting environment key)',
     );

@@ -10,9 +10,12 @@ function bytesOf(cell: string): string {
   return (text.startsWith('base64:') ? Buffer.from(text.slice(7), 'base64') : Buffer.from(text)).toString('hex');
 }
 
-it.each(['=1+1', ' =1', '+cmd|x', '-2+3', '@SUM(A1)', '\t=1', '\uff1d1', '"=1', '\r\n=1'])('%j stays a text', (text) => {
-  expect(formatCsvCell(Buffer.from(text))).toMatch(/^"?'/);
-});
+it.each(['=1+1', ' =1', '+cmd|x', '-2+3', '@SUM(A1)', '\t=1', '\uff1d1', '"=1', '\r\n=1'])(
+  '%j stays a text',
+  (text) => {
+    expect(formatCsvCell(Buffer.from(text))).toMatch(/^"?'/);
+  },
+);
 
 it('numbers stay numbers', () => {
   expect(['-5', '+1.5', '12'].map((text) => formatCsvCell(Buffer.from(text)))).toEqual(['-5', '+1.5', '12']);
@@ -22,7 +25,9 @@ it('every mixture comes back', () => {
   const next = random(7);
   const pieces = ['=', "'", '"', ',', ';', '\n', '\r', ' ', 'a', 'ü', '-', '1', 'base64:', '\0', '\xff', '\t', '@'];
   for (let i = 0; i < 3000; i++) {
-    const text = Array.from({ length: Math.floor(next() * 5) }, () => pieces[Math.floor(next() * pieces.length)]).join('');
+    const text = Array.from({ length: Math.floor(next() * 5) }, () => pieces[Math.floor(next() * pieces.length)]).join(
+      '',
+    );
     const bytes = Buffer.from(text, i % 2 === 0 ? 'utf8' : 'latin1');
     expect(bytesOf(formatCsvCell(bytes)), JSON.stringify(text)).toBe(bytes.toString('hex'));
   }

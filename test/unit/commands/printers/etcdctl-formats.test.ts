@@ -1,6 +1,11 @@
 // The formats of etcdctl over answers that a small cluster seldom gives: every field is there, and none has the value of another.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { AuthRoleAddResponse, MemberAddResponse, RangeResponse, ResponseHeader } from '../../../../src/api/gen/etcdserverpb.ts';
+import {
+  AuthRoleAddResponse,
+  MemberAddResponse,
+  RangeResponse,
+  ResponseHeader,
+} from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, KV, Lease, Maintenance, type MethodDef, Watch } from '../../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import type { ResponseKind, ResponsesByKind } from '../../../../src/commands/printers/response-kinds.ts';
@@ -14,14 +19,20 @@ beforeEach(() => {
 afterEach(() => {
   said.restore();
 });
-async function printed<K extends ResponseKind>(format: string, kind: K, value: ResponsesByKind[K], more: Partial<PrintOptions> = {}): Promise<string> {
+async function printed<K extends ResponseKind>(
+  format: string,
+  kind: K,
+  value: ResponsesByKind[K],
+  more: Partial<PrintOptions> = {},
+): Promise<string> {
   const from = said.out.length;
   const options = { hex: false, valueOnly: false, utf8: false, page: (text: string) => void text, ...more };
   (await makePrinter(format, options, false)).print(kind, value);
   return said.out.slice(from);
 }
 
-const made = <Req, Res>({ response }: MethodDef<Req, Res>, init: MessageInit<Res>): Res => response.decode(response.encode(init));
+const made = <Req, Res>({ response }: MethodDef<Req, Res>, init: MessageInit<Res>): Res =>
+  response.decode(response.encode(init));
 const header = { clusterId: 0xc1n, memberId: 0xa2n, revision: 3, raftTerm: 4 };
 const headerFields = '"ClusterID" : 193\n"MemberID" : 162\n"Revision" : 3\n"RaftTerm" : 4\n';
 const headerJson = '"cluster_id":193,"member_id":162,"revision":3,"raft_term":4';
@@ -61,7 +72,13 @@ const watch = made(Watch.watch, {
     { type: 1, kv: pair(30) },
   ],
 });
-const lease = made(Lease.leaseTimeToLive, { header, ID: 0xffn, TTL: 5, grantedTTL: 10, keys: [Buffer.from('k'), Buffer.from('l')] });
+const lease = made(Lease.leaseTimeToLive, {
+  header,
+  ID: 0xffn,
+  TTL: 5,
+  grantedTTL: 10,
+  keys: [Buffer.from('k'), Buffer.from('l')],
+});
 const gone = made(Lease.leaseTimeToLive, { header, ID: 0xffn, TTL: -1 });
 const alarm = made(Maintenance.alarm, { header, alarms: [{ memberID: 10n, alarm: 1 }, { alarm: 2 }] });
 const members = made(Cluster.memberList, {
@@ -70,8 +87,22 @@ const members = made(Cluster.memberList, {
 });
 const status = made(Maintenance.status, {
   header,
-  ...{ version: '3.7.1', storageVersion: '3.7.0', dbSize: 11, dbSizeInUse: 12, dbSizeQuota: 13, leader: 0xffn, isLearner: true },
-  ...{ raftIndex: 14, raftTerm: 15, raftAppliedIndex: 16, errors: ['a', 'b'], downgradeInfo: { enabled: true, targetVersion: '3.6' } },
+  ...{
+    version: '3.7.1',
+    storageVersion: '3.7.0',
+    dbSize: 11,
+    dbSizeInUse: 12,
+    dbSizeQuota: 13,
+    leader: 0xffn,
+    isLearner: true,
+  },
+  ...{
+    raftIndex: 14,
+    raftTerm: 15,
+    raftAppliedIndex: 16,
+    errors: ['a', 'b'],
+    downgradeInfo: { enabled: true, targetVersion: '3.6' },
+  },
 });
 const hash = made(Maintenance.hashKV, { header, hash: 7, hashRevision: 8, compactRevision: 6 });
 const health = [
@@ -80,7 +111,11 @@ const health = [
 ];
 
 const cases: readonly {
-  readonly [K in ResponseKind]: readonly [K, ResponsesByKind[K], { readonly simple: string; readonly fields?: string; readonly json: string }];
+  readonly [K in ResponseKind]: readonly [
+    K,
+    ResponsesByKind[K],
+    { readonly simple: string; readonly fields?: string; readonly json: string },
+  ];
 }[ResponseKind][] = [
   [
     'get',
@@ -145,7 +180,10 @@ const cases: readonly {
   [
     'timeToLive',
     { response: gone, keys: false },
-    { simple: 'lease 00000000000000ff already expired\n', json: `{${headerJson},"id":255,"ttl":-1,"granted-ttl":0,"keys":null}` },
+    {
+      simple: 'lease 00000000000000ff already expired\n',
+      json: `{${headerJson},"id":255,"ttl":-1,"granted-ttl":0,"keys":null}`,
+    },
   ],
   [
     'alarm',
@@ -207,7 +245,9 @@ describe.each(cases)('%s', (kind, value, texts) => {
 
 it('in hexadecimal, what etcdctl has so', async () => {
   const hex = { hex: true };
-  expect(await printed('simple', 'get', get, hex)).toBe('\\x6b\\x31\\x30\n\\x76\\x31\\x30\n\\x6b\\x32\\x30\n\\x76\\x32\\x30\n');
+  expect(await printed('simple', 'get', get, hex)).toBe(
+    '\\x6b\\x31\\x30\n\\x76\\x31\\x30\n\\x6b\\x32\\x30\n\\x76\\x32\\x30\n',
+  );
   expect(await printed('fields', 'get', { ...get, kvs: get.kvs.slice(0, 1) }, hex)).toContain(
     '"ClusterID" : c1\n"MemberID" : a2\n"Revision" : 3\n',
   );
@@ -224,7 +264,11 @@ it('as protobuf, what etcd can encode of it', async () => {
   const head = Buffer.from(ResponseHeader.encode(header)).toString();
   const encoded = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
   expect(await printed('protobuf', 'get', get)).toBe(encoded(RangeResponse.encode(get)));
-  const printer = await makePrinter('protobuf', { hex: false, valueOnly: false, utf8: false, page: () => undefined }, false);
+  const printer = await makePrinter(
+    'protobuf',
+    { hex: false, valueOnly: false, utf8: false, page: () => undefined },
+    false,
+  );
   const from = said.out.length;
   const parts = printer.range(get);
   for (const kv of get.kvs) parts.pairs([kv]);
@@ -234,9 +278,9 @@ it('as protobuf, what etcd can encode of it', async () => {
   const added = { message: { header, members: [] }, words: '', typeName: 'etcdserverpb.MemberAddResponse' };
   expect(await printed('protobuf', 'member', added)).toBe(encoded(MemberAddResponse.encode(added.message)));
   const role = made(Auth.roleAdd, { header });
-  expect(await printed('protobuf', 'authChange', { message: role, words: '', typeName: 'etcdserverpb.AuthRoleAddResponse' })).toBe(
-    encoded(AuthRoleAddResponse.encode(role)),
-  );
+  expect(
+    await printed('protobuf', 'authChange', { message: role, words: '', typeName: 'etcdserverpb.AuthRoleAddResponse' }),
+  ).toBe(encoded(AuthRoleAddResponse.encode(role)));
   const revoked = { id: 1n, response: made(Lease.leaseRevoke, { header }) };
   await expect(printed('protobuf', 'revoke', revoked)).rejects.toMatchObject({
     exit: 4,

@@ -23,7 +23,10 @@ describe('an expression', () => {
     ['{..name}', '127.0.0.1 127.0.0.2 myself e2e'],
     ['{.items[*].metadata.name}', '127.0.0.1 127.0.0.2'],
     ['{.users[0].name}', 'myself'],
-    ['{.users[-1].name}{.users[-1:].name}{.users[0:2:2].name}{.users[:1].name}{.users[1,0].name}', 'e2ee2emyselfmyselfe2e myself'],
+    [
+      '{.users[-1].name}{.users[-1:].name}{.users[0:2:2].name}{.users[:1].name}{.users[1,0].name}',
+      'e2ee2emyselfmyselfe2e myself',
+    ],
     ['{.items[0].metadata.labels.kubernetes\\.io/hostname}', '127.0.0.1'],
     ["{.items[0].metadata.labels['kubernetes.io/hostname']}", '127.0.0.1'],
     ["{.items[*]['metadata.name', 'status.capacity']}", '127.0.0.1 127.0.0.2 {"cpu":"4"} {"cpu":"8"}'],
@@ -69,23 +72,30 @@ describe('an expression', () => {
 });
 
 describe('of keys as they come', () => {
-  const answer = parseJsonTree('{"header":{"revision":7},"kvs":[{"key":"a","version":1},{"key":"b","version":2},{"version":3}],"count":3}');
+  const answer = parseJsonTree(
+    '{"header":{"revision":7},"kvs":[{"key":"a","version":1},{"key":"b","version":2},{"version":3}],"count":3}',
+  );
   const { kvs, ...others } = Object.fromEntries(answer as ReadonlyMap<string, JsonTree>);
   const head: JsonTree = new Map(Object.entries(others));
 
-  it.each(['{.kvs[*].key}', '{.count}: {.kvs[?(@.version>1)].version}.{.header.revision}', '{range .kvs[*]}{.key}{"\\n"}{end}{.count}'])(
-    '%s says the same',
-    (expression) => {
-      const { whole, pairs } = compileJsonPath(expression);
-      const texts = (kvs as readonly JsonTree[]).flatMap((kv) => pairs?.pair(kv, head) ?? []);
-      expect(`${pairs?.before(head)}${texts.join(pairs?.between)}${pairs?.after(head)}`).toBe(whole(answer));
-    },
-  );
+  it.each([
+    '{.kvs[*].key}',
+    '{.count}: {.kvs[?(@.version>1)].version}.{.header.revision}',
+    '{range .kvs[*]}{.key}{"\\n"}{end}{.count}',
+  ])('%s says the same', (expression) => {
+    const { whole, pairs } = compileJsonPath(expression);
+    const texts = (kvs as readonly JsonTree[]).flatMap((kv) => pairs?.pair(kv, head) ?? []);
+    expect(`${pairs?.before(head)}${texts.join(pairs?.between)}${pairs?.after(head)}`).toBe(whole(answer));
+  });
 
-  it.each(['{.kvs[0].key}', '{.kvs[*].key}{.kvs[*].key}', '{..key}', "{.kvs[*]['key','version']}", '{range .kvs[*]}{$.count}{end}', '{.}'])(
-    '%s needs them all',
-    (expression) => {
-      expect(compileJsonPath(expression).pairs).toBeUndefined();
-    },
-  );
+  it.each([
+    '{.kvs[0].key}',
+    '{.kvs[*].key}{.kvs[*].key}',
+    '{..key}',
+    "{.kvs[*]['key','version']}",
+    '{range .kvs[*]}{$.count}{end}',
+    '{.}',
+  ])('%s needs them all', (expression) => {
+    expect(compileJsonPath(expression).pairs).toBeUndefined();
+  });
 });

@@ -19,12 +19,19 @@ const options = (more: Partial<PrintOptions> = {}): PrintOptions => ({
 let restore = (): void => undefined;
 afterEach(() => restore());
 
-async function printed<K extends ResponseKind>(format: string, kind: K, value: ResponsesByKind[K], more: Partial<PrintOptions> = {}): Promise<string> {
+async function printed<K extends ResponseKind>(
+  format: string,
+  kind: K,
+  value: ResponsesByKind[K],
+  more: Partial<PrintOptions> = {},
+): Promise<string> {
   const parts: Buffer[] = [];
   const { writeSync } = fs;
   restore = replace(fs, {
     writeSync: ((fd: number, bytes: Uint8Array, at: number = 0, ...rest: number[]) =>
-      fd === 1 ? parts.push(Buffer.from(bytes.subarray(at))) && bytes.length - at : writeSync(fd, bytes, at, ...rest)) as typeof writeSync,
+      fd === 1
+        ? parts.push(Buffer.from(bytes.subarray(at))) && bytes.length - at
+        : writeSync(fd, bytes, at, ...rest)) as typeof writeSync,
   });
   (await makePrinter(format, options(more), true)).print(kind, value);
   restore();
@@ -42,9 +49,17 @@ const cells = (text: string): string[][] =>
         .map((c) => c.trim()),
     );
 
-const made = <Req, Res>({ response }: MethodDef<Req, Res>, init: MessageInit<Res>): Res => response.decode(response.encode(init));
+const made = <Req, Res>({ response }: MethodDef<Req, Res>, init: MessageInit<Res>): Res =>
+  response.decode(response.encode(init));
 const header = { clusterId: 1n, memberId: 2n, revision: 3, raftTerm: 4 };
-const kv = { key: Buffer.from('k'), value: Buffer.from('v'), version: 2, createRevision: 5, modRevision: 6, lease: 255n };
+const kv = {
+  key: Buffer.from('k'),
+  value: Buffer.from('v'),
+  version: 2,
+  createRevision: 5,
+  modRevision: 6,
+  lease: 255n,
+};
 
 const members = made(Cluster.memberList, {
   header,
@@ -64,7 +79,13 @@ const role = {
 const user = { user: 'ann', response: made(Auth.userGet, { header, roles: ['a', 'b'] }) };
 const auth = made(Auth.authStatus, { header, enabled: true, authRevision: 9 });
 const lease = {
-  response: made(Lease.leaseTimeToLive, { header, ID: 255n, TTL: 5, grantedTTL: 10, keys: [Buffer.from('k'), Buffer.from('l')] }),
+  response: made(Lease.leaseTimeToLive, {
+    header,
+    ID: 255n,
+    TTL: 5,
+    grantedTTL: 10,
+    keys: [Buffer.from('k'), Buffer.from('l')],
+  }),
   keys: true,
 };
 const deleted = made(KV.deleteRange, { header, deleted: 3 });
@@ -86,7 +107,9 @@ const status = made(Maintenance.status, {
   downgradeInfo: { enabled: true, targetVersion: '3.6' },
 });
 
-type Case = { [K in ResponseKind]: readonly [K, ResponsesByKind[K], string, readonly (readonly string[])[]] }[ResponseKind];
+type Case = {
+  [K in ResponseKind]: readonly [K, ResponsesByKind[K], string, readonly (readonly string[])[]];
+}[ResponseKind];
 const cases: readonly Case[] = [
   [
     'memberList',
@@ -112,7 +135,12 @@ const cases: readonly Case[] = [
     [['k', 'v', '2', '5', '6', '00000000000000ff']],
   ],
   ['endpointHashKv', hashes, 'endpoint,hash,hash revision\na:2,7,8\n', [['a:2', '7', '8']]],
-  ['endpointHealth', healths, 'endpoint,health,took,error\na:2,false,1.5ms,away\n', [['a:2', 'false', '1.5ms', 'away']]],
+  [
+    'endpointHealth',
+    healths,
+    'endpoint,health,took,error\na:2,false,1.5ms,away\n',
+    [['a:2', 'false', '1.5ms', 'away']],
+  ],
 ];
 
 describe.each(cases)('%s', (kind, value, csv, rows) => {
@@ -125,7 +153,9 @@ describe.each(cases)('%s', (kind, value, csv, rows) => {
 });
 
 it('the keys of a lease have a line each, or share a cell', async () => {
-  expect(await printed('csv', 'timeToLive', lease)).toBe('lease,granted,remaining,key\n00000000000000ff,10,5,k\n00000000000000ff,10,5,l\n');
+  expect(await printed('csv', 'timeToLive', lease)).toBe(
+    'lease,granted,remaining,key\n00000000000000ff,10,5,k\n00000000000000ff,10,5,l\n',
+  );
   const none = { ...lease, response: { ...lease.response, keys: [] } };
   expect(await printed('csv', 'timeToLive', none)).toBe('lease,granted,remaining,key\n00000000000000ff,10,5,\n');
   expect(cells(await printed('grid', 'timeToLive', lease)).slice(1)).toEqual([
@@ -171,7 +201,11 @@ it('the state of endpoints has sizes for people, and exact ones for programs', a
 describe('jsonl', () => {
   it.each<readonly [Case[0], unknown, readonly unknown[]]>([
     ['leases', leases, [{ id: 255 }, { id: 1 }]],
-    ['memberList', members, [expect.objectContaining({ ID: 10, name: 'm1' }), expect.objectContaining({ ID: 11, isLearner: true })]],
+    [
+      'memberList',
+      members,
+      [expect.objectContaining({ ID: 10, name: 'm1' }), expect.objectContaining({ ID: 11, isLearner: true })],
+    ],
     ['alarm', alarms, [{ memberID: 10, alarm: 1 }]],
     ['roleList', roles, ['a', 'b']],
     ['userList', users, ['ann', 'bob']],
@@ -188,13 +222,20 @@ describe('jsonl', () => {
 });
 
 describe('a range', () => {
-  const range = made(KV.range, { header, kvs: [kv, { ...kv, key: Buffer.from('l'), value: Buffer.from([0xff]) }], count: 5, more: true });
+  const range = made(KV.range, {
+    header,
+    kvs: [kv, { ...kv, key: Buffer.from('l'), value: Buffer.from([0xff]) }],
+    count: 5,
+    more: true,
+  });
 
   it('as yaml, as csv and as lines', async () => {
     const yaml = await printed('yaml', 'get', range);
     expect(yaml.startsWith('---\nheader:\n')).toBe(true);
     expect(yaml).toMatch(/\nkvs:\n {2}- key: k\n[^]*\n {2}- key: l\n[^]*\nmore: true\ncount: 5\n$/);
-    expect(await printed('yaml', 'get', { ...range, header: undefined, kvs: [], more: false, count: 0 })).toBe('---\n{}\n');
+    expect(await printed('yaml', 'get', { ...range, header: undefined, kvs: [], more: false, count: 0 })).toBe(
+      '---\n{}\n',
+    );
     expect((await printed('csv', 'get', range)).split('\n').slice(1, 3)).toEqual([
       'k,v,2,5,6,00000000000000ff',
       'l,base64:/w==,2,5,6,00000000000000ff',
@@ -210,10 +251,20 @@ describe('a range', () => {
   });
 
   it('as JSON in one piece, whatever there is of it', async () => {
-    const whole = async (more: Partial<typeof range>): Promise<unknown> => JSON.parse(await printed('json', 'get', { ...range, ...more }));
-    expect(await whole({})).toMatchObject({ header: { revision: 3 }, kvs: [{ key: 'k' }, { key: 'l' }], more: true, count: 5 });
-    expect(await whole({ header: undefined })).toEqual(expect.not.objectContaining({ header: expect.anything() as unknown }));
-    expect(await whole({ kvs: [], count: 0, more: false })).toEqual({ header: { cluster_id: 1, member_id: 2, revision: 3, raft_term: 4 } });
+    const whole = async (more: Partial<typeof range>): Promise<unknown> =>
+      JSON.parse(await printed('json', 'get', { ...range, ...more }));
+    expect(await whole({})).toMatchObject({
+      header: { revision: 3 },
+      kvs: [{ key: 'k' }, { key: 'l' }],
+      more: true,
+      count: 5,
+    });
+    expect(await whole({ header: undefined })).toEqual(
+      expect.not.objectContaining({ header: expect.anything() as unknown }),
+    );
+    expect(await whole({ kvs: [], count: 0, more: false })).toEqual({
+      header: { cluster_id: 1, member_id: 2, revision: 3, raft_term: 4 },
+    });
     expect(await whole({ header: undefined, kvs: [], more: false, count: 0 })).toEqual({});
     expect(await whole({ header: undefined, kvs: [] })).toEqual({ more: true, count: 5 });
   });
@@ -232,7 +283,10 @@ describe('a range', () => {
 it('formats that there are not, or not for this', async () => {
   for (const format of ['xml', 'toString', 'jsonpath'])
     await expect(makePrinter(format, options(), true)).rejects.toMatchObject({ exit: 4 });
-  await expect(makePrinter('grid', options(), false)).rejects.toMatchObject({ exit: 4, message: 'unsupported output format' });
+  await expect(makePrinter('grid', options(), false)).rejects.toMatchObject({
+    exit: 4,
+    message: 'unsupported output format',
+  });
   const table = await makePrinter('table', options(), true);
   expect(() => table.print('put', made(KV.put, { header }))).toThrow('table not supported as output format');
   expect(() => table.range({ header, more: false, count: 0 })).toThrow('table not supported as output format');

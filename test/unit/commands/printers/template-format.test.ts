@@ -27,5 +27,10 @@ it.each<readonly [JsonTree, JsonTree, readonly string[]]>([
 });
 
 it('a text stands as it is, anything else as JSON', () => {
-  expect([formatJsonTree('a "b"'), formatJsonTree(5n), formatJsonTree(true), formatJsonTree(null)]).toEqual(['a "b"', '5', 'true', 'null']);
+  expect([formatJsonTree('a "b"'), formatJsonTree(5n), formatJsonTree(true), formatJsonTree(null)]).toEqual([
+    'a "b"',
+    '5',
+    'true',
+    'null',
+  ]);
 });

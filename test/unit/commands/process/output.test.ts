@@ -1,7 +1,13 @@
 // Standard output and input as pipes and terminals are: full for a while, closed early, in pieces that end anywhere.
 import fs from 'node:fs';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { BufferedStdout, drainStdout, waitForStdoutCapacity, writeStderr, writeStdout } from '../../../../src/commands/process/output.ts';
+import {
+  BufferedStdout,
+  drainStdout,
+  waitForStdoutCapacity,
+  writeStderr,
+  writeStdout,
+} from '../../../../src/commands/process/output.ts';
 import { freshInput, replace } from '../../../support/command-line.ts';
 
 const errno = (code: string): Error => Object.assign(new Error(`${code}: it failed`), { code });
@@ -49,7 +55,9 @@ describe('what is written at once', () => {
 
   it('fails with a full disk, and ends the program when the reader went away', () => {
     pipe(100, ['ENOSPC', 'EPIPE']);
-    expect(() => writeStdout('x')).toThrow(expect.objectContaining({ exit: 1, message: 'write standard output: ENOSPC: it failed' }) as Error);
+    expect(() => writeStdout('x')).toThrow(
+      expect.objectContaining({ exit: 1, message: 'write standard output: ENOSPC: it failed' }) as Error,
+    );
     vi.spyOn(process, 'exit').mockImplementation((code): never => {
       throw new Error(`exit ${code}`);
     });
@@ -127,7 +135,14 @@ describe('standard input', () => {
     };
     stand({
       readSync: ((_fd: number, chunk: Uint8Array) => next(chunk)) as typeof fs.readSync,
-      read: ((_fd: number, chunk: Uint8Array, _at: number, _n: number, _pos: null, done: (error: unknown, n: number) => void) => {
+      read: ((
+        _fd: number,
+        chunk: Uint8Array,
+        _at: number,
+        _n: number,
+        _pos: null,
+        done: (error: unknown, n: number) => void,
+      ) => {
         try {
           const n = next(chunk);
           setImmediate(done, null, n);
@@ -169,7 +184,9 @@ describe('standard input', () => {
     const raw = give('\ufeffone\n');
     raw.isText = false;
     expect(raw.next()).toBe('\ufeffone');
-    expect(() => give(Buffer.from('\ufeffa\n', 'utf16le')).next()).toThrow('standard input is UTF-16: save the file as UTF-8');
+    expect(() => give(Buffer.from('\ufeffa\n', 'utf16le')).next()).toThrow(
+      'standard input is UTF-16: save the file as UTF-8',
+    );
     const pieces = give(Buffer.from([0xef]), Buffer.from([0xbb, 0xbf, 0x61, 0x0a]));
     expect(pieces.next()).toBe('a');
     expect(give('\n').next()).toBe('');

@@ -25,9 +25,15 @@ it.each([
   [['--auto-tls', '--self-signed-cert-validity=0'], 'selfSignedCertValidity is invalid,it should be greater than 0'],
   [['--self-signed-cert-validity=0'], 'taken'],
   [['--auto-tls'], 'taken'],
-  [['--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2'], 'min version (TLS1.3) is greater than max version (TLS1.2)'],
+  [
+    ['--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2'],
+    'min version (TLS1.3) is greater than max version (TLS1.2)',
+  ],
   [['--tls-min-version=TLS1.3', '--tls-max-version=TLS1.3'], 'taken'],
-  [['--tls-min-version=TLS1.3', '--listen-cipher-suites=x'], 'cipher suites cannot be configured when only TLS1.3 is enabled'],
+  [
+    ['--tls-min-version=TLS1.3', '--listen-cipher-suites=x'],
+    'cipher suites cannot be configured when only TLS1.3 is enabled',
+  ],
   [['--listen-cipher-suites=x'], 'taken'],
 ])('%j: %s', (argv, said) => {
   expect(check(...argv)).toBe(said);

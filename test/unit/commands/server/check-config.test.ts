@@ -27,11 +27,17 @@ describe('--check-config', () => {
   });
 
   it('names the variable that nobody knows', () => {
-    expect(explain([], { ETCD_LISTEN_CLIENT_URL: 'x' })).toContain('unrecognized environment variable: ETCD_LISTEN_CLIENT_URL=x');
+    expect(explain([], { ETCD_LISTEN_CLIENT_URL: 'x' })).toContain(
+      'unrecognized environment variable: ETCD_LISTEN_CLIENT_URL=x',
+    );
   });
 
   it('shows settings that have no flag, and names the keys that nobody knows', () => {
-    const text = explain(['--config-file=x.yml'], {}, 'client-transport-security: { allowed-cn: [root], allowed-cns: [bob] }');
+    const text = explain(
+      ['--config-file=x.yml'],
+      {},
+      'client-transport-security: { allowed-cn: [root], allowed-cns: [bob] }',
+    );
     expect(text).toContain('client-cert-allowed-cn = root  (client-transport-security.allowed-cn; default "")');
     expect(text).toContain('unrecognized key in the configuration file: client-transport-security.allowed-cns');
   });

@@ -1,7 +1,14 @@
 // Numbers at the borders of what Go reads, in its words.
 import { expect, it } from 'vitest';
 import { formatDuration } from '../../../../src/base/duration.ts';
-import { counter, parseBool, parseDuration, parseInt64, parseSeconds, parseUint64 } from '../../../../src/commands/text/go-numbers.ts';
+import {
+  counter,
+  parseBool,
+  parseDuration,
+  parseInt64,
+  parseSeconds,
+  parseUint64,
+} from '../../../../src/commands/text/go-numbers.ts';
 
 const tried = (read: () => unknown): unknown => {
   try {
@@ -59,7 +66,13 @@ it('truth values', () => {
 
 it('a counter saturates', () => {
   const most = Number.MAX_SAFE_INTEGER;
-  expect([BigInt(most), BigInt(most) + 1n, -BigInt(most), -BigInt(most) - 1n, 5n].map(counter)).toEqual([most, most, -most, -most, 5]);
+  expect([BigInt(most), BigInt(most) + 1n, -BigInt(most), -BigInt(most) - 1n, 5n].map(counter)).toEqual([
+    most,
+    most,
+    -most,
+    -most,
+    5,
+  ]);
 });
 
 it.each([

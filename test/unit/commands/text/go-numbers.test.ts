@@ -9,7 +9,14 @@ import { splitLineIntoWords, unquoteWord } from '../../../../src/commands/cli/wo
 
 describe('numbers', () => {
   it('durations', () => {
-    const pairs = { '1.5s': 1500, '2m3s': 123_000, '912.345µs': 0.912345, '1h0m0s': 3_600_000, '5ns': 0.000005, '0s': 0 };
+    const pairs = {
+      '1.5s': 1500,
+      '2m3s': 123_000,
+      '912.345µs': 0.912345,
+      '1h0m0s': 3_600_000,
+      '5ns': 0.000005,
+      '0s': 0,
+    };
     for (const [text, ms] of Object.entries(pairs)) {
       expect(formatDuration(ms)).toBe(text);
       expect(parseDuration(text)).toBeCloseTo(ms, 9);
@@ -58,7 +65,13 @@ describe('bytes', () => {
 
 describe('words', () => {
   it('are split at blanks, grouped by quotes', () => {
-    expect(splitLineIntoWords('put "a b" \'c "d\' e"f \t --prev-kv')).toEqual(['put', 'a b', 'c "d', 'e"f', '--prev-kv']);
+    expect(splitLineIntoWords('put "a b" \'c "d\' e"f \t --prev-kv')).toEqual([
+      'put',
+      'a b',
+      'c "d',
+      'e"f',
+      '--prev-kv',
+    ]);
     expect(splitLineIntoWords('  ')).toEqual([]);
     expect([...argumentToBytes(splitLineIntoWords('"\\xff\\x00"')[0] ?? '')]).toEqual([255, 0]);
   });

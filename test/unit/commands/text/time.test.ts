@@ -2,7 +2,8 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { parseTime } from '../../../../src/commands/text/time.ts';
 
 const now = '2026-03-02T14:00:00Z';
-const read = (text: string, at = now): string => new Date(parseTime(text, Date.parse(at)).epochMs).toISOString().replace('.000', '');
+const read = (text: string, at = now): string =>
+  new Date(parseTime(text, Date.parse(at)).epochMs).toISOString().replace('.000', '');
 const refusal = (code: string): unknown => expect.objectContaining({ code });
 
 beforeEach(() => void vi.stubEnv('TZ', 'Europe/Berlin'));
@@ -95,7 +96,8 @@ it.each([
 });
 
 it('accepts an abbreviation of several zones only in one of them', () => {
-  for (const zone of ['CST', 'XYZ', 'No/Where']) expect(() => read(`2026-03-01 10:00 ${zone}`)).toThrow(refusal('unknown-zone'));
+  for (const zone of ['CST', 'XYZ', 'No/Where'])
+    expect(() => read(`2026-03-01 10:00 ${zone}`)).toThrow(refusal('unknown-zone'));
   vi.stubEnv('TZ', 'Asia/Shanghai');
   expect(read('2026-03-01 10:00 CST')).toBe('2026-03-01T02:00:00Z');
 });

@@ -1,7 +1,14 @@
 // How the page shows bytes: no character hides, acts, or turns round what stands beside it.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { stripKeyPrefix, jsonPrefixRange, compareJsonBytes, encodeJsonBytes, toDisplayString, decodeJsonBytes } from '../../../../src/console/page/bytes.ts';
+import {
+  stripKeyPrefix,
+  jsonPrefixRange,
+  compareJsonBytes,
+  encodeJsonBytes,
+  toDisplayString,
+  decodeJsonBytes,
+} from '../../../../src/console/page/bytes.ts';
 import { prefixEnd } from '../../../../src/base/bytes.ts';
 
 describe('bytes in the page', () => {

@@ -1,6 +1,10 @@
 // When a change was seen: never later than it may have come.
 import { beforeEach, expect, it } from 'vitest';
-import { clearRevisionTimes, recordRevisionTime, revisionFirstSeenAt } from '../../../../src/console/page/revision-times.ts';
+import {
+  clearRevisionTimes,
+  recordRevisionTime,
+  revisionFirstSeenAt,
+} from '../../../../src/console/page/revision-times.ts';
 
 beforeEach(clearRevisionTimes);
 

@@ -4,9 +4,12 @@ import { expect, it, vi } from 'vitest';
 vi.stubGlobal('location', { hash: '', pathname: '/' });
 const { formatRouteHash, parseRouteHash } = await import('../../../../src/console/page/route.ts');
 
-it.each(['config/app', '/registry/pods', '50%', 'a b', '/abcd', { base64: '//79' }, undefined])('lead back to %j', (key) => {
-  expect(parseRouteHash(formatRouteHash({ view: 'keys', key }))).toEqual({ view: 'keys', key });
-});
+it.each(['config/app', '/registry/pods', '50%', 'a b', '/abcd', { base64: '//79' }, undefined])(
+  'lead back to %j',
+  (key) => {
+    expect(parseRouteHash(formatRouteHash({ view: 'keys', key }))).toEqual({ view: 'keys', key });
+  },
+);
 
 it.each([
   ['', 'keys', undefined],

@@ -22,7 +22,11 @@ const serials = (file: Buffer): string[] => [...parseRevokedSerials(file)];
 
 describe('a list', () => {
   it.each<[string, Buffer[], string[]]>([
-    ['with all fields', [version, algorithm, issuer, time, later, der(sequence, entry(0x0a, 1), entry(5))], ['A01', '5']],
+    [
+      'with all fields',
+      [version, algorithm, issuer, time, later, der(sequence, entry(0x0a, 1), entry(5))],
+      ['A01', '5'],
+    ],
     ['without version and next update', [algorithm, issuer, time, der(sequence, entry(0, 0xff))], ['FF']],
     ['that revokes nothing', [version, algorithm, issuer, later, time], []],
     ['with extensions alone behind', [version, algorithm, issuer, time, der(0xa0, der(sequence))], []],

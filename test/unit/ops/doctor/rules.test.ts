@@ -17,13 +17,24 @@ const host = (i: number): string => `10.0.0.${i}`;
 function statusOf(id: number, more: MessageInit<StatusResponse> = {}): StatusResponse {
   const { response } = Maintenance.status;
   const { header, ...rest } = more;
-  const about = { version: '3.7.1', storageVersion: '3.7.0', leader: 1n, dbSize: 1000, dbSizeInUse: 1000, dbSizeQuota: 1e9 };
+  const about = {
+    version: '3.7.1',
+    storageVersion: '3.7.0',
+    leader: 1n,
+    dbSize: 1000,
+    dbSizeInUse: 1000,
+    dbSizeQuota: 1e9,
+  };
   return response.decode(
     response.encode({ ...about, ...rest, header: { clusterId: 7n, memberId: BigInt(id), revision: 1000, ...header } }),
   );
 }
 
-function visitOf(id: number, more: Partial<EndpointProbe> = {}, status: MessageInit<StatusResponse> = {}): EndpointProbe {
+function visitOf(
+  id: number,
+  more: Partial<EndpointProbe> = {},
+  status: MessageInit<StatusResponse> = {},
+): EndpointProbe {
   const endpoint = `${host(id)}:2379`;
   return {
     endpoint,
@@ -73,7 +84,11 @@ it('two members that reach each other only through the third: it may not fail, a
   const visit = (id: number, ...peers: readonly (readonly [to: number, is: 0 | 1])[]): EndpointProbe =>
     visitOf(
       id,
-      { metrics: new ScrapedMetrics(peers.map(([to, is]) => `etcd_network_active_peers{Local="${id}",Remote="${to}"} ${is}\n`).join('')) },
+      {
+        metrics: new ScrapedMetrics(
+          peers.map(([to, is]) => `etcd_network_active_peers{Local="${id}",Remote="${to}"} ${is}\n`).join(''),
+        ),
+      },
       { leader: 3n },
     );
   const visits = [visit(1, [2, 0], [3, 1]), visit(2, [1, 0], [3, 1]), visit(3, [1, 1], [2, 1])];
@@ -127,7 +142,11 @@ describe('figures of a member', () => {
   it('the way to the others, which is twice as long for a follower', () => {
     const found = (member: bigint, majorityMs: number): string[] =>
       findings({ paces: [{ member, majorityMs }] }).map((f) => `${f.severity} ${f.id} ${f.member}`);
-    expect([found(1n, 150), found(1n, 151), found(1n, 1001)]).toEqual([[], ['warning slow-network 1'], ['critical slow-network 1']]);
+    expect([found(1n, 150), found(1n, 151), found(1n, 1001)]).toEqual([
+      [],
+      ['warning slow-network 1'],
+      ['critical slow-network 1'],
+    ]);
     expect([found(2n, 300), found(2n, 302)]).toEqual([[], ['warning slow-network 2']]);
   });
 
@@ -135,8 +154,18 @@ describe('figures of a member', () => {
   it.each([
     ['etcd_server_leader_changes_seen_total', 4, 1, []],
     ['etcd_server_leader_changes_seen_total', 5, 5, []],
-    ['etcd_server_leader_changes_seen_total', 5, 4, ['warning leader-changes: m1 has seen the leader change 5 times in 4.0 hours']],
-    ['etcd_server_leader_changes_seen_total', 25, 24, ['warning leader-changes: m1 has seen the leader change 25 times in 24.0 hours']],
+    [
+      'etcd_server_leader_changes_seen_total',
+      5,
+      4,
+      ['warning leader-changes: m1 has seen the leader change 5 times in 4.0 hours'],
+    ],
+    [
+      'etcd_server_leader_changes_seen_total',
+      25,
+      24,
+      ['warning leader-changes: m1 has seen the leader change 25 times in 24.0 hours'],
+    ],
     ['etcd_server_leader_changes_seen_total', 500, 25, []],
     ['etcd_server_heartbeat_send_failures_total', 50_000, 48, []],
     ['etcd_server_heartbeat_send_failures_total', 19, 0.1, []],
@@ -169,8 +198,17 @@ describe('figures of a member', () => {
 
   it('changes of the leader in the last hour, where a member tells them', () => {
     const found = (lastHour: number): string[] =>
-      said(withMetrics('etcd_server_leader_changes_seen_total 500', started(1), `tsetcd_leader_changes_last_hour ${lastHour}`));
-    expect([found(4), found(5)]).toEqual([[], ['warning leader-changes: m1 has seen the leader change 5 times in the last hour']]);
+      said(
+        withMetrics(
+          'etcd_server_leader_changes_seen_total 500',
+          started(1),
+          `tsetcd_leader_changes_last_hour ${lastHour}`,
+        ),
+      );
+    expect([found(4), found(5)]).toEqual([
+      [],
+      ['warning leader-changes: m1 has seen the leader change 5 times in the last hour'],
+    ]);
   });
 
   it('open files are told from four fifths of the limit on', () => {
@@ -198,7 +236,10 @@ describe('figures of a member', () => {
     [150_000, 50_001, 10_000, false],
     [100_000, -1, 10_000, true],
   ])('revision %d, compacted at %d, with %d keys', (revision, compacted, keys, told) => {
-    const metrics = metricsOf(`etcd_debugging_mvcc_compact_revision ${compacted}`, `etcd_debugging_mvcc_keys_total ${keys}`);
+    const metrics = metricsOf(
+      `etcd_debugging_mvcc_compact_revision ${compacted}`,
+      `etcd_debugging_mvcc_keys_total ${keys}`,
+    );
     const found = findings({ visits: [visitOf(1, { metrics }, { header: { revision } }), visitOf(2), visitOf(3)] });
     expect(found.map((f) => f.id)).toEqual(told ? ['history'] : []);
     if (told)
@@ -209,10 +250,15 @@ describe('figures of a member', () => {
 });
 
 describe('members', () => {
-  const away = (id: number): EndpointProbe => visitOf(id, { status: undefined, trouble: { kind: 'refused', text: 'nothing listens there' } });
+  const away = (id: number): EndpointProbe =>
+    visitOf(id, { status: undefined, trouble: { kind: 'refused', text: 'nothing listens there' } });
 
   it('that are away count against the majority', () => {
-    const knocks = [2, 3, 5].map((id): PeerPortProbe => ({ url: `http://${host(id)}:2380`, door: 'closed', why: 'refused' }));
+    const knocks = [2, 3, 5].map((id): PeerPortProbe => ({
+      url: `http://${host(id)}:2380`,
+      door: 'closed',
+      why: 'refused',
+    }));
     const one = report({ visits: [visitOf(1), visitOf(2), away(3)], knocks });
     expect([one.verdict, one.spare]).toEqual(['critical', 0]);
     expect(one.findings.map((f) => f.what)).toEqual([
@@ -241,7 +287,10 @@ describe('members', () => {
 
   it('that still receive the data of the others are not removed', () => {
     const trouble = { kind: 'silent', text: 'no answer', hangs: true } as const;
-    const [joining] = findings({ members: membersOf({}, { isLearner: true }), visits: [visitOf(1), { ...away(2), trouble }] });
+    const [joining] = findings({
+      members: membersOf({}, { isLearner: true }),
+      visits: [visitOf(1), { ...away(2), trouble }],
+    });
     expect(joining?.remedy).toMatch(/^wait while it receives the data/);
   });
 
@@ -253,9 +302,15 @@ describe('members', () => {
   });
 
   it('that only this machine does not reach are no alarm', () => {
-    const metrics = new ScrapedMetrics('etcd_network_active_peers{Local="1",Remote="2"} 1\netcd_network_active_peers{Local="1",Remote="3"} 1\n');
+    const metrics = new ScrapedMetrics(
+      'etcd_network_active_peers{Local="1",Remote="2"} 1\netcd_network_active_peers{Local="1",Remote="3"} 1\n',
+    );
     const docker = report({ visits: [visitOf(1, { metrics }), away(2), away(3)] });
-    expect([docker.verdict, docker.spare, docker.findings.map((f) => f.id)]).toEqual(['warning', 1, ['refused', 'refused']]);
+    expect([docker.verdict, docker.spare, docker.findings.map((f) => f.id)]).toEqual([
+      'warning',
+      1,
+      ['refused', 'refused'],
+    ]);
     expect(docker.findings[0]?.what).toContain('m2 cannot be reached from here');
     expect(docker.findings[0]?.remedy).toMatch(/^it runs: give the endpoint.*; if it was just started, wait/);
     // Without metrics there is a leader still, and so a majority.
@@ -264,11 +319,22 @@ describe('members', () => {
 
   it('that are away are named, though another one answers at the address that all advertise', () => {
     const clientURLs = ['http://localhost:2379'];
-    const metrics = new ScrapedMetrics([0, 1, 1, 1].map((up, i) => `etcd_network_active_peers{Local="1",Remote="${i + 2}"} ${up}`).join('\n'));
-    const here = visitOf(1, { metrics, endpoint: 'localhost:2379', address: 'http://localhost:2379', host: 'localhost' });
+    const metrics = new ScrapedMetrics(
+      [0, 1, 1, 1].map((up, i) => `etcd_network_active_peers{Local="1",Remote="${i + 2}"} ${up}`).join('\n'),
+    );
+    const here = visitOf(1, {
+      metrics,
+      endpoint: 'localhost:2379',
+      address: 'http://localhost:2379',
+      host: 'localhost',
+    });
     const shared = { clientURLs, peerURLs: ['http://127.0.0.1:1'] };
     const five = report({ visits: [here], members: membersOf(shared, shared, shared, shared, shared) });
-    expect([five.verdict, five.spare, five.findings.map((f) => f.what)]).toEqual(['critical', 1, ['m2 is away: no answer']]);
+    expect([five.verdict, five.spare, five.findings.map((f) => f.what)]).toEqual([
+      'critical',
+      1,
+      ['m2 is away: no answer'],
+    ]);
   });
 
   it('that have lost the others write nothing, and are no spare', () => {
@@ -293,16 +359,24 @@ describe('members', () => {
 
   it('without a leader write nothing', () => {
     const visits = [1, 2, 3].map((id) => visitOf(id, {}, { leader: 0n }));
-    expect(said({ visits })).toContain('critical no-leader: no member leads: 3 of 3 voters are here, and nothing can be written');
+    expect(said({ visits })).toContain(
+      'critical no-leader: no member leads: 3 of 3 voters are here, and nothing can be written',
+    );
   });
 
   it('without a leader are not given up while the others may have one', () => {
     const cut = visitOf(3, {}, { leader: 0n });
     const trouble: ProbeFailure = { kind: 'silent', text: 'no answer' };
     const silent = [1, 2].map((id) => visitOf(id, { status: undefined, trouble, given: false }));
-    const closed = [1, 2].map((id): PeerPortProbe => ({ url: `http://${host(id)}:2380`, door: 'closed', why: 'refused' }));
+    const closed = [1, 2].map((id): PeerPortProbe => ({
+      url: `http://${host(id)}:2380`,
+      door: 'closed',
+      why: 'refused',
+    }));
     // It has lost them, whether they run or not.
-    const metrics = new ScrapedMetrics('etcd_network_active_peers{Local="3",Remote="1"} 0\netcd_network_active_peers{Local="3",Remote="2"} 0\n');
+    const metrics = new ScrapedMetrics(
+      'etcd_network_active_peers{Local="3",Remote="1"} 0\netcd_network_active_peers{Local="3",Remote="2"} 0\n',
+    );
     for (const facts of [
       { visits: [cut, ...silent] },
       { visits: [{ ...cut, metrics }, ...silent] },
@@ -324,10 +398,14 @@ describe('members', () => {
 
   it('that have not started, or have no vote yet', () => {
     const members = membersOf({}, {}, {}, { name: '', clientURLs: [] });
-    expect(said({ members })).toEqual(expect.arrayContaining(['warning unstarted: member 4 was added, and never started']));
+    expect(said({ members })).toEqual(
+      expect.arrayContaining(['warning unstarted: member 4 was added, and never started']),
+    );
     // A large store takes long to arrive: nobody shall remove the member meanwhile.
     const metrics = new ScrapedMetrics('etcd_network_active_peers{Local="1",Remote="4"} 1\n');
-    const joining = findings({ members, visits: [visitOf(1, { metrics }), visitOf(2), visitOf(3)] }).filter((f) => f.id === 'unstarted');
+    const joining = findings({ members, visits: [visitOf(1, { metrics }), visitOf(2), visitOf(3)] }).filter(
+      (f) => f.id === 'unstarted',
+    );
     expect(joining.map((f) => [f.what, f.remedy])).toEqual([
       [expect.stringContaining('member 4 is joining') as string, expect.stringMatching(/^wait/) as string],
     ]);
@@ -344,7 +422,12 @@ describe('members', () => {
     ]);
     const far = findings({
       members: membersOf({}, {}, {}, { isLearner: true }),
-      visits: [visitOf(1, {}, { raftIndex: 5000 }), visitOf(2), visitOf(3), visitOf(4, {}, { isLearner: true, raftIndex: 4000 })],
+      visits: [
+        visitOf(1, {}, { raftIndex: 5000 }),
+        visitOf(2),
+        visitOf(3),
+        visitOf(4, {}, { isLearner: true, raftIndex: 4000 }),
+      ],
     });
     expect(far.map((f) => f.remedy)).toEqual([expect.stringMatching(/^wait until it has caught up/)]);
     // As after the loss of the majority: its vote has to wait, and the others first have to run.
@@ -360,7 +443,9 @@ describe('members', () => {
       visits: [...well.visits, visitOf(4, {}, fragmented)],
       alarms: [{ memberID: 1n, alarm: 1 }],
     });
-    expect(full.map((f) => f.remedy).filter((remedy) => /defrag .*10\.0\.0\.4|member promote 4 .*10\.0\.0\.4/.test(remedy))).toEqual([]);
+    expect(
+      full.map((f) => f.remedy).filter((remedy) => /defrag .*10\.0\.0\.4|member promote 4 .*10\.0\.0\.4/.test(remedy)),
+    ).toEqual([]);
   });
 
   it('asked through a learner alone, or through one that is cut off, names those that can help', () => {
@@ -374,9 +459,10 @@ describe('members', () => {
     const cutOff = visitOf(3, {}, { leader: 0n });
     const alarms = [{ memberID: 99n, alarm: 2 }];
     const visits = [cutOff, one as EndpointProbe, others[0] as EndpointProbe];
-    expect(findings({ called: { ...called, typed: '10.0.0.3:2379' }, visits, alarms }).find((f) => f.id === 'corrupt')?.remedy).toBe(
-      'tsetcd alarm disarm --endpoints=10.0.0.1:2379,10.0.0.2:2379',
-    );
+    expect(
+      findings({ called: { ...called, typed: '10.0.0.3:2379' }, visits, alarms }).find((f) => f.id === 'corrupt')
+        ?.remedy,
+    ).toBe('tsetcd alarm disarm --endpoints=10.0.0.1:2379,10.0.0.2:2379');
     // Nobody else is known.
     const alone = report({ members: undefined, called, visits: [learner] });
     expect(alone).toMatchObject({
@@ -390,7 +476,9 @@ describe('members', () => {
     expect(said({ members: membersOf({}, {}, {}, {}), visits })).toEqual([
       'warning even-voters: 4 voters bear the loss of no more members than 3 would',
     ]);
-    expect(said({ members: membersOf({}, {}, { name: 'm1' }) })).toEqual(['warning same-name: 2 members have the name m1: 1, 3']);
+    expect(said({ members: membersOf({}, {}, { name: 'm1' }) })).toEqual([
+      'warning same-name: 2 members have the name m1: 1, 3',
+    ]);
   });
 
   it('of two clusters', () => {
@@ -402,12 +490,18 @@ describe('members', () => {
     const what =
       '10.0.0.1:2379 and 10.0.0.2:2379 have different leaders, and do not know each other: each takes writes that the other never gets';
     const metrics = new ScrapedMetrics('etcd_server_id{server_id="2"} 1\netcd_server_is_leader 1\n');
-    const refused: Partial<EndpointProbe> = { status: undefined, metrics, trouble: { kind: 'login', text: 'invalid auth token' } };
+    const refused: Partial<EndpointProbe> = {
+      status: undefined,
+      metrics,
+      trouble: { kind: 'login', text: 'invalid auth token' },
+    };
     for (const other of [visitOf(2, {}, { leader: 2n }), visitOf(2, refused)])
       expect(said({ members: membersOf({}), visits: [visitOf(1), other] })).toEqual([`critical two-clusters: ${what}`]);
     // The first one is cut off, and has not heard of the new leader.
     const stale = [visitOf(1, {}, { leader: 0n }), visitOf(2, {}, { leader: 4n }), visitOf(4, {}, { leader: 4n })];
-    expect(said({ members: membersOf({}, {}, {}), visits: stale }).filter((text) => text.includes('two-clusters'))).toEqual([]);
+    expect(
+      said({ members: membersOf({}, {}, {}), visits: stale }).filter((text) => text.includes('two-clusters')),
+    ).toEqual([]);
   });
 
   it('of several that were started alike, each for itself, and so have one id', () => {
@@ -446,7 +540,11 @@ describe('members', () => {
   });
 
   it('under a downgrade', () => {
-    const visits = [visitOf(1), visitOf(2, {}, { downgradeInfo: { enabled: true, targetVersion: '3.6.0' } }), visitOf(3)];
+    const visits = [
+      visitOf(1),
+      visitOf(2, {}, { downgradeInfo: { enabled: true, targetVersion: '3.6.0' } }),
+      visitOf(3),
+    ];
     expect(said({ visits })).toEqual(['warning downgrade: a downgrade to 3.6 is under way']);
     // The newest version, which ends an upgrade, may not start any more.
     visits[2] = visitOf(3, {}, { version: '3.6.4' });
@@ -454,7 +552,11 @@ describe('members', () => {
   });
 
   it('that hold different data, as far as their hashes can be compared', () => {
-    const hash = (member: number, comparable: string, value: number) => ({ member: BigInt(member), comparable, hash: value });
+    const hash = (member: number, comparable: string, value: number) => ({
+      member: BigInt(member),
+      comparable,
+      hash: value,
+    });
     expect(said({ hashes: [hash(1, 'a', 5), hash(2, 'a', 5), hash(3, 'b', 6)] })).toEqual([]);
     expect(said({ hashes: [hash(1, 'a', 5), hash(2, 'a', 6), hash(3, 'b', 6)] })).toEqual([
       'critical different-data: members hold different data: m1 5, m2 6',
@@ -463,7 +565,10 @@ describe('members', () => {
 
   it('whose data differ, nobody knows whose, are not removed', () => {
     const [found] = findings({ alarms: [{ memberID: 0n, alarm: 2 }] });
-    expect([found?.id, found?.what]).toEqual(['corrupt', 'the members do not hold the same data, and could not tell whose is wrong']);
+    expect([found?.id, found?.what]).toEqual([
+      'corrupt',
+      'the members do not hold the same data, and could not tell whose is wrong',
+    ]);
     expect(found?.remedy).not.toContain('remove');
   });
 
@@ -509,7 +614,12 @@ describe('members', () => {
   it('of which one is left are not told to remove it for its data', () => {
     const hashes = [{ member: 1n, comparable: '', hash: 1 }];
     for (const memberID of [0n, 1n]) {
-      const [found] = findings({ visits: [visitOf(1)], members: membersOf({}), alarms: [{ memberID, alarm: 2 }], hashes });
+      const [found] = findings({
+        visits: [visitOf(1)],
+        members: membersOf({}),
+        alarms: [{ memberID, alarm: 2 }],
+        hashes,
+      });
       expect(found?.remedy).toMatch(/^tsetcd alarm disarm .*# when you have taken a snapshot/);
     }
   });
@@ -524,7 +634,9 @@ describe('members', () => {
       [],
     ]);
     expect(found?.remedy).toMatch(/write it again, or delete it; .*damaged-data.*; then tsetcd alarm disarm/);
-    expect(said({ ...alone, alarms: [], isDamaged: true })).toEqual([expect.stringMatching(/^warning damaged-row: a row is damaged/)]);
+    expect(said({ ...alone, alarms: [], isDamaged: true })).toEqual([
+      expect.stringMatching(/^warning damaged-row: a row is damaged/),
+    ]);
     // Too much data to read all of it.
     expect(findings(alone)[0]).toMatchObject({
       what: expect.stringMatching(/a row is damaged on the disk, or the data differed/) as string,
@@ -573,7 +685,10 @@ it('without a leader nobody can log in, and the metrics still tell', () => {
   expect(said({ ...facts, visits: [closed(1, 0), closed(2, 0)] })).toEqual([
     'critical no-leader: 10.0.0.1:2379, 10.0.0.2:2379: no leader is known there, say the metrics, so that nobody can log in. Either no member leads, and nothing can be written, or the others lead without it',
   ]);
-  expect(report({ ...facts, visits: [closed(1, 0), closed(2, 1)] })).toMatchObject({ verdict: 'unknown', findings: [] });
+  expect(report({ ...facts, visits: [closed(1, 0), closed(2, 1)] })).toMatchObject({
+    verdict: 'unknown',
+    findings: [],
+  });
 });
 
 describe('the way there', () => {
@@ -597,13 +712,20 @@ describe('the way there', () => {
   ])('%s (%s)', (kind, text, remedy) => {
     const [found, ...others] = strange({ kind, text });
     expect(others).toEqual([]);
-    expect(found).toMatchObject({ id: kind, severity: 'warning', endpoint: '10.0.0.9:2379', what: `10.0.0.9:2379: ${text}` });
+    expect(found).toMatchObject({
+      id: kind,
+      severity: 'warning',
+      endpoint: '10.0.0.9:2379',
+      what: `10.0.0.9:2379: ${text}`,
+    });
     expect(found?.remedy).toContain(remedy);
   });
 
   it('sends nobody to start a member that was replaced', () => {
     const [replaced] = strange({ kind: 'refused', text: 'x' });
-    expect(replaced?.remedy).toMatch(/^all members answer at other addresses: .*take this address out of the endpoints\. Otherwise start/);
+    expect(replaced?.remedy).toMatch(
+      /^all members answer at other addresses: .*take this address out of the endpoints\. Otherwise start/,
+    );
     const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
     const lost = findings({ visits: [...well.visits.slice(0, 2), visitOf(9, { status: undefined, trouble })] });
     expect(lost.find((f) => f.endpoint === '10.0.0.9:2379')?.remedy).toMatch(/^start/);
@@ -615,7 +737,9 @@ describe('the way there', () => {
   });
 
   it('names the port for clients where it is known, and is silent of logins', () => {
-    expect(strange({ kind: 'peer-port', text: 'x', instead: 'http://h:2379' })[0]?.remedy).toBe('call it --endpoints=http://h:2379');
+    expect(strange({ kind: 'peer-port', text: 'x', instead: 'http://h:2379' })[0]?.remedy).toBe(
+      'call it --endpoints=http://h:2379',
+    );
     expect(strange({ kind: 'login', text: 'x' })).toEqual([]);
     const nobody = [visitOf(9, { status: undefined, trouble: { kind: 'refused', text: 'x' } })];
     expect(report({ visits: nobody, members: undefined })).toMatchObject({ verdict: 'critical', members: 0, spare: 0 });
@@ -623,16 +747,27 @@ describe('the way there', () => {
 
   it('a member that serves elsewhere than it says', () => {
     const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
-    const visits = [visitOf(1, { address: 'http://other:1' }), visitOf(2), visitOf(3), visitOf(1, { status: undefined, trouble })];
+    const visits = [
+      visitOf(1, { address: 'http://other:1' }),
+      visitOf(2),
+      visitOf(3),
+      visitOf(1, { status: undefined, trouble }),
+    ];
     expect(said({ visits })).toEqual(['warning refused: m1 serves, but not where it says, at 10.0.0.1:2379: x']);
   });
 
   it('several members at one URL that leads nowhere are all named', () => {
     const shared = { clientURLs: ['http://10.0.0.9:2379'] };
     const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
-    const knocks = [2, 3].map((id): PeerPortProbe => ({ url: `http://${host(id)}:2380`, door: 'closed', why: 'refused' }));
+    const knocks = [2, 3].map((id): PeerPortProbe => ({
+      url: `http://${host(id)}:2380`,
+      door: 'closed',
+      why: 'refused',
+    }));
     const visits = [visitOf(1), visitOf(9, { status: undefined, trouble, given: false })];
-    expect(said({ members: membersOf({}, shared, shared), visits, knocks }).filter((text) => text.includes('is away'))).toEqual([
+    expect(
+      said({ members: membersOf({}, shared, shared), visits, knocks }).filter((text) => text.includes('is away')),
+    ).toEqual([
       'critical refused: m2 is away, at 10.0.0.9:2379: x',
       'critical refused: m3 is away, at 10.0.0.9:2379: x',
     ]);
@@ -652,7 +787,9 @@ describe('the way there', () => {
       'etcd_server_id{server_id="1"} 1\netcd_network_active_peers{Remote="2"} 1\netcd_network_active_peers{Remote="3"} 0\n',
     );
     const two = [visitOf(9, { ...at, status: undefined, trouble }), visitOf(1, { ...at, metrics: peers })];
-    expect(said({ members: membersOf(shared, shared, shared), visits: two }).at(-1)).toMatch(/^critical silent: .*: probably m3$/);
+    expect(said({ members: membersOf(shared, shared, shared), visits: two }).at(-1)).toMatch(
+      /^critical silent: .*: probably m3$/,
+    );
     // A member that was only slow once.
     const slow = [visitOf(1, { status: undefined, trouble }), ...well.visits];
     expect(said({ visits: slow })).toEqual([]);
@@ -667,9 +804,18 @@ describe('the way there', () => {
 
   it('nothing of a URL for clients elsewhere, beside one that works', () => {
     const clientURLs = ['http://inside:2379', `http://${host(1)}:2379`];
-    const at = { endpoint: 'http://inside:2379', address: 'http://inside:2379', host: 'inside', given: false, status: undefined };
+    const at = {
+      endpoint: 'http://inside:2379',
+      address: 'http://inside:2379',
+      host: 'inside',
+      given: false,
+      status: undefined,
+    };
     const from = (kind: ProbeFailure['kind']): string[] =>
-      said({ members: membersOf({ clientURLs }, {}, {}), visits: [...well.visits, visitOf(1, { ...at, trouble: { kind, text: 'x' } })] });
+      said({
+        members: membersOf({ clientURLs }, {}, {}),
+        visits: [...well.visits, visitOf(1, { ...at, trouble: { kind, text: 'x' } })],
+      });
     expect([from('unknown-name'), from('silent')]).toEqual([[], []]);
     expect(from('refused')).toEqual(['warning refused: m1 serves, but not where it says, at http://inside:2379: x']);
   });
@@ -709,9 +855,16 @@ describe('the way there', () => {
     const mistaken = { members: membersOf({}, { peerURLs: [`http://${host(2)}:2379`] }, {}) };
     const doors = knocks('open', 'open', 'open').map((k, i) => (i === 1 ? { ...k, url: `http://${host(2)}:2379` } : k));
     expect(findings({ ...mistaken, knocks: doors }).map((f) => f.what)).toEqual([
-      expect.stringContaining('the others know m2 as http://10.0.0.2:2379, and do not reach it there (clients are served there)'),
+      expect.stringContaining(
+        'the others know m2 as http://10.0.0.2:2379, and do not reach it there (clients are served there)',
+      ),
     ]);
-    for (const all of [knocks('open', 'unclear', 'open'), knocks('open', 'silent', 'silent'), knocks('closed', 'closed', 'closed'), []])
+    for (const all of [
+      knocks('open', 'unclear', 'open'),
+      knocks('open', 'silent', 'silent'),
+      knocks('closed', 'closed', 'closed'),
+      [],
+    ])
       expect(findings({ knocks: all })).toEqual([]);
     const alone = { members: membersOf({}), visits: [visitOf(1)], knocks: knocks('closed') };
     expect(findings(alone)).toEqual([]);
@@ -725,7 +878,10 @@ describe('the way there', () => {
     [[0, -5000, 0], ["the clock of m2 is 5 s behind this machine's"]],
     [[60_000, 60_500, 61_000], ["this machine's clock is 60 s behind those of all members"]],
     [[-60_000, -60_500, -61_000], ["this machine's clock is 60 s ahead of those of all members"]],
-    [[60_000, 62_000, 60_000], ['m1', 'm2', 'm3'].map((m, i) => `the clock of ${m} is ${[60, 62, 60][i]} s ahead of this machine's`)],
+    [
+      [60_000, 62_000, 60_000],
+      ['m1', 'm2', 'm3'].map((m, i) => `the clock of ${m} is ${[60, 62, 60][i]} s ahead of this machine's`),
+    ],
   ])('clocks that differ by %j', (ms, what) => {
     expect(clocks(...ms)).toEqual(what.map((w) => `warning clock: ${w}`));
   });

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { HeavyHitterCounter, HotKeyTracker } from '../../../../src/ops/top/hot-keys.ts';
 
-const names = (hot: readonly { readonly name: Uint8Array }[]): string[] => hot.map((h) => Buffer.from(h.name).toString());
+const names = (hot: readonly { readonly name: Uint8Array }[]): string[] =>
+  hot.map((h) => Buffer.from(h.name).toString());
 
 describe('hot keys', () => {
   it('stay known in bounded memory, however many others there are', () => {

@@ -1,7 +1,12 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { applyChangeToConfig, applySimpleConfChange } from '../../../../src/raft/confchange/changer.ts';
-import { configToConfState, validateMembershipConfig, isJointConfig, type MembershipConfig } from '../../../../src/raft/confchange/config.ts';
+import {
+  configToConfState,
+  validateMembershipConfig,
+  isJointConfig,
+  type MembershipConfig,
+} from '../../../../src/raft/confchange/config.ts';
 import { configFromConfState } from '../../../../src/raft/confchange/restore.ts';
 import { equalConfState } from '../../../support/conf-state.ts';
 import type { ConfChangeV2, ConfState } from '../../../../src/raft/types.ts';
@@ -17,7 +22,11 @@ function config(state: ConfState): MembershipConfig {
 }
 
 function change(transition: number, ...changes: [number, number][]): ConfChangeV2 {
-  return { transition, changes: changes.map(([type, id]) => ({ type, nodeId: BigInt(id) })), context: new Uint8Array(0) };
+  return {
+    transition,
+    changes: changes.map(([type, id]) => ({ type, nodeId: BigInt(id) })),
+    context: new Uint8Array(0),
+  };
 }
 
 function result(state: ConfState, c: ConfChangeV2): ConfState | string {
@@ -49,10 +58,25 @@ test.each<[string, ConfState, ConfChangeV2, Partial<ConfState>]>([
     change(auto, [add, 2], [add, 3]),
     { voters: [1n, 2n, 3n], votersOutgoing: [1n], autoLeave: true },
   ],
-  ['one change joint by name', voters(1, 2), change(implicit, [remove, 2]), { voters: [1n], votersOutgoing: [1n, 2n], autoLeave: true }],
+  [
+    'one change joint by name',
+    voters(1, 2),
+    change(implicit, [remove, 2]),
+    { voters: [1n], votersOutgoing: [1n, 2n], autoLeave: true },
+  ],
   ['explicit', voters(1), change(explicit, [add, 2]), { voters: [1n, 2n], votersOutgoing: [1n] }],
-  ['a replaced voter', voters(1, 2), change(auto, [add, 3], [remove, 1]), { voters: [2n, 3n], votersOutgoing: [1n, 2n], autoLeave: true }],
-  ['a learner to be', voters(1, 2), change(explicit, [learner, 2]), { voters: [1n], votersOutgoing: [1n, 2n], learnersNext: [2n] }],
+  [
+    'a replaced voter',
+    voters(1, 2),
+    change(auto, [add, 3], [remove, 1]),
+    { voters: [2n, 3n], votersOutgoing: [1n, 2n], autoLeave: true },
+  ],
+  [
+    'a learner to be',
+    voters(1, 2),
+    change(explicit, [learner, 2]),
+    { voters: [1n], votersOutgoing: [1n, 2n], learnersNext: [2n] },
+  ],
   [
     'a learner to be, removed first',
     voters(1, 2),
@@ -92,7 +116,11 @@ test.each<[string, ConfState, ConfChangeV2]>([
   ['the change would leave no voter', voters(1), change(auto, [learner, 1])],
   ['the change would leave no voter', voters(), change(auto, [learner, 1])],
   ['not in a joint configuration', voters(1), change(auto)],
-  ['already in a joint configuration', confStateWith({ voters: [1n], votersOutgoing: [1n] }), change(explicit, [add, 2])],
+  [
+    'already in a joint configuration',
+    confStateWith({ voters: [1n], votersOutgoing: [1n] }),
+    change(explicit, [add, 2]),
+  ],
   ['already in a joint configuration', confStateWith({ voters: [1n], votersOutgoing: [1n] }), change(explicit)],
   [
     'a simple change needs the joint configuration to be left first',
@@ -142,7 +170,9 @@ test.each<[string, [number, number][], ConfState | undefined]>([
 ])('a change without a joint configuration moves one voter at most: %s', (_, changes, expected) => {
   const { config: next, refused } = applySimpleConfChange(config(voters(1, 2)), change(auto, ...changes).changes);
   expect(next && configToConfState(next)).toEqual(expected);
-  expect(refused).toBe(expected === undefined ? 'more than one voter changed without a joint configuration' : undefined);
+  expect(refused).toBe(
+    expected === undefined ? 'more than one voter changed without a joint configuration' : undefined,
+  );
 });
 
 test.each<[string, Partial<ConfState>]>([
@@ -172,7 +202,10 @@ test('random changes: configurations stay sound, restore, and their quorums meet
   for (let round = 0; round < 200; round++) {
     let current = config(voters(1, 2, 3));
     for (let step = 0; step < 60; step++) {
-      const changes = Array.from({ length: random.u32() % 4 }, (): [number, number] => [random.u32() % 4, 1 + (random.u32() % 7)]);
+      const changes = Array.from({ length: random.u32() % 4 }, (): [number, number] => [
+        random.u32() % 4,
+        1 + (random.u32() % 7),
+      ]);
       const { config: next } = applyChangeToConfig(current, change(random.u32() % 3, ...changes));
       if (next === undefined) continue;
       expect(validateMembershipConfig(next)).toBeUndefined();

@@ -2,7 +2,12 @@
 import { expect, test } from 'vitest';
 import { ConfChangeCodec, ConfChangeV2Codec } from '../../../../src/api/gen/raftpb.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { toConfChangeV2, decodeConfChangeEntry, encodeConfChange, encodeConfChangeV2 } from '../../../../src/raft/confchange/codec.ts';
+import {
+  toConfChangeV2,
+  decodeConfChangeEntry,
+  encodeConfChange,
+  encodeConfChangeV2,
+} from '../../../../src/raft/confchange/codec.ts';
 import type { ConfChange, ConfChangeV2 } from '../../../../src/raft/types.ts';
 
 const random = new SeededRandom(5);
@@ -62,5 +67,8 @@ test.each([
   ['a kind that there is not', [0x4f]],
 ])('an unknown field that ends too early is no change: %s', (_, bytes) => {
   const known = encodeConfChange({ id: 1n, type: 3, nodeId: 9n, context: new Uint8Array(0) });
-  for (const Type of [1, 2]) expect(decodeConfChangeEntry({ Type, Data: new Uint8Array([...(Type === 1 ? known : []), ...bytes]) })).toBeUndefined();
+  for (const Type of [1, 2])
+    expect(
+      decodeConfChangeEntry({ Type, Data: new Uint8Array([...(Type === 1 ? known : []), ...bytes]) }),
+    ).toBeUndefined();
 });

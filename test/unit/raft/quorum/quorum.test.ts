@@ -1,7 +1,12 @@
 // The tables stand in test/datadriven; here every small case is checked against a definition that counts voters.
 import { expect, test } from 'vitest';
 import { jointCommittedIndex, jointVoteResult } from '../../../../src/raft/quorum/joint.ts';
-import { majorityCommittedIndex, majoritySize, majorityVoteResult, type VoteResult } from '../../../../src/raft/quorum/majority.ts';
+import {
+  majorityCommittedIndex,
+  majoritySize,
+  majorityVoteResult,
+  type VoteResult,
+} from '../../../../src/raft/quorum/majority.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 
 /** The highest index in the list that enough voters have reached. */
@@ -38,7 +43,8 @@ test('all votes of up to seven voters equal counting', () => {
   for (let n = 0; n <= 7; n++) {
     for (let code = 0; code < 3 ** n; code++) {
       const votes = Array.from({ length: n }, (_, i) => [undefined, true, false][Math.floor(code / 3 ** i) % 3]);
-      if (majorityVoteResult(votes) !== voteByCounting(votes)) expect.fail(`${votes.join(' ')} is ${majorityVoteResult(votes)}`);
+      if (majorityVoteResult(votes) !== voteByCounting(votes))
+        expect.fail(`${votes.join(' ')} is ${majorityVoteResult(votes)}`);
     }
   }
 });

@@ -29,7 +29,12 @@ test('knows the role of each member', () => {
     [4n, true, false],
     [5n, false, true],
   ]);
-  expect([tracker.isVoter(9n), tracker.get(9n), tracker.get(4n)?.id, tracker.confState()]).toEqual([false, undefined, 4n, joint]);
+  expect([tracker.isVoter(9n), tracker.get(9n), tracker.get(4n)?.id, tracker.confState()]).toEqual([
+    false,
+    undefined,
+    4n,
+    joint,
+  ]);
 });
 
 test.each<[string, ConfState, boolean, boolean, boolean]>([
@@ -97,5 +102,10 @@ test('a quorum is active when a majority of each half was heard from', () => {
     return tracker.isQuorumActive();
   };
   expect(trackerOf(joint).isQuorumActive()).toBe(true);
-  expect([active(1n, 2n, 3n), active(1n, 2n, 4n), active(1n, 3n, 5n), active(1n, 2n, 5n)]).toEqual([true, false, false, true]);
+  expect([active(1n, 2n, 3n), active(1n, 2n, 4n), active(1n, 3n, 5n), active(1n, 2n, 5n)]).toEqual([
+    true,
+    false,
+    false,
+    true,
+  ]);
 });

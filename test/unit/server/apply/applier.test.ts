@@ -9,7 +9,9 @@ import { BackendQuota, defaultQuotaBytes, putQuotaCost, txnQuotaCost } from '../
 import { MiniMember } from './mini-member.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
-const put = (key: string, value = 'v', more: object = {}): RaftRequest => ({ put: { key: bytes(key), value: bytes(value), ...more } });
+const put = (key: string, value = 'v', more: object = {}): RaftRequest => ({
+  put: { key: bytes(key), value: bytes(value), ...more },
+});
 
 /** Key → value and lease of all keys. */
 function content(m: MiniMember): Record<string, string> {
@@ -40,7 +42,9 @@ describe('put', () => {
   it('with a missing lease has no effect', () => {
     const m = new MiniMember();
     expect(m.apply(put('a', 'v', { lease: 9n })).error).toBe(errors.leaseNotFound);
-    const txn = { success: [{ requestPut: { key: bytes('b'), value: bytes('1') } }, { requestPut: { key: bytes('c'), lease: 9n } }] };
+    const txn = {
+      success: [{ requestPut: { key: bytes('b'), value: bytes('1') } }, { requestPut: { key: bytes('c'), lease: 9n } }],
+    };
     expect(m.apply({ txn }).error).toBe(errors.leaseNotFound);
     expect(content(m)).toEqual({});
     expect(m.kv.currentRev).toBe(1);
@@ -49,7 +53,11 @@ describe('put', () => {
 
 describe('a txn that no member should have proposed', () => {
   it.each([
-    ['delete, then a put that keeps the value', { requestDeleteRange: { key: bytes('a'), rangeEnd: Buffer.of(0) } }, []],
+    [
+      'delete, then a put that keeps the value',
+      { requestDeleteRange: { key: bytes('a'), rangeEnd: Buffer.of(0) } },
+      [],
+    ],
     [
       'delete and put again in between',
       { requestDeleteRange: { key: bytes('k') } },
@@ -87,9 +95,13 @@ describe('quota', () => {
     const d = { requestDeleteRange: { key: bytes('k') } };
     expect(txnQuotaCost({ compare: [], success: [d], failure: [] } as never)).toBe(0);
     expect(txnQuotaCost({ compare: [], success: [p], failure: [p, p] } as never)).toBe(516);
-    expect(txnQuotaCost({ compare: [], success: [{ requestTxn: { compare: [], success: [p], failure: [p, p] } }], failure: [p] } as never)).toBe(
-      516,
-    );
+    expect(
+      txnQuotaCost({
+        compare: [],
+        success: [{ requestTxn: { compare: [], success: [p], failure: [p, p] } }],
+        failure: [p],
+      } as never),
+    ).toBe(516);
   });
 
   it('takes 0 as the default and a negative one as none', () => {
@@ -127,7 +139,8 @@ describe('leases', () => {
     expect(content(m)).toEqual({ c: 'detached', d: 'v' });
     const rows = m.backend.scan(7, 8);
     const deleted: string[] = [];
-    for (let row = rows.next(); row !== undefined; row = rows.next()) deleted.push(`${bytesToLatin1(KeyValue.decode(row.value).key)}.${row.sub}`);
+    for (let row = rows.next(); row !== undefined; row = rows.next())
+      deleted.push(`${bytesToLatin1(KeyValue.decode(row.value).key)}.${row.sub}`);
     rows.close();
     expect(deleted).toEqual(['a.0', 'b.1']);
     expect(m.apply({ leaseRevoke: { ID: -5n } }).error).toBe(errors.leaseNotFound);

@@ -33,9 +33,16 @@ function content(m: MiniMember): { count: number; keys: string } {
 }
 
 /** Applies as the ready loop does, and looks around at each pause. */
-function applyPausing(m: MiniMember, request: RaftRequest, atPause: () => void): { result: ApplyResult; pauses: number } {
+function applyPausing(
+  m: MiniMember,
+  request: RaftRequest,
+  atPause: () => void,
+): { result: ApplyResult; pauses: number } {
   let pauses = 0;
-  let result = m.applier.begin(InternalRaftRequest.decode(InternalRaftRequest.encode({ ...request, header: { ID: 1n } })), always);
+  let result = m.applier.begin(
+    InternalRaftRequest.decode(InternalRaftRequest.encode({ ...request, header: { ID: 1n } })),
+    always,
+  );
   while (result === undefined) {
     m.backend.openEntry();
     pauses++;
@@ -155,8 +162,8 @@ it('a txn that reads goes on beside one that pauses', () => {
   const read = { success: [{ requestRange: { key: bytes('a') } }] };
   const answer = (): string =>
     bytesToLatin1(
-      TxnResponse.decode(Buffer.concat(m.applier.readTxn(TxnRequest.decode(TxnRequest.encode(read))).body)).responses[0]?.responseRange
-        ?.kvs[0]?.value ?? emptyBytes,
+      TxnResponse.decode(Buffer.concat(m.applier.readTxn(TxnRequest.decode(TxnRequest.encode(read))).body)).responses[0]
+        ?.responseRange?.kvs[0]?.value ?? emptyBytes,
     );
   const { result } = applyPausing(m, { txn: { success: [{ requestRange: all }, { requestDeleteRange: all }] } }, () => {
     expect(answer()).toBe('first');

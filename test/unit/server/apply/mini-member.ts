@@ -1,6 +1,11 @@
 // A member without raft, disk and wire: requests are checked, encoded as entries, decoded and applied, and answers get their header.
 import { Auth, KV, Lease, Maintenance, methods, type MethodDef } from '../../../../src/api/gen/methods.ts';
-import { InternalRaftRequest, LeaseLeasesResponse, LeaseTimeToLiveResponse, ResponseHeader } from '../../../../src/api/gen/etcdserverpb.ts';
+import {
+  InternalRaftRequest,
+  LeaseLeasesResponse,
+  LeaseTimeToLiveResponse,
+  ResponseHeader,
+} from '../../../../src/api/gen/etcdserverpb.ts';
 import type * as pb from '../../../../src/api/gen/etcdserverpb.ts';
 import { ProtoWriter } from '../../../../src/api/proto-io.ts';
 import type { Status } from '../../../../src/api/status.ts';
@@ -18,7 +23,14 @@ import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.t
 import { Lessor } from '../../../../src/server/lease/lessor.ts';
 import { ClusterMembership } from '../../../../src/server/membership/cluster.ts';
 import { WatchableStore } from '../../../../src/server/mvcc/store.ts';
-import { checkAlarmRequest, checkDeleteRangeRequest, checkPutRequest, checkRangeRequest, checkTxnRequest, isReadOnlyTxn } from '../../../../src/server/txn/checks.ts';
+import {
+  checkAlarmRequest,
+  checkDeleteRangeRequest,
+  checkPutRequest,
+  checkRangeRequest,
+  checkTxnRequest,
+  isReadOnlyTxn,
+} from '../../../../src/server/txn/checks.ts';
 import { encodeRangeResponseParts, buildRangeResponse, toRangeQuery } from '../../../../src/server/txn/range.ts';
 import { readErrorStatusOrThrow } from '../../../../src/server/txn/revision-status.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
@@ -37,7 +49,8 @@ export const plainHasher: PasswordHasher = {
   },
 };
 
-export type Answer = { readonly status: Status; readonly body: undefined } | { readonly status: undefined; readonly body: Uint8Array };
+export type Answer =
+  { readonly status: Status; readonly body: undefined } | { readonly status: undefined; readonly body: Uint8Array };
 
 const refusal = (status: Status): Answer => ({ status, body: undefined });
 
@@ -55,7 +68,9 @@ export class MiniMember {
   index = 3;
   #leaseId = 7000n;
 
-  constructor(options: { readonly quotaBytes?: number; readonly maxTxnOps?: number; readonly backend?: ModelBackend } = {}) {
+  constructor(
+    options: { readonly quotaBytes?: number; readonly maxTxnOps?: number; readonly backend?: ModelBackend } = {},
+  ) {
     const backend = options.backend ?? new ModelBackend();
     this.backend = backend;
     backend.consistentIndex = Math.max(backend.consistentIndex, this.index);
@@ -194,7 +209,9 @@ export class MiniMember {
   }
 
   #answer(result: ApplyResult): Answer {
-    return result.error === undefined ? this.#withHeader(Buffer.concat(result.body), result.rev) : refusal(result.error);
+    return result.error === undefined
+      ? this.#withHeader(Buffer.concat(result.body), result.rev)
+      : refusal(result.error);
   }
 
   #withHeader(body: Uint8Array, rev: number): Answer {

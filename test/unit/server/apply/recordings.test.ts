@@ -41,7 +41,10 @@ function replay(scenario: Scenario): void {
     const method = findMethod(call);
     if (method === undefined) continue;
     const metadata = Object.fromEntries(
-      Object.entries((step['metadata'] ?? {}) as Record<string, string>).map(([k, v]) => [k, String(variables.get(v.slice(1)) ?? v)]),
+      Object.entries((step['metadata'] ?? {}) as Record<string, string>).map(([k, v]) => [
+        k,
+        String(variables.get(v.slice(1)) ?? v),
+      ]),
     );
     const at = `step ${i} ${call} ${JSON.stringify(step['request']).slice(0, 300)}`;
     const answer = member.call(method.path, encodeMessage(method.request, step['request'], variables), metadata);
@@ -72,7 +75,8 @@ for (const name of areas) {
   describe(name, () => {
     for (const scenario of loadArea(name).scenarios) {
       // Lease scenarios with streams or waiting belong to the conformance tests; elsewhere such steps stand beside the ones wanted here.
-      if (name === 'lease' && scenario.steps.some((s) => Object.keys(s).some((k) => needsStreamsOrTime.has(k)))) continue;
+      if (name === 'lease' && scenario.steps.some((s) => Object.keys(s).some((k) => needsStreamsOrTime.has(k))))
+        continue;
       it(scenario.name, () => {
         replay(scenario);
       });

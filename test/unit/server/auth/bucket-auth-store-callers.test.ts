@@ -19,7 +19,10 @@ beforeEach(() => {
 
 const tokens: TokenProvider = {
   prefix: () => 'letters',
-  assign: ({ username, revision, index, prefix }) => ({ error: undefined, token: () => `${username} ${revision} ${index} ${prefix}` }),
+  assign: ({ username, revision, index, prefix }) => ({
+    error: undefined,
+    token: () => `${username} ${revision} ${index} ${prefix}`,
+  }),
   info: (token, revision) => (token.startsWith('of-') ? { username: token.slice(3), revision } : undefined),
   indexOf: (token) => token.length,
   invalidateUser: (name) => void told.push(`without ${name}`),
@@ -82,7 +85,10 @@ describe('a call is from', () => {
     ['… however that is written', metadata('authorization', 'bearer  of-ann')],
   ])('whom %s names', (_, of) => {
     const store = enabled();
-    expect(store.authInfo(of, from('other'))).toEqual({ error: undefined, info: { username: 'ann', revision: store.revision } });
+    expect(store.authInfo(of, from('other'))).toEqual({
+      error: undefined,
+      info: { username: 'ann', revision: store.revision },
+    });
     expect(store.tokenIndex(of)).toBe(6);
   });
 
@@ -118,9 +124,12 @@ describe('a call is from', () => {
   it('nobody in particular while auth is off', () => {
     const store = makeStore();
     expect(store.authInfo(metadata('token', 'odd'), from('ann'))).toEqual({ error: undefined, info: undefined });
-    expect([store.tokenIndex(metadata('token', 'odd')), store.rootInfo(), store.checkUser(undefined), store.checkAdmin(undefined)]).toEqual(
-      [0, undefined, undefined, undefined],
-    );
+    expect([
+      store.tokenIndex(metadata('token', 'odd')),
+      store.rootInfo(),
+      store.checkUser(undefined),
+      store.checkAdmin(undefined),
+    ]).toEqual([0, undefined, undefined, undefined]);
     expect(store.checkLease(undefined, 5n, true)).toBeUndefined();
     expect(enabled().checkUser(undefined)).toBe(errors.userEmpty);
     expect(enabled().checkUser({ username: 'ann', revision: 1 })).toBeUndefined();
@@ -170,9 +179,9 @@ describe('tokens', () => {
     apply(store, { authUserChangePassword: { name: 'ann', password: '' } });
     expect(login('ann', '').error).toBe(errors.authFailed);
     // An entry that came past the check.
-    expect(store.apply(InternalRaftRequest.decode(InternalRaftRequest.encode({ authenticate: { name: 'cert' } }))).error).toBe(
-      errors.authFailed,
-    );
+    expect(
+      store.apply(InternalRaftRequest.decode(InternalRaftRequest.encode({ authenticate: { name: 'cert' } }))).error,
+    ).toBe(errors.authFailed);
     apply(store, { authDisable: {} });
     expect(login('ann', 'a').error).toBe(errors.authNotEnabled);
   });

@@ -27,7 +27,11 @@ let reasons: unknown[];
 const makeStore = (hasher: Partial<PasswordHasher> = {}): BucketAuthStore =>
   new BucketAuthStore({
     backend,
-    tokens: new SimpleTokenProvider({ clock: new FakeClock({ startMs: 1000 }), random: new SeededRandom(1), ttlMs: 1000 }),
+    tokens: new SimpleTokenProvider({
+      clock: new FakeClock({ startMs: 1000 }),
+      random: new SeededRandom(1),
+      ttlMs: 1000,
+    }),
     hasher: {
       ...plainHasher,
       hash: (password, cost, done) => {
@@ -68,8 +72,12 @@ const users = (): string[] => AuthUserListResponse.decode(body({ authUserList: {
 const roles = (): string[] => AuthRoleListResponse.decode(body({ authRoleList: {} })).roles;
 const rolesOf = (name: string): string[] => AuthUserGetResponse.decode(body({ authUserGet: { name } })).roles;
 const grants = (role: string): string[] =>
-  AuthRoleGetResponse.decode(body({ authRoleGet: { role } })).perm.map((p) => `${bytesToLatin1(p.key)}-${bytesToLatin1(p.rangeEnd)} ${p.permType}`);
-const perm = (key: string, end = '', permType = 0) => ({ perm: { permType, key: utf8Bytes(key), rangeEnd: utf8Bytes(end) } });
+  AuthRoleGetResponse.decode(body({ authRoleGet: { role } })).perm.map(
+    (p) => `${bytesToLatin1(p.key)}-${bytesToLatin1(p.rangeEnd)} ${p.permType}`,
+  );
+const perm = (key: string, end = '', permType = 0) => ({
+  perm: { permType, key: utf8Bytes(key), rangeEnd: utf8Bytes(end) },
+});
 
 describe('users', () => {
   it('are listed and have roles in order, until they are deleted', () => {
@@ -163,7 +171,11 @@ describe('logins', () => {
   });
 
   it('that fail look alike to their callers; the log tells why', () => {
-    expect([login('nobody'), login('ann'), login('nobody else')]).toEqual([errors.authFailed, errors.authFailed, errors.authFailed]);
+    expect([login('nobody'), login('ann'), login('nobody else')]).toEqual([
+      errors.authFailed,
+      errors.authFailed,
+      errors.authFailed,
+    ]);
     expect(reasons).toEqual(['no such user', 'wrong password', 'no such user']);
     // What unknown users are compared with is made once.
     expect(hashed).toHaveLength(1);

@@ -129,7 +129,9 @@ describe('what a request needs', () => {
     expect(denied({ txn: { compare: [{ key: bytes('z') }] } })).toBe(true);
     expect(denied({ txn: { compare: [{ key: bytes('a'), rangeEnd: Buffer.of(0) }] } })).toBe(true);
     expect(denied({ txn: { success: [{ requestTxn: { compare: [{ key: bytes('z') }] } }] } })).toBe(true);
-    expect(denied({ txn: { success: [{ requestTxn: { success: [{ requestPut: { key: bytes('b') } }] } }] } })).toBe(false);
+    expect(denied({ txn: { success: [{ requestTxn: { success: [{ requestPut: { key: bytes('b') } }] } }] } })).toBe(
+      false,
+    );
   });
 
   it('S-004: is read the same way as the store reads ranges', () => {
@@ -163,7 +165,10 @@ describe('what a request needs', () => {
 it('a lease of many keys is checked by grants, not key by key, and a gap between them is found', () => {
   const m = new MiniMember();
   withUsers(m.auth);
-  m.apply({ authRoleGrantPermission: { name: 'r', perm: { permType: 2, key: bytes('x'), rangeEnd: Buffer.of(0) } } }, m.auth.rootInfo());
+  m.apply(
+    { authRoleGrantPermission: { name: 'r', perm: { permType: 2, key: bytes('x'), rangeEnd: Buffer.of(0) } } },
+    m.auth.rootInfo(),
+  );
   m.apply({ leaseGrant: { ID: 5n, TTL: 60 } }, m.auth.rootInfo());
   const attach = (key: string): void => void m.apply({ put: { key: bytes(key), lease: 5n } }, m.auth.rootInfo());
   for (let i = 0; i < 200; i++) attach(`${i % 2 === 0 ? 'b' : 'y'}${i}`);
@@ -226,7 +231,9 @@ describe('auth state', () => {
       ['z', 1],
       ['', 2],
     ] as const)
-      apply(store, { authRoleGrantPermission: { name: 'r', perm: { permType, key: bytes('a'), rangeEnd: bytes(end) } } });
+      apply(store, {
+        authRoleGrantPermission: { name: 'r', perm: { permType, key: bytes('a'), rangeEnd: bytes(end) } },
+      });
     const result = store.apply(InternalRaftRequest.decode(InternalRaftRequest.encode({ authRoleGet: { role: 'r' } })));
     expect(Buffer.concat(result.body).toString('hex')).toBe('1205080212016112061201611a017a120808011201611a017a');
   });
@@ -235,7 +242,8 @@ describe('auth state', () => {
 describe('entries that old members may have written', () => {
   it('S-041: are refused or passed over, never trusted', () => {
     const store = makeStore();
-    const run = (r: RaftRequest): Status | undefined => store.apply(InternalRaftRequest.decode(InternalRaftRequest.encode(r))).error;
+    const run = (r: RaftRequest): Status | undefined =>
+      store.apply(InternalRaftRequest.decode(InternalRaftRequest.encode(r))).error;
     expect(run({ authUserAdd: { name: 'plain', password: 'secret' } })).toBeUndefined();
     let outcome: Status | undefined;
     run({ authUserAdd: { name: 'root', hashedPassword: '' } });
@@ -260,7 +268,13 @@ describe('S-011, S-034: who a call is from', () => {
     ['the header authorization', { authorization: ['of-u'] }, {}, { username: 'u', revision: now }, undefined],
     ['with Bearer', { authorization: ['Bearer of-u'] }, {}, { username: 'u', revision: now }, undefined],
     ['with bearer', { authorization: ['bearer  of-u'] }, {}, { username: 'u', revision: now }, undefined],
-    ['the token before the header', { token: ['of-u'], authorization: ['x'] }, {}, { username: 'u', revision: now }, undefined],
+    [
+      'the token before the header',
+      { token: ['of-u'], authorization: ['x'] },
+      {},
+      { username: 'u', revision: now },
+      undefined,
+    ],
     ['a bad token', { token: ['x'] }, {}, undefined, errors.invalidAuthToken],
     ['an empty token', { token: [''] }, {}, undefined, errors.invalidAuthToken],
     ['two tokens', { token: ['of-u', 'of-root'] }, {}, undefined, errors.invalidAuthToken],
@@ -276,7 +290,10 @@ describe('S-011, S-034: who a call is from', () => {
     const plain = withUsers(makeStore());
     expect(plain.authInfo(new Map(), { ...peer, commonName: 'root' }).info).toBeUndefined();
     const off = makeStore({ certificateUsers: true });
-    expect(off.authInfo(metadata({ token: ['x'] }), { ...peer, commonName: 'root' })).toEqual({ info: undefined, error: undefined });
+    expect(off.authInfo(metadata({ token: ['x'] }), { ...peer, commonName: 'root' })).toEqual({
+      info: undefined,
+      error: undefined,
+    });
     expect(off.check(undefined, put('a'))).toBeUndefined();
   });
 });
@@ -286,7 +303,9 @@ describe('passwords', () => {
     const lines: string[] = [];
     const write = (message: string, fields?: object): void => void lines.push(message + JSON.stringify(fields));
     const log: Log = { ...silentLog, info: write, warn: write, error: write, debug: write, named: () => log };
-    const store = withUsers(makeStore({ log, hasher: { ...plainHasher, hash: (_p, _c, done) => done(undefined, '$2a$10$hash') } }));
+    const store = withUsers(
+      makeStore({ log, hasher: { ...plainHasher, hash: (_p, _c, done) => done(undefined, '$2a$10$hash') } }),
+    );
     const entries: string[] = [];
     const keep = (_: unknown, r: RaftRequest | undefined): void =>
       void entries.push(Buffer.from(InternalRaftRequest.encode(r ?? {})).toString('latin1'));
@@ -303,7 +322,10 @@ describe('passwords', () => {
 
   it('S-092: of unknown users cost as much as of known ones', () => {
     const compared: string[] = [];
-    const hasher: PasswordHasher = { ...plainHasher, compare: (p, h, done) => (compared.push(h), plainHasher.compare(p, h, done)) };
+    const hasher: PasswordHasher = {
+      ...plainHasher,
+      compare: (p, h, done) => (compared.push(h), plainHasher.compare(p, h, done)),
+    };
     const store = withUsers(makeStore({ hasher }));
     const outcomes: (Status | undefined)[] = [];
     store.prepare({ authenticate: { name: 'u', password: 'wrong' } }, (error) => outcomes.push(error));
@@ -315,7 +337,10 @@ describe('passwords', () => {
 
   it('are checked anew when they changed meanwhile', () => {
     const waiting: (() => void)[] = [];
-    const hasher: PasswordHasher = { ...plainHasher, compare: (p, h, done) => void waiting.push(() => plainHasher.compare(p, h, done)) };
+    const hasher: PasswordHasher = {
+      ...plainHasher,
+      compare: (p, h, done) => void waiting.push(() => plainHasher.compare(p, h, done)),
+    };
     const store = withUsers(makeStore({ hasher }));
     const outcomes: (Status | undefined)[] = [];
     store.prepare({ authenticate: { name: 'u', password: 'p' } }, (error) => outcomes.push(error));

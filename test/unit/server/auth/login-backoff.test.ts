@@ -34,7 +34,14 @@ it('what has the fewest failures goes first, and equal passwords go together', (
   const line = new LoginBackoff(clock, new SeededRandom(1));
   const went: string[] = [];
   const enter = (from: string, user: string, password: string): void =>
-    void line.enter({ from, user, password, gone: () => false, go: () => went.push(`${user} ${password}`), refuse: () => {} });
+    void line.enter({
+      from,
+      user,
+      password,
+      gone: () => false,
+      go: () => went.push(`${user} ${password}`),
+      refuse: () => {},
+    });
   for (let i = 0; i < 12; i++) line.left({ from: '10.0.0.1:1', user: 'a', password: '' }, 'wrong');
   // The hasher has its hands full.
   for (let i = 0; i < 4; i++) enter('10.0.0.9:1', 'busy', String(i));
@@ -159,7 +166,11 @@ it('a full line makes room at the cost of those who have the most in it', () => 
   const { line, enter, busy, refusals } = makeLine();
   busy();
   for (let i = 0; i < queuedLoginsMax; i++) enter('1.1.1.1:1', 'u', String(i));
-  expect([enter('2.2.2.2:2'), enter('1.1.1.1:1', 'other'), enter('1.1.1.1:1', 'u', 'more')]).toEqual([true, true, false]);
+  expect([enter('2.2.2.2:2'), enter('1.1.1.1:1', 'other'), enter('1.1.1.1:1', 'u', 'more')]).toEqual([
+    true,
+    true,
+    false,
+  ]);
   expect(refusals).toEqual([`1.1.1.1:1 u ${queuedLoginsMax - 1}`, `1.1.1.1:1 u ${queuedLoginsMax - 2}`]);
   expect([line.waiting, line.refused]).toEqual([queuedLoginsMax, 3]);
 });
@@ -168,7 +179,11 @@ it('an address that fills the line by many connections makes room for others', (
   const { line, enter, busy, refusals } = makeLine();
   busy();
   for (let i = 0; i < queuedLoginsMax; i++) enter(`1.1.1.1:${i}`, 'u', String(i));
-  expect([enter('1.1.1.1:9999'), enter('2.2.2.2:1', 'u', 'a'), enter('2.2.2.2:1', 'u', 'b')]).toEqual([false, true, true]);
+  expect([enter('1.1.1.1:9999'), enter('2.2.2.2:1', 'u', 'a'), enter('2.2.2.2:1', 'u', 'b')]).toEqual([
+    false,
+    true,
+    true,
+  ]);
   expect([line.waiting, refusals.length]).toEqual([queuedLoginsMax, 2]);
   expect(refusals.every((r) => r.startsWith('1.1.1.1:'))).toBe(true);
 });
@@ -177,7 +192,8 @@ it('a full line turns away, until some of those who wait have gone', () => {
   const { line, enter, busy } = makeLine();
   busy();
   let gone = false;
-  for (let i = 0; i < queuedLoginsMax; i++) expect(enter(`1.1.1.1:${i}`, 'u', String(i), () => gone && i < 3)).toBe(true);
+  for (let i = 0; i < queuedLoginsMax; i++)
+    expect(enter(`1.1.1.1:${i}`, 'u', String(i), () => gone && i < 3)).toBe(true);
   expect([enter('1.1.1.1:9999'), line.refused]).toEqual([false, 1]);
   gone = true;
   expect([enter('1.1.1.1:9999'), line.waiting, line.refused]).toEqual([true, queuedLoginsMax - 2, 1]);

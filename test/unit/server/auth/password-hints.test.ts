@@ -20,5 +20,10 @@ it('the user who logged in longest ago is forgotten first', () => {
   for (let i = 0; i < 4096; i++) known.add({ user: `u${i}`, password: 'p' });
   known.add({ user: 'u0', password: 'p' });
   known.add({ user: 'new', password: 'p' });
-  expect(['u0', 'u1', 'u2', 'new'].map((user) => known.has({ user, password: 'p' }))).toEqual([true, false, true, true]);
+  expect(['u0', 'u1', 'u2', 'new'].map((user) => known.has({ user, password: 'p' }))).toEqual([
+    true,
+    false,
+    true,
+    true,
+  ]);
 });

@@ -5,7 +5,11 @@ import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { isValidPermissionRange, UserPermissions } from '../../../../src/server/auth/permissions.ts';
 
 const { READ, WRITE, READWRITE } = Permission_Type;
-const grant = (permType: number, key: string, end = '') => ({ permType, key: utf8Bytes(key), rangeEnd: utf8Bytes(end) });
+const grant = (permType: number, key: string, end = '') => ({
+  permType,
+  key: utf8Bytes(key),
+  rangeEnd: utf8Bytes(end),
+});
 const all = '\0';
 
 it('reading and writing are granted apart, or together', () => {
@@ -18,8 +22,17 @@ it('reading and writing are granted apart, or together', () => {
 it('adjoining grants are one range, those with a gap are not', () => {
   const user = new UserPermissions([grant(READ, 'c', 'e'), grant(READWRITE, 'a', 'c'), grant(READ, 'f', 'h')]);
   const reads = (key: string, end: string): boolean => user.allows(utf8Bytes(key), utf8Bytes(end), false);
-  expect([reads('a', 'e'), reads('b', 'd'), reads('a', 'f'), reads('a', all), reads('f', 'h')]).toEqual([true, true, false, false, true]);
-  expect([user.allows(utf8Bytes('a'), utf8Bytes('c'), true), user.allows(utf8Bytes('a'), utf8Bytes('d'), true)]).toEqual([true, false]);
+  expect([reads('a', 'e'), reads('b', 'd'), reads('a', 'f'), reads('a', all), reads('f', 'h')]).toEqual([
+    true,
+    true,
+    false,
+    false,
+    true,
+  ]);
+  expect([
+    user.allows(utf8Bytes('a'), utf8Bytes('c'), true),
+    user.allows(utf8Bytes('a'), utf8Bytes('d'), true),
+  ]).toEqual([true, false]);
 });
 
 it('a range that holds no key is covered by what lies about it, for reading and writing apart', () => {
@@ -35,10 +48,24 @@ it('where an allowed key’s range ends is known', () => {
     const end = user.allowedUpTo(utf8Bytes(key), write);
     return end === undefined ? undefined : bytesToLatin1(end);
   };
-  expect([upTo('b', false), upTo('y', false), upTo('y', true), upTo('b', true)]).toEqual(['c', undefined, undefined, undefined]);
+  expect([upTo('b', false), upTo('y', false), upTo('y', true), upTo('b', true)]).toEqual([
+    'c',
+    undefined,
+    undefined,
+    undefined,
+  ]);
 });
 
 it('a grant holds at least its first key', () => {
   const grants = [['a'], ['a', 'b'], ['a', all], ['a', 'a'], ['b', 'a'], [''], ['', 'b'], ['', all]] as const;
-  expect(grants.map(([key, end]) => isValidPermissionRange(grant(READ, key, end)))).toEqual([true, true, true, false, false, false, false, false]);
+  expect(grants.map(([key, end]) => isValidPermissionRange(grant(READ, key, end)))).toEqual([
+    true,
+    true,
+    true,
+    false,
+    false,
+    false,
+    false,
+    false,
+  ]);
 });

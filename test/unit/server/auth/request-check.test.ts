@@ -16,7 +16,9 @@ function asked(request: RaftRequest, refuse?: string): { questions: string[]; de
   };
   const judge: PermissionChecker = {
     checkRange: (who, key, end, write) =>
-      ask(`${who?.username} ${write ? 'writes' : 'reads'} ${bytesToLatin1(key)}${end.length > 0 ? `-${bytesToLatin1(end)}` : ''}`),
+      ask(
+        `${who?.username} ${write ? 'writes' : 'reads'} ${bytesToLatin1(key)}${end.length > 0 ? `-${bytesToLatin1(end)}` : ''}`,
+      ),
     checkAdmin: () => ask('admin'),
     checkLease: (_who, id, write) => (id === 0n ? undefined : ask(`${write ? 'writes' : 'reads'} lease ${id}`)),
     hasRole: (user, role) => user === 'ann' && role === 'own',
@@ -31,10 +33,18 @@ describe('requests for keys', () => {
   it.each<[string, RaftRequest, string[]]>([
     ['a put', { put: { key } }, ['ann writes k']],
     ['a put with a lease', { put: { key, lease: 5n } }, ['ann writes k', 'writes lease 5']],
-    ['a put that gives the former value', { put: { key, lease: 5n, prevKv: true } }, ['ann writes k', 'writes lease 5', 'ann reads k']],
+    [
+      'a put that gives the former value',
+      { put: { key, lease: 5n, prevKv: true } },
+      ['ann writes k', 'writes lease 5', 'ann reads k'],
+    ],
     ['a range', { range }, ['ann reads k-m']],
     ['a delete', { deleteRange: range }, ['ann writes k-m']],
-    ['a delete that gives the former rows', { deleteRange: { ...range, prevKv: true } }, ['ann writes k-m', 'ann reads k-m']],
+    [
+      'a delete that gives the former rows',
+      { deleteRange: { ...range, prevKv: true } },
+      ['ann writes k-m', 'ann reads k-m'],
+    ],
     ['the end of a lease', { leaseRevoke: { ID: 7n } }, ['writes lease 7']],
     [
       'a txn',
@@ -49,7 +59,15 @@ describe('requests for keys', () => {
           ],
         },
       },
-      ['ann reads k-m', 'ann reads c', 'ann writes k', 'ann reads k-m', 'ann writes k-m', 'ann reads n', 'ann writes o'],
+      [
+        'ann reads k-m',
+        'ann reads c',
+        'ann writes k',
+        'ann reads k-m',
+        'ann writes k-m',
+        'ann reads n',
+        'ann writes o',
+      ],
     ],
     // Whatever they lack reads as nothing.
     [
@@ -61,7 +79,11 @@ describe('requests for keys', () => {
     expect(asked(request)).toEqual({ questions, denied: undefined });
     for (const [i, question] of questions.entries()) {
       const first = questions.indexOf(question);
-      if (first === i) expect(asked(request, question)).toEqual({ questions: questions.slice(0, i + 1), denied: errors.permissionDenied });
+      if (first === i)
+        expect(asked(request, question)).toEqual({
+          questions: questions.slice(0, i + 1),
+          denied: errors.permissionDenied,
+        });
     }
   });
 });
@@ -96,7 +118,14 @@ describe('requests about users and roles', () => {
   });
 
   it('the rest asks nothing', () => {
-    for (const request of [{ authStatus: {} }, { authenticate: {} }, { compaction: {} }, { leaseGrant: {} }, { alarm: {} }, {}])
+    for (const request of [
+      { authStatus: {} },
+      { authenticate: {} },
+      { compaction: {} },
+      { leaseGrant: {} },
+      { alarm: {} },
+      {},
+    ])
       expect(asked(request, 'admin')).toEqual({ questions: [], denied: undefined });
   });
 });

@@ -1,6 +1,11 @@
 // What the rules ask the auth store about single requests.
 import { expect, it } from 'vitest';
-import { AlarmRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, WatchRequest } from '../../../../src/api/gen/etcdserverpb.ts';
+import {
+  AlarmRequest,
+  LeaseRevokeRequest,
+  LeaseTimeToLiveRequest,
+  WatchRequest,
+} from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, Lock, Maintenance, Watch, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -54,7 +59,11 @@ it.each<[unknown, unknown, string[]]>([
 });
 
 it('who is nobody is refused before its lease is looked at', () => {
-  const auth = { enabled: true, checkUser: () => errors.userEmpty, checkLease: expect.unreachable } as unknown as AuthStore;
+  const auth = {
+    enabled: true,
+    checkUser: () => errors.userEmpty,
+    checkLease: expect.unreachable,
+  } as unknown as AuthStore;
   for (const m of [Lease.leaseRevoke, Lease.leaseKeepAlive])
     expect(authorizeRpc({ auth }, m as unknown as MethodDef, undefined, { ID: 5n })).toBe(errors.userEmpty);
 });

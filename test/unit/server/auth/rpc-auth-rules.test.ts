@@ -2,7 +2,11 @@ import { describe, expect, it } from 'vitest';
 import { methods, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
 import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
-import { authorizeRpc, rpcAuthRequirement, type RpcAuthRequirement } from '../../../../src/server/auth/rpc-auth-rules.ts';
+import {
+  authorizeRpc,
+  rpcAuthRequirement,
+  type RpcAuthRequirement,
+} from '../../../../src/server/auth/rpc-auth-rules.ts';
 import { MiniMember } from '../apply/mini-member.ts';
 
 function authOn(): MiniMember {
@@ -22,17 +26,25 @@ describe('rules', () => {
   });
 
   it('leave open only what must be', () => {
-    const of = (need: RpcAuthRequirement): string[] => methods.filter((m) => rpcAuthRequirement(m) === need).map((m) => m.path.slice(1));
+    const of = (need: RpcAuthRequirement): string[] =>
+      methods.filter((m) => rpcAuthRequirement(m) === need).map((m) => m.path.slice(1));
     expect(of('open')).toEqual(['etcdserverpb.Auth/AuthStatus', 'etcdserverpb.Auth/Authenticate']);
     expect(of('inner').every((p) => /^v3(lock|election)pb\./.test(p))).toBe(true);
-    expect(of('user')).toEqual(['etcdserverpb.Lease/LeaseGrant', 'etcdserverpb.Cluster/MemberList', 'etcdserverpb.Maintenance/Status']);
+    expect(of('user')).toEqual([
+      'etcdserverpb.Lease/LeaseGrant',
+      'etcdserverpb.Cluster/MemberList',
+      'etcdserverpb.Maintenance/Status',
+    ]);
   });
 
   it('refuse nobody for every call that is not open', () => {
     const { auth } = authOn();
     for (const m of methods) {
       const need = rpcAuthRequirement(m);
-      const request = { ...(m.request.create() as object), createRequest: { key: Buffer.from('a'), rangeEnd: Buffer.alloc(0) } };
+      const request = {
+        ...(m.request.create() as object),
+        createRequest: { key: Buffer.from('a'), rangeEnd: Buffer.alloc(0) },
+      };
       const outcome = authorizeRpc({ auth }, m, undefined, request);
       if (need === 'open' || need === 'inner') expect(outcome, m.path).toBeUndefined();
       // A txn without operations touches nothing; asking for the user named '' is what nobody may ask for itself.

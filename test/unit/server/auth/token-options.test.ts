@@ -85,9 +85,15 @@ it('a token that was not swept yet is none any more', () => {
 });
 
 it('only tokens of our own form name an index', () => {
-  const tokens = new SimpleTokenProvider({ clock: new FakeClock({ startMs: 1000, defer: setImmediate }), random: new SeededRandom(1), ttlMs: 1 });
+  const tokens = new SimpleTokenProvider({
+    clock: new FakeClock({ startMs: 1000, defer: setImmediate }),
+    random: new SeededRandom(1),
+    ttlMs: 1,
+  });
   const letters = 'abcdefghijklmnop';
   expect(
-    [`${letters}.7`, `${letters}q.7`, `${letters}.`, `${letters}.7x`, `${letters}.1234567890123456`].map((t) => tokens.indexOf(t)),
+    [`${letters}.7`, `${letters}q.7`, `${letters}.`, `${letters}.7x`, `${letters}.1234567890123456`].map((t) =>
+      tokens.indexOf(t),
+    ),
   ).toEqual([8, 0, 0, 0, 0]);
 });

@@ -5,7 +5,12 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { JwtTokenProvider } from '../../../../src/server/auth/jwt-tokens.ts';
 import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';
-import { jwtSignMethods, parseAuthTokenOptions, AuthTokenOptionsError, type JwtSignMethod } from '../../../../src/server/auth/token-options.ts';
+import {
+  jwtSignMethods,
+  parseAuthTokenOptions,
+  AuthTokenOptionsError,
+  type JwtSignMethod,
+} from '../../../../src/server/auth/token-options.ts';
 import { createTokenProvider } from '../../../../src/server/auth/create-token-provider.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
@@ -35,10 +40,15 @@ describe('simple tokens', () => {
   });
 
   it('S-094: use all letters alike', () => {
-    const tokens = new SimpleTokenProvider({ clock: new FakeClock({ startMs: 1000 }), random: new SeededRandom(2), ttlMs: 1 });
+    const tokens = new SimpleTokenProvider({
+      clock: new FakeClock({ startMs: 1000 }),
+      random: new SeededRandom(2),
+      ttlMs: 1,
+    });
     const counts = new Map<string, number>();
     const rounds = 20_000;
-    for (let i = 0; i < rounds; i++) for (const letter of tokens.prefix()) counts.set(letter, (counts.get(letter) ?? 0) + 1);
+    for (let i = 0; i < rounds; i++)
+      for (const letter of tokens.prefix()) counts.set(letter, (counts.get(letter) ?? 0) + 1);
     expect(counts.size).toBe(52);
     const expected = (rounds * 16) / 52;
     let chi = 0;
@@ -83,7 +93,10 @@ describe('--auth-token', () => {
       privateKeyFile: 'b.pem',
       ttlMs: 5_400_000,
     });
-    expect(parseAuthTokenOptions('jwt,sign-method=HS256,priv-key=k')).toMatchObject({ ttlMs: 300_000, publicKeyFile: '' });
+    expect(parseAuthTokenOptions('jwt,sign-method=HS256,priv-key=k')).toMatchObject({
+      ttlMs: 300_000,
+      publicKeyFile: '',
+    });
   });
 
   it('may be empty: nobody logs in then', () => {
@@ -109,9 +122,11 @@ describe('--auth-token', () => {
   });
 });
 
-const pem = (key: KeyObject, type: 'pkcs8' | 'spki'): Buffer => Buffer.from(key.export({ type, format: 'pem' }) as string);
+const pem = (key: KeyObject, type: 'pkcs8' | 'spki'): Buffer =>
+  Buffer.from(key.export({ type, format: 'pem' }) as string);
 const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 });
-const ec = (namedCurve: string): { publicKey: KeyObject; privateKey: KeyObject } => generateKeyPairSync('ec', { namedCurve });
+const ec = (namedCurve: string): { publicKey: KeyObject; privateKey: KeyObject } =>
+  generateKeyPairSync('ec', { namedCurve });
 const pairs: Partial<Record<JwtSignMethod, { publicKey: KeyObject; privateKey: KeyObject }>> = {
   ES256: ec('prime256v1'),
   ES384: ec('secp384r1'),
@@ -126,7 +141,8 @@ function keysOf(method: JwtSignMethod): {
   josePrivate: KeyObject | Buffer;
   josePublic: KeyObject | Buffer;
 } {
-  if (method.startsWith('HS')) return { publicKey: undefined, privateKey: secret, josePrivate: secret, josePublic: secret };
+  if (method.startsWith('HS'))
+    return { publicKey: undefined, privateKey: secret, josePrivate: secret, josePublic: secret };
   const pair = pairs[method] ?? rsa;
   return {
     publicKey: pem(pair.publicKey, 'spki'),
@@ -137,13 +153,16 @@ function keysOf(method: JwtSignMethod): {
 }
 
 const clock = { wall: () => 1_800_000_000_000 };
-const make = (signMethod: JwtSignMethod): JwtTokenProvider => new JwtTokenProvider({ clock, signMethod, ttlMs: 300_000, ...keysOf(signMethod) });
+const make = (signMethod: JwtSignMethod): JwtTokenProvider =>
+  new JwtTokenProvider({ clock, signMethod, ttlMs: 300_000, ...keysOf(signMethod) });
 
 describe('JWTs', () => {
   it.each(jwtSignMethods)('%s: another library reads ours, and we read its', async (method) => {
     const tokens = make(method);
     const token = tokens.assign({ username: 'ü', revision: 7 }).token();
-    const { payload, protectedHeader } = await jwtVerify(token, keysOf(method).josePublic, { currentDate: new Date(clock.wall()) });
+    const { payload, protectedHeader } = await jwtVerify(token, keysOf(method).josePublic, {
+      currentDate: new Date(clock.wall()),
+    });
     expect(protectedHeader.alg).toBe(method);
     expect(payload).toEqual({ username: 'ü', revision: 7, exp: 1_800_000_300 });
     expect(tokens.info(token)).toEqual({ username: 'ü', revision: 7 });
@@ -214,7 +233,18 @@ describe('JWTs', () => {
 
   it('S-037: are not looked at when they are no tokens', () => {
     const tokens = make('HS256');
-    for (const text of ['', '.', '..', '...', 'a.b', 'a.b.c', 'a.b.c.d', '.'.repeat(1 << 20), 'x'.repeat(1 << 20), 'ä.ö.ü']) {
+    for (const text of [
+      '',
+      '.',
+      '..',
+      '...',
+      'a.b',
+      'a.b.c',
+      'a.b.c.d',
+      '.'.repeat(1 << 20),
+      'x'.repeat(1 << 20),
+      'ä.ö.ü',
+    ]) {
       expect(tokens.info(text)).toBeUndefined();
     }
   });
@@ -239,9 +269,13 @@ describe('JWTs', () => {
         new JwtTokenProvider({ clock, signMethod, publicKey, privateKey, ttlMs: 1 });
     expect(bad('RS256')).toThrow('auth: missing key data');
     expect(bad('HS256', secret)).toThrow('auth: missing key data');
-    expect(bad('RS256', pem(rsa.publicKey, 'spki'), pem(generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey, 'pkcs8'))).toThrow(
-      "auth: public and private keys don't match",
-    );
+    expect(
+      bad(
+        'RS256',
+        pem(rsa.publicKey, 'spki'),
+        pem(generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey, 'pkcs8'),
+      ),
+    ).toThrow("auth: public and private keys don't match");
     expect(bad('ES256', undefined, keysOf('ES384').privateKey)).toThrow(AuthTokenOptionsError);
     expect(bad('EdDSA', undefined, keysOf('RS256').privateKey)).toThrow(AuthTokenOptionsError);
     expect(bad('RS256', undefined, keysOf('ES256').privateKey)).toThrow('not one for RS256');
@@ -255,10 +289,18 @@ describe('JWTs', () => {
   });
 
   it('are checked, not made, with a public key alone', () => {
-    const verifier = new JwtTokenProvider({ clock, signMethod: 'RS256', publicKey: pem(rsa.publicKey, 'spki'), privateKey: undefined, ttlMs: 1 });
+    const verifier = new JwtTokenProvider({
+      clock,
+      signMethod: 'RS256',
+      publicKey: pem(rsa.publicKey, 'spki'),
+      privateKey: undefined,
+      ttlMs: 1,
+    });
     const token = make('RS256').assign({ username: 'u', revision: 1 }).token();
     expect(verifier.info(token)).toBeDefined();
-    expect(verifier.assign({ username: 'u', revision: 1 }).error?.message).toBe('auth: token signing attempted with verify-only key');
+    expect(verifier.assign({ username: 'u', revision: 1 }).error?.message).toBe(
+      'auth: token signing attempted with verify-only key',
+    );
     expect(createPublicKey(rsa.privateKey).equals(rsa.publicKey)).toBe(true);
   });
 });

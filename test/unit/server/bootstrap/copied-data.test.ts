@@ -9,7 +9,13 @@ import { formatMemberJson } from '../../../../src/server/membership/member-json.
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import { configOf } from './harness.ts';
 
-const memberOf = (id: bigint, url: string): ClusterMember => ({ id, name: `m${id}`, peerUrls: [url], clientUrls: [], isLearner: false });
+const memberOf = (id: bigint, url: string): ClusterMember => ({
+  id,
+  name: `m${id}`,
+  peerUrls: [url],
+  clientUrls: [],
+  isLearner: false,
+});
 const one = memberOf(1n, 'http://10.0.0.1:2380');
 const two = memberOf(2n, 'http://10.0.0.2:2380');
 const own = { memberId: 1n, clusterId: computeClusterId([1n, 2n]) };
@@ -33,18 +39,24 @@ function start(
   me = own,
 ): Promise<void> {
   const remote: Partial<RemoteClusterSource> = {
-    members: (urls) => Promise.resolve(now === undefined ? undefined : (asked.push(...urls), { clusterId: me.clusterId, members: now })),
-    findRunningUrl: ({ memberId }, urls) => Promise.resolve((asked.push(...urls), urls.find((url) => running[url] === memberId))),
+    members: (urls) =>
+      Promise.resolve(now === undefined ? undefined : (asked.push(...urls), { clusterId: me.clusterId, members: now })),
+    findRunningUrl: ({ memberId }, urls) =>
+      Promise.resolve((asked.push(...urls), urls.find((url) => running[url] === memberId))),
   };
   const config = configOf(args);
   const join = found === undefined ? config.join : { endpoints: [], user: '', passwordFile: '', found };
   const entries = members.map((m) => [utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m))]);
   const backend = {
     entries: (bucket: string) => (bucket === 'members' ? entries : []),
-    get: (_bucket: string, key: Uint8Array) => (removed.some((id) => formatIdAsHex(id) === utf8Text(key)) ? key : undefined),
+    get: (_bucket: string, key: Uint8Array) =>
+      removed.some((id) => formatIdAsHex(id) === utf8Text(key)) ? key : undefined,
   };
   const log = { warn: (message: string) => warned.push(message) };
-  return refuseCopiedDataDir({ config: { ...config, join }, remote, backend, paths: { dataDir: 'copy' }, log } as unknown as BootstrapOptions, me);
+  return refuseCopiedDataDir(
+    { config: { ...config, join }, remote, backend, paths: { dataDir: 'copy' }, log } as unknown as BootstrapOptions,
+    me,
+  );
 }
 
 describe('a copy of the data of a member', () => {
@@ -79,7 +91,9 @@ describe('with --join', () => {
   const alone = { memberId: 1n, clusterId: computeClusterId([1n]) };
 
   it('data is refused when its member has answered at an endpoint', async () => {
-    await expect(start({ members: [one], found: alone }, alone)).rejects.toThrow('runs already, at one of the endpoints of --join');
+    await expect(start({ members: [one], found: alone }, alone)).rejects.toThrow(
+      'runs already, at one of the endpoints of --join',
+    );
   });
 
   it('what is left of a cluster of one is refused: it would go on alone', async () => {
@@ -125,7 +139,9 @@ describe('a member that went on alone, and is started to join its former cluster
 
   it('is refused with the flags of a founder, too', async () => {
     const now = [two, memberOf(3n, 'http://10.0.0.1:2380')];
-    await expect(start({ members: [one], now, args: args.slice(0, -1) })).rejects.toThrow('the cluster waits for a new member');
+    await expect(start({ members: [one], now, args: args.slice(0, -1) })).rejects.toThrow(
+      'the cluster waits for a new member',
+    );
   });
 
   it('starts when the others wait for a member that this one has replaced: they have lost their data', async () => {
@@ -138,6 +154,7 @@ describe('a member that went on alone, and is started to join its former cluster
 
   it('starts otherwise: its flags may be those of its first day', async () => {
     await start({ members: [one], args });
-    for (const now of [[one, two], [two], [two, memberOf(3n, 'http://10.0.0.3:2380')]]) await start({ members: [one], now, args });
+    for (const now of [[one, two], [two], [two, memberOf(3n, 'http://10.0.0.3:2380')]])
+      await start({ members: [one], now, args });
   });
 });

@@ -37,16 +37,19 @@ function contentOf(disk: FaultyDisk, path: string): Buffer {
   return content;
 }
 
-it.each([0, 1, megabyte - 1, megabyte, megabyte + 1, 2 * megabyte + 9])('a file of %d bytes is copied and synced', (bytes) => {
-  const { disk, synced, open } = watched();
-  const content = Buffer.from(new SeededRandom(7).bytes(bytes));
-  put(disk, '/a', content);
-  put(disk, '/b', Buffer.alloc(3 * megabyte, 1));
-  copyFileDurably(disk, '/a', '/b');
-  expect(synced).toEqual(['/b']);
-  expect(contentOf(disk, '/b').equals(content)).toBe(true);
-  expect(open.size).toBe(0);
-});
+it.each([0, 1, megabyte - 1, megabyte, megabyte + 1, 2 * megabyte + 9])(
+  'a file of %d bytes is copied and synced',
+  (bytes) => {
+    const { disk, synced, open } = watched();
+    const content = Buffer.from(new SeededRandom(7).bytes(bytes));
+    put(disk, '/a', content);
+    put(disk, '/b', Buffer.alloc(3 * megabyte, 1));
+    copyFileDurably(disk, '/a', '/b');
+    expect(synced).toEqual(['/b']);
+    expect(contentOf(disk, '/b').equals(content)).toBe(true);
+    expect(open.size).toBe(0);
+  },
+);
 
 it('what is zero in it takes no room in the copy', () => {
   const { disk, writes } = watched();
@@ -66,12 +69,9 @@ it('a tree is copied with the rights that it has, each directory synced', () => 
   put(disk, '/from/file', Buffer.from('1'), 0o640);
   put(disk, '/from/below/file', Buffer.from('2'));
   copyTreeDurably(disk, '/from', '/to');
-  expect(['', '/below', '/file', '/below/file'].map((p) => ((disk.stat(`/to${p}`)?.mode ?? 0) & 0o777).toString(8))).toEqual([
-    '750',
-    '700',
-    '640',
-    '600',
-  ]);
+  expect(
+    ['', '/below', '/file', '/below/file'].map((p) => ((disk.stat(`/to${p}`)?.mode ?? 0) & 0o777).toString(8)),
+  ).toEqual(['750', '700', '640', '600']);
   expect([contentOf(disk, '/to/file').toString(), contentOf(disk, '/to/below/file').toString()]).toEqual(['1', '2']);
   expect(synced).toEqual(['/to/below/file', '/to/below', '/to/file', '/to']);
   copyTreeDurably(disk, '/missing', '/none');

@@ -2,7 +2,12 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { DataDirLockedError, resolveDataDirPaths, UnusableDataError, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
+import {
+  DataDirLockedError,
+  resolveDataDirPaths,
+  UnusableDataError,
+  openDataDir,
+} from '../../../../src/server/bootstrap/data-dir.ts';
 import { clock } from './harness.ts';
 
 const paths = resolveDataDirPaths({ dataDir: '/srv/data', walDir: '' });
@@ -18,7 +23,11 @@ beforeEach(() => {
 });
 
 it('the log may lie elsewhere', () => {
-  expect(paths).toMatchObject({ snapDir: '/srv/data/member/snap', backendDir: '/srv/data/member/snap/db', walDir: '/srv/data/member/wal' });
+  expect(paths).toMatchObject({
+    snapDir: '/srv/data/member/snap',
+    backendDir: '/srv/data/member/snap/db',
+    walDir: '/srv/data/member/wal',
+  });
   expect(resolveDataDirPaths({ dataDir: 'd', walDir: '/fast' }).walDir).toBe('/fast');
 });
 

@@ -21,7 +21,13 @@ import { plain } from '../../store/bbolt/harness.ts';
 import { keptLog, startOn } from './harness.ts';
 import { buildBackend } from '../../../../src/store/revlog/build-backend.ts';
 import { NewerFormatError } from '../../../../src/store/revlog/format-error.ts';
-import { revlogFormatVersion, headerRecordBytes, recordHeaderBytes, revlogRecordType, writeRecordHeader } from '../../../../src/store/revlog/format.ts';
+import {
+  revlogFormatVersion,
+  headerRecordBytes,
+  recordHeaderBytes,
+  revlogRecordType,
+  writeRecordHeader,
+} from '../../../../src/store/revlog/format.ts';
 import { defaultBackendOptions } from '../../../../src/store/revlog/log-backend.ts';
 
 const clock = new RealClock();
@@ -119,24 +125,46 @@ describe('what a start finds', () => {
   const filesOf = (disk: Disk): string[] =>
     disk
       .list(snapDir)
-      .flatMap((n) => (disk.stat(`${snapDir}/${n}`)?.isDirectory === true ? disk.list(`${snapDir}/${n}`).map((f) => `${n}/${f}`) : [n]));
+      .flatMap((n) =>
+        disk.stat(`${snapDir}/${n}`)?.isDirectory === true ? disk.list(`${snapDir}/${n}`).map((f) => `${n}/${f}`) : [n],
+      );
 
   it.each<[string, Files, DatabaseFileKind, string[]]>([
     ['nothing', {}, 'none', []],
     ['the store', { 'db/s': store }, 'store', ['db/s']],
     ['a file of etcd', { db: head }, 'foreign', ['db']],
     ['its own file, and no store', { db: head, 'db.exported': head }, 'changed', ['db', 'db.exported']],
-    ['its own file beside the store', { db: head, 'db.exported': head, 'db.store/s': store }, 'store', ['db/s', 'db.exported']],
+    [
+      'its own file beside the store',
+      { db: head, 'db.exported': head, 'db.store/s': store },
+      'store',
+      ['db/s', 'db.exported'],
+    ],
     [
       'a changed file beside the store',
       { db: other, 'db.exported': head, 'db.store/s': store },
       'changed',
       ['db', 'db.exported', 'db.store/s'],
     ],
-    ['a file that was cut short', { db: short, 'db.exported': short, 'db.store/s': store }, 'changed', ['db', 'db.exported', 'db.store/s']],
-    ['the store that is yet to come into its place', { 'db.exported': head, 'db.store/s': store }, 'store', ['db/s', 'db.exported']],
+    [
+      'a file that was cut short',
+      { db: short, 'db.exported': short, 'db.store/s': store },
+      'changed',
+      ['db', 'db.exported', 'db.store/s'],
+    ],
+    [
+      'the store that is yet to come into its place',
+      { 'db.exported': head, 'db.store/s': store },
+      'store',
+      ['db/s', 'db.exported'],
+    ],
     ['a file in the making', { 'db/s': store, 'db.export': head }, 'store', ['db/s']],
-    ['a file that was being taken over', { 'db.adopted': other, 'db.exported': head }, 'changed', ['db', 'db.exported']],
+    [
+      'a file that was being taken over',
+      { 'db.adopted': other, 'db.exported': head },
+      'changed',
+      ['db', 'db.exported'],
+    ],
     // Else the next stop that is cut off would bring it back.
     ['the store, and the file that it was made from', { 'db/s': store, 'db.adopted': other }, 'store', ['db/s']],
     ['the rest of a store that was being removed', { 'db/removing': store, 'db.store/s': store }, 'store', ['db/s']],
@@ -259,9 +287,10 @@ describe('the database file', () => {
       const { log, lines } = keptLog();
       const again = await startOn(disk, { log });
       expect(await again.client.getText(Buffer.from('k')), name).toBe('v');
-      expect(lines.find((l) => l.level === 'warn' && l.message.includes('store beside it'))?.fields['set-aside'], name).toBe(
-        'data/member/snap/db.damaged',
-      );
+      expect(
+        lines.find((l) => l.level === 'warn' && l.message.includes('store beside it'))?.fields['set-aside'],
+        name,
+      ).toBe('data/member/snap/db.damaged');
       await again.stop();
     }
   });
@@ -273,7 +302,10 @@ describe('the database file', () => {
       ['a failed sync', (op, path) => (op === 'sync' && path === `${file}.export` ? 'EIO' : undefined)],
       ['no mark', (op, path) => (op === 'open' && path === `${file}.exported` ? 'EMFILE' : undefined)],
       ['the store stays in its place', (op, path) => (op === 'rename' && path === file ? 'EIO' : undefined)],
-      ['the file does not come into it', (op, path) => (op === 'rename' && path === `${file}.export` ? 'EIO' : undefined)],
+      [
+        'the file does not come into it',
+        (op, path) => (op === 'rename' && path === `${file}.export` ? 'EIO' : undefined),
+      ],
     ];
     for (const [name, fault] of faults) {
       const disk = new FaultyDisk(clock);
@@ -283,7 +315,10 @@ describe('the database file', () => {
       disk.fault = fault;
       await first.stop();
       disk.fault = () => undefined;
-      expect(lines.filter((l) => l.level === 'warn' && l.message.includes('the store itself is whole')).length, name).toBe(1);
+      expect(
+        lines.filter((l) => l.level === 'warn' && l.message.includes('the store itself is whole')).length,
+        name,
+      ).toBe(1);
       expect(disk.list('data/member/snap'), name).not.toContain('db.export');
       const again = await startOn(disk);
       expect(await again.client.getText(Buffer.from('k')), name).toBe('v');

@@ -7,7 +7,11 @@ import { bootstrap, type BootstrapResult } from '../../../../src/server/bootstra
 import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
 import { type HostResolver, PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { computeClusterId as makeClusterId, formatIdAsHex, computeMemberId as makeMemberId } from '../../../../src/server/membership/ids.ts';
+import {
+  computeClusterId as makeClusterId,
+  formatIdAsHex,
+  computeMemberId as makeMemberId,
+} from '../../../../src/server/membership/ids.ts';
 import { openAt } from '../offline/harness.ts';
 import { clock, configOf } from './harness.ts';
 
@@ -45,7 +49,8 @@ async function join(there: There = {}, args: readonly string[] = [], resolve?: H
   let asked = 0;
   const remote: RemoteClusterSource = {
     members: (urls) => {
-      if (asked++ < (there.silent ?? 0) || urls.every((url) => there.gone?.includes(url) === true)) return Promise.resolve(undefined);
+      if (asked++ < (there.silent ?? 0) || urls.every((url) => there.gone?.includes(url) === true))
+        return Promise.resolve(undefined);
       there.asked?.push([...urls]);
       return Promise.resolve({ clusterId: there.clusterId ?? 0xccn, members: there.members ?? [a, b] });
     },
@@ -132,7 +137,9 @@ describe('a member that joins', () => {
   it('has to allow the learners that are there', async () => {
     const learners = [a, { ...b, isLearner: true }];
     expect(await join({ members: learners })).toMatchObject({ memberId: 0xbn });
-    await expect(join({ members: learners }, ['--max-learners=0'])).rejects.toThrow('too many learner members in cluster');
+    await expect(join({ members: learners }, ['--max-learners=0'])).rejects.toThrow(
+      'too many learner members in cluster',
+    );
   });
 });
 
@@ -162,11 +169,14 @@ describe('a member of a new cluster', () => {
   });
 
   it('is refused when it was added to a running cluster, which waits for it', async () => {
-    await expect(join({ members: [a, b] }, [isNew])).rejects.toThrow(/added to it as b: start it with --initial-cluster-state=existing/);
+    await expect(join({ members: [a, b] }, [isNew])).rejects.toThrow(
+      /added to it as b: start it with --initial-cluster-state=existing/,
+    );
   });
 
   it('starts when they do not, or when there are no others to ask', async () => {
-    for (const members of [[a, known], [a]]) expect(await join({ members }, [isNew])).toMatchObject({ memberId: own, remotes: [] });
+    for (const members of [[a, known], [a]])
+      expect(await join({ members }, [isNew])).toMatchObject({ memberId: own, remotes: [] });
     const asked: string[][] = [];
     expect(await join({ asked }, [isNew, '--initial-cluster=b=http://10.0.0.2:2380'])).toMatchObject({ memberId: own });
     expect(asked).toEqual([]);
@@ -176,7 +186,12 @@ describe('a member of a new cluster', () => {
     const members = [{ ...a, id: makeMemberId({ peerUrls: a.peerUrls, clusterToken: 'etcd-cluster' }) }, known];
     const clusterId = makeClusterId(members.map((m) => m.id).sort((x, y) => (x < y ? -1 : 1)));
     const begun = (there: There = {}) => join({ members, clusterId, hasBegun: true, ...there }, [isNew]);
-    expect(await begun()).toMatchObject({ memberId: own, clusterId, remotes: [members[0]], raftInitial: { entries: [] } });
+    expect(await begun()).toMatchObject({
+      memberId: own,
+      clusterId,
+      remotes: [members[0]],
+      raftInitial: { entries: [] },
+    });
     for (const there of [{ hasBegun: false }, { clusterId: 0xccn }, { members: [a] }])
       expect((await begun(there)).raftInitial.entries).toHaveLength(2);
   });
@@ -198,20 +213,22 @@ describe('names in peer URLs', () => {
     expect(await join({}, [list], resolve)).toMatchObject({ memberId: 0xbn });
     // The cluster's list of members decides, as in etcd, not the URLs that this member advertises.
     await expect(join({}, [list.replaceAll(':2380', ':2381')], resolve)).rejects.toThrow('error validating peerURLs');
-    await expect(join({}, ['--initial-cluster=a=http://two.example:2380,b=http://10.0.0.2:2380'], resolve)).rejects.toThrow(
-      'are no member',
-    );
+    await expect(
+      join({}, ['--initial-cluster=a=http://two.example:2380,b=http://10.0.0.2:2380'], resolve),
+    ).rejects.toThrow('are no member');
   });
 
   it('are not resolved where the text is the same, nor is localhost', async () => {
     asked.length = 0;
     const members = [{ ...a, peerUrls: ['http://gone.example:2380'] }, b];
-    expect(await join({ members }, ['--initial-cluster=a=http://gone.example:2380,b=http://10.0.0.2:2380'], resolve)).toMatchObject({
+    expect(
+      await join({ members }, ['--initial-cluster=a=http://gone.example:2380,b=http://10.0.0.2:2380'], resolve),
+    ).toMatchObject({
       memberId: 0xbn,
     });
-    await expect(join({}, ['--initial-cluster=a=http://10.0.0.1:2380,b=http://localhost:2380'], resolve)).rejects.toThrow(
-      'error validating peerURLs',
-    );
+    await expect(
+      join({}, ['--initial-cluster=a=http://10.0.0.1:2380,b=http://localhost:2380'], resolve),
+    ).rejects.toThrow('error validating peerURLs');
     expect(asked).toEqual([]);
   });
 });

@@ -48,7 +48,11 @@ function sole(
     hardState: { term: 3, vote: 5n, commit: 10, ...state },
   });
   const decoded = added.map((e) => ({ ...ConfChangeCodec.decode(e.Data), index: e.Index, term: e.Term }));
-  return { added: decoded, hardState, steps: decoded.map((c) => `${c.type === T.ConfChangeRemoveNode ? 'remove' : 'add'} ${c.nodeId}`) };
+  return {
+    added: decoded,
+    hardState,
+    steps: decoded.map((c) => `${c.type === T.ConfChangeRemoveNode ? 'remove' : 'add'} ${c.nodeId}`),
+  };
 }
 
 describe('the entries', () => {

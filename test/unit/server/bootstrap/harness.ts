@@ -70,7 +70,12 @@ export async function startOn(
     random,
     log: log ?? silentLog,
     hasher: new PasswordWorker(),
-    tokens: createTokenProvider(parseAuthTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile: noFiles }),
+    tokens: createTokenProvider(parseAuthTokenOptions('simple'), {
+      clock,
+      random,
+      simpleTtlMs: 300_000,
+      readFile: noFiles,
+    }),
     runtime: { name: 'test', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
     listen: false,
     databaseFile: true,

@@ -6,7 +6,11 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { bootstrap, type BootstrapResult } from '../../../../src/server/bootstrap/bootstrap.ts';
 import type { BootstrapOptions } from '../../../../src/server/bootstrap/bootstrap-options.ts';
 import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
-import { checkInitialCluster, computeNewClusterState, type NewClusterState } from '../../../../src/server/bootstrap/new-cluster.ts';
+import {
+  checkInitialCluster,
+  computeNewClusterState,
+  type NewClusterState,
+} from '../../../../src/server/bootstrap/new-cluster.ts';
 import { PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
@@ -25,7 +29,8 @@ const configFor = (name: string, ...args: readonly string[]): ServerConfig =>
 
 it('a new cluster has its members in its log, by id, and has them committed', async () => {
   const all: NewClusterState[] = [];
-  for (const name of names) all.push(await computeNewClusterState({ config: configFor(name), urls } as BootstrapOptions));
+  for (const name of names)
+    all.push(await computeNewClusterState({ config: configFor(name), urls } as BootstrapOptions));
   const ids = names.map((name) => computeMemberId({ peerUrls: [urlOf(name)], clusterToken: 'etcd-cluster' }));
   const sorted = [...ids].sort((x, y) => (x < y ? -1 : 1));
   expect(all.map((f) => f.memberId)).toEqual(ids);
@@ -54,7 +59,13 @@ it('a member that was found by SRV records need not spell its URL as they do', a
 });
 
 describe('a member that joins', () => {
-  const memberOf = (name: string, id: bigint): ClusterMember => ({ id, name, peerUrls: [urlOf(name)], clientUrls: [], isLearner: false });
+  const memberOf = (name: string, id: bigint): ClusterMember => ({
+    id,
+    name,
+    peerUrls: [urlOf(name)],
+    clientUrls: [],
+    isLearner: false,
+  });
   const members = [memberOf('a', 0xan), memberOf('b', 0xbn), memberOf('c', 0xcn)];
 
   async function join(remote: Partial<RemoteClusterSource> | undefined): Promise<BootstrapResult> {
@@ -93,12 +104,13 @@ describe('a member that joins', () => {
   }
 
   it('needs somebody who tells it of the cluster', async () => {
-    const unknown = 'cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs';
+    const unknown =
+      'cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs';
     await expect(join(undefined)).rejects.toThrow(unknown);
     await expect(join({ members: () => Promise.resolve(undefined) })).rejects.toThrow(unknown);
-    await expect(join({ members: () => Promise.resolve({ clusterId: 1n, members: members.slice(1) }) })).rejects.toThrow(
-      'member count is unequal',
-    );
+    await expect(
+      join({ members: () => Promise.resolve({ clusterId: 1n, members: members.slice(1) }) }),
+    ).rejects.toThrow('member count is unequal');
     const { memberId: own, remotes, raftInitial } = await join({});
     expect([own, remotes.map((m) => m.id), raftInitial.entries]).toEqual([0xcn, [0xan, 0xbn], []]);
   });

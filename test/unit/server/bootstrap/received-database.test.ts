@@ -26,7 +26,13 @@ function open(disk: SimDisk, clock: FakeClock, dir: string): LogBackend {
 function fill(backend: LogBackend, prefix: string, rows: number): void {
   for (let i = 0; i < rows; i++) {
     const key = Buffer.from(`${prefix}${i % 10}`);
-    const kv = KeyValue.encode({ key, value: Buffer.from(`${prefix} ${i}`), createRevision: i + 2, modRevision: i + 2, version: 1 });
+    const kv = KeyValue.encode({
+      key,
+      value: Buffer.from(`${prefix} ${i}`),
+      createRevision: i + 2,
+      modRevision: i + 2,
+      version: 1,
+    });
     backend.append({ main: i + 2, sub: 0, tombstone: false, key, kv, lease: 0n });
   }
   backend.put('members', Buffer.from('1'), Buffer.from(prefix));
@@ -35,7 +41,8 @@ function fill(backend: LogBackend, prefix: string, rows: number): void {
 function contentOf(backend: LogBackend): string {
   const rows: string[] = [];
   const scan = backend.scan(0, 1e9);
-  for (let r = scan.next(); r !== undefined; r = scan.next()) rows.push(`${r.main} ${Buffer.from(r.value).toString('hex')}`);
+  for (let r = scan.next(); r !== undefined; r = scan.next())
+    rows.push(`${r.main} ${Buffer.from(r.value).toString('hex')}`);
   scan.close();
   return JSON.stringify([
     backend.consistentIndex,
@@ -90,7 +97,9 @@ async function oldLife(database: Buffer, seed: number, kind: Kind = 'a file'): P
   file.close();
   if (kind === 'a store') {
     let built = false;
-    void buildStoreFromBolt({ disk, clock, log: silentLog, from: path, to: `${path}.built` }).then(() => (built = true));
+    void buildStoreFromBolt({ disk, clock, log: silentLog, from: path, to: `${path}.built` }).then(
+      () => (built = true),
+    );
     await clock.run(() => built);
     disk.unlink(path);
     disk.rename(`${path}.built`, path);
@@ -106,7 +115,10 @@ async function oldLife(database: Buffer, seed: number, kind: Kind = 'a file'): P
 }
 
 /** Installs until it is done or the machine goes down. */
-async function install({ clock, disk }: Life, watch: (former: LogBackend) => void = () => undefined): Promise<LogBackend | undefined> {
+async function install(
+  { clock, disk }: Life,
+  watch: (former: LogBackend) => void = () => undefined,
+): Promise<LogBackend | undefined> {
   let next: LogBackend | undefined;
   let failure: unknown;
   const { epoch } = disk;
@@ -115,7 +127,17 @@ async function install({ clock, disk }: Life, watch: (former: LogBackend) => voi
     watch(former);
     let done = false;
     installReceivedDatabase(
-      { disk, clock, log: silentLog, path, snapDir, backendDir, metadata, former, open: () => open(disk, clock, backendDir) },
+      {
+        disk,
+        clock,
+        log: silentLog,
+        path,
+        snapDir,
+        backendDir,
+        metadata,
+        former,
+        open: () => open(disk, clock, backendDir),
+      },
       (opened) => (next = opened),
     ).then(
       () => (done = true),

@@ -21,8 +21,20 @@ import { clock, configOf } from './harness.ts';
 
 const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
 const ids = { NodeID: 0xan, ClusterID: 0xcn };
-const confStateOf = (...voters: bigint[]) => ({ voters, learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false });
-const memberOf = (id: bigint): ClusterMember => ({ id, name: `m${id}`, peerUrls: [`http://h${id}:1`], clientUrls: [], isLearner: false });
+const confStateOf = (...voters: bigint[]) => ({
+  voters,
+  learners: [],
+  votersOutgoing: [],
+  learnersNext: [],
+  autoLeave: false,
+});
+const memberOf = (id: bigint): ClusterMember => ({
+  id,
+  name: `m${id}`,
+  peerUrls: [`http://h${id}:1`],
+  clientUrls: [],
+  isLearner: false,
+});
 const entry = (Index: number, Term: number): Entry => ({ Type: 0, Term, Index, Data: new Uint8Array(0) });
 
 /** Entries 1 … 5; the store has applied four of them. */
@@ -50,14 +62,23 @@ class Directory {
     this.disk.mkdir(paths.snapDir, 0o700);
   }
 
-  async leave({ entries = log, hardState = { term: 3, vote: 0xan, commit: 3 }, snapshot, store, ...former }: Former = {}): Promise<this> {
+  async leave({
+    entries = log,
+    hardState = { term: 3, vote: 0xan, commit: 3 },
+    snapshot,
+    store,
+    ...former
+  }: Former = {}): Promise<this> {
     const { disk } = this;
     const options = { disk, clock, dir: paths.walDir, log: silentLog, onFatal: () => undefined };
     const wal = WAL.create(options, Metadata.encode(former.ids ?? ids));
     const saved = entries.length > 0 ? hardState : former.vote;
     if (saved !== undefined) await new Promise<void>((resolve) => wal.save(entries, saved, true, resolve));
     if (snapshot !== undefined) {
-      new Snapshotter({ disk, dir: paths.snapDir, log: silentLog }).saveSync({ data: new Uint8Array(0), metadata: snapshot });
+      new Snapshotter({ disk, dir: paths.snapDir, log: silentLog }).saveSync({
+        data: new Uint8Array(0),
+        metadata: snapshot,
+      });
       await new Promise<void>((resolve) =>
         wal.saveSnapshot({ index: snapshot.index, term: snapshot.term, confState: snapshot.confState }, resolve),
       );
@@ -116,7 +137,11 @@ describe('a member that has served', () => {
   it('goes on from its store, which holds committed entries alone', async () => {
     const { raftInitial, ...rest } = await (await left()).start();
     expect(rest).toMatchObject({ memberId: 0xan, clusterId: 0xcn, snapshotIndex: 0, repaired: false, remotes: [] });
-    expect(raftInitial).toMatchObject({ hardState: { term: 3, vote: 0xan, commit: 4 }, confState: confStateOf(0xan), applied: 4 });
+    expect(raftInitial).toMatchObject({
+      hardState: { term: 3, vote: 0xan, commit: 4 },
+      confState: confStateOf(0xan),
+      applied: 4,
+    });
     expect(raftInitial.entries.map((e) => e.Index)).toEqual([1, 2, 3, 4, 5]);
   });
 
@@ -133,7 +158,9 @@ describe('a member that has served', () => {
 
   it('as the only voter keeps its whole log, when --force-new-cluster was left in its settings', async () => {
     for (const snapshot of [undefined, { index: 3, term: 2, confState: confStateOf(0xan) }]) {
-      const { raftInitial } = await (await left(snapshot === undefined ? {} : { snapshot })).start(['--force-new-cluster']);
+      const { raftInitial } = await (
+        await left(snapshot === undefined ? {} : { snapshot })
+      ).start(['--force-new-cluster']);
       expect(raftInitial.entries.map((e) => e.Index)).toEqual([1, 2, 3, 4, 5].slice(snapshot?.index ?? 0));
       expect(raftInitial.hardState).toEqual({ term: 3, vote: 0xan, commit: 5 });
     }
@@ -142,7 +169,8 @@ describe('a member that has served', () => {
   it('forced to go on alone drops what was not committed, and has the removal of the others in its log before it does anything', async () => {
     const directory = await left({
       store: (b) => {
-        for (const id of [0xan, 0xbn]) b.put('members', utf8Bytes(formatIdAsHex(id)), utf8Bytes(formatMemberJson(memberOf(id))));
+        for (const id of [0xan, 0xbn])
+          b.put('members', utf8Bytes(formatIdAsHex(id)), utf8Bytes(formatMemberJson(memberOf(id))));
         b.setConfState(confStateOf(0xan, 0xbn));
         b.setConsistentIndex(4, 2);
       },
@@ -157,7 +185,8 @@ describe('a member that has served', () => {
     const confStateWith = async (members: readonly bigint[]): Promise<unknown> => {
       const directory = await left({
         store: (b) => {
-          for (const id of members) b.put('members', utf8Bytes(formatIdAsHex(id)), utf8Bytes(formatMemberJson(memberOf(id))));
+          for (const id of members)
+            b.put('members', utf8Bytes(formatIdAsHex(id)), utf8Bytes(formatMemberJson(memberOf(id))));
           b.setConfState(confStateOf(0xan, 0xbn));
           b.setConsistentIndex(4, 2);
         },
@@ -257,7 +286,9 @@ describe('a received snapshot whose database was not yet the store', () => {
   const snapshot = { index: 5, term: 3, confState: confStateOf(0xan, 0xbn) };
   const withDatabase = async (former: Former): Promise<Directory> => {
     const directory = await left(former);
-    const path = new Snapshotter({ disk: directory.disk, dir: paths.snapDir, log: silentLog }).databasePath(snapshot.index);
+    const path = new Snapshotter({ disk: directory.disk, dir: paths.snapDir, log: silentLog }).databasePath(
+      snapshot.index,
+    );
     directory.disk.open(path, { write: true, create: true }).close();
     return directory;
   };

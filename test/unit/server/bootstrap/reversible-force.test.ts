@@ -16,7 +16,13 @@ const change = (type: ConfChangeType, nodeId: bigint): Entry => ({
 
 it('whom it has left is known from the log until something is written', () => {
   const { ConfChangeAddNode, ConfChangeRemoveNode } = ConfChangeType;
-  const member: ClusterMember = { id: 3n, name: 'c', peerUrls: ['http://c:2380'], clientUrls: ['http://c:2379'], isLearner: true };
+  const member: ClusterMember = {
+    id: 3n,
+    name: 'c',
+    peerUrls: ['http://c:2380'],
+    clientUrls: ['http://c:2379'],
+    isLearner: true,
+  };
   const ofMember = ConfChangeCodec.encode({
     id: 0n,
     type: ConfChangeRemoveNode,

@@ -54,7 +54,11 @@ export class SimMember {
         clock,
         random,
         log: options.log ?? silentLog,
-        hasher: { hash: (_p, _c, done) => done(undefined, ''), compare: (_p, _h, done) => done(undefined, false), close() {} },
+        hasher: {
+          hash: (_p, _c, done) => done(undefined, ''),
+          compare: (_p, _h, done) => done(undefined, false),
+          close() {},
+        },
         tokens: new SimpleTokenProvider({ clock, random, ttlMs: 300_000 }),
         runtime: { name: 'test', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
         listen: false,

@@ -61,7 +61,8 @@ function start(how: Case): Promise<void> {
   const remote: Partial<RemoteClusterSource> = {
     isStartingAt: (urls) => Promise.resolve([reached, ...starting.map(url)].some((u) => urls.includes(u))),
     serves: (_, urls) => Promise.resolve(urls.find((u) => u === serving)),
-    members: (urls) => Promise.resolve(running.some((id) => urls.includes(url(id))) ? { clusterId: 7n, members: now } : undefined),
+    members: (urls) =>
+      Promise.resolve(running.some((id) => urls.includes(url(id))) ? { clusterId: 7n, members: now } : undefined),
     ...how.remote,
   };
   const entries = known.map((m) => [utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m))]);
@@ -70,11 +71,16 @@ function start(how: Case): Promise<void> {
   const log = { ...silentLog, info: (text: string) => void how.said?.push(text) };
   const own = { memberId: 1n, clusterId: 7n, left: how.left ?? [] };
   const { disk = newDisk() } = how;
-  return refuseUnsafeForce({ config, remote, backend, log, disk, paths: { memberDir: 'member' } } as unknown as BootstrapOptions, own);
+  return refuseUnsafeForce(
+    { config, remote, backend, log, disk, paths: { memberDir: 'member' } } as unknown as BootstrapOptions,
+    own,
+  );
 }
 
 it('is refused: it would end them', async () => {
-  await expect(start({})).rejects.toThrow(`the other members serve, says ${url(2n)}: --force-new-cluster would end them`);
+  await expect(start({})).rejects.toThrow(
+    `the other members serve, says ${url(2n)}: --force-new-cluster would end them`,
+  );
 });
 
 const nobody = { serving: 'nobody', running: [] };
@@ -84,33 +90,44 @@ it('is refused after a rescue, too, and names the directory that joins them agai
   await expect(start(rescued)).rejects.toThrow(
     /^the other members serve, says \S+: this one, which was forced to go on alone .* would end them.* the copy of its data directory that the rescue kept: \/data\.before-rescue,/,
   );
-  await expect(start({ ...rescued, serving: 'nobody', running: [3n] })).rejects.toThrow('with this one the cluster has a majority');
+  await expect(start({ ...rescued, serving: 'nobody', running: [3n] })).rejects.toThrow(
+    'with this one the cluster has a majority',
+  );
   await expect(start({ ...rescued, now: all.slice(1) })).rejects.toThrow('the cluster serves without this member');
 });
 
 it('is refused when the store does not know them any more, or nobody tells their members', async () => {
   await expect(start({ ...rescued, known: all.slice(0, 1) })).rejects.toThrow('the other members serve');
-  await expect(start({ ...rescued, known: all.slice(0, 1), serving: 'nobody', running: [3n] })).rejects.toThrow('has a majority');
+  await expect(start({ ...rescued, known: all.slice(0, 1), serving: 'nobody', running: [3n] })).rejects.toThrow(
+    'has a majority',
+  );
   await expect(start({ ...rescued, running: [] })).rejects.toThrow('the other members serve');
 });
 
 it('is refused after a rescue when the others have founded the cluster again, without its data', async () => {
   const now = all.map((m) => ({ ...m, clientUrls: [] }));
-  await expect(start({ ...rescued, now })).rejects.toThrow(/have founded the cluster again without this data: .* stop the others first/);
+  await expect(start({ ...rescued, now })).rejects.toThrow(
+    /have founded the cluster again without this data: .* stop the others first/,
+  );
 });
 
-it.each([{}, rescued])('is refused again while nobody answers, since that may be the network, until the note is removed', async (how) => {
-  const disk = newDisk();
-  await expect(start({ ...how, disk })).rejects.toThrow('stop the others first, and remove member/others-ran');
-  const later = { ...how, ...nobody, disk };
-  await expect(start(later)).rejects.toThrow(/^the other members ran at an earlier start.* remove member\/others-ran$/);
-  disk.unlink('member/others-ran');
-  await expect(start(later)).resolves.toBeUndefined();
-  // A start beside the others removes it.
-  await expect(start({ ...how, disk })).rejects.toThrow();
-  await start({ flags: [], disk });
-  await expect(start(later)).resolves.toBeUndefined();
-});
+it.each([{}, rescued])(
+  'is refused again while nobody answers, since that may be the network, until the note is removed',
+  async (how) => {
+    const disk = newDisk();
+    await expect(start({ ...how, disk })).rejects.toThrow('stop the others first, and remove member/others-ran');
+    const later = { ...how, ...nobody, disk };
+    await expect(start(later)).rejects.toThrow(
+      /^the other members ran at an earlier start.* remove member\/others-ran$/,
+    );
+    disk.unlink('member/others-ran');
+    await expect(start(later)).resolves.toBeUndefined();
+    // A start beside the others removes it.
+    await expect(start({ ...how, disk })).rejects.toThrow();
+    await start({ flags: [], disk });
+    await expect(start(later)).resolves.toBeUndefined();
+  },
+);
 
 it('is refused by a note that was stored by the first version with notes', async () => {
   const disk = newDisk();
@@ -130,11 +147,15 @@ it('names the copy of the log, too, when that lies elsewhere', async () => {
 it('names the copy of a copy that was rescued in its turn', async () => {
   const disk = newDisk();
   disk.mkdir('/data.before-rescue.before-rescue', 0o700);
-  await expect(start({ ...rescued, disk, dataDir: '/data.before-rescue' })).rejects.toThrow('kept: /data.before-rescue.before-rescue,');
+  await expect(start({ ...rescued, disk, dataDir: '/data.before-rescue' })).rejects.toThrow(
+    'kept: /data.before-rescue.before-rescue,',
+  );
 });
 
 it('is refused at the former address, whatever the flags advertise', async () => {
-  await expect(start({ at: 'http://localhost:2380', reached: url(1n) })).rejects.toThrow('--force-new-cluster would end them');
+  await expect(start({ at: 'http://localhost:2380', reached: url(1n) })).rejects.toThrow(
+    '--force-new-cluster would end them',
+  );
 });
 
 it('says why it waits, since members that are gone may take long to give no answer', async () => {
@@ -179,7 +200,10 @@ it.each<[string, Case]>([
   ['when nobody else runs', nobody],
   ['after a rescue when nobody else runs', { ...rescued, ...nobody }],
   ['when those that run are no majority with this one', { ...nobody, running: [3n], known: [...all, member(4n)] }],
-  ['when a learner runs, which has no vote', { ...nobody, running: [3n], known: [own, second, { ...third, isLearner: true }] }],
+  [
+    'when a learner runs, which has no vote',
+    { ...nobody, running: [3n], known: [own, second, { ...third, isLearner: true }] },
+  ],
   [
     'when one runs that was started again with an empty directory',
     { ...nobody, running: [3n], now: all.map((m) => ({ ...m, clientUrls: [] })) },

@@ -79,7 +79,11 @@ describe('a member’s place in its initial cluster', () => {
 
   it.each<[Record<string, string[]>, string[], string]>([
     [{ b: ['http://b:1'] }, ['http://a:1'], `couldn't find local name "a" in the initial cluster configuration`],
-    [{ a: ['http://a:1'], b: ['http://a:1'] }, ['http://a:1'], 'initial cluster a=http://a:1,b=http://a:1 has duplicate url'],
+    [
+      { a: ['http://a:1'], b: ['http://a:1'] },
+      ['http://a:1'],
+      'initial cluster a=http://a:1,b=http://a:1 has duplicate url',
+    ],
     [
       { a: ['http://one:2', 'http://one:1'] },
       ['http://one:1'],

@@ -15,7 +15,8 @@ const peerUrl = 'http://localhost:2380';
 /** One voter and one learner are members; everything else here is refused when it is applied. */
 async function refusals(member: Member): Promise<void> {
   const { client } = member;
-  const add = (url: string, isLearner: boolean): Promise<unknown> => client.call(rpc.Cluster.memberAdd, { peerURLs: [url], isLearner });
+  const add = (url: string, isLearner: boolean): Promise<unknown> =>
+    client.call(rpc.Cluster.memberAdd, { peerURLs: [url], isLearner });
   await add('http://10.0.0.1:2380', true);
   await expect(add(peerUrl, false)).rejects.toThrow('Peer URLs already exists');
   await expect(add(peerUrl, true)).rejects.toThrow('Peer URLs already exists');
@@ -77,7 +78,10 @@ describe('refused configuration changes', () => {
       await store.close();
       const { log, lines } = keptLog();
       const again = await startOn(disk, { args: [...args, ...more], log });
-      expect(lines.find((l) => l.message.includes('are no members'))?.fields['unknown-member-ids']).toEqual(['a56d', 'a56e']);
+      expect(lines.find((l) => l.message.includes('are no members'))?.fields['unknown-member-ids']).toEqual([
+        'a56d',
+        'a56e',
+      ]);
       expect(votersOf(again)).toEqual({ voters: [true], learners: 0 });
       expect((await again.client.get(key)).kvs[0]?.value).toEqual(Buffer.from('v'));
       await again.stop();

@@ -1,6 +1,11 @@
 // What becomes of single values: which mean the default, where the limits lie, and what is allowed and remarked on.
 import { describe, expect, it } from 'vitest';
-import { buildServerConfig, parseZapLogLevel, parseInitialCluster, type ServerConfigResult } from '../../../../src/server/config/build-config.ts';
+import {
+  buildServerConfig,
+  parseZapLogLevel,
+  parseInitialCluster,
+  type ServerConfigResult,
+} from '../../../../src/server/config/build-config.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { parseLogRotation } from '../../../../src/server/config/log-rotation.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
@@ -18,7 +23,11 @@ describe('a value', () => {
     ['snapshot-send-bytes-per-second', 'snapshotSendBytesPerSecond', { 0: 0, 1000: 1000 }],
     ['compaction-batch-limit', 'compactionBatchLimit', { '-1': 1000, 0: 1000, 1: 1 }],
     ['compaction-sleep-interval', 'compactionSleepMs', { '-1s': 10, '0s': 10, '1ms': 1 }],
-    ['watch-progress-notify-interval', 'watchProgressNotifyMs', { '-1s': 600_000, '0s': 600_000, '1ms': 100, '100ms': 100, '101ms': 101 }],
+    [
+      'watch-progress-notify-interval',
+      'watchProgressNotifyMs',
+      { '-1s': 600_000, '0s': 600_000, '1ms': 100, '100ms': 100, '101ms': 101 },
+    ],
     ['raft-read-timeout', 'raftReadTimeoutMs', { '1s': 5000, '5001ms': 5001 }],
     ['raft-write-timeout', 'raftWriteTimeoutMs', { '1s': 5000, '5001ms': 5001 }],
     ['cors', 'cors', { '': ['*'], 'http://a:1': ['http://a:1'] }],
@@ -29,7 +38,8 @@ describe('a value', () => {
     ['election-timeout', 'electionMs', { 500: 500, 50_000: 50_000 }],
     ['compact-hash-check-time', 'compactHashCheckTimeMs', { '1ms': 1 }],
   ])('of --%s', (flag, key, values) => {
-    for (const [text, value] of Object.entries(values)) expect(built(`--${flag}=${text}`).config[key], text).toEqual(value);
+    for (const [text, value] of Object.entries(values))
+      expect(built(`--${flag}=${text}`).config[key], text).toEqual(value);
   });
 
   it.each([
@@ -42,7 +52,10 @@ describe('a value', () => {
     ['--listen-metrics-urls=http://127.0.0.1:65536', 'listen tcp: address 65536: invalid port'],
     ['--console-listen-urls=http://some.name:1', 'expected IP in URL for binding (http://some.name:1)'],
     ['--console-listen-urls=https://127.0.0.1:1', 'must be provided for a console url with HTTPS scheme'],
-    ['--console-public-urls=https://a.test/path', '--console-public-urls must be https://NAME or http://NAME, without a path'],
+    [
+      '--console-public-urls=https://a.test/path',
+      '--console-public-urls must be https://NAME or http://NAME, without a path',
+    ],
     ['--log-outputs=default,stdout', 'multi logoutput for "default" is not supported yet'],
     ['--log-level=loud', 'panic: unrecognized level: "loud"'],
     ['--discovery-token=t', 'both --discovery-token and --discovery-endpoints must be set'],
@@ -65,13 +78,21 @@ describe('a remark', () => {
     ['--max-snapshots is deprecated', ['--max-snapshots=5'], []],
     ['--v2-deprecation is deprecated', ['--v2-deprecation=write-only'], []],
     ['quota exceeds the maximum value', [`--quota-backend-bytes=${8 * GiB + 1}`], [`--quota-backend-bytes=${8 * GiB}`]],
-    ['exceeded recommended request limit', [`--max-request-bytes=${10 * 2 ** 20 + 1}`], [`--max-request-bytes=${10 * 2 ** 20}`]],
+    [
+      'exceeded recommended request limit',
+      [`--max-request-bytes=${10 * 2 ** 20 + 1}`],
+      [`--max-request-bytes=${10 * 2 ** 20}`],
+    ],
     [
       'adjusting watch progress notify interval to minimum period',
       ['--watch-progress-notify-interval=99ms'],
       ['--watch-progress-notify-interval=100ms'],
     ],
-    ['adjusting watch progress notify interval', ['--watch-progress-notify-interval=1ms'], ['--watch-progress-notify-interval=0s']],
+    [
+      'adjusting watch progress notify interval',
+      ['--watch-progress-notify-interval=1ms'],
+      ['--watch-progress-notify-interval=0s'],
+    ],
     [
       'Detected that checkpointing is enabled without persistence',
       ['--feature-gates=LeaseCheckpoint=true'],
@@ -80,12 +101,17 @@ describe('a remark', () => {
     ['Detected that checkpointing', ['--feature-gates=LeaseCheckpoint=true'], []],
     ['unsafe no-fsync is enabled', ['--unsafe-no-fsync'], []],
     ['Running http and grpc server on single port', [], ['--listen-client-http-urls=http://127.0.0.1:1']],
-    ['TLS cipher suites are left out', ['--cipher-suites=TLS_RSA_WITH_3DES_EDE_CBC_SHA'], ['--cipher-suites=TLS_AES_128_GCM_SHA256']],
+    [
+      'TLS cipher suites are left out',
+      ['--cipher-suites=TLS_RSA_WITH_3DES_EDE_CBC_SHA'],
+      ['--cipher-suites=TLS_AES_128_GCM_SHA256'],
+    ],
     ['ignoring peer auto TLS since certs given', ['--peer-auto-tls', '--peer-key-file=k'], ['--peer-auto-tls']],
     ['scheme is HTTP while key and cert files are present', ['--peer-cert-file=c'], []],
     ['scheme is HTTP while --peer-client-cert-auth is enabled', ['--peer-client-cert-auth'], []],
   ])('“%s” is made of what it is about alone', (message, told, silent) => {
-    const count = (argv: readonly string[]): number => built(...argv).remarks.filter((r) => r.message.startsWith(message)).length;
+    const count = (argv: readonly string[]): number =>
+      built(...argv).remarks.filter((r) => r.message.startsWith(message)).length;
     expect([count(told), count(silent)]).toEqual([1, 0]);
   });
 });
@@ -97,17 +123,25 @@ describe('the initial cluster', () => {
       ['a', ['http://a:1']],
     ]);
     expect([...parseInitialCluster('=http://a:1')]).toEqual([['', ['http://a:1']]]);
-    expect(() => parseInitialCluster('a')).toThrow('error setting up initial cluster: URL scheme must be http, https, unix, or unixs: ');
+    expect(() => parseInitialCluster('a')).toThrow(
+      'error setting up initial cluster: URL scheme must be http, https, unix, or unixs: ',
+    );
   });
 
   it('is found in one way', () => {
     const token = ['--discovery-token=t', '--discovery-endpoints=http://a:1'];
-    expect(built(...token).config).toMatchObject({ discovery: { kind: 'token', token: 't', endpoints: ['http://a:1'] } });
+    expect(built(...token).config).toMatchObject({
+      discovery: { kind: 'token', token: 't', endpoints: ['http://a:1'] },
+    });
     expect(built(...token).config.initialCluster.size).toBe(0);
-    expect(built('--discovery-srv=example.org').config).toMatchObject({ discovery: { kind: 'srv', domain: 'example.org' } });
+    expect(built('--discovery-srv=example.org').config).toMatchObject({
+      discovery: { kind: 'srv', domain: 'example.org' },
+    });
     for (const other of ['--discovery-srv=example.org', '--initial-cluster=default=http://localhost:2380'])
       expect(() => built(...token, other)).toThrow('multiple discovery or bootstrap flags are set');
-    expect(() => built('--discovery-token=t', '--discovery-endpoints=http://a:1,')).toThrow('must not contain empty endpoints');
+    expect(() => built('--discovery-token=t', '--discovery-endpoints=http://a:1,')).toThrow(
+      'must not contain empty endpoints',
+    );
   });
 });
 
@@ -115,14 +149,16 @@ describe('tracing', () => {
   it('is off unless it is asked for, and its other flags are not looked at then', () => {
     expect(built('--distributed-tracing-sampling-rate=-1').config.tracing).toBeUndefined();
     const of = (rate: number): unknown =>
-      built('--enable-distributed-tracing', `--distributed-tracing-sampling-rate=${rate}`).config.tracing?.samplesPerMillion;
+      built('--enable-distributed-tracing', `--distributed-tracing-sampling-rate=${rate}`).config.tracing
+        ?.samplesPerMillion;
     expect([of(0), of(1_000_000)]).toEqual([0, 1_000_000]);
     expect(() => of(-1)).toThrow('tracing sampling rate must be positive');
     expect(() => of(1_000_001)).toThrow('tracing sampling rate must be less than 1000000');
   });
 
   it('goes to a collector on this machine unless another is named', () => {
-    const address = (...argv: string[]): string | undefined => built('--enable-distributed-tracing', ...argv).config.tracing?.address;
+    const address = (...argv: string[]): string | undefined =>
+      built('--enable-distributed-tracing', ...argv).config.tracing?.address;
     expect(address('--distributed-tracing-address=')).toBe('localhost:4317');
     expect(address('--distributed-tracing-address=c:1')).toBe('c:1');
   });
@@ -146,7 +182,13 @@ describe('logs', () => {
     const none = { bytesMax: 100 * MiB, daysMax: 0, filesMax: 0, localTime: false, compress: false };
     for (const text of ['{}', 'null', '{"maxsize":0}']) expect(parseLogRotation(['/f'], text)).toEqual(none);
     const all = '{"MaxSize":1,"maxage":2,"maxbackups":3,"localtime":true,"compress":true,"filename":"x"}';
-    expect(parseLogRotation(['stderr', '/f'], all)).toEqual({ bytesMax: MiB, daysMax: 2, filesMax: 3, localTime: true, compress: true });
+    expect(parseLogRotation(['stderr', '/f'], all)).toEqual({
+      bytesMax: MiB,
+      daysMax: 2,
+      filesMax: 3,
+      localTime: true,
+      compress: true,
+    });
   });
 
   it.each([
@@ -155,10 +197,22 @@ describe('logs', () => {
     [['/a'], '', 'unexpected end of JSON input'],
     [['/a'], ' x', "invalid character 'x' looking for beginning of value"],
     [['/a'], '[]', 'cannot unmarshal array into Go value of type embed.logRotationConfig'],
-    [['/a'], '{"maxsize":"1"}', 'cannot unmarshal string into Go struct field logRotationConfig.Logger.maxsize of type int'],
+    [
+      ['/a'],
+      '{"maxsize":"1"}',
+      'cannot unmarshal string into Go struct field logRotationConfig.Logger.maxsize of type int',
+    ],
     [['/a'], '{"maxage":1.5}', 'cannot unmarshal number 1.5 into'],
-    [['/a'], '{"compress":1}', 'cannot unmarshal number into Go struct field logRotationConfig.Logger.compress of type bool'],
-    [['/a'], '{"filename":{}}', 'cannot unmarshal object into Go struct field logRotationConfig.Logger.filename of type string'],
+    [
+      ['/a'],
+      '{"compress":1}',
+      'cannot unmarshal number into Go struct field logRotationConfig.Logger.compress of type bool',
+    ],
+    [
+      ['/a'],
+      '{"filename":{}}',
+      'cannot unmarshal object into Go struct field logRotationConfig.Logger.filename of type string',
+    ],
   ])('to %j are not rotated by %j', (outputs, text, message) => {
     expect(() => parseLogRotation(outputs, text)).toThrow(message);
   });
@@ -167,6 +221,8 @@ describe('logs', () => {
     expect(built().config.audit).toBeUndefined();
     const { audit } = built('--audit-log=/a', '--audit-log-prefixes=x,y').config;
     expect(audit).toMatchObject({ file: '/a', prefixes: ['x', 'y'], rotation: { bytesMax: 100 * 2 ** 20 } });
-    expect(() => built('--audit-log=/a', '--audit-log-rotation-config-json=x')).toThrow('--audit-log: improperly formatted');
+    expect(() => built('--audit-log=/a', '--audit-log-rotation-config-json=x')).toThrow(
+      '--audit-log: improperly formatted',
+    );
   });
 });

@@ -39,7 +39,9 @@ const refusal = (given: Given): { kind: string; message: string } => {
 
 describe('the command line', () => {
   it('takes one dash or two, values after = or a space, bare booleans', () => {
-    const c = config({ argv: ['-name=a', '--data-dir', 'd', '--pre-vote=false', '--unsafe-no-fsync', '--snapshot-count', '7'] });
+    const c = config({
+      argv: ['-name=a', '--data-dir', 'd', '--pre-vote=false', '--unsafe-no-fsync', '--snapshot-count', '7'],
+    });
     expect([c.name, c.dataDir, c.preVote, c.unsafeNoFsync, c.snapshotCount]).toEqual(['a', 'd', false, true, 7]);
   });
 
@@ -65,7 +67,10 @@ describe('the command line', () => {
     ],
     [['--initial-cluster-state', 'foo'], 'invalid value "foo" for flag -initial-cluster-state: invalid value'],
     [['--v2-deprecation', 'not-yet'], 'invalid value "not-yet" for flag -v2-deprecation: invalid value "not-yet"'],
-    [['--feature-gates', 'Foo=true'], 'invalid value "Foo=true" for flag -feature-gates: unrecognized feature gate: Foo'],
+    [
+      ['--feature-gates', 'Foo=true'],
+      'invalid value "Foo=true" for flag -feature-gates: unrecognized feature gate: Foo',
+    ],
     [['--feature-gates', 'Foo'], 'invalid value "Foo" for flag -feature-gates: missing bool value for Foo'],
   ])('refuses %j', (argv, message) => {
     expect(refusal({ argv })).toEqual({ kind: 'usage', message });
@@ -73,15 +78,24 @@ describe('the command line', () => {
 
   it.each([
     [['foo'], '"foo" is not a valid flag'],
-    [['--election-timeout', '200'], '--election-timeout[200ms] should be at least as 5 times as --heartbeat-interval[100ms]'],
+    [
+      ['--election-timeout', '200'],
+      '--election-timeout[200ms] should be at least as 5 times as --heartbeat-interval[100ms]',
+    ],
     [['--election-timeout', '60000'], '--election-timeout[60000ms] is too long, and should be set less than 50000ms'],
     [['--heartbeat-interval', '0'], '--heartbeat-interval must be >0 (set to 0ms)'],
-    [['--listen-client-urls', 'http://127.0.0.1:1'], '--advertise-client-urls is required when --listen-client-urls is set explicitly'],
+    [
+      ['--listen-client-urls', 'http://127.0.0.1:1'],
+      '--advertise-client-urls is required when --listen-client-urls is set explicitly',
+    ],
     [['--listen-peer-urls', 'http://foo.bar:1'], 'expected IP in URL for binding (http://foo.bar:1)'],
     [['--auto-compaction-mode', 'foo'], 'unknown auto-compaction-mode "foo"'],
     [['--log-format', 'foo'], 'unknown log format: foo, supported values json, console'],
     [['--logger', 'foo'], 'unknown logger option "foo"'],
-    [['--discovery-fallback', 'proxy'], 'v2 proxy is deprecated, and --discovery-fallback can\'t be configured as "proxy"'],
+    [
+      ['--discovery-fallback', 'proxy'],
+      'v2 proxy is deprecated, and --discovery-fallback can\'t be configured as "proxy"',
+    ],
     [
       ['--memory-mlock'],
       '--memory-mlock is not supported by this build: a JavaScript engine cannot lock its memory; turn swap off, or run the member in a control group without it',
@@ -106,7 +120,9 @@ describe('the command line', () => {
     for (const flag of serverFlagTable) {
       if (flag.reason === undefined || flag.kind !== 'bool') continue;
       const other = flag.value === 'true' ? 'false' : 'true';
-      expect(refusal({ argv: [`--${flag.name}=${other}`] }).message).toContain(`--${flag.name} is not supported by this build`);
+      expect(refusal({ argv: [`--${flag.name}=${other}`] }).message).toContain(
+        `--${flag.name} is not supported by this build`,
+      );
     }
   });
 
@@ -141,30 +157,50 @@ describe('defaults', () => {
 
   it('let a new name make its own cluster', () => {
     expect([...config({ argv: ['--name', 'a'] }).initialCluster.keys()]).toEqual(['a']);
-    expect([...config({ argv: ['--name', 'a', '--initial-cluster', 'b=http://x:1'] }).initialCluster.keys()]).toEqual(['b']);
+    expect([...config({ argv: ['--name', 'a', '--initial-cluster', 'b=http://x:1'] }).initialCluster.keys()]).toEqual([
+      'b',
+    ]);
   });
 
   it('advertise the address of this machine where all of its addresses are listened on', () => {
-    const at = (host: string | undefined, ...argv: string[]): ReturnType<typeof buildServerConfig> => buildServerConfig(read({ argv }), () => host);
+    const at = (host: string | undefined, ...argv: string[]): ReturnType<typeof buildServerConfig> =>
+      buildServerConfig(read({ argv }), () => host);
     const everywhere = ['--listen-peer-urls=http://0.0.0.0:31946', '--listen-client-urls=http://0.0.0.0:31947'];
     const clients = '--advertise-client-urls=http://localhost:2379';
     const { config: c, remarks } = at('192.0.2.2', ...everywhere, clients);
-    expect([c.initialAdvertisePeerUrls, c.advertiseClientUrls]).toEqual([['http://192.0.2.2:31946'], ['http://192.0.2.2:31947']]);
+    expect([c.initialAdvertisePeerUrls, c.advertiseClientUrls]).toEqual([
+      ['http://192.0.2.2:31946'],
+      ['http://192.0.2.2:31947'],
+    ]);
     expect([...c.initialCluster]).toEqual([['default', ['http://192.0.2.2:31946']]]);
     expect(remarks.filter((r) => r.message === 'detected default host for advertise')).toEqual([
       { level: 'info', message: 'detected default host for advertise', fields: { host: '192.0.2.2' } },
     ]);
     expect(at('fd00::2', ...everywhere, clients).config.initialAdvertisePeerUrls).toEqual(['http://[fd00::2]:31946']);
     // Who says what to advertise, listens on one address or has no network of its own keeps the default.
-    const told = at('192.0.2.2', ...everywhere, '--initial-advertise-peer-urls=http://m1:2380', '--advertise-client-urls=http://m1:2379');
-    expect([told.config.initialAdvertisePeerUrls, told.config.advertiseClientUrls]).toEqual([['http://m1:2380'], ['http://m1:2379']]);
+    const told = at(
+      '192.0.2.2',
+      ...everywhere,
+      '--initial-advertise-peer-urls=http://m1:2380',
+      '--advertise-client-urls=http://m1:2379',
+    );
+    expect([told.config.initialAdvertisePeerUrls, told.config.advertiseClientUrls]).toEqual([
+      ['http://m1:2380'],
+      ['http://m1:2379'],
+    ]);
     expect(at('192.0.2.2').config.initialAdvertisePeerUrls).toEqual(['http://localhost:2380']);
     expect(at(undefined, ...everywhere, clients).config.advertiseClientUrls).toEqual(['http://localhost:2379']);
   });
 
   it('take numbers of 64 bits', () => {
-    const c = config({ argv: ['--quota-backend-bytes=9223372036854775807', '--snapshot-count=0xffff_ffff_ffff_ffff', '--max-wals=0o17'] });
-    expect([c.quotaBackendBytes, c.snapshotCount, c.maxWals]).toEqual([Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER, 15]);
+    const c = config({
+      argv: ['--quota-backend-bytes=9223372036854775807', '--snapshot-count=0xffff_ffff_ffff_ffff', '--max-wals=0o17'],
+    });
+    expect([c.quotaBackendBytes, c.snapshotCount, c.maxWals]).toEqual([
+      Number.MAX_SAFE_INTEGER,
+      Number.MAX_SAFE_INTEGER,
+      15,
+    ]);
     expect(refusal({ argv: ['--quota-backend-bytes=9223372036854775808'] }).message).toContain('value out of range');
   });
 
@@ -205,7 +241,10 @@ it('an advertised URL names a host that others can read', () => {
 
 describe('the environment', () => {
   it('fills in what flags leave out', () => {
-    const options = read({ argv: ['--name', 'a'], env: { ETCD_DATA_DIR: 'd', ETCD_MAX_TXN_OPS: '3', ETCD_QUOTA_BACKEND_BYTES: '' } });
+    const options = read({
+      argv: ['--name', 'a'],
+      env: { ETCD_DATA_DIR: 'd', ETCD_MAX_TXN_OPS: '3', ETCD_QUOTA_BACKEND_BYTES: '' },
+    });
     const { config: c, remarks } = buildServerConfig(options);
     expect([c.name, c.dataDir, c.maxTxnOps]).toEqual(['a', 'd', 3]);
     expect(remarks.filter((r) => r.message === 'recognized and used environment variable')).toHaveLength(2);
@@ -224,7 +263,9 @@ describe('the environment', () => {
       message: 'unrecognized environment variable',
       fields: { 'environment-variable': 'ETCD_NAMEX=x' },
     });
-    expect(refusal({ env: { ETCD_SNAPSHOT_COUNT: 'x' } }).message).toBe('invalid value "x" for ETCD_SNAPSHOT_COUNT: parse error');
+    expect(refusal({ env: { ETCD_SNAPSHOT_COUNT: 'x' } }).message).toBe(
+      'invalid value "x" for ETCD_SNAPSHOT_COUNT: parse error',
+    );
   });
 });
 
@@ -272,12 +313,20 @@ describe('a config file', () => {
       argv: ['--config-file', 'c.yml'],
       file: 'Pre-Vote: false\nclient-transport-security:\n  Client-Cert-Auth: true\n  Trusted-CA-File: ca.crt\nNAME: other\nname: this\n',
     });
-    expect([c.preVote, c.clientTls.clientCertAuth, c.clientTls.trustedCaFile, c.name]).toEqual([false, true, 'ca.crt', 'this']);
+    expect([c.preVote, c.clientTls.clientCertAuth, c.clientTls.trustedCaFile, c.name]).toEqual([
+      false,
+      true,
+      'ca.crt',
+      'this',
+    ]);
   });
 
   it('lets in clients by their common names, for which there is no flag', () => {
     const file = 'client-transport-security:\n  client-cert-auth: true\n  allowed-cn: [root, apiserver]\n';
-    expect(config({ argv: ['--config-file', 'c.yml'], file }).clientTls.allowedCommonNames).toEqual(['root', 'apiserver']);
+    expect(config({ argv: ['--config-file', 'c.yml'], file }).clientTls.allowedCommonNames).toEqual([
+      'root',
+      'apiserver',
+    ]);
   });
 
   it('counts up to the end of its first document', () => {
@@ -287,20 +336,34 @@ describe('a config file', () => {
   it('need not say what to advertise: that rule is the command line’s', () => {
     const file = 'listen-client-urls: http://127.0.0.1:4001\n';
     expect(config({ argv: ['--config-file', 'c.yml'], file }).advertiseClientUrls).toEqual(['http://localhost:2379']);
-    expect(refusal({ argv: ['--listen-client-urls', 'http://127.0.0.1:4001'] }).message).toContain('--advertise-client-urls is required');
+    expect(refusal({ argv: ['--listen-client-urls', 'http://127.0.0.1:4001'] }).message).toContain(
+      '--advertise-client-urls is required',
+    );
   });
 
   it.each([
     [': : x', 'error converting YAML to JSON: yaml: '],
-    ['{\n  "name": "a", // first\n  "data-dir": "/d"\n}', "error converting YAML to JSON: yaml: line 2: did not find expected ',' or '}'"],
+    [
+      '{\n  "name": "a", // first\n  "data-dir": "/d"\n}',
+      "error converting YAML to JSON: yaml: line 2: did not find expected ',' or '}'",
+    ],
     ['name: 5', 'cannot unmarshal number into Go struct field configYAML.Config.name of type string'],
     [
       'watch-progress-notify-interval: 10s',
       'cannot unmarshal string into Go struct field configYAML.Config.watch-progress-notify-interval of type time.Duration',
     ],
-    ['listen-client-urls: [x]', 'cannot unmarshal array into Go struct field configYAML.configJSON.listen-client-urls of type string'],
-    ['snapshot-count: -1', 'cannot unmarshal number -1 into Go struct field configYAML.Config.snapshot-count of type uint64'],
-    ['log-outputs: stderr', 'cannot unmarshal string into Go struct field configYAML.Config.log-outputs of type []string'],
+    [
+      'listen-client-urls: [x]',
+      'cannot unmarshal array into Go struct field configYAML.configJSON.listen-client-urls of type string',
+    ],
+    [
+      'snapshot-count: -1',
+      'cannot unmarshal number -1 into Go struct field configYAML.Config.snapshot-count of type uint64',
+    ],
+    [
+      'log-outputs: stderr',
+      'cannot unmarshal string into Go struct field configYAML.Config.log-outputs of type []string',
+    ],
     ['feature-gates: Foo=true', 'unrecognized feature gate: Foo'],
   ])('refuses %j', (file, message) => {
     const found = refusal({ argv: ['--config-file', 'c.yml'], file });
@@ -311,5 +374,6 @@ describe('a config file', () => {
 
 it('--help names every flag', () => {
   const text = serverHelpText('etcd');
-  for (const flag of serverFlagTable) if (flag.kind !== 'ignored' && flag.section !== 'Meta') expect(text).toContain(`--${flag.name} `);
+  for (const flag of serverFlagTable)
+    if (flag.kind !== 'ignored' && flag.section !== 'Meta') expect(text).toContain(`--${flag.name} `);
 });

@@ -15,7 +15,11 @@ const own = [
   ['console-public-urls', 'strings', ''],
   ['audit-log', 'string', ''],
   ['audit-log-prefixes', 'strings', ''],
-  ['audit-log-rotation-config-json', 'string', '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}'],
+  [
+    'audit-log-rotation-config-json',
+    'string',
+    '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}',
+  ],
 ] as const;
 
 const rows = surfaceTable('etcd-flags');
@@ -31,7 +35,9 @@ describe('a flag', () => {
 
   it('that etcd does not have is one of these', () => {
     const names = new Set(ofEtcd.map((row) => (row['name'] ?? '').replace(/^--/, '')));
-    const others = serverFlagTable.filter((flag) => !names.has(flag.name)).map(({ name, kind, value }) => [name, kind, value]);
+    const others = serverFlagTable
+      .filter((flag) => !names.has(flag.name))
+      .map(({ name, kind, value }) => [name, kind, value]);
     expect(others).toEqual(expect.arrayContaining(own.map((flag) => [...flag])));
     for (const [name] of own) expect(serverFlagTable.find((flag) => flag.name === name)?.key, name).toBe(name);
   });

@@ -2,9 +2,16 @@
 import { describe, expect, it } from 'vitest';
 import { parseGoBool } from '../../../../src/base/text/strconv.ts';
 import { type ServerFlagDef, serverFlagTable } from '../../../../src/server/config/flag-table.ts';
-import { formatServerFlagValue, type ServerFlagValue, parseFlagValue, parseCompactionRetention, parseUrlListFlag } from '../../../../src/server/config/flag-values.ts';
+import {
+  formatServerFlagValue,
+  type ServerFlagValue,
+  parseFlagValue,
+  parseCompactionRetention,
+  parseUrlListFlag,
+} from '../../../../src/server/config/flag-values.ts';
 
-const parse = (name: string, text: string): ServerFlagValue => parseFlagValue(serverFlagTable.find((flag) => flag.name === name) as ServerFlagDef, text);
+const parse = (name: string, text: string): ServerFlagValue =>
+  parseFlagValue(serverFlagTable.find((flag) => flag.name === name) as ServerFlagDef, text);
 const outcome = (run: () => unknown): unknown => {
   try {
     return run();
@@ -46,7 +53,10 @@ describe('a number', () => {
     ['-9223372036854775808', -most, wrong],
     ['-9223372036854775809', beyond, wrong],
   ])('%s, with a sign and without', (text, signed, unsigned) => {
-    expect([outcome(() => parse('quota-backend-bytes', text)), outcome(() => parse('max-wals', text))]).toEqual([signed, unsigned]);
+    expect([outcome(() => parse('quota-backend-bytes', text)), outcome(() => parse('max-wals', text))]).toEqual([
+      signed,
+      unsigned,
+    ]);
   });
 
   it.each([
@@ -100,7 +110,11 @@ describe('a list', () => {
   });
 
   it('of texts may be empty; one output without a name is kept, so that it can be refused', () => {
-    expect([parse('host-whitelist', ''), parse('host-whitelist', 'a,b'), parse('log-outputs', '')]).toEqual([[], ['a', 'b'], ['']]);
+    expect([parse('host-whitelist', ''), parse('host-whitelist', 'a,b'), parse('log-outputs', '')]).toEqual([
+      [],
+      ['a', 'b'],
+      [''],
+    ]);
   });
 });
 
@@ -153,14 +167,20 @@ describe('how much auto-compaction keeps', () => {
       ] as const
     ).map(([text, why]): [string, unknown, unknown] => [text, `refused: time: ${why}`, `refused: time: ${why}`]),
   ])('%s, in hours and in revisions', (text, periodic, revision) => {
-    expect([outcome(() => parseCompactionRetention('periodic', text)), outcome(() => parseCompactionRetention('revision', text))]).toEqual([
-      periodic,
-      revision,
-    ]);
+    expect([
+      outcome(() => parseCompactionRetention('periodic', text)),
+      outcome(() => parseCompactionRetention('revision', text)),
+    ]).toEqual([periodic, revision]);
   });
 });
 
 it('a value is told as the text that gives it', () => {
-  const texts = [parse('feature-gates', 'AllAlpha=true,AllBeta=false'), parse('host-whitelist', 'a,b'), 7, true, 'x'].map(formatServerFlagValue);
+  const texts = [
+    parse('feature-gates', 'AllAlpha=true,AllBeta=false'),
+    parse('host-whitelist', 'a,b'),
+    7,
+    true,
+    'x',
+  ].map(formatServerFlagValue);
   expect(texts).toEqual(['AllAlpha=true,AllBeta=false', 'a,b', '7', 'true', 'x']);
 });

@@ -4,7 +4,10 @@ import { parseJoinAddress } from '../../../../src/server/config/join.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
 
 const built = (...argv: readonly string[]) =>
-  buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }), () => '10.0.0.4').config;
+  buildServerConfig(
+    readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }),
+    () => '10.0.0.4',
+  ).config;
 
 it('takes hosts with and without port, and URLs', () => {
   const hosts = 'm1,m2:1234,https://m3,http://10.0.0.1:99/,[::1],fe80::1,[::1]:7';
@@ -24,7 +27,9 @@ it('advertises where it listens, by the address of this machine for all interfac
   const joining = built('--join', 'm1', '--name', 'm4', ...listen);
   expect(joining.initialAdvertisePeerUrls).toEqual(['http://10.0.0.4:1', 'http://10.0.0.9:2']);
   expect(joining.advertiseClientUrls).toEqual(['http://10.0.0.4:3']);
-  expect(built('--join', 'm1', '--advertise-client-urls', 'http://m4:9', ...listen).advertiseClientUrls).toEqual(['http://m4:9']);
+  expect(built('--join', 'm1', '--advertise-client-urls', 'http://m4:9', ...listen).advertiseClientUrls).toEqual([
+    'http://m4:9',
+  ]);
 });
 
 it('refuses what contradicts it', () => {

@@ -40,7 +40,9 @@ describe('a config file', () => {
       ['x', 'string'],
       [true, 'bool'],
     ] as const)
-      expect(() => read({ argv: ['--config-file=f'], file })).toThrow(`cannot unmarshal ${type} into Go value of type embed.configYAML`);
+      expect(() => read({ argv: ['--config-file=f'], file })).toThrow(
+        `cannot unmarshal ${type} into Go value of type embed.configYAML`,
+      );
   });
 
   it('leaves values that are null at their defaults', () => {
@@ -82,9 +84,18 @@ describe('a config file', () => {
 
   it.each([
     [{ 'pre-vote': 'yes' }, 'cannot unmarshal string into Go struct field configYAML.Config.pre-vote of type bool'],
-    [{ 'max-request-bytes': -1 }, 'cannot unmarshal number -1 into Go struct field configYAML.Config.max-request-bytes of type uint'],
-    [{ 'max-learners': 1.5 }, 'cannot unmarshal number 1.5 into Go struct field configYAML.Config.max-learners of type int'],
-    [{ 'log-outputs': [1] }, 'cannot unmarshal number into Go struct field configYAML.Config.log-outputs of type string'],
+    [
+      { 'max-request-bytes': -1 },
+      'cannot unmarshal number -1 into Go struct field configYAML.Config.max-request-bytes of type uint',
+    ],
+    [
+      { 'max-learners': 1.5 },
+      'cannot unmarshal number 1.5 into Go struct field configYAML.Config.max-learners of type int',
+    ],
+    [
+      { 'log-outputs': [1] },
+      'cannot unmarshal number into Go struct field configYAML.Config.log-outputs of type string',
+    ],
     [{ 'listen-peer-urls': 'x' }, 'unexpected error setting up listen-peer-urls: '],
     [
       { 'client-transport-security': 'x' },
@@ -111,7 +122,10 @@ describe('a config file', () => {
   });
 
   it('takes negative numbers where the flag does, and the largest that is exact for larger ones', () => {
-    const { values } = read({ argv: ['--config-file=f'], file: { 'quota-backend-bytes': -1, 'snapshot-count': 2 ** 63 } });
+    const { values } = read({
+      argv: ['--config-file=f'],
+      file: { 'quota-backend-bytes': -1, 'snapshot-count': 2 ** 63 },
+    });
     expect([values.get('quota-backend-bytes'), values.get('snapshot-count')]).toEqual([-1, Number.MAX_SAFE_INTEGER]);
   });
 });
@@ -133,7 +147,9 @@ describe('the command line', () => {
   it('that asks for help or the version is read no further', () => {
     asked.length = 0;
     for (const flag of ['--help', '-h', '--version'])
-      expect(read({ argv: [flag, 'x'], env: { ETCD_CONFIG_FILE: 'e', ETCD_NAME: 'a' } }).values.get('name')).toBe('default');
+      expect(read({ argv: [flag, 'x'], env: { ETCD_CONFIG_FILE: 'e', ETCD_NAME: 'a' } }).values.get('name')).toBe(
+        'default',
+      );
     expect(asked).toEqual([]);
   });
 });
@@ -141,7 +157,10 @@ describe('the command line', () => {
 describe('the environment', () => {
   it('names what it does not know, and nothing that is another program’s', () => {
     const others = { ETCD_UNSUPPORTED_ARCH: 'arm', ETCD_VERIFY: 'all', ETCDCTL_API: '3', HOME: '/', ETCD_EMPTY: '' };
-    expect(warnings({ env: { ...others, ETCD_NAMEX: 'x', ETCD_VERSION: '3' } })).toEqual(['ETCD_VERSION', 'ETCD_NAMEX=x']);
+    expect(warnings({ env: { ...others, ETCD_NAMEX: 'x', ETCD_VERSION: '3' } })).toEqual([
+      'ETCD_VERSION',
+      'ETCD_NAMEX=x',
+    ]);
   });
 
   it('keeps passwords out of what is told of it', () => {

@@ -21,13 +21,19 @@ describe('TLS flags', () => {
 
   it.each([
     [['--tls-min-version=TLS1.1'], 'unexpected TLS version "TLS1.1" (must be one of: TLS1.2, TLS1.3)'],
-    [['--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2'], 'min version (TLS1.3) is greater than max version (TLS1.2)'],
+    [
+      ['--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2'],
+      'min version (TLS1.3) is greater than max version (TLS1.2)',
+    ],
     [
       ['--tls-min-version=TLS1.3', '--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256'],
       'cipher suites cannot be configured when only TLS1.3 is enabled',
     ],
     [['--cipher-suites=FOO'], 'unexpected TLS cipher suite "FOO"'],
-    [secure, 'TLS key/cert (--cert-file, --key-file) must be provided for client url https://127.0.0.1:1 with HTTPS scheme'],
+    [
+      secure,
+      'TLS key/cert (--cert-file, --key-file) must be provided for client url https://127.0.0.1:1 with HTTPS scheme',
+    ],
     [
       ['--listen-metrics-urls=https://127.0.0.1:2'],
       'client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url',
@@ -91,12 +97,26 @@ describe('TLS flags', () => {
       allowedHostnames: ['c'],
       skipClientSanVerification: true,
     });
-    expect(build([]).config.clientTls).toMatchObject({ auto: false, clientCertAuth: false, skipClientSanVerification: false });
-    expect(build([]).config.peerTls).toMatchObject({ auto: false, clientCertAuth: false, skipClientSanVerification: false });
+    expect(build([]).config.clientTls).toMatchObject({
+      auto: false,
+      clientCertAuth: false,
+      skipClientSanVerification: false,
+    });
+    expect(build([]).config.peerTls).toMatchObject({
+      auto: false,
+      clientCertAuth: false,
+      skipClientSanVerification: false,
+    });
   });
 
   it('S-099: says what it leaves aside', () => {
-    const { remarks, config } = build(['--cert-file=c', '--key-file=k', '--client-cert-auth', '--auto-tls', '--tls-max-version=TLS1.2']);
+    const { remarks, config } = build([
+      '--cert-file=c',
+      '--key-file=k',
+      '--client-cert-auth',
+      '--auto-tls',
+      '--tls-max-version=TLS1.2',
+    ]);
     expect(remarks.map((r) => r.message)).toEqual(
       expect.arrayContaining([
         'ignoring client auto TLS since certs given',

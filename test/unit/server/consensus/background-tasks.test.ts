@@ -6,7 +6,10 @@ import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { MemberBackgroundTasks, type MemberBackgroundTasksOptions } from '../../../../src/server/consensus/background-tasks.ts';
+import {
+  MemberBackgroundTasks,
+  type MemberBackgroundTasksOptions,
+} from '../../../../src/server/consensus/background-tasks.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 interface Proposed {
@@ -59,8 +62,12 @@ class Bench {
         checkpointsDue: (max: number) => this.checkpoints.splice(0, max),
       },
       proposals: {
-        propose: (request: MessageInit<InternalRaftRequest>, auth: AuthInfo | undefined, completion: ProposalCallback, onlyInTerm = 0) =>
-          this.proposed.push({ request, auth, completion, onlyInTerm }),
+        propose: (
+          request: MessageInit<InternalRaftRequest>,
+          auth: AuthInfo | undefined,
+          completion: ProposalCallback,
+          onlyInTerm = 0,
+        ) => this.proposed.push({ request, auth, completion, onlyInTerm }),
       },
       reads: { read: (done: (error: Status | undefined) => void) => this.reads.push(done) },
       leadership: this.leadership,
@@ -151,19 +158,29 @@ describe('the cluster’s version', () => {
     ['does not go down by itself', { version: '3.7.0', other: '3.6.0' }, undefined],
     ['goes down when that is asked for', { version: '3.7.0', other: '3.7.0', downgrade: down }, '3.6.0'],
     ['has arrived', { version: '3.6.0', other: '3.7.0', downgrade: down }, undefined],
-    ['does not go down while a member is there already', { version: '3.7.0', other: '3.6.0', downgrade: down }, undefined],
+    [
+      'does not go down while a member is there already',
+      { version: '3.7.0', other: '3.6.0', downgrade: down },
+      undefined,
+    ],
     [
       'does not go down by two for its members',
       { version: '3.6.0', other: '3.7.0', downgrade: { ...down, targetVersion: '3.5.0' } },
       undefined,
     ],
-    ['does not go down by two', { version: '3.7.0', other: '3.7.0', downgrade: { ...down, targetVersion: '3.5.0' } }, undefined],
+    [
+      'does not go down by two',
+      { version: '3.7.0', other: '3.7.0', downgrade: { ...down, targetVersion: '3.5.0' } },
+      undefined,
+    ],
   ])('%s', (_, { version, other, downgrade }, wanted) => {
     bench.cluster.version = version;
     if (downgrade !== undefined) bench.cluster.downgrade = downgrade;
     bench.versions = new Map(other === undefined ? [] : [[2n, { server: other, cluster: '' }]]);
     bench.duties.monitorVersion();
-    expect(bench.proposed.map((p) => p.request)).toEqual(wanted === undefined ? [] : [{ clusterVersionSet: { ver: wanted } }]);
+    expect(bench.proposed.map((p) => p.request)).toEqual(
+      wanted === undefined ? [] : [{ clusterVersionSet: { ver: wanted } }],
+    );
   });
 
   it('is set by the leader, one at a time', () => {

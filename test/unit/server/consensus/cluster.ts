@@ -64,7 +64,11 @@ export class TestCluster {
       activeSince: (id) => (this.#reachable(name, id) ? 0 : undefined),
       versions: (done) => {
         done(
-          new Map([...this.#byId].filter(([id]) => this.#reachable(name, id)).map(([id]) => [id, { server: '3.7.1', cluster: '3.7.0' }])),
+          new Map(
+            [...this.#byId]
+              .filter(([id]) => this.#reachable(name, id))
+              .map(([id]) => [id, { server: '3.7.1', cluster: '3.7.0' }]),
+          ),
         );
       },
       hashes: (_rev, done) => {
@@ -96,7 +100,11 @@ export class TestCluster {
       clock,
       random: new RealRandom(),
       log: silentLog,
-      hasher: { hash: (_p, _c, done) => done(undefined, ''), compare: (_p, _h, done) => done(undefined, false), close() {} },
+      hasher: {
+        hash: (_p, _c, done) => done(undefined, ''),
+        compare: (_p, _h, done) => done(undefined, false),
+        close() {},
+      },
       tokens: new SimpleTokenProvider({ clock, random: new RealRandom(), ttlMs: 1000 }),
       runtime: { name: 'test', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
       listen: false,
@@ -124,7 +132,8 @@ export class TestCluster {
       await snapshot.totalBytes();
       const path = `${to}/member/snap/${hex16(message.snapshot?.metadata?.index ?? 0)}.snap.db`;
       const file = (this.disks.get(to) as MemoryDisk).open(path, { write: true, create: true });
-      for (let piece = await snapshot.next(); piece !== undefined; piece = await snapshot.next()) file.write(piece, file.size());
+      for (let piece = await snapshot.next(); piece !== undefined; piece = await snapshot.next())
+        file.write(piece, file.size());
       file.close();
       this.#deliver(from, message);
     }

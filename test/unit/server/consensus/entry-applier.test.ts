@@ -1,6 +1,11 @@
 // One committed entry: whose answer it is, what is left out, and what follows from a full store.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { DeleteRangeRequest, InternalRaftRequest, PutRequest, TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
+import {
+  DeleteRangeRequest,
+  InternalRaftRequest,
+  PutRequest,
+  TxnRequest,
+} from '../../../../src/api/gen/etcdserverpb.ts';
 import type { ApplyResult, ProposalCallback } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { type Log, type LogFields, silentLog } from '../../../../src/base/log.ts';
@@ -52,7 +57,10 @@ beforeEach(() => {
   raft = { state: StateType.Leader, lead: 1n, term: 2 };
   const take = (...data: Uint8Array[]): string => (log.push(...data), 'ok');
   proposals = new ProposalTracker({
-    raft: Object.assign(raft, { propose: take, proposeBatch: (data: Uint8Array[]) => take(...data) }) as unknown as RaftMachine,
+    raft: Object.assign(raft, {
+      propose: take,
+      proposeBatch: (data: Uint8Array[]) => take(...data),
+    }) as unknown as RaftMachine,
     ids: new RequestIdGenerator(1n, 0),
     maxRequestBytes: 1 << 20,
     timeoutMs: 7000,
@@ -88,7 +96,12 @@ beforeEach(() => {
 });
 
 const put = (key: string): void => {
-  proposals.proposeEncoded(raftRequestFieldNumber.put, PutRequest.encode({ key: Buffer.from(key) }), undefined, completion);
+  proposals.proposeEncoded(
+    raftRequestFieldNumber.put,
+    PutRequest.encode({ key: Buffer.from(key) }),
+    undefined,
+    completion,
+  );
   proposals.feed();
 };
 
@@ -111,7 +124,11 @@ describe('an entry', () => {
   });
 
   it('that only reads is left out unless somebody waits for it', () => {
-    for (const request of [{ range: { key: Buffer.from('k') } }, { authUserGet: { name: 'u' } }, { authRoleGet: { role: 'r' } }])
+    for (const request of [
+      { range: { key: Buffer.from('k') } },
+      { authUserGet: { name: 'u' } },
+      { authRoleGet: { role: 'r' } },
+    ])
       expect(applier.apply(foreign(request), Infinity)).toBe(true);
     expect(effects).toEqual([]);
     proposals.propose({ authUserGet: { name: 'u' } }, undefined, completion);
@@ -133,7 +150,12 @@ describe('an entry', () => {
     put('a');
     const entry = entryOf(log[0] as Uint8Array);
     mustWait = true;
-    expect([applier.apply(entry, 5), applier.apply(entry, Infinity), applier.answer(), effects]).toEqual([false, true, true, ['a']]);
+    expect([applier.apply(entry, 5), applier.apply(entry, Infinity), applier.answer(), effects]).toEqual([
+      false,
+      true,
+      true,
+      ['a'],
+    ]);
   });
 
   it('that takes several turns begins once, and is answered at its end', () => {
@@ -200,7 +222,13 @@ describe('an entry', () => {
     const [txn, deleteRange] = [TxnRequest.create(), DeleteRangeRequest.create()];
     proposals.proposeEncoded(raftRequestFieldNumber.put, PutRequest.encode(put), undefined, completion, put);
     proposals.proposeEncoded(raftRequestFieldNumber.txn, TxnRequest.encode(txn), undefined, completion, txn);
-    proposals.proposeEncoded(raftRequestFieldNumber.deleteRange, DeleteRangeRequest.encode(deleteRange), undefined, completion, deleteRange);
+    proposals.proposeEncoded(
+      raftRequestFieldNumber.deleteRange,
+      DeleteRangeRequest.encode(deleteRange),
+      undefined,
+      completion,
+      deleteRange,
+    );
     proposals.feed();
     for (const data of log) applier.apply(entryOf(data), Infinity);
     expect(decode).not.toHaveBeenCalled();
@@ -247,7 +275,11 @@ describe('the log tells', () => {
     expect(told('3.6.0')).toEqual(['set initial cluster version', enabled]);
     expect(told('3.6.0')).toEqual([]);
     expect(told('3.7.0')).toEqual(['updated cluster version', enabled]);
-    expect(told('3.6.0')).toEqual(['updated cluster version', 'Cluster version downgrade detected, forcing snapshot', enabled]);
+    expect(told('3.6.0')).toEqual([
+      'updated cluster version',
+      'Cluster version downgrade detected, forcing snapshot',
+      enabled,
+    ]);
   });
 });
 
@@ -297,7 +329,9 @@ describe('a request of the former API', () => {
     ['PUT', '/0/members/11112222333344445/attributes'],
     ['PUT', '/0/versions'],
   ])('that changed what is gone ends the member, with the reason: %s %s', (method, path) => {
-    expect(() => applier.apply(former(method, path), Infinity)).toThrow(`a request of the former API (${method} "${path}")`);
+    expect(() => applier.apply(former(method, path), Infinity)).toThrow(
+      `a request of the former API (${method} "${path}")`,
+    );
     expect(effects).toEqual([]);
   });
 

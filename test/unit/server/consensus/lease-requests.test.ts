@@ -59,7 +59,8 @@ beforeEach(() => {
       remaining: () => remaining,
     },
     proposals: {
-      propose: (request: unknown, _auth: undefined, completion: ProposalCallback, term: number) => proposed.push({ request, completion, term }),
+      propose: (request: unknown, _auth: undefined, completion: ProposalCallback, term: number) =>
+        proposed.push({ request, completion, term }),
     },
     reads: { read: (done: (error: Status | undefined) => void) => quorum.push(done) },
     leadership,
@@ -67,14 +68,17 @@ beforeEach(() => {
     timeoutMs: 7000,
     loop: () => loop,
     backend: () => ({
-      leaseKeys: (_id: bigint, max: number, from: Uint8Array) => keys.filter((key) => Buffer.compare(key, from) >= 0).slice(0, max),
+      leaseKeys: (_id: bigint, max: number, from: Uint8Array) =>
+        keys.filter((key) => Buffer.compare(key, from) >= 0).slice(0, max),
     }),
   } as unknown as LeaseRequestRouterOptions);
 });
 
 const renew = (id = 7n): void => requests.renew(id, (error, ttl) => answers.push(error ?? ttl));
 const timeToLive = (id: bigint, withKeys: boolean): void =>
-  requests.timeToLive(id, withKeys, (error: Status | undefined, info: LeaseInfo | undefined) => answers.push(error ?? info));
+  requests.timeToLive(id, withKeys, (error: Status | undefined, info: LeaseInfo | undefined) =>
+    answers.push(error ?? info),
+  );
 const runFor = (ms: number): void => {
   const end = clock.now + ms;
   while (clock.step(end - clock.now));

@@ -111,7 +111,13 @@ const entry = (change: Partial<ConfChange>): Entry => ({
   Type: 1,
   Term: 4,
   Index: 6,
-  Data: ConfChangeCodec.encode({ id: 0n, type: T.ConfChangeAddNode, nodeId: 0n, context: new Uint8Array(0), ...change }),
+  Data: ConfChangeCodec.encode({
+    id: 0n,
+    type: T.ConfChangeAddNode,
+    nodeId: 0n,
+    context: new Uint8Array(0),
+    ...change,
+  }),
 });
 const context = (of: ClusterMember, isPromote = false): Uint8Array => encodeMemberContext({ member: of, isPromote });
 /** What raft was given last, with its context read. */
@@ -172,8 +178,16 @@ describe('what is proposed', () => {
 describe('an applied change', () => {
   const late = member(4n, { name: '' });
   it.each<[string, Partial<ConfChange>, string[]]>([
-    ['of a new voter connects it', { nodeId: 4n, context: context(late) }, ['raft 0 4', 'store configuration', 'add 4 http://m4:2380']],
-    ['that promotes one knows its connection', { nodeId: 3n, context: context(member(3n), true) }, ['raft 0 3', 'store configuration']],
+    [
+      'of a new voter connects it',
+      { nodeId: 4n, context: context(late) },
+      ['raft 0 4', 'store configuration', 'add 4 http://m4:2380'],
+    ],
+    [
+      'that promotes one knows its connection',
+      { nodeId: 3n, context: context(member(3n), true) },
+      ['raft 0 3', 'store configuration'],
+    ],
     [
       'that removes one closes its connection',
       { type: T.ConfChangeRemoveNode, nodeId: 2n },
@@ -194,7 +208,11 @@ describe('an applied change', () => {
       { type: T.ConfChangeUpdateNode, nodeId: 1n, context: context(member(1n, { peerUrls: ['http://b:1'] })) },
       ['raft 2 1', 'store configuration'],
     ],
-    ['that adds this member connects nobody', { nodeId: 1n, context: context(member(1n)) }, ['raft 0 1', 'store configuration']],
+    [
+      'that adds this member connects nobody',
+      { nodeId: 1n, context: context(member(1n)) },
+      ['raft 0 1', 'store configuration'],
+    ],
     ['that was refused has no effect, and raft is told so', { type: T.ConfChangeRemoveNode, nodeId: 8n }, ['raft 1 0']],
   ])('%s', (what, change, expected) => {
     if (what.startsWith('that adds this member')) cluster = Object.assign(cluster, { validate: () => undefined });
@@ -206,12 +224,15 @@ describe('an applied change', () => {
     ['led', true, true, [2n, 4n]],
     ['was one of two voters', true, false, [2n]],
     ['was one of three', false, false, [2n, 4n]],
-  ])('that removes this member, which %s: the others may need its vote once more: %s', (_, mayBeNeeded, leads, left) => {
-    voters = left;
-    if (!leads) raft.state = StateType.Follower;
-    changes.apply(entry({ type: T.ConfChangeRemoveNode, nodeId: 1n }));
-    expect(calls.at(-1)).toBe(`gone, may be needed: ${mayBeNeeded}`);
-  });
+  ])(
+    'that removes this member, which %s: the others may need its vote once more: %s',
+    (_, mayBeNeeded, leads, left) => {
+      voters = left;
+      if (!leads) raft.state = StateType.Follower;
+      changes.apply(entry({ type: T.ConfChangeRemoveNode, nodeId: 1n }));
+      expect(calls.at(-1)).toBe(`gone, may be needed: ${mayBeNeeded}`);
+    },
+  );
 
   it('that removes a learner does not keep it: it has no vote', () => {
     raft.state = StateType.Follower;
@@ -246,7 +267,10 @@ describe('an applied change', () => {
     changes.promote(3n, done);
     expect(tell({ nodeId: 3n, context: context(member(3n), true) })).toMatchObject({ member: member(3n) });
     changes.remove(2n, done);
-    expect(tell({ type: T.ConfChangeRemoveNode, nodeId: 2n })).toEqual({ member: undefined, members: [member(1n), member(3n)] });
+    expect(tell({ type: T.ConfChangeRemoveNode, nodeId: 2n })).toEqual({
+      member: undefined,
+      members: [member(1n), member(3n)],
+    });
     changes.remove(2n, done);
     expect(tell({ type: T.ConfChangeRemoveNode, nodeId: 2n })).toBe(errors.memberNotFound);
     // One that was proposed elsewhere is answered there.
@@ -316,7 +340,11 @@ describe('a promotion', () => {
     ['of one that raft does not know is left to the members', () => raft.progress.delete(3n), undefined],
     ['by a leader that was removed is left to the members', () => raft.progress.delete(1n), undefined],
     ['by one that leads no more is refused', () => (raft.state = StateType.Follower), errors.notLeader],
-    ['with too few started members is refused', () => [4n, 5n, 6n].forEach(unstarted), errors.memberNotEnoughStartedUnknown],
+    [
+      'with too few started members is refused',
+      () => [4n, 5n, 6n].forEach(unstarted),
+      errors.memberNotEnoughStartedUnknown,
+    ],
     [
       'with too few is proposed when nobody checks',
       () => ((config.strictReconfigCheck = false), [4n, 5n, 6n].forEach(unstarted)),

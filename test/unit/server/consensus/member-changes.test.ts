@@ -100,7 +100,11 @@ it('a change goes to raft at once when there is a leader, and one that raft drop
     const changes = new MembershipChanger({
       config: { strictReconfigCheck: false },
       ids: { nextLow: () => 7, id: () => 7n },
-      proposals: { wait: () => calls.push('wait'), has: () => true, abandon: (low: number) => calls.push(`abandon ${low}`) },
+      proposals: {
+        wait: () => calls.push('wait'),
+        has: () => true,
+        abandon: (low: number) => calls.push(`abandon ${low}`),
+      },
       leadership: { wait: (_ms: number, done: (lead: bigint) => void) => done(2n) },
       raft: { proposeConfChange: () => (calls.push('propose'), result) },
       wake: () => calls.push('wake'),
@@ -114,7 +118,10 @@ it('a member is not removed when too few of those that stay have ever started', 
   const { changes, proposed } = bench(3, 3, undefined, [2n, 3n]);
   const refused: (Status | undefined)[] = [];
   for (const id of [1n, 3n]) changes.remove(id, (error) => refused.push(error));
-  expect([refused, proposed()]).toEqual([[errors.memberNotEnoughStartedUnknown, errors.memberNotEnoughStartedUnknown], 0]);
+  expect([refused, proposed()]).toEqual([
+    [errors.memberNotEnoughStartedUnknown, errors.memberNotEnoughStartedUnknown],
+    0,
+  ]);
 });
 
 it('a learner may always go, whoever is away', () => {

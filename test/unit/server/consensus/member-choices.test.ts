@@ -32,7 +32,13 @@ let confState: ConfState;
 let member: Member;
 
 function make(votersOnly = [1n, 2n, 3n]): void {
-  members = [...votersOnly, 9n].map((id) => ({ id, isLearner: id === 9n, name: `m${id}`, peerUrls: [`http://m${id}`], clientUrls: [] }));
+  members = [...votersOnly, 9n].map((id) => ({
+    id,
+    isLearner: id === 9n,
+    name: `m${id}`,
+    peerUrls: [`http://m${id}`],
+    clientUrls: [],
+  }));
   confState = { voters: votersOnly, learners: [9n], votersOutgoing: [], learnersNext: [], autoLeave: false };
   const machine = {
     ...raft,
@@ -49,7 +55,8 @@ function make(votersOnly = [1n, 2n, 3n]): void {
     proposeConfChange: (change: ConfChange) => (calls.push(`propose ${change.type} ${change.nodeId}`), 'ok'),
     campaign: () => calls.push('campaign'),
   };
-  for (const key of Object.keys(raft)) Object.defineProperty(machine, key, { get: () => raft[key as keyof typeof raft] });
+  for (const key of Object.keys(raft))
+    Object.defineProperty(machine, key, { get: () => raft[key as keyof typeof raft] });
   member = new Member({
     config: {
       name: 'a',
@@ -160,7 +167,9 @@ it('writes are turned away as well while 256 MiB of committed entries wait; the 
   Object.defineProperty(member.loop, 'unappliedBytes', { get: () => bytes });
   const refusedAt = (mebibytes: number, more: number): boolean[] => {
     bytes = mebibytes * 2 ** 20 + more;
-    return [{ put: { key: Buffer.from('k') } }, { leaseRevoke: { ID: 7n } }].map((request) => propose(request) !== undefined);
+    return [{ put: { key: Buffer.from('k') } }, { leaseRevoke: { ID: 7n } }].map(
+      (request) => propose(request) !== undefined,
+    );
   };
   expect([refusedAt(256, 0), refusedAt(256, 1), refusedAt(512, 0), refusedAt(512, 1)]).toEqual([
     [false, false],
@@ -229,7 +238,8 @@ it('a leader whose disk stalls hands over as well, if somebody is there', () => 
 });
 
 describe('leases end by this member', () => {
-  const first = (term: number): boolean => member.applyNormal({ Type: 0, Term: term, Index: 5, Data: new Uint8Array(0) }, Infinity);
+  const first = (term: number): boolean =>
+    member.applyNormal({ Type: 0, Term: term, Index: 5, Data: new Uint8Array(0) }, Infinity);
 
   it('from its first commit as a leader on, and no longer than it leads', () => {
     follow(1n);
@@ -292,7 +302,12 @@ describe('a write that timed out says why', () => {
     ['nobody led', () => undefined, () => undefined, errors.timeout],
     ['the leader was connected all the time', () => (active.set(2n, 0), follow(2n)), () => undefined, errors.timeout],
     ['the leader was away', () => follow(2n), () => undefined, errors.timeoutDueToConnectionLost],
-    ['the leader was away for a time', () => follow(2n), () => active.set(2n, clock.now + 1), errors.timeoutDueToConnectionLost],
+    [
+      'the leader was away for a time',
+      () => follow(2n),
+      () => active.set(2n, clock.now + 1),
+      errors.timeoutDueToConnectionLost,
+    ],
     ['this leader had no quorum', () => follow(1n), () => undefined, errors.timeoutDueToConnectionLost],
   ])('%s', (_, before, during, expected) => {
     before();
@@ -388,7 +403,10 @@ describe('a linearizable read', () => {
   it.each<[string, () => void]>([
     ['has others', () => undefined],
     ['is no voter', () => make([2n])],
-    ['is about to be the only voter', () => (make([1n]), member.confChangeInStore(removal(8n, { votersOutgoing: [1n, 2n] })))],
+    [
+      'is about to be the only voter',
+      () => (make([1n]), member.confChangeInStore(removal(8n, { votersOutgoing: [1n, 2n] }))),
+    ],
     ['is held up', () => (make([1n]), Object.defineProperty(member.loop, 'held', { get: () => true }))],
   ])('asks the others when the leader %s', (_, before) => {
     before();
@@ -460,7 +478,12 @@ it('what a leader proposed is known by its id when another leads: that one may c
 
 const removal = (nodeId: bigint, conf: Partial<ConfState> = {}): Entry => {
   confState = { ...confState, ...conf };
-  return { Type: 1, Term: 4, Index: 6, Data: ConfChangeCodec.encode({ id: 0n, type: 1, nodeId, context: new Uint8Array(0) }) };
+  return {
+    Type: 1,
+    Term: 4,
+    Index: 6,
+    Data: ConfChangeCodec.encode({ id: 0n, type: 1, nodeId, context: new Uint8Array(0) }),
+  };
 };
 
 describe('a change of the configuration', () => {
@@ -541,7 +564,10 @@ it('counts late heartbeats and slow entries, and knows when it began the newest 
   member.slowApplies += 2;
   member.beginApplySlice(50);
   clock.now = 70;
-  member.applyNormal({ Type: 0, Term: 4, Index: 5, Data: InternalRaftRequest.encode({ put: { key: Buffer.from('k') } }) }, Infinity);
+  member.applyNormal(
+    { Type: 0, Term: 4, Index: 5, Data: InternalRaftRequest.encode({ put: { key: Buffer.from('k') } }) },
+    Infinity,
+  );
   expect([member.heartbeatFailures, member.slowApplies, member.applyBeganMs]).toEqual([1, 2, 50]);
 });
 

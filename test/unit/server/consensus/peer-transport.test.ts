@@ -2,7 +2,11 @@ import { expect, it } from 'vitest';
 import { errors } from '../../../../src/api/status.ts';
 import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
-import { emptyKeyspaceCompactRev, nullPeerTransport, toPeerKvHash } from '../../../../src/server/consensus/peer-transport.ts';
+import {
+  emptyKeyspaceCompactRev,
+  nullPeerTransport,
+  toPeerKvHash,
+} from '../../../../src/server/consensus/peer-transport.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
 
 it.each([
@@ -21,7 +25,9 @@ it.each([
 
 it('a member alone has nobody to ask, and lets go of what it would have sent', () => {
   const told: unknown[] = [];
-  nullPeerTransport.sendSnapshot(newRaftMessage(MessageType.MsgSnap, 2n), { release: () => told.push('released') } as unknown as BackendView);
+  nullPeerTransport.sendSnapshot(newRaftMessage(MessageType.MsgSnap, 2n), {
+    release: () => told.push('released'),
+  } as unknown as BackendView);
   nullPeerTransport.versions((versions) => told.push(versions.size));
   nullPeerTransport.hashes(1, (hashes) => told.push(hashes.size));
   nullPeerTransport.renewLease(2n, 7n, (error, ttl) => told.push(error, ttl));

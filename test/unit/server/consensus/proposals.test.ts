@@ -6,7 +6,11 @@ import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { TraceSpan } from '../../../../src/base/trace.ts';
 import { type RaftMachine, StateType, type StepResult } from '../../../../src/raft/machine.ts';
 import type { ApplyResult } from '../../../../src/api/proposal.ts';
-import { completionFromCallback, ProposalTracker, raftRequestFieldNumber } from '../../../../src/server/consensus/proposals.ts';
+import {
+  completionFromCallback,
+  ProposalTracker,
+  raftRequestFieldNumber,
+} from '../../../../src/server/consensus/proposals.ts';
 import type { RaftTraceSpans } from '../../../../src/server/consensus/raft-spans.ts';
 import { RequestIdGenerator } from '../../../../src/server/consensus/request-id.ts';
 
@@ -32,7 +36,10 @@ beforeEach(() => {
     return refused ?? 'ok';
   };
   proposals = new ProposalTracker({
-    raft: Object.assign(raft, { propose: take, proposeBatch: (data: Uint8Array[]) => take(...data) }) as unknown as RaftMachine,
+    raft: Object.assign(raft, {
+      propose: take,
+      proposeBatch: (data: Uint8Array[]) => take(...data),
+    }) as unknown as RaftMachine,
     ids: new RequestIdGenerator(1n, 0),
     maxRequestBytes: 1 << 20,
     timeoutMs: 7000,
@@ -111,7 +118,8 @@ it('one for a single term is refused in any other', () => {
   expect(answers).toEqual([errors.notLeader, errors.notLeader]);
 });
 
-const keysOf = (entries: readonly Uint8Array[]): string[] => entries.map((d) => String(InternalRaftRequest.decode(d).put?.key));
+const keysOf = (entries: readonly Uint8Array[]): string[] =>
+  entries.map((d) => String(InternalRaftRequest.decode(d).put?.key));
 const gather = (key: string, valueBytes = 1): void =>
   proposals.propose(
     { put: { key: utf8Bytes(key), value: new Uint8Array(valueBytes) } },
@@ -150,7 +158,8 @@ describe('a turn’s proposals', () => {
   });
 
   it('are refused one by one when raft does not take them together', () => {
-    verdict = (data) => (({ b: 'dropped', c: 'log-lost' }) as Readonly<Record<string, StepResult>>)[keysOf([data])[0] as string] ?? 'ok';
+    verdict = (data) =>
+      (({ b: 'dropped', c: 'log-lost' }) as Readonly<Record<string, StepResult>>)[keysOf([data])[0] as string] ?? 'ok';
     for (const key of ['a', 'b', 'c', 'd']) gather(key);
     proposals.feed();
     expect(keysOf(log)).toEqual(['a', 'd']);
@@ -196,7 +205,11 @@ it('a request that travels as it came is the entry that decoding and encoding it
     const { header, put } = InternalRaftRequest.decode(data);
     ids.add(header?.ID ?? 0n);
     expect([header?.username, header?.authRevision]).toEqual(i % 3 === 0 ? ['u', 3] : ['', 0]);
-    expect([String(put?.key), put?.value.length, put?.value.every((b) => b === (i & 255))]).toEqual([`k${i}`, sizes[i], true]);
+    expect([String(put?.key), put?.value.length, put?.value.every((b) => b === (i & 255))]).toEqual([
+      `k${i}`,
+      sizes[i],
+      true,
+    ]);
   }
   expect(ids.size).toBe(sizes.length);
   expect(ids.has(0n)).toBe(false);
@@ -300,7 +313,12 @@ it('one that has timed out is still known as the own entry, without its request'
 it('spans of sampled writes are told when an entry goes to raft, and when it will not be answered', () => {
   const span = {} as TraceSpan;
   for (const onlyInTerm of [0, 1]) {
-    proposals.propose({ put: { key: utf8Bytes('k') } }, undefined, { complete: (error) => answers.push(error), span }, onlyInTerm);
+    proposals.propose(
+      { put: { key: utf8Bytes('k') } },
+      undefined,
+      { complete: (error) => answers.push(error), span },
+      onlyInTerm,
+    );
   }
   proposals.wait(99, { complete: (error) => answers.push(error), span });
   proposals.feed();

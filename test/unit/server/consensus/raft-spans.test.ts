@@ -34,7 +34,10 @@ it('a write is followed from its proposal to its answer', () => {
   spans.committed([other, one], 20);
   expect(take()).toEqual(['wal ends', 'raft ends at 20']);
   spans.applied(one.Data, work, 15, 30, 7);
-  expect([spans.idle, take()]).toEqual([true, ['apply {"index":7} from 20', 'apply ends at 30', 'Receive raft result']]);
+  expect([spans.idle, take()]).toEqual([
+    true,
+    ['apply {"index":7} from 20', 'apply ends at 30', 'Receive raft result'],
+  ]);
 });
 
 it('apply begins when it began, if the write was committed before, or is not followed', () => {

@@ -18,7 +18,10 @@ beforeEach(() => {
   [applied, soleVoter, wakes, rounds, answers] = [5, true, 0, 0, []];
   raft = { state: StateType.Leader, commit: 5, term: 2, committedTerm: 2 };
   reads = new ReadIndex({
-    raft: Object.assign(raft, { termAt: () => raft.committedTerm, readIndex: () => rounds++ }) as unknown as RaftMachine,
+    raft: Object.assign(raft, {
+      termAt: () => raft.committedTerm,
+      readIndex: () => rounds++,
+    }) as unknown as RaftMachine,
     ids: new RequestIdGenerator(1n, 0),
     timeoutMs: 7000,
     clock: { mono: () => 0, wall: () => 0 },

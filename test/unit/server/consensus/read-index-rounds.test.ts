@@ -12,12 +12,16 @@ let asked: Uint8Array[];
 let answers: string[];
 let reads: ReadIndex;
 
-const read = (name: string): void => reads.read((error: Status | undefined) => answers.push(`${name}: ${error?.message ?? 'read'}`));
+const read = (name: string): void =>
+  reads.read((error: Status | undefined) => answers.push(`${name}: ${error?.message ?? 'read'}`));
 
 beforeEach(() => {
   [now, wakes, asked, answers] = [1000, 0, [], []];
   reads = new ReadIndex({
-    raft: { state: StateType.Follower, readIndex: (context: Uint8Array) => void asked.push(context) } as unknown as RaftMachine,
+    raft: {
+      state: StateType.Follower,
+      readIndex: (context: Uint8Array) => void asked.push(context),
+    } as unknown as RaftMachine,
     ids: new RequestIdGenerator(1n, 0),
     timeoutMs: 7000,
     clock: { mono: () => now, wall: () => now },

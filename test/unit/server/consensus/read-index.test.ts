@@ -22,7 +22,10 @@ const logger: Log = { ...silentLog, info: note('info'), warn: note('warn'), drop
 beforeEach(() => {
   [now, applied, lines, asked, answers] = [0, 5, [], [], []];
   reads = new ReadIndex({
-    raft: { state: StateType.Follower, readIndex: (context: Uint8Array) => void asked.push(context) } as unknown as RaftMachine,
+    raft: {
+      state: StateType.Follower,
+      readIndex: (context: Uint8Array) => void asked.push(context),
+    } as unknown as RaftMachine,
     ids: new RequestIdGenerator(1n, 0),
     timeoutMs: 7000,
     clock: { mono: () => now, wall: () => Date.UTC(2026, 0, 1) + now },
@@ -50,7 +53,10 @@ it('a round that took long shows its steps', () => {
     detail: '{readStateIndex:9; appliedIndex:9; }',
     duration: '200ms',
     start: '2026-01-01T00:00:00.000000Z',
-    steps: ["'read index received'  (duration: 20ms)", "'applied index is now lower than readState.Index'  (duration: 180ms)"],
+    steps: [
+      "'read index received'  (duration: 20ms)",
+      "'applied index is now lower than readState.Index'  (duration: 180ms)",
+    ],
     step_count: 2,
   });
 });

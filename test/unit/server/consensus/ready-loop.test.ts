@@ -15,7 +15,10 @@ import type { DurableRaftLog } from '../../../../src/server/consensus/raft-stora
 const entry = (Index: number, Term = 1): Entry => ({ Type: 0, Term, Index, Data: new Uint8Array(1) });
 const message = (type: number): Message => ({ type, to: 2n, from: 1n }) as Message;
 const conf = { voters: [1n, 2n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
-const snapshot = (index: number): Snapshot => ({ data: new Uint8Array(0), metadata: { index, term: 1, confState: conf } });
+const snapshot = (index: number): Snapshot => ({
+  data: new Uint8Array(0),
+  metadata: { index, term: 1, confState: conf },
+});
 
 let steps: string[];
 /** What the disk has been asked and has not answered. */
@@ -208,7 +211,10 @@ function build(
       release: (index) => void steps.push(`release ${index}`),
       lost: (index) => void steps.push(`lost ${index}`),
     },
-    snapshots: { save: (s, done) => ask(`file ${s.metadata!.index}`, done), recorded: (index) => void steps.push(`recorded ${index}`) },
+    snapshots: {
+      save: (s, done) => ask(`file ${s.metadata!.index}`, done),
+      recorded: (index) => void steps.push(`recorded ${index}`),
+    },
     backend: () => backend,
     transport: {
       ...nullPeerTransport,
@@ -217,7 +223,10 @@ function build(
     },
     clock,
     spans,
-    logger: { ...silentLog, warn: (text: string, fields: object) => told.push(`${text.slice(0, 21)} ${JSON.stringify(fields)}`) } as Log,
+    logger: {
+      ...silentLog,
+      warn: (text: string, fields: object) => told.push(`${text.slice(0, 21)} ${JSON.stringify(fields)}`),
+    } as Log,
     memberId: 1n,
     heartbeatMs: 100,
     electionMs: 1000,
@@ -263,7 +272,10 @@ describe('a Ready', () => {
   });
 
   it('is told of in order, also when a later one has nothing to write', () => {
-    readies.push(ready({ token: 1, entries: [entry(1)] }), ready({ token: 2, messagesAfterAppend: [message(MessageType.MsgAppResp)] }));
+    readies.push(
+      ready({ token: 1, entries: [entry(1)] }),
+      ready({ token: 2, messagesAfterAppend: [message(MessageType.MsgAppResp)] }),
+    );
     turn();
     expect(steps).toEqual([]);
     answer('wal 1');
@@ -282,7 +294,16 @@ describe('a Ready', () => {
   it('D-4, D-5: effect, then consistent index, then the answer', () => {
     readies.push(ready({ token: 1, committedEntries: [entry(1), { ...entry(2), Type: 1 }] }));
     turn();
-    expect(steps).toEqual(['appendDone 1', 'apply 1', 'index 1', 'answer 1', 'conf 2', 'index 2', 'answer 2', 'applied 2']);
+    expect(steps).toEqual([
+      'appendDone 1',
+      'apply 1',
+      'index 1',
+      'answer 1',
+      'conf 2',
+      'index 2',
+      'answer 2',
+      'applied 2',
+    ]);
   });
 
   it('refuses a gap in what is to be applied', () => {
@@ -472,10 +493,18 @@ describe('snapshots', () => {
 
   it('D-7: the commit index that covers an own one goes to the log before it', () => {
     build({ snapshotCount: 2 });
-    readies.push(ready({ token: 1, entries: [entry(1), entry(2), entry(3)], hardState: { term: 1, vote: 1n, commit: 2 } }));
+    readies.push(
+      ready({ token: 1, entries: [entry(1), entry(2), entry(3)], hardState: { term: 1, vote: 1n, commit: 2 } }),
+    );
     turn();
     answer('wal 1,2,3 hs2');
-    readies.push(ready({ token: 2, hardState: { term: 1, vote: 1n, commit: 3 }, committedEntries: [entry(1), entry(2), entry(3)] }));
+    readies.push(
+      ready({
+        token: 2,
+        hardState: { term: 1, vote: 1n, commit: 3 },
+        committedEntries: [entry(1), entry(2), entry(3)],
+      }),
+    );
     turn();
     answer('backend');
     answer('file 3');
@@ -491,7 +520,9 @@ describe('snapshots', () => {
     /** What is compacted when 120 more entries are applied. */
     const compacted = (messages: Message[] = []): string[] => {
       steps = [];
-      readies.push(ready({ token: last + 1, messages, committedEntries: Array.from({ length: 120 }, () => entry(++last)) }));
+      readies.push(
+        ready({ token: last + 1, messages, committedEntries: Array.from({ length: 120 }, () => entry(++last)) }),
+      );
       turn();
       return steps.filter((step) => step.startsWith('compact'));
     };
@@ -535,7 +566,16 @@ it('leaves the members to a received database that is ahead of its snapshot, and
   readies.push(ready({ token: 1, committedEntries: [{ ...entry(1), Type: 1 }, entry(2), { ...entry(3), Type: 1 }] }));
   consistent = 2;
   turn();
-  expect(steps).toEqual(['appendDone 1', 'conf in store 1', 'answer 1', 'answer 2', 'conf 3', 'index 3', 'answer 3', 'applied 3']);
+  expect(steps).toEqual([
+    'appendDone 1',
+    'conf in store 1',
+    'answer 1',
+    'answer 2',
+    'conf 3',
+    'index 3',
+    'answer 3',
+    'applied 3',
+  ]);
 });
 
 describe('a disk that stalls', () => {
@@ -633,7 +673,9 @@ describe('a turn', () => {
     expect(counts.stepped).toBe(4096);
     tick();
     tick();
-    expect(told.filter((line) => line.startsWith('dropped'))).toEqual(['dropped raft messages {"dropped":4,"max":4096}']);
+    expect(told.filter((line) => line.startsWith('dropped'))).toEqual([
+      'dropped raft messages {"dropped":4,"max":4096}',
+    ]);
   });
 
   it('of a tick moves raft on, takes what is ready, and says when it was', () => {
@@ -645,14 +687,19 @@ describe('a turn', () => {
   });
 
   it('tells of a new state and of reads', () => {
-    readies.push(ready({ token: 1, softState: { lead: 1n, state }, readStates: [{ index: 1, context: new Uint8Array(8) }] }));
+    readies.push(
+      ready({ token: 1, softState: { lead: 1n, state }, readStates: [{ index: 1, context: new Uint8Array(8) }] }),
+    );
     turn();
     expect(steps).toEqual(['softState', 'readStates', 'appendDone 1']);
   });
 
   it('keeps the order of what it takes when the disk answers at once', () => {
     instant = true;
-    readies.push(ready({ token: 1, entries: [entry(1)], committedEntries: [entry(1)] }), ready({ token: 2, committedEntries: [entry(2)] }));
+    readies.push(
+      ready({ token: 1, entries: [entry(1)], committedEntries: [entry(1)] }),
+      ready({ token: 2, committedEntries: [entry(2)] }),
+    );
     oneTurn();
     expect([loop.applied, deferred.length]).toEqual([2, 0]);
   });
@@ -738,7 +785,10 @@ describe('slices', () => {
 
   it('end after five milliseconds, looked at every eight entries, and the rest has another turn', () => {
     applyMs = 0.5;
-    readies.push(ready({ token: 1, committedEntries: entries(1, 20) }), ready({ token: 2, committedEntries: entries(21, 28) }));
+    readies.push(
+      ready({ token: 1, committedEntries: entries(1, 20) }),
+      ready({ token: 2, committedEntries: entries(21, 28) }),
+    );
     oneTurn();
     expect([applied(), deferred.length]).toEqual([16, 1]);
     deferred.shift()!();
@@ -758,7 +808,10 @@ describe('slices', () => {
 
   it('that end with their batch have another turn only when there is more', () => {
     applyMs = 1;
-    readies.push(ready({ token: 1, committedEntries: entries(1, 8) }), ready({ token: 2, committedEntries: [entry(9)] }));
+    readies.push(
+      ready({ token: 1, committedEntries: entries(1, 8) }),
+      ready({ token: 2, committedEntries: [entry(9)] }),
+    );
     oneTurn();
     expect([applied(), deferred.length]).toEqual([8, 1]);
     deferred.shift()!();
@@ -856,7 +909,9 @@ describe('what the log in memory keeps', () => {
     ['entries when the store is large', 3, 2 ** 30, true],
   ])('is not all that is there: a member that needs more gets %s', (_, end, bytes, expected) => {
     const asked: number[] = [];
-    build({ history: (from) => (asked.push(from), { next: () => new Promise(() => undefined), close: () => undefined }) });
+    build({
+      history: (from) => (asked.push(from), { next: () => new Promise(() => undefined), close: () => undefined }),
+    });
     cuts(20, 5 * mebibyte);
     [endsAt, storeBytes, steps] = [end, bytes, []];
     send();
@@ -916,7 +971,10 @@ describe('an own snapshot', () => {
       expect(asked()).toBe(due);
       if (due > 0) save(index);
     }
-    expect(told.filter((line) => line.startsWith('snapshot'))).toEqual(['snapshot 3 of term 3', 'snapshot 6 of term 3']);
+    expect(told.filter((line) => line.startsWith('snapshot'))).toEqual([
+      'snapshot 3 of term 3',
+      'snapshot 6 of term 3',
+    ]);
   });
 
   it('is due when more than 16 MiB are behind the last one', () => {
@@ -993,7 +1051,12 @@ describe('a received snapshot', () => {
   it('that is sent goes by itself, with the store as it is', () => {
     applyOne(entry(1));
     steps = [];
-    readies.push(ready({ token: 2, messages: [{ ...message(MessageType.MsgSnap), snapshot: snapshot(1) }, message(MessageType.MsgApp)] }));
+    readies.push(
+      ready({
+        token: 2,
+        messages: [{ ...message(MessageType.MsgSnap), snapshot: snapshot(1) }, message(MessageType.MsgApp)],
+      }),
+    );
     turn();
     expect(steps).toEqual(['send snapshot 1 to 2', 'send 3', 'appendDone 2']);
   });
@@ -1005,7 +1068,8 @@ describe('failpoints', () => {
     asleep = new Map();
     setFailpoints({
       hit: () => undefined,
-      pass: (name, next) => void (names.includes(name) && !asleep.has(name) ? asleep.set(name, () => next(undefined)) : next(undefined)),
+      pass: (name, next) =>
+        void (names.includes(name) && !asleep.has(name) ? asleep.set(name, () => next(undefined)) : next(undefined)),
     });
   };
 

@@ -52,7 +52,10 @@ it('an id tells when its member gave it, and none is given twice when the clock 
   // Without knowing the newest one, ids are of another half than all of these, and do not tell the time. The life after it tells it again.
   const blind = new RequestIdGenerator(7n, start);
   blind.advanceTime(start + 5000);
-  expect([blind.nextLow(), blind.timeOf(blind.id(1), start)]).toEqual([((start + 2 ** 39) % 2 ** 40) * 256 + 128, undefined]);
+  expect([blind.nextLow(), blind.timeOf(blind.id(1), start)]).toEqual([
+    ((start + 2 ** 39) % 2 ** 40) * 256 + 128,
+    undefined,
+  ]);
   const after = new RequestIdGenerator(7n, start, blind.newestMs(start));
   after.advanceTime(start + 700_000);
   expect(after.timeOf(after.id(after.nextLow()), start)).toBe(start + 700_000);

@@ -7,7 +7,12 @@ import type { DurableRaftLog } from '../../../../src/server/consensus/raft-stora
 import { WalCatchUpSender } from '../../../../src/server/consensus/wal-catch-up-sender.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-const all: Entry[] = Array.from({ length: 100 }, (_, i) => ({ Type: 0, Term: i < 50 ? 1 : 2, Index: i + 1, Data: new Uint8Array(3) }));
+const all: Entry[] = Array.from({ length: 100 }, (_, i) => ({
+  Type: 0,
+  Term: i < 50 ? 1 : 2,
+  Index: i + 1,
+  Data: new Uint8Array(3),
+}));
 let clock: FakeClock;
 /** What raft says. Entries from `firstIndex` on are in memory. */
 let raft: { term: number; firstIndex: number; state: string; match: number };
@@ -31,7 +36,10 @@ function take(m: Message): void {
     member.log = [...member.log.slice(0, m.index), ...m.entries];
     member.commit = Math.max(member.commit, m.commit);
   }
-  raft.match = Math.max(raft.match, m.index >= member.commit - m.entries.length ? m.index + m.entries.length : member.commit);
+  raft.match = Math.max(
+    raft.match,
+    m.index >= member.commit - m.entries.length ? m.index + m.entries.length : member.commit,
+  );
   if (raft.match + 1 >= raft.firstIndex) raft.state = 'replicate';
   clock.defer(() => sender.look());
 }

@@ -71,7 +71,11 @@ it.each([
 ])('%j leads to its call', async (path, method) => {
   expect(gateway.route(path)).toBe(method);
   if (method === undefined)
-    expect(await post(path, '{}')).toMatchObject({ status: 404, headers: json, text: '{"code":5,"message":"Not Found"}' });
+    expect(await post(path, '{}')).toMatchObject({
+      status: 404,
+      headers: json,
+      text: '{"code":5,"message":"Not Found"}',
+    });
 });
 
 it.each([
@@ -105,11 +109,17 @@ it.each([
   ['5000u', 5],
   ['6000000n', 6],
 ])('a Grpc-Timeout of %s is %i ms', (text, ms) => {
-  expect(callOptionsFromHeaders(new Map([['grpc-timeout', text]]))).toEqual({ metadata: {}, timeoutMs: expect.closeTo(ms, 6) as number });
+  expect(callOptionsFromHeaders(new Map([['grpc-timeout', text]]))).toEqual({
+    metadata: {},
+    timeoutMs: expect.closeTo(ms, 6) as number,
+  });
 });
 
 it.each(['', 'S', '1', '1s', '-1S', '12345678901234567890S'])('a Grpc-Timeout of %j is refused', (text) => {
-  expect(callOptionsFromHeaders(new Map([['grpc-timeout', text]]))).toEqual({ code: Code.InvalidArgument, message: `invalid grpc-timeout: ${text}` });
+  expect(callOptionsFromHeaders(new Map([['grpc-timeout', text]]))).toEqual({
+    code: Code.InvalidArgument,
+    message: `invalid grpc-timeout: ${text}`,
+  });
 });
 
 it('a call knows who asks and with which token, and a certificate is no user', async () => {
@@ -119,7 +129,12 @@ it('a call knows who asks and with which token, and a certificate is no user', a
     ['one', ['1']],
   ]);
   // The name is only for the audit log.
-  expect(ranges[0]?.peer).toEqual({ address: '10.0.0.1:5', commonName: undefined, holder: 'somebody', viaGateway: true });
+  expect(ranges[0]?.peer).toEqual({
+    address: '10.0.0.1:5',
+    commonName: undefined,
+    holder: 'somebody',
+    viaGateway: true,
+  });
 });
 
 describe('a call of one request', () => {
@@ -146,12 +161,22 @@ describe('a call of one request', () => {
       'proto: syntax error (line 1:8): invalid UTF-8 in string',
     ],
     // What comes first in the text is reported; places count from the value's beginning.
-    ['\n {"key":"\\ud800aaaaaa","limit":"x"}', 'proto: syntax error (line 1:8): invalid escape code "aaaaaa" in string'],
+    [
+      '\n {"key":"\\ud800aaaaaa","limit":"x"}',
+      'proto: syntax error (line 1:8): invalid escape code "aaaaaa" in string',
+    ],
     ['\n {"limit":"x","key":"\\ud800aaaaaa"}', 'proto: (line 1:10): invalid value for int64 field limit: "x"'],
-    [Buffer.from(' {"limit":"x","key":"\xff"}', 'latin1'), 'proto: (line 1:10): invalid value for int64 field limit: "x"'],
+    [
+      Buffer.from(' {"limit":"x","key":"\xff"}', 'latin1'),
+      'proto: (line 1:10): invalid value for int64 field limit: "x"',
+    ],
     [Buffer.from('{"key":\xff}', 'latin1'), "invalid character 'ï' looking for beginning of value"],
   ])('%j is refused: %s', async (body, message) => {
-    expect(await post('/v3/kv/range', body)).toMatchObject({ status: 400, headers: json, text: JSON.stringify({ code: 3, message }) });
+    expect(await post('/v3/kv/range', body)).toMatchObject({
+      status: 400,
+      headers: json,
+      text: JSON.stringify({ code: 3, message }),
+    });
     expect(ranges).toHaveLength(0);
   });
 
@@ -265,7 +290,11 @@ describe('a call that streams', () => {
       leases.at(-1)?.fail(errors.noLeader);
       await response.over;
       const text = `${first === '' ? '' : line(1)}{"error":{"code":14,"message":"etcdserver: no leader"}}\n`;
-      expect(response).toMatchObject({ status: first === '' ? 503 : 200, headers: first === '' ? json : answered, text });
+      expect(response).toMatchObject({
+        status: first === '' ? 503 : 200,
+        headers: first === '' ? json : answered,
+        text,
+      });
     }
   });
 
@@ -335,7 +364,10 @@ it('a bug of a handler tells nothing of itself', async () => {
     requestBytesMax,
     onHandlerError: (error) => bugs.push(error),
   });
-  expect(await post('/v3/kv/range', '{}')).toMatchObject({ status: 500, text: '{"code":13,"message":"internal error"}' });
+  expect(await post('/v3/kv/range', '{}')).toMatchObject({
+    status: 500,
+    text: '{"code":13,"message":"internal error"}',
+  });
   expect((await post('/v3/kv/put', '{}')).status).toBe(429);
   expect(bugs).toHaveLength(1);
 });

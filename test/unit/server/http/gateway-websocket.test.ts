@@ -30,7 +30,11 @@ const gatewayOf = (bytesMax: number): JsonGateway => {
     call.onMessage = ({ ID }) => call.send({ header: undefined, ID, TTL: 0 });
     call.onHalfClose = () => call.end();
   });
-  return new JsonGateway({ table, clock: new FakeClock({ startMs: 1000, defer: setImmediate }), requestBytesMax: bytesMax });
+  return new JsonGateway({
+    table,
+    clock: new FakeClock({ startMs: 1000, defer: setImmediate }),
+    requestBytesMax: bytesMax,
+  });
 };
 beforeEach(() => {
   [ranges, leases] = [[], []];
@@ -70,7 +74,11 @@ const upgrade = {
 const settled = async (): Promise<void> => {
   for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
 };
-async function begin(path: string, headers: Readonly<Record<string, string>> = upgrade, head: Uint8Array = Buffer.alloc(0)): Promise<Wire> {
+async function begin(
+  path: string,
+  headers: Readonly<Record<string, string>> = upgrade,
+  head: Uint8Array = Buffer.alloc(0),
+): Promise<Wire> {
   const wire = new Wire();
   upgradeGatewayWebSocket(gateway, new FakeRequest(path, { headers }), wire, head);
   await settled();
@@ -195,29 +203,35 @@ describe('a message', () => {
     ['16 bits', requestBytesMax, 2],
     ['64 bits', requestBytesMax, 8],
     ['the first byte', 50, 0],
-  ] as const)('may be as long as is allowed, and no byte longer, where its length is in %s', async (_where, bytesMax, lengthBytes) => {
-    gateway = gatewayOf(bytesMax);
-    const wire = await open(keepAlive);
-    for (const bytes of [2 * bytesMax - 1, 2 * bytesMax])
-      expect(await say(wire, frame(text, sized(bytes), { lengthBytes }))).toEqual([result(1)]);
-    // The length is enough to know.
-    const larger = frame(text, sized(2 * bytesMax + 1), { lengthBytes });
-    expect(await say(wire, larger.subarray(0, 2 + lengthBytes))).toEqual([`${close} 1009`]);
-    expect([wire.ended, leases[0]?.cancelled]).toEqual([true, true]);
-  });
+  ] as const)(
+    'may be as long as is allowed, and no byte longer, where its length is in %s',
+    async (_where, bytesMax, lengthBytes) => {
+      gateway = gatewayOf(bytesMax);
+      const wire = await open(keepAlive);
+      for (const bytes of [2 * bytesMax - 1, 2 * bytesMax])
+        expect(await say(wire, frame(text, sized(bytes), { lengthBytes }))).toEqual([result(1)]);
+      // The length is enough to know.
+      const larger = frame(text, sized(2 * bytesMax + 1), { lengthBytes });
+      expect(await say(wire, larger.subarray(0, 2 + lengthBytes))).toEqual([`${close} 1009`]);
+      expect([wire.ended, leases[0]?.cancelled]).toEqual([true, true]);
+    },
+  );
 
   it('may be as long for a call that takes a single one', async () => {
     const whole = await open('/v3/kv/range');
     const [answer] = await say(whole, frame(text, '{"limit":1}'.padEnd(messageBytesMax)));
     expect([answer, ranges.length]).toEqual([expect.not.stringContaining('too large'), 1]);
-    expect(await say(await open('/v3/kv/range'), frame(text, '{"limit":1}'.padEnd(messageBytesMax + 1)))).toEqual([`${close} 1009`]);
+    expect(await say(await open('/v3/kv/range'), frame(text, '{"limit":1}'.padEnd(messageBytesMax + 1)))).toEqual([
+      `${close} 1009`,
+    ]);
   });
 
   it('is measured with all of its frames, and the next one anew', async () => {
     const wire = await open(keepAlive);
     const whole = sized(messageBytesMax);
     const first = frame(text, whole.slice(0, 90), { fin: false });
-    for (let i = 0; i < 2; i++) expect(await say(wire, first, frame(continuation, whole.slice(90)))).toEqual([result(1)]);
+    for (let i = 0; i < 2; i++)
+      expect(await say(wire, first, frame(continuation, whole.slice(90)))).toEqual([result(1)]);
     expect(await say(wire, first, frame(continuation, `${whole.slice(90)} `))).toEqual([`${close} 1009`]);
   });
 
@@ -261,7 +275,10 @@ describe('a connection', () => {
   it('may be tried with a ping of any length that is allowed, and with answers to none', async () => {
     const wire = await open(keepAlive);
     const long = 'a'.repeat(125);
-    expect(await say(wire, frame(ping, long), frame(pong, 'b'), frame(ping, ''))).toEqual([`${pong} ${long}`, `${pong} `]);
+    expect(await say(wire, frame(ping, long), frame(pong, 'b'), frame(ping, ''))).toEqual([
+      `${pong} ${long}`,
+      `${pong} `,
+    ]);
     expect(wire.ended).toBe(false);
   });
 

@@ -40,7 +40,13 @@ const member = {
   },
   linearizableRead: (done: (error: Status | undefined) => void) => done(readError),
 } as unknown as Parts[0];
-const metrics = { success: figure, failures: figure, check: family, checks: family, ranged() {} } as unknown as Parts[2];
+const metrics = {
+  success: figure,
+  failures: figure,
+  check: family,
+  checks: family,
+  ranged() {},
+} as unknown as Parts[2];
 
 /** Undefined for a path that is not one of these pages. */
 function ask(path: string, query = '', asked?: AskedFor): FakeResponse | undefined {
@@ -123,7 +129,10 @@ it('a check reads the first key that there is', () => {
 
 it('a learner is not ready', () => {
   isLearner = true;
-  expect(get('/readyz/non_learner')).toEqual({ status: 503, body: '[-]non_learner failed: not supported for learner\n\n' });
+  expect(get('/readyz/non_learner')).toEqual({
+    status: 503,
+    body: '[-]non_learner failed: not supported for learner\n\n',
+  });
   expect([status('/readyz'), status('/livez'), status('/health')]).toEqual([503, 200, 200]);
 });
 
@@ -140,15 +149,22 @@ it('a check can be asked for alone, and the list of them', () => {
   ]);
   expect(get('/readyz/data_corruption', 'verbose').body).toBe('[+]data_corruption ok\nok\n');
   expect(get('/livez', 'verbose&exclude=serializable_read').body).toBe('ok\n');
-  for (const path of ['/livez/nope', '/livez/data_corruption', '/livezz', '/readyz/', '/']) expect(ask(path), path).toBeUndefined();
+  for (const path of ['/livez/nope', '/livez/data_corruption', '/livezz', '/readyz/', '/'])
+    expect(ask(path), path).toBeUndefined();
 });
 
 it.each(['/health', '/livez', '/readyz', '/readyz/non_learner'])('%s is only read', (path) => {
-  expect(ask(path, '', { method: 'POST' })).toMatchObject({ status: 405, headers: { allow: 'GET' }, text: 'Method Not Allowed\n' });
+  expect(ask(path, '', { method: 'POST' })).toMatchObject({
+    status: 405,
+    headers: { allow: 'GET' },
+    text: 'Method Not Allowed\n',
+  });
 });
 
 it('a member whose client ports are not served is alive, but not ready', () => {
   servesClients = false;
-  expect([status('/readyz'), status('/readyz', 'exclude=linearizable_read'), status('/health')]).toEqual([503, 503, 503]);
+  expect([status('/readyz'), status('/readyz', 'exclude=linearizable_read'), status('/health')]).toEqual([
+    503, 503, 503,
+  ]);
   expect([status('/livez'), status('/health', 'serializable=true')]).toEqual([200, 200]);
 });

@@ -1,6 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { IncompleteJsonError, jsonDepthMax, JsonError, type JsonNode, JsonReader, formatJsonPosition } from '../../../../src/server/http/json-reader.ts';
+import {
+  IncompleteJsonError,
+  jsonDepthMax,
+  JsonError,
+  type JsonNode,
+  JsonReader,
+  formatJsonPosition,
+} from '../../../../src/server/http/json-reader.ts';
 
 /** What JSON.parse makes of the same text. */
 function valueOf(node: JsonNode): unknown {
@@ -21,7 +28,8 @@ function valueOf(node: JsonNode): unknown {
 /** Whether each value and name stands where it says. */
 function isPlaced(node: JsonNode, text: string): boolean {
   const first = { object: '{', array: '[', null: 'null', true: 'true', false: 'false' };
-  if (!text.startsWith(node.kind === 'number' || node.kind === 'string' ? node.raw : first[node.kind], node.at)) return false;
+  if (!text.startsWith(node.kind === 'number' || node.kind === 'string' ? node.raw : first[node.kind], node.at))
+    return false;
   if (node.kind === 'array') return node.items.every((item) => isPlaced(item, text));
   if (node.kind !== 'object') return true;
   return node.entries.every(({ at, name, value }) => text.startsWith(`"${name}"`, at) && isPlaced(value, text));
@@ -30,7 +38,8 @@ function isPlaced(node: JsonNode, text: string): boolean {
 /** A value of any kind, with any blanks around its parts. */
 function randomJson(r: SeededRandom, depth = 0): string {
   const blank = (): string => ['', '', ' ', '\n', '\r', '\t ', '  '][r.u32() % 7] as string;
-  const list = (one: () => string): string => Array.from({ length: r.u32() % 4 }, () => blank() + one() + blank()).join(',');
+  const list = (one: () => string): string =>
+    Array.from({ length: r.u32() % 4 }, () => blank() + one() + blank()).join(',');
   const simple = [
     '0',
     '-0',
@@ -57,9 +66,22 @@ function randomJson(r: SeededRandom, depth = 0): string {
 describe('the JSON reader', () => {
   it('tells a text that is cut off from one that is wrong', () => {
     const whole = '{"a":[1,-2.5e3,true,false,null,"\\u00e9\\n\\"x"],"b":{}} ';
-    for (let n = 1; n < whole.length - 1; n++) expect(() => new JsonReader(whole.slice(0, n)).next(), whole.slice(0, n)).toThrow(IncompleteJsonError);
+    for (let n = 1; n < whole.length - 1; n++)
+      expect(() => new JsonReader(whole.slice(0, n)).next(), whole.slice(0, n)).toThrow(IncompleteJsonError);
     expect(new JsonReader(whole).next().kind).toBe('object');
-    for (const bad of ['{a:1}', '{"a" 1}', '[1 2]', '[1,]', '{"a":1,}', '"\x01"', '"\\x"', '01x', 'nul1', '+1', '{"a":.5}'])
+    for (const bad of [
+      '{a:1}',
+      '{"a" 1}',
+      '[1 2]',
+      '[1,]',
+      '{"a":1,}',
+      '"\x01"',
+      '"\\x"',
+      '01x',
+      'nul1',
+      '+1',
+      '{"a":.5}',
+    ])
       expect(() => {
         const r = new JsonReader(bad);
         while (!r.atEnd()) r.next();
@@ -114,11 +136,16 @@ describe('the JSON reader', () => {
     for (let badAt = 0; badAt < text.length; badAt++) {
       const reader = new JsonReader(text, 0, badAt);
       reader.next();
-      expect(reader.refused?.message.includes('invalid UTF-8 in string') === true, `${badAt}`).toBe(/[abc]/.test(text.charAt(badAt)));
+      expect(reader.refused?.message.includes('invalid UTF-8 in string') === true, `${badAt}`).toBe(
+        /[abc]/.test(text.charAt(badAt)),
+      );
     }
     const reader = new JsonReader(text, 0, 6);
     reader.next();
-    expect([reader.refused?.message, reader.refused?.at]).toEqual(['proto: syntax error (line 1:6): invalid UTF-8 in string', 5]);
+    expect([reader.refused?.message, reader.refused?.at]).toEqual([
+      'proto: syntax error (line 1:6): invalid UTF-8 in string',
+      5,
+    ]);
   });
 
   // As etcd's gateway answers them.
@@ -129,7 +156,10 @@ describe('the JSON reader', () => {
     ['{"key":"\\ud800","limit":1}', 'proto: syntax error (line 1:8): invalid escape code "\\",\\"lim" in string'],
     ['{"key":"\\ud800\\u0041"}', 'proto: syntax error (line 1:8): invalid escape code "\\\\u0041" in string'],
     ['{"key":"\\ud800é\\n\\"aa"}', 'proto: syntax error (line 1:8): invalid escape code "é\\\\n\\\\\\"" in string'],
-    ['{"key":"\\ud800aaa\u{1f600}"}', 'proto: syntax error (line 1:8): invalid escape code "aaa\\xf0\\x9f\\x98" in string'],
+    [
+      '{"key":"\\ud800aaa\u{1f600}"}',
+      'proto: syntax error (line 1:8): invalid escape code "aaa\\xf0\\x9f\\x98" in string',
+    ],
     ['{"\\ud800aaaaaa":"\\ud800bbbbbb"}', 'proto: syntax error (line 1:2): invalid escape code "aaaaaa" in string'],
     ['{"key":"\\ud83d\\ude00"}', undefined],
   ])('marks half a surrogate pair in %s', (text, message) => {
@@ -185,12 +215,27 @@ describe('the JSON reader', () => {
     expect([reader.next(), reader.position]).toEqual([{ kind: 'number', at: 0, raw }, end]);
   });
 
-  it.each(['-', '1.', '1e', '1e+', '1E-', '-1.', '"\\', '"\\u', '"\\u00e', '"a', 't', 'fals', 'nul', '{"a"', '{"a":', '[1,', '{"a":1,'])(
-    '%j may go on',
-    (text) => {
-      expect(() => new JsonReader(text).next()).toThrow(IncompleteJsonError);
-    },
-  );
+  it.each([
+    '-',
+    '1.',
+    '1e',
+    '1e+',
+    '1E-',
+    '-1.',
+    '"\\',
+    '"\\u',
+    '"\\u00e',
+    '"a',
+    't',
+    'fals',
+    'nul',
+    '{"a"',
+    '{"a":',
+    '[1,',
+    '{"a":1,',
+  ])('%j may go on', (text) => {
+    expect(() => new JsonReader(text).next()).toThrow(IncompleteJsonError);
+  });
 
   it.each([
     ['-.5', "invalid character '.' in numeric literal"],

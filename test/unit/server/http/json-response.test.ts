@@ -10,7 +10,11 @@ const list = (rows: number): RangeResponse =>
   RangeResponse.decode(
     RangeResponse.encode({
       header: { clusterId: 5n, memberId: 7n, revision: 9, raftTerm: 2 },
-      kvs: Array.from({ length: rows }, (_, i) => ({ key: Buffer.from(`k${i}`), value: Buffer.alloc(1000, i), modRevision: i + 2 })),
+      kvs: Array.from({ length: rows }, (_, i) => ({
+        key: Buffer.from(`k${i}`),
+        value: Buffer.alloc(1000, i),
+        modRevision: i + 2,
+      })),
       count: rows,
     }),
   );
@@ -31,16 +35,28 @@ class Client {
   }
 }
 
-function answer(client: Client, clock: FakeClock, reply: object): { readonly sending: ChunkedJsonResponse; readonly isOver: () => boolean } {
+function answer(
+  client: Client,
+  clock: FakeClock,
+  reply: object,
+): { readonly sending: ChunkedJsonResponse; readonly isOver: () => boolean } {
   let over = 0;
   const response = Object.assign(client, { end: (text: string) => client.close(text) }) as unknown as HttpResponse;
-  const sending = new ChunkedJsonResponse(clock, response, {}, messageToJsonChunks('etcdserverpb.RangeResponse', reply), () => over++);
+  const sending = new ChunkedJsonResponse(
+    clock,
+    response,
+    {},
+    messageToJsonChunks('etcdserverpb.RangeResponse', reply),
+    () => over++,
+  );
   return { sending, isOver: () => over === 1 };
 }
 
 it.each([0, 1, 3])('pieces of %d rows joined are the whole text, in a txn too', (rows) => {
   const range = list(rows);
-  const txn = TxnResponse.decode(TxnResponse.encode({ succeeded: true, responses: [{ responseRange: range }, { responseRange: range }] }));
+  const txn = TxnResponse.decode(
+    TxnResponse.encode({ succeeded: true, responses: [{ responseRange: range }, { responseRange: range }] }),
+  );
   for (const [type, message] of [
     ['etcdserverpb.RangeResponse', range],
     ['etcdserverpb.RangeResponse', {}],
@@ -54,7 +70,11 @@ it('a short answer is one text, which has its length', () => {
   const reply = list(2);
   const { sending, isOver } = answer(client, new FakeClock(), reply);
   sending.send();
-  expect([client.written, client.last, isOver()]).toEqual([[], messageToJson('etcdserverpb.RangeResponse', reply), true]);
+  expect([client.written, client.last, isOver()]).toEqual([
+    [],
+    messageToJson('etcdserverpb.RangeResponse', reply),
+    true,
+  ]);
 });
 
 it('a long one waits for its client, who may leave', () => {

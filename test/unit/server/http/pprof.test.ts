@@ -34,7 +34,9 @@ describe('/debug/pprof/', () => {
   ])('%s: %i', (kind, status, text) => {
     const { response } = begin(`/debug/pprof/${kind}`);
     expect(response.seen).toEqual({ status, text: expect.stringContaining(text) as string });
-    expect(response.headers['content-type']).toBe(kind === '' ? 'text/html; charset=utf-8' : 'text/plain; charset=utf-8');
+    expect(response.headers['content-type']).toBe(
+      kind === '' ? 'text/html; charset=utf-8' : 'text/plain; charset=utf-8',
+    );
     expect(begin(`/debug/pprof/${kind}`, { method: 'POST' }).response.status).toBe(405);
   });
 
@@ -51,7 +53,11 @@ describe('/debug/pprof/', () => {
     await response.over;
     expect([response.status, response.headers]).toEqual([
       200,
-      { 'content-type': 'application/json', 'content-disposition': `attachment; filename="${file}"`, 'x-content-type-options': 'nosniff' },
+      {
+        'content-type': 'application/json',
+        'content-disposition': `attachment; filename="${file}"`,
+        'x-content-type-options': 'nosniff',
+      },
     ]);
     expect(JSON.parse(response.text)).toHaveProperty(part);
     // Behind the answer the next one may begin.

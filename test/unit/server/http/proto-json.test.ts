@@ -3,7 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { JsonError, JsonReader } from '../../../../src/server/http/json-reader.ts';
 import { messageFromJson, messageToJson } from '../../../../src/server/http/proto-json.ts';
 
-const range = (text: string): Record<string, unknown> => messageFromJson('etcdserverpb.RangeRequest', new JsonReader(text).next(), text);
+const range = (text: string): Record<string, unknown> =>
+  messageFromJson('etcdserverpb.RangeRequest', new JsonReader(text).next(), text);
 
 describe('messages from JSON', () => {
   it.each([
@@ -20,7 +21,8 @@ describe('messages from JSON', () => {
   });
 
   it('keeps 64-bit ids exact, as numbers and as text', () => {
-    const lease = (text: string): unknown => messageFromJson('etcdserverpb.PutRequest', new JsonReader(text).next(), text)['lease'];
+    const lease = (text: string): unknown =>
+      messageFromJson('etcdserverpb.PutRequest', new JsonReader(text).next(), text)['lease'];
     expect(lease('{"lease":9223372036854775807}')).toBe(2n ** 63n - 1n);
     expect(lease('{"lease":"-9223372036854775808"}')).toBe(-(2n ** 63n));
   });
@@ -47,7 +49,12 @@ describe('messages from JSON', () => {
     ['etcdserverpb.ResponseHeader', 'cluster_id', ['18446744073709551615', '0'], ['18446744073709551616', '-1']],
     ['etcdserverpb.ResponseHeader', 'raft_term', ['18446744073709551615'], ['18446744073709551616', '-1']],
     ['etcdserverpb.RangeRequest', 'limit', ['-9223372036854775808'], ['-9223372036854775809']],
-    ['etcdserverpb.RangeRequest', 'sort_order', ['2147483647', '-2147483648', '1.0'], ['2147483648', '-2147483649', '0.5', 'true']],
+    [
+      'etcdserverpb.RangeRequest',
+      'sort_order',
+      ['2147483647', '-2147483648', '1.0'],
+      ['2147483648', '-2147483649', '0.5', 'true'],
+    ],
   ])('%s.%s takes what fits its kind: %j, not %j', (type, field, good, bad) => {
     const read = (value: string): unknown => {
       const text = `{"${field}":${value}}`;
@@ -77,7 +84,8 @@ describe('messages from JSON', () => {
   });
 
   it('takes one member of a oneof, and no null in a list', () => {
-    const txn = (text: string): unknown => messageFromJson('etcdserverpb.TxnRequest', new JsonReader(text).next(), text);
+    const txn = (text: string): unknown =>
+      messageFromJson('etcdserverpb.TxnRequest', new JsonReader(text).next(), text);
     expect(() => txn('{"compare":[{"key":"YQ==","version":"1","lease":"2"}]}')).toThrow(
       'proto: (line 1:41): error parsing "lease", oneof etcdserverpb.Compare.target_union is already set',
     );
@@ -85,7 +93,9 @@ describe('messages from JSON', () => {
   });
 
   it('ignores what it does not know', () => {
-    expect(range('{"sort_order":"SIDEWAYS","unknown":{"a":[1,{"b":null}]},"limit":null,"sortTarget":"MOD"}')).toEqual({ sortTarget: 3 });
+    expect(range('{"sort_order":"SIDEWAYS","unknown":{"a":[1,{"b":null}]},"limit":null,"sortTarget":"MOD"}')).toEqual({
+      sortTarget: 3,
+    });
   });
 
   it('skips line breaks in base64 as Go does', () => {
@@ -96,8 +106,10 @@ describe('messages from JSON', () => {
   });
 
   it('reads base64 of either alphabet, padded or not', () => {
-    for (const text of ['/+8=', '_-8=', '/+8', '_-8']) expect(range(`{"key":"${text}"}`)['key']).toEqual(Buffer.from([255, 239]));
-    for (const text of ['/-8=', 'A', 'AAAA=', 'A===', 'YQ ==']) expect(() => range(`{"key":"${text}"}`)).toThrow('invalid value for bytes');
+    for (const text of ['/+8=', '_-8=', '/+8', '_-8'])
+      expect(range(`{"key":"${text}"}`)['key']).toEqual(Buffer.from([255, 239]));
+    for (const text of ['/-8=', 'A', 'AAAA=', 'A===', 'YQ =='])
+      expect(() => range(`{"key":"${text}"}`)).toThrow('invalid value for bytes');
   });
 });
 
@@ -112,7 +124,17 @@ describe('messages to JSON', () => {
       cancelReason: 'a"b',
       fragment: false,
       events: [
-        { type: 1, kv: { key: Buffer.from([255]), createRevision: 0, modRevision: 7, version: 0, value: Buffer.alloc(0), lease: -1n } },
+        {
+          type: 1,
+          kv: {
+            key: Buffer.from([255]),
+            createRevision: 0,
+            modRevision: 7,
+            version: 0,
+            value: Buffer.alloc(0),
+            lease: -1n,
+          },
+        },
         { type: 9, kv: undefined, prevKv: undefined },
       ],
     };
@@ -123,13 +145,17 @@ describe('messages to JSON', () => {
   });
 
   it('tell a member of a oneof even where it is a default, and what there is of each kind', () => {
-    expect(messageToJson('etcdserverpb.Compare', { result: 0, target: 0, key: Buffer.alloc(0), version: 0 })).toBe('{"version":"0"}');
+    expect(messageToJson('etcdserverpb.Compare', { result: 0, target: 0, key: Buffer.alloc(0), version: 0 })).toBe(
+      '{"version":"0"}',
+    );
     expect(messageToJson('etcdserverpb.HashKVResponse', { hash: 4_294_967_295, compactRevision: -1 })).toBe(
       '{"hash":4294967295,"compact_revision":"-1"}',
     );
     expect(messageToJson('authpb.User', { name: Buffer.of(0), roles: ['a', ''], options: { noPassword: true } })).toBe(
       '{"name":"AA==","roles":["a",""],"options":{"no_password":true}}',
     );
-    expect(messageToJson('authpb.User', { name: Buffer.alloc(0), roles: [], options: { noPassword: false } })).toBe('{"options":{}}');
+    expect(messageToJson('authpb.User', { name: Buffer.alloc(0), roles: [], options: { noPassword: false } })).toBe(
+      '{"options":{}}',
+    );
   });
 });

@@ -2,7 +2,12 @@ import { gunzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { createClientHttpHandler, mayUpgradeToWebSocket, createMetricsHttpHandler, type HttpRoutesOptions } from '../../../../src/server/http/routes.ts';
+import {
+  createClientHttpHandler,
+  mayUpgradeToWebSocket,
+  createMetricsHttpHandler,
+  type HttpRoutesOptions,
+} from '../../../../src/server/http/routes.ts';
 import type { HttpHandler } from '../../../../src/wire/http.ts';
 import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
 
@@ -71,7 +76,10 @@ describe('metrics', () => {
     response.write = (chunk) => sent.push(chunk) > 0;
     createMetricsHttpHandler(options)(new FakeRequest('/metrics', { headers }), response);
     await response.over;
-    expect([response.status, response.headers['content-encoding']]).toEqual([200, encoding === 'gzip' ? 'gzip' : undefined]);
+    expect([response.status, response.headers['content-encoding']]).toEqual([
+      200,
+      encoding === 'gzip' ? 'gzip' : undefined,
+    ]);
     expect(String(encoding === 'gzip' ? gunzipSync(sent[0] as Uint8Array) : sent[0])).toBe(metrics);
   });
 
@@ -98,12 +106,17 @@ describe('a request by a name', () => {
   ])('%j, where the whitelist has %j: %s', async (host, hostWhitelist, good) => {
     const { status, headers, text } = await ask('/version', { host }, { hostWhitelist });
     expect(status).toBe(good ? 200 : 421);
-    if (!good) expect([headers, text]).toEqual([{ 'content-type': plain }, expect.stringContaining('--host-whitelist')]);
+    if (!good)
+      expect([headers, text]).toEqual([{ 'content-type': plain }, expect.stringContaining('--host-whitelist')]);
     // A certificate says who is asked.
     expect((await ask('/version', { host, secure: true }, { hostWhitelist })).status).toBe(200);
     const log = options.log;
-    expect(mayUpgradeToWebSocket(new FakeRequest('/v3/watch', { host }), { cors: ['*'], hostWhitelist, log })).toBe(good);
-    expect(mayUpgradeToWebSocket(new FakeRequest('/v3/watch', { host, secure: true }), { cors: ['*'], hostWhitelist, log })).toBe(true);
+    expect(mayUpgradeToWebSocket(new FakeRequest('/v3/watch', { host }), { cors: ['*'], hostWhitelist, log })).toBe(
+      good,
+    );
+    expect(
+      mayUpgradeToWebSocket(new FakeRequest('/v3/watch', { host, secure: true }), { cors: ['*'], hostWhitelist, log }),
+    ).toBe(true);
   });
 });
 
@@ -147,7 +160,9 @@ describe('a page in a browser', () => {
     });
     const browser = { headers: { origin: 'https://ui.example' } };
     for (const named of ['https://ui.example', 'https://ui.example:443'])
-      expect((await ask('/%76ersion', browser, { cors: [named] })).headers['access-control-allow-origin']).toBe('https://ui.example');
+      expect((await ask('/%76ersion', browser, { cors: [named] })).headers['access-control-allow-origin']).toBe(
+        'https://ui.example',
+      );
     expect((await ask('/version', {}, { cors })).headers).toEqual({ 'content-type': 'application/json' });
   });
 
@@ -191,8 +206,16 @@ describe('a path', () => {
     const page = await ask(path, {}, { gateway, cors: [] });
     expect([page.status, page.headers]).toEqual([307, { 'content-type': 'text/html; charset=utf-8', location }]);
     expect(page.text).toBe(`<a href="${location.replaceAll('&', '&amp;')}">Temporary Redirect</a>.\n\n`);
-    expect(await ask(path, { method: 'HEAD' }, { gateway, cors: [] })).toMatchObject({ status: 307, headers: page.headers, text: '' });
-    expect(await ask(path, { method: 'POST' }, { gateway, cors: [] })).toMatchObject({ status: 307, headers: { location }, text: '' });
+    expect(await ask(path, { method: 'HEAD' }, { gateway, cors: [] })).toMatchObject({
+      status: 307,
+      headers: page.headers,
+      text: '',
+    });
+    expect(await ask(path, { method: 'POST' }, { gateway, cors: [] })).toMatchObject({
+      status: 307,
+      headers: { location },
+      text: '',
+    });
     expect((await ask(path, { method: 'POST' }, { gateway, cors: [] })).headers).toEqual({ location });
   });
 
@@ -203,7 +226,8 @@ describe('a path', () => {
   it.each(['/%zz', '/a%2', '/%'])('%s is none', async (path) => {
     const { status, headers, text } = await ask(path);
     expect([status, headers, text]).toEqual([400, { 'content-type': plain, connection: 'close' }, '400 Bad Request']);
-    for (const more of [{ method: 'OPTIONS' }, { host: 'evil.example' }]) expect((await ask(path, more)).status).toBe(400);
+    for (const more of [{ method: 'OPTIONS' }, { host: 'evil.example' }])
+      expect((await ask(path, more)).status).toBe(400);
   });
 
   it.each([
@@ -217,33 +241,53 @@ describe('a path', () => {
     expect((await ask(path, {}, { gateway, profiles })).seen).toEqual({ status: 200, text });
   });
 
-  it.each(['/', '/nope', '/v3', '/v3/kv/range', '/v3beta/kv/range', '/debug/pprof/', '/debug/log/level', '/v4/a', '/.hidden', '/a..'])(
-    '%s is not, unless it is switched on',
-    async (path) => {
-      const { status, headers, text } = await ask(path, {}, { cors: [] });
-      expect([status, headers, text]).toEqual([
-        404,
-        { 'content-type': plain, 'x-content-type-options': 'nosniff' },
-        '404 page not found\n',
-      ]);
-    },
-  );
+  it.each([
+    '/',
+    '/nope',
+    '/v3',
+    '/v3/kv/range',
+    '/v3beta/kv/range',
+    '/debug/pprof/',
+    '/debug/log/level',
+    '/v4/a',
+    '/.hidden',
+    '/a..',
+  ])('%s is not, unless it is switched on', async (path) => {
+    const { status, headers, text } = await ask(path, {}, { cors: [] });
+    expect([status, headers, text]).toEqual([
+      404,
+      { 'content-type': plain, 'x-content-type-options': 'nosniff' },
+      '404 page not found\n',
+    ]);
+  });
 
   it.each(['/version', '/revision', '/debug/vars'])('%s is only read', async (path) => {
-    expect(await ask(path, { method: 'POST' })).toMatchObject({ status: 405, headers: { allow: 'GET' }, text: 'Method Not Allowed\n' });
+    expect(await ask(path, { method: 'POST' })).toMatchObject({
+      status: 405,
+      headers: { allow: 'GET' },
+      text: 'Method Not Allowed\n',
+    });
   });
 });
 
 it('/version names the versions that are known', async () => {
   storageVersion = Buffer.from('3.6.0');
   const member = { ...options.member, cluster: { version: '3.7.0' } } as HttpRoutesOptions['member'];
-  expect(JSON.parse((await ask('/version', {}, { member })).text)).toEqual({ etcdserver: '3.7.1', etcdcluster: '3.7.0', storage: '3.6.0' });
+  expect(JSON.parse((await ask('/version', {}, { member })).text)).toEqual({
+    etcdserver: '3.7.1',
+    etcdcluster: '3.7.0',
+    storage: '3.6.0',
+  });
   storageVersion = undefined;
 });
 
 it('/revision answers for a time, and says how to ask', async () => {
-  const member = { clock: { mono: () => 0 }, linearizableRead: (done: () => void) => done() } as unknown as HttpRoutesOptions['member'];
-  const revisionAt = (query: URLSearchParams): string | undefined => (query.has('ago') ? `{"revision":${query.get('ago')}}` : undefined);
+  const member = {
+    clock: { mono: () => 0 },
+    linearizableRead: (done: () => void) => done(),
+  } as unknown as HttpRoutesOptions['member'];
+  const revisionAt = (query: URLSearchParams): string | undefined =>
+    query.has('ago') ? `{"revision":${query.get('ago')}}` : undefined;
   expect(await ask('/revision?ago=5', {}, { member, revisionAt })).toMatchObject({
     status: 200,
     headers: { 'content-type': 'application/json' },
@@ -270,7 +314,10 @@ it('/revision waits until the member has caught up, and names none if it cannot'
     },
   } as unknown as HttpRoutesOptions['member'];
   const revisionAt = (query: URLSearchParams): string => JSON.stringify({ revision, ago: query.get('ago') });
-  expect(JSON.parse((await ask('/revision?ago=5', {}, { member, revisionAt })).text)).toEqual({ revision: 7, ago: '8' });
+  expect(JSON.parse((await ask('/revision?ago=5', {}, { member, revisionAt })).text)).toEqual({
+    revision: 7,
+    ago: '8',
+  });
   expect(JSON.parse((await ask('/revision?ago=5', {}, { member, revisionAt })).text)).toMatchObject({
     revision: 0,
     inDoubt: true,

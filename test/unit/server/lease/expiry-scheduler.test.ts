@@ -3,7 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { LeaseExpiryScheduler } from '../../../../src/server/lease/expiry-scheduler.ts';
 
 /** Seconds after which leases of these TTLs end, each TTL so many times, in the order in which they are told. */
-function ends(ttls: readonly (readonly [ttl: number, count: number])[], { extendMs = 0, step = 10_000 } = {}): number[] {
+function ends(
+  ttls: readonly (readonly [ttl: number, count: number])[],
+  { extendMs = 0, step = 10_000 } = {},
+): number[] {
   const leases = ttls.flatMap(([ttl, count]) => Array.from({ length: count }, () => ({ owedTtl: ttl })));
   const told: number[] = [];
   const work = new LeaseExpiryScheduler(new Map(leases.entries()), extendMs, (_, ms) => told.push(ms / 1000));

@@ -7,8 +7,14 @@ const count = 20_000;
 /** Steps of 2048 leases in one pass over all of them. */
 const pauses = Math.floor(count / 2048);
 
-function made(endOf: (n: number) => number): { readonly sorted: readonly ListedLease[]; readonly steps: number; readonly longest: number } {
-  const leases = new Map(Array.from({ length: count }, (_, i) => [i, { number: i + 1, endsAt: endOf(i), turn: count - i }]));
+function made(endOf: (n: number) => number): {
+  readonly sorted: readonly ListedLease[];
+  readonly steps: number;
+  readonly longest: number;
+} {
+  const leases = new Map(
+    Array.from({ length: count }, (_, i) => [i, { number: i + 1, endsAt: endOf(i), turn: count - i }]),
+  );
   let sorted: readonly ListedLease[] = [];
   let [steps, taken, longest] = [0, 0, 0];
   const list = new SortedLeaseLister(leases, count, (lease) => (taken++, lease));

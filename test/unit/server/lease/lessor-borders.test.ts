@@ -26,7 +26,12 @@ it('a member that does not lead answers that a lease lasts, and keeps nobody wai
   store.grant(1n, 10);
   clock.now = 1e9;
   // Go's longest duration.
-  expect([store.remaining(1n), store.isEnded(1n), store.renew(1n), store.isPrimary]).toEqual([9_223_372_036, false, undefined, false]);
+  expect([store.remaining(1n), store.isEnded(1n), store.renew(1n), store.isPrimary]).toEqual([
+    9_223_372_036,
+    false,
+    undefined,
+    false,
+  ]);
   let settled = 0;
   store.whenRevokedOrDemoted(1n, () => settled++);
   expect(settled).toBe(1);
@@ -48,9 +53,15 @@ it('what nobody granted has no end, no renewal and no revoke', () => {
   store.promote(0);
   let settled = 0;
   store.whenRevokedOrDemoted(7n, () => settled++);
-  expect([store.revoke(7n), store.checkpoint(7n, 5), store.renew(7n), store.isEnded(7n), store.has(7n), store.lookup(7n), settled]).toEqual(
-    [errors.leaseNotFound, undefined, undefined, false, false, undefined, 1],
-  );
+  expect([
+    store.revoke(7n),
+    store.checkpoint(7n, 5),
+    store.renew(7n),
+    store.isEnded(7n),
+    store.has(7n),
+    store.lookup(7n),
+    settled,
+  ]).toEqual([errors.leaseNotFound, undefined, undefined, false, false, undefined, 1]);
   expect([store.count, [...store.ids()], backend.entries('lease')]).toEqual([0, [], []]);
 });
 
@@ -90,7 +101,13 @@ describe('an end', () => {
     clock.now = 9999;
     expect([store.due(9), store.isEnded(2n)]).toEqual([[], false]);
     clock.now = 10_000;
-    expect([store.isEnded(1n), store.isEnded(2n), store.renew(2n), store.due(0), store.due(9)]).toEqual([false, true, undefined, [], [2n]]);
+    expect([store.isEnded(1n), store.isEnded(2n), store.renew(2n), store.due(0), store.due(9)]).toEqual([
+      false,
+      true,
+      undefined,
+      [],
+      [2n],
+    ]);
     clock.now = 12_999;
     expect(store.due(9)).toEqual([]);
     clock.now = 13_000;

@@ -3,7 +3,13 @@ import { describe, expect, it } from 'vitest';
 import { Lease as StoredLease } from '../../../../src/api/gen/leasepb.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { Lessor, leaseTtlMax, minLeaseTtl, type LessorOptions, type Lease } from '../../../../src/server/lease/lessor.ts';
+import {
+  Lessor,
+  leaseTtlMax,
+  minLeaseTtl,
+  type LessorOptions,
+  type Lease,
+} from '../../../../src/server/lease/lessor.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 
 class Bench {
@@ -72,7 +78,11 @@ describe('grants', () => {
       '7fffffffffffffff',
       'ffffffffffffffff',
     ]);
-    expect(StoredLease.decode(first.backend.entries('lease')[2]?.[1] ?? Buffer.alloc(0))).toEqual({ ID: -1n, TTL: 60, RemainingTTL: 0 });
+    expect(StoredLease.decode(first.backend.entries('lease')[2]?.[1] ?? Buffer.alloc(0))).toEqual({
+      ID: -1n,
+      TTL: 60,
+      RemainingTTL: 0,
+    });
   });
 
   it('have a least TTL that goes with the election timeout', () => {
@@ -378,7 +388,11 @@ describe('after a received snapshot', () => {
     const b = new Bench();
     b.store.grant(1n, 10);
     b.backend.delete('lease', b.backend.entries('lease')[0]?.[0] ?? Buffer.alloc(0));
-    b.backend.put('lease', Buffer.of(0, 0, 0, 0, 0, 0, 0, 9), StoredLease.encode({ ID: 9n, TTL: 50, RemainingTTL: 20 }));
+    b.backend.put(
+      'lease',
+      Buffer.of(0, 0, 0, 0, 0, 0, 0, 9),
+      StoredLease.encode({ ID: 9n, TTL: 50, RemainingTTL: 20 }),
+    );
     b.store.restore(() => expect(b.store.has(9n)).toBe(true));
     expect(b.store.has(1n)).toBe(false);
     expect(b.store.remaining(9n)).toBe(20);
@@ -399,7 +413,9 @@ describe('after a received snapshot', () => {
     b.msPerRead = 3;
     b.store.restore(() => (done = true));
     expect(done).toBe(false);
-    expect(b.turns(() => expect([b.store.count, b.store.has(999_999n)]).toEqual(done ? [count, false] : [1, true]))).toBeGreaterThan(5);
+    expect(
+      b.turns(() => expect([b.store.count, b.store.has(999_999n)]).toEqual(done ? [count, false] : [1, true])),
+    ).toBeGreaterThan(5);
     expect(done).toBe(true);
     expect(b.list().map((l) => l.id)).toEqual(Array.from({ length: count }, (_, i) => BigInt(i + 1)));
   });

@@ -5,7 +5,10 @@ import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8Text } from '../../../../src/base/bytes.ts';
 import { type LogFields, silentLog } from '../../../../src/base/log.ts';
 import { nullPeerTransport } from '../../../../src/server/consensus/peer-transport.ts';
-import { CorruptRowHandler, type CorruptRowHandlerOptions } from '../../../../src/server/maintenance/corrupt-row-handler.ts';
+import {
+  CorruptRowHandler,
+  type CorruptRowHandlerOptions,
+} from '../../../../src/server/maintenance/corrupt-row-handler.ts';
 import type { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
@@ -30,7 +33,8 @@ const damaged = (offset: number, more: Partial<StoreCorruptError> = {}): StoreCo
   }) as unknown as StoreCorruptError;
 const member = {
   memberId: 1n,
-  propose: (request: unknown, _auth: undefined, completion: ProposalCallback) => void proposed.push({ request, completion }),
+  propose: (request: unknown, _auth: undefined, completion: ProposalCallback) =>
+    void proposed.push({ request, completion }),
 };
 const run = (): void => {
   while (clock.step(0));
@@ -111,7 +115,12 @@ describe('a member alone', () => {
   });
 
   it('looks for others once, and names each row once: by its place, and by its key', () => {
-    found = ['sound', damaged(5, { key: Buffer.from('k'), revision: { main: 7, sub: 0 } }), 'sound', damaged(9, { key: Buffer.from('l') })];
+    found = [
+      'sound',
+      damaged(5, { key: Buffer.from('k'), revision: { main: 7, sub: 0 } }),
+      'sound',
+      damaged(9, { key: Buffer.from('l') }),
+    ];
     rows.met(damaged(5));
     rows.met(damaged(5));
     run();
@@ -135,7 +144,10 @@ describe('a member alone', () => {
     found = [new Error('disk gone'), 'sound'];
     rows.met(damaged(5));
     run();
-    expect(lines.at(-1)).toEqual({ message: 'the search for damaged rows was given up', fields: { error: 'disk gone' } });
+    expect(lines.at(-1)).toEqual({
+      message: 'the search for damaged rows was given up',
+      fields: { error: 'disk gone' },
+    });
     expect([closed, found.length]).toEqual([1, 1]);
   });
 

@@ -9,7 +9,13 @@ import type { HashResult } from '../../../../src/server/mvcc/types.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 const own: HashResult = { hash: 7, hashRevision: 100, compactRevision: 50, bare: false };
-const peer = (change: Partial<PeerKvHash> = {}): PeerKvHash => ({ hash: 7, hashRevision: 100, compactRevision: 50, revision: 100, ...change });
+const peer = (change: Partial<PeerKvHash> = {}): PeerKvHash => ({
+  hash: 7,
+  hashRevision: 100,
+  compactRevision: 50,
+  revision: 100,
+  ...change,
+});
 
 let clock: FakeClock;
 let member: { isLeader: boolean };

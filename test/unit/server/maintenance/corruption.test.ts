@@ -1,14 +1,24 @@
 // Which member is blamed when hashes differ, and that nobody is when nothing can be told.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import { emptyKeyspaceCompactRev, toPeerKvHash, type PeerKvHash } from '../../../../src/server/consensus/peer-transport.ts';
+import {
+  emptyKeyspaceCompactRev,
+  toPeerKvHash,
+  type PeerKvHash,
+} from '../../../../src/server/consensus/peer-transport.ts';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
 import type { HashResult } from '../../../../src/server/mvcc/types.ts';
 import { DataInconsistencyError, CorruptionMonitor } from '../../../../src/server/maintenance/corruption.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 
 const some: HashResult = { hash: 7, hashRevision: 100, compactRevision: 50, bare: false };
-const peer = (change: Partial<PeerKvHash> = {}): PeerKvHash => ({ hash: 7, hashRevision: 100, compactRevision: 50, revision: 100, ...change });
+const peer = (change: Partial<PeerKvHash> = {}): PeerKvHash => ({
+  hash: 7,
+  hashRevision: 100,
+  compactRevision: 50,
+  revision: 100,
+  ...change,
+});
 
 let own: HashResult;
 let alarms: bigint[];
@@ -45,8 +55,12 @@ describe('before serving', () => {
     await monitor({ 2: peer({ hash: 8, compactRevision: 60 }) }).checkAtStart();
   });
   it('refuses when a peer at the same compaction differs', async () => {
-    await expect(monitor({ 2: undefined, 3: peer({ hash: 8 }) }).checkAtStart()).rejects.toThrow(DataInconsistencyError);
-    await expect(monitor({ 2: peer(), 3: peer({ hash: 8 }), 4: undefined }).checkAtStart()).rejects.toThrow(DataInconsistencyError);
+    await expect(monitor({ 2: undefined, 3: peer({ hash: 8 }) }).checkAtStart()).rejects.toThrow(
+      DataInconsistencyError,
+    );
+    await expect(monitor({ 2: peer(), 3: peer({ hash: 8 }), 4: undefined }).checkAtStart()).rejects.toThrow(
+      DataInconsistencyError,
+    );
   });
   it('passes beside a corrupt peer when a majority has the same data', async () => {
     await monitor({ 2: peer(), 3: peer({ hash: 8 }) }).checkAtStart();
@@ -131,7 +145,12 @@ describe('where no key is visible', () => {
     own = { ...some, bare: true };
     compactions = [{ ...own, hash: 6 }];
     // What an etcd tells that has applied it, one that has not, and one that still removes rows of the compaction before; a member like this one.
-    const peers = { 2: peer({ hash: 6 }), 3: peer({ hash: 7 }), 4: peer({ hash: 8 }), 5: peer({ hash: 6, compactRevision: emptyKeyspaceCompactRev }) };
+    const peers = {
+      2: peer({ hash: 6 }),
+      3: peer({ hash: 7 }),
+      4: peer({ hash: 8 }),
+      5: peer({ hash: 6, compactRevision: emptyKeyspaceCompactRev }),
+    };
     await monitor(peers).checkAtStart();
     expect(await all(monitor(peers))).toEqual([]);
   });

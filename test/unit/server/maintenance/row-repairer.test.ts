@@ -39,7 +39,10 @@ it('asks once, however often the row is met, until a copy fits', () => {
   clock.step(0);
   expect(asked.map((a) => a.revision)).toEqual([{ main: 7, sub: 0 }]);
   for (const answer of [undefined, copy, copy, copy, copy]) asked[0]?.each(answer);
-  expect(lines).toEqual(['a row is damaged; fetching it from another member', 'repaired a damaged row with the copy of another member']);
+  expect(lines).toEqual([
+    'a row is damaged; fetching it from another member',
+    'repaired a damaged row with the copy of another member',
+  ]);
   while (clock.step());
   expect(asked).toHaveLength(1);
 });

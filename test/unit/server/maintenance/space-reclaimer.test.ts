@@ -29,7 +29,8 @@ beforeEach(() => {
   backend = {
     sizeBytes: 799,
     sizeInUseBytes: 799,
-    defragment: () => new Promise((resolve, reject) => defragments.push((error) => (error === undefined ? resolve() : reject(error)))),
+    defragment: () =>
+      new Promise((resolve, reject) => defragments.push((error) => (error === undefined ? resolve() : reject(error)))),
   };
   const made = {
     isLeader: true,

@@ -8,11 +8,21 @@ import { utf8Text } from '../../../../src/base/bytes.ts';
 import { ConfChangeType } from '../../../../src/raft/types.ts';
 import { ClusterMembership, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { computeClusterId, formatIdAsHex, computeMemberId } from '../../../../src/server/membership/ids.ts';
-import { decodeMember, decodeMemberContext, encodeMemberContext, formatMemberJson } from '../../../../src/server/membership/member-json.ts';
-import { checkAddVoter, checkPromoteMember, checkRemoveMember } from '../../../../src/server/membership/reconfig-rules.ts';
+import {
+  decodeMember,
+  decodeMemberContext,
+  encodeMemberContext,
+  formatMemberJson,
+} from '../../../../src/server/membership/member-json.ts';
+import {
+  checkAddVoter,
+  checkPromoteMember,
+  checkRemoveMember,
+} from '../../../../src/server/membership/reconfig-rules.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 
-const golden = (name: string): string => readFileSync(join(import.meta.dirname, '../../../data/membership', `v2-${name}.json`), 'utf8');
+const golden = (name: string): string =>
+  readFileSync(join(import.meta.dirname, '../../../data/membership', `v2-${name}.json`), 'utf8');
 
 const one: ClusterMember = {
   id: 0x667880157b8812c8n,
@@ -21,7 +31,13 @@ const one: ClusterMember = {
   name: 'default',
   clientUrls: ['http://127.0.0.1:42379'],
 };
-const learner: ClusterMember = { id: 0x4ad97ea3b2ec475n, peerUrls: ['http://127.0.0.1:42999'], isLearner: true, name: '', clientUrls: [] };
+const learner: ClusterMember = {
+  id: 0x4ad97ea3b2ec475n,
+  peerUrls: ['http://127.0.0.1:42999'],
+  isLearner: true,
+  name: '',
+  clientUrls: [],
+};
 const voter = (id: bigint, name = `m${id}`): ClusterMember => ({
   id,
   peerUrls: [`http://h${id}:2380`],
@@ -41,7 +57,9 @@ describe('ids', () => {
     const hash = (bytes: string | Uint8Array): bigint => createHash('sha1').update(bytes).digest().readBigUInt64BE(0);
     const peerUrls = ['http://b:1', 'http://a:1'];
     expect(computeMemberId({ peerUrls, clusterToken: 't' })).toBe(hash('http://a:1http://b:1t'));
-    expect(computeMemberId({ peerUrls, clusterToken: '', addedAtSeconds: 1700000000 })).toBe(hash('http://a:1http://b:11700000000'));
+    expect(computeMemberId({ peerUrls, clusterToken: '', addedAtSeconds: 1700000000 })).toBe(
+      hash('http://a:1http://b:11700000000'),
+    );
     expect(computeClusterId([2n ** 63n, 3n])).toBe(hash(Buffer.from('00000000000000038000000000000000', 'hex')));
   });
 
@@ -54,7 +72,9 @@ describe('ids', () => {
     const of = (peerUrls: string[]): bigint => computeMemberId({ peerUrls, clusterToken: 't' });
     expect(of(['http://b:1', 'http://a:1'])).toBe(of(['http://a:1', 'http://b:1']));
     expect(computeClusterId([3n, 2n ** 63n])).toBe(computeClusterId([2n ** 63n, 3n]));
-    expect(computeMemberId({ peerUrls: ['http://a:1'], clusterToken: 't', addedAtSeconds: 5 })).not.toBe(of(['http://a:1']));
+    expect(computeMemberId({ peerUrls: ['http://a:1'], clusterToken: 't', addedAtSeconds: 5 })).not.toBe(
+      of(['http://a:1']),
+    );
     expect(formatIdAsHex(0xabcn)).toBe('abc');
   });
 });
@@ -64,7 +84,9 @@ describe('member JSON', () => {
     expect(formatMemberJson(one)).toBe(
       '{"id":7383792418829112008,"peerURLs":["http://127.0.0.1:42380"],"name":"default","clientURLs":["http://127.0.0.1:42379"]}',
     );
-    expect(formatMemberJson(learner)).toBe('{"id":337092579393717365,"peerURLs":["http://127.0.0.1:42999"],"isLearner":true}');
+    expect(formatMemberJson(learner)).toBe(
+      '{"id":337092579393717365,"peerURLs":["http://127.0.0.1:42999"],"isLearner":true}',
+    );
     expect(decodeMember(Buffer.from(formatMemberJson(one)))).toEqual(one);
     expect(decodeMember(Buffer.from(formatMemberJson({ ...one, id: 2n ** 64n - 1n }))).id).toBe(2n ** 64n - 1n);
   });
@@ -81,7 +103,9 @@ describe('member JSON', () => {
 
   it('is the context of a configuration change', () => {
     const bytes = encodeMemberContext({ member: learner, isPromote: true });
-    expect(utf8Text(bytes)).toBe('{"id":337092579393717365,"peerURLs":["http://127.0.0.1:42999"],"isLearner":true,"isPromote":true}');
+    expect(utf8Text(bytes)).toBe(
+      '{"id":337092579393717365,"peerURLs":["http://127.0.0.1:42999"],"isLearner":true,"isPromote":true}',
+    );
     expect(decodeMemberContext(bytes)).toEqual({ member: learner, isPromote: true });
   });
 });
@@ -123,7 +147,9 @@ describe('the data of a raft snapshot', () => {
     const cluster = new ClusterMembership(new ModelBackend(), 1n);
     cluster.add(one);
     for (let i = 1n; i <= 1500n; i++) cluster.remove(i);
-    const data = JSON.parse(utf8Text(cluster.v2Snapshot())) as { WatcherHub: { EventHistory: { StartIndex: number; LastIndex: number } } };
+    const data = JSON.parse(utf8Text(cluster.v2Snapshot())) as {
+      WatcherHub: { EventHistory: { StartIndex: number; LastIndex: number } };
+    };
     expect(data.WatcherHub.EventHistory).toMatchObject({ StartIndex: 503, LastIndex: 1502 });
   });
 });
@@ -179,7 +205,12 @@ describe('a cluster', () => {
     newer.setVersion('3.7.0');
     expect([cluster.members().length, cluster.version, changes]).toEqual([1, undefined, 0]);
     cluster.restore();
-    expect([cluster.members().map((m) => m.id), cluster.isRemoved(one.id), cluster.version, changes]).toEqual([[5n], true, '3.7.0', 1]);
+    expect([cluster.members().map((m) => m.id), cluster.isRemoved(one.id), cluster.version, changes]).toEqual([
+      [5n],
+      true,
+      '3.7.0',
+      1,
+    ]);
   });
 
   it('tells a removed member so only when no crash takes that back', () => {
@@ -229,9 +260,27 @@ describe('configuration changes', () => {
     ['adding a new voter', T.ConfChangeAddNode, 8n, context(fresh), undefined],
     ['adding one that is there', T.ConfChangeAddNode, one.id, context(one), errors.memberExist],
     ['adding a removed one', T.ConfChangeAddNode, 77n, context(voter(77n)), errors.memberNotFound],
-    ['adding one with a URL in use', T.ConfChangeAddNode, 8n, context({ ...fresh, peerUrls: one.peerUrls }), errors.peerURLExist],
-    ['adding one learner too many', T.ConfChangeAddLearnerNode, 8n, context({ ...fresh, isLearner: true }), errors.tooManyLearners],
-    ['adding a voter beside as many learners as may be', T.ConfChangeAddNode, 8n, context({ ...fresh, isLearner: true }), undefined],
+    [
+      'adding one with a URL in use',
+      T.ConfChangeAddNode,
+      8n,
+      context({ ...fresh, peerUrls: one.peerUrls }),
+      errors.peerURLExist,
+    ],
+    [
+      'adding one learner too many',
+      T.ConfChangeAddLearnerNode,
+      8n,
+      context({ ...fresh, isLearner: true }),
+      errors.tooManyLearners,
+    ],
+    [
+      'adding a voter beside as many learners as may be',
+      T.ConfChangeAddNode,
+      8n,
+      context({ ...fresh, isLearner: true }),
+      undefined,
+    ],
     ['promoting a learner', T.ConfChangeAddNode, learner.id, context(learner, true), undefined],
     ['promoting a voter', T.ConfChangeAddNode, one.id, context(one, true), errors.memberNotLearner],
     ['promoting nobody', T.ConfChangeAddNode, 8n, context(fresh, true), errors.memberNotFound],

@@ -3,7 +3,12 @@ import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { ConfState } from '../../../../src/raft/types.ts';
 import { ClusterMembership, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { confStateOfMembers, readStoredMembers, unknownIdsInConfState, confStateWithoutUnknownIds } from '../../../../src/server/membership/conf-state.ts';
+import {
+  confStateOfMembers,
+  readStoredMembers,
+  unknownIdsInConfState,
+  confStateWithoutUnknownIds,
+} from '../../../../src/server/membership/conf-state.ts';
 import { formatIdAsHex } from '../../../../src/server/membership/ids.ts';
 import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
@@ -66,7 +71,10 @@ describe('strangers in a configuration', () => {
       learnersNext: [3n],
       autoLeave: true,
     });
-    expect(confStateWithoutUnknownIds({ ...joint, votersOutgoing: [9n] }, known)).toMatchObject({ votersOutgoing: [], autoLeave: false });
+    expect(confStateWithoutUnknownIds({ ...joint, votersOutgoing: [9n] }, known)).toMatchObject({
+      votersOutgoing: [],
+      autoLeave: false,
+    });
     expect(confStateWithoutUnknownIds({ ...joint, autoLeave: false }, known).autoLeave).toBe(false);
   });
 });

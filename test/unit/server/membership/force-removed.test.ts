@@ -6,8 +6,17 @@ import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { ConfChangeType, type Entry, EntryType } from '../../../../src/raft/types.ts';
-import { formatMemberAgesHeader, parseMemberAgesHeader, timestampsToAgeSeconds } from '../../../../src/server/membership/member-timestamps.ts';
-import { unappliedForcedRemovals, readForceRemovedMembers, forceRemovedFileName, recordForceRemovedMembers } from '../../../../src/server/membership/force-removed.ts';
+import {
+  formatMemberAgesHeader,
+  parseMemberAgesHeader,
+  timestampsToAgeSeconds,
+} from '../../../../src/server/membership/member-timestamps.ts';
+import {
+  unappliedForcedRemovals,
+  readForceRemovedMembers,
+  forceRemovedFileName,
+  recordForceRemovedMembers,
+} from '../../../../src/server/membership/force-removed.ts';
 import { clock } from '../bootstrap/harness.ts';
 
 const sample = readFileSync(join(import.meta.dirname, '../../../data/stores/forced-out-1.txt'), 'utf8');
@@ -51,7 +60,8 @@ it('those that the log removes by force are known before that is applied', () =>
   ];
   const entries = changes.map((entry, i) => ({ ...entry, Index: i + 1 }));
   const initial = { entries, applied: 1, hardState: { term: 1, vote: 0n, commit: 6 } };
-  const ids = (noted: readonly bigint[]): readonly bigint[] => unappliedForcedRemovals(new Map(noted.map((id) => [id, 10])), initial);
+  const ids = (noted: readonly bigint[]): readonly bigint[] =>
+    unappliedForcedRemovals(new Map(noted.map((id) => [id, 10])), initial);
   // 2 is removed already, 8 may never be. A note without such an entry is from an interrupted rescue.
   expect(ids([2n, 3n, 4n, 5n, 7n, 8n, 9n])).toEqual([3n, 5n]);
   expect(ids([])).toEqual([]);

@@ -6,5 +6,7 @@ it.each(['3.6.0', '3.6.9', '3.7.0', '3.8.0', '4.0.0', '3.0.0'])('a cluster of ve
 });
 
 it.each(['3.5.0', '3.4.37', '3.1.0', '2.3.0'])('a cluster of version %s is to be upgraded first', (version) => {
-  expect(checkJoinableClusterVersion(version)).toMatch(/^the cluster is at version \d\.\d, .* upgrade it to 3\.6 first/);
+  expect(checkJoinableClusterVersion(version)).toMatch(
+    /^the cluster is at version \d\.\d, .* upgrade it to 3\.6 first/,
+  );
 });

@@ -4,7 +4,12 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { CompactionRowSorter } from '../../../../src/server/mvcc/compaction-row-sorter.ts';
 
-const row = (key: string, main: number, sub = 0) => ({ main, sub, tombstone: false, value: KeyValue.encode({ key: utf8Bytes(key) }) });
+const row = (key: string, main: number, sub = 0) => ({
+  main,
+  sub,
+  tombstone: false,
+  value: KeyValue.encode({ key: utf8Bytes(key) }),
+});
 
 it('rows come back in the order of keys, and those of one key in the order of revisions', () => {
   const random = new SeededRandom(1);

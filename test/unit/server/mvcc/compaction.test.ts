@@ -269,7 +269,10 @@ describe('a compaction after another one', () => {
 
   test.each([1, 2, 3, 4, 5, 6, 7, 8])('leaves the same rows as one that reads the whole store (seed %i)', (seed) => {
     const random = new SeededRandom(seed);
-    const [one, whole] = [new Harness({ hashedKeysMax: 0, compactionBatchRows: 7 }), new Harness({ hashedKeysMax: Infinity })];
+    const [one, whole] = [
+      new Harness({ hashedKeysMax: 0, compactionBatchRows: 7 }),
+      new Harness({ hashedKeysMax: Infinity }),
+    ];
     const both = (work: (h: Harness) => void): void => {
       work(one);
       work(whole);

@@ -27,7 +27,11 @@ it('the nearest one below comes first, then the nearest one above', () => {
 it('another revision or end is another matter', () => {
   const counts = new RangeCountCache(1);
   counts.put(5, bytes('a'), end, 1);
-  expect([find(counts, 'a', 6), find(counts, 'a', 5, bytes('y')), find(counts, 'a', 5)]).toEqual([undefined, undefined, 'same a 1']);
+  expect([find(counts, 'a', 6), find(counts, 'a', 5, bytes('y')), find(counts, 'a', 5)]).toEqual([
+    undefined,
+    undefined,
+    'same a 1',
+  ]);
   counts.clear();
   expect(find(counts, 'a')).toBeUndefined();
 });

@@ -3,7 +3,17 @@ import { describe, expect, test } from 'vitest';
 import { indexSweepVersionsPerStep } from '../../../../src/server/mvcc/index-sweep.ts';
 import { CorruptRowError, type RangeResult, type MvccReadError } from '../../../../src/server/mvcc/types.ts';
 import { StoreCorruptError, type KeyRange, type RowScan, type RowScanOptions } from '../../../../src/store/backend.ts';
-import { bytes, decodeKv, eventText, everything, Harness, keyRange, query, rangeText, watchOptions } from './harness.ts';
+import {
+  bytes,
+  decodeKv,
+  eventText,
+  everything,
+  Harness,
+  keyRange,
+  query,
+  rangeText,
+  watchOptions,
+} from './harness.ts';
 
 interface Damage {
   readonly h: Harness;
@@ -61,7 +71,8 @@ describe('a range', () => {
     ['of all keys', everything],
   ])('%s has no answer, and others do', (_, range) => {
     const { h, told } = setUp();
-    for (const [key, value] of ['a1', 'bbad', 'c3'].map((t) => [t[0] as string, t.slice(1)] as const)) h.put(key, value);
+    for (const [key, value] of ['a1', 'bbad', 'c3'].map((t) => [t[0] as string, t.slice(1)] as const))
+      h.put(key, value);
     expect(() => h.range(range)).toThrow(CorruptRowError);
     expect(told.map((e) => e.message)).toEqual(['x.seg: offset 7: a wrong checksum']);
     expect(sliced(h, range).error).toMatchObject({ code: 'damaged-row', cause: told[1] });
@@ -151,25 +162,28 @@ describe.each([
     expect(rangeText(h.range(everything))).toHaveLength(h.backend.rowCount);
   });
 
-  test.each(['left', 'written', 'written after the revision', 'compacted'])('when it is a tombstone, and its key was %s', (then) => {
-    const { h } = setUp({ hashedKeysMax });
-    // The versions of the key lie in two steps of the walk through the index.
-    for (let i = 0; i < indexSweepVersionsPerStep - 1; i++) h.put(`a${i}`, '1');
-    h.put('bad', 'old');
-    h.delete('bad');
-    if (then === 'written') h.put('bad', 'new');
-    if (then === 'compacted') {
-      h.compact(h.store.currentRev);
-      expect(h.backend.latest(bytes('bad'))?.tombstone).toBe(true);
-    }
-    h.put('c', '1');
-    const rev = h.store.currentRev;
-    if (then === 'written after the revision') h.put('bad', 'new');
-    const before = rangeText(h.range(everything));
-    h.compact(rev);
-    expect(rangeText(h.range(everything))).toEqual(before);
-    expect(h.backend.rowCount).toBe(before.length);
-  });
+  test.each(['left', 'written', 'written after the revision', 'compacted'])(
+    'when it is a tombstone, and its key was %s',
+    (then) => {
+      const { h } = setUp({ hashedKeysMax });
+      // The versions of the key lie in two steps of the walk through the index.
+      for (let i = 0; i < indexSweepVersionsPerStep - 1; i++) h.put(`a${i}`, '1');
+      h.put('bad', 'old');
+      h.delete('bad');
+      if (then === 'written') h.put('bad', 'new');
+      if (then === 'compacted') {
+        h.compact(h.store.currentRev);
+        expect(h.backend.latest(bytes('bad'))?.tombstone).toBe(true);
+      }
+      h.put('c', '1');
+      const rev = h.store.currentRev;
+      if (then === 'written after the revision') h.put('bad', 'new');
+      const before = rangeText(h.range(everything));
+      h.compact(rev);
+      expect(rangeText(h.range(everything))).toEqual(before);
+      expect(h.backend.rowCount).toBe(before.length);
+    },
+  );
 });
 
 test('a watcher gets the event without the former value', () => {
@@ -185,23 +199,28 @@ test('a watcher gets the event without the former value', () => {
   expect(told).toHaveLength(1);
 });
 
-test.each([1, 2])('a watcher waits for a former value that is being fetched, in a revision of %d changes', (changes) => {
-  const damage = setUp({ isFetched: true });
-  const { h } = damage;
-  const [events, plain]: string[][] = [[], []];
-  h.store.watchers.open((d) => (events!.push(...d.events.map(eventText)), true)).watch(watchOptions(everything, { prevKv: true }), 0);
-  h.store.watchers.open((d) => (plain!.push(...d.events.map(eventText)), true)).watch(watchOptions(everything), 0);
-  h.put('a', 'kept');
-  h.put('b', 'bad');
-  if (changes === 1) h.delete('b');
-  else h.delete('a', 'c');
-  h.put('c', '1');
-  h.clock.drain();
-  expect([events!.length, plain!.length]).toEqual([2, 3 + changes]);
-  damage.value = 'repaired';
-  h.clock.settle();
-  expect(events!.slice(2)).toEqual([...(changes === 2 ? ['-a@4(kept)'] : []), '-b@4(bad)', 'c=1@5']);
-});
+test.each([1, 2])(
+  'a watcher waits for a former value that is being fetched, in a revision of %d changes',
+  (changes) => {
+    const damage = setUp({ isFetched: true });
+    const { h } = damage;
+    const [events, plain]: string[][] = [[], []];
+    h.store.watchers
+      .open((d) => (events!.push(...d.events.map(eventText)), true))
+      .watch(watchOptions(everything, { prevKv: true }), 0);
+    h.store.watchers.open((d) => (plain!.push(...d.events.map(eventText)), true)).watch(watchOptions(everything), 0);
+    h.put('a', 'kept');
+    h.put('b', 'bad');
+    if (changes === 1) h.delete('b');
+    else h.delete('a', 'c');
+    h.put('c', '1');
+    h.clock.drain();
+    expect([events!.length, plain!.length]).toEqual([2, 3 + changes]);
+    damage.value = 'repaired';
+    h.clock.settle();
+    expect(events!.slice(2)).toEqual([...(changes === 2 ? ['-a@4(kept)'] : []), '-b@4(bad)', 'c=1@5']);
+  },
+);
 
 test('a closed store reads nothing for a hash', () => {
   const { h, told } = setUp();

@@ -75,7 +75,9 @@ test('watchers that catch up', () => {
   stream.watch(watchOptions(everything, { startRev: 2 }), 0);
   h.clock.drain();
   expect(expired()).toBe(2);
-  expect(events.map((e) => e.split('@')[1])).toEqual(Array.from({ length: h.store.currentRev - 1 }, (_, i) => String(i + 2)));
+  expect(events.map((e) => e.split('@')[1])).toEqual(
+    Array.from({ length: h.store.currentRev - 1 }, (_, i) => String(i + 2)),
+  );
 });
 
 test('hashes', () => {

@@ -21,14 +21,21 @@ interface Step {
   readonly hashKV?: number;
   readonly is?: readonly number[] | 'compacted' | 'future';
   readonly hash?: number;
-  readonly member?: { readonly id: string; readonly name: string; readonly peerURLs: string[]; readonly clientURLs: string[] };
+  readonly member?: {
+    readonly id: string;
+    readonly name: string;
+    readonly peerURLs: string[];
+    readonly clientURLs: string[];
+  };
 }
 
 interface Recording {
   readonly scenarios: readonly { readonly name: string; readonly steps: readonly Step[] }[];
 }
 
-const recording = JSON.parse(readFileSync(new URL('../../../data/mvcc/hashes.json', import.meta.url), 'utf8')) as Recording;
+const recording = JSON.parse(
+  readFileSync(new URL('../../../data/mvcc/hashes.json', import.meta.url), 'utf8'),
+) as Recording;
 
 function write(txn: WriteTxn, op: { readonly put?: Put | undefined; readonly delete?: Delete | undefined }): void {
   if (op.put !== undefined) txn.put(bytes(op.put[0]), bytes(op.put[1]), BigInt(op.put[2] ?? 0));
@@ -75,7 +82,11 @@ describe.each(recording.scenarios)('$name', ({ steps }) => {
     let hashes = 0;
     steps.forEach((step, i) => {
       if (step.hashKV !== undefined) {
-        expect({ step: i, rev: step.hashKV, answer: hashKV(h, step.hashKV) }).toEqual({ step: i, rev: step.hashKV, answer: step.is });
+        expect({ step: i, rev: step.hashKV, answer: hashKV(h, step.hashKV) }).toEqual({
+          step: i,
+          rev: step.hashKV,
+          answer: step.is,
+        });
         hashes++;
       } else if (step.compact !== undefined) h.compact(step.compact);
       else if (step.restart === true) {
@@ -112,7 +123,12 @@ test('the hash of everything takes a part of a large bucket at a time', () => {
       };
     let hash = 0;
     const backend = { view: () => view } as unknown as Backend;
-    const work = new BackendHashTask({ backend, clock: clock as unknown as Clock, damaged: () => undefined, done: (value) => (hash = value) });
+    const work = new BackendHashTask({
+      backend,
+      clock: clock as unknown as Clock,
+      damaged: () => undefined,
+      done: (value) => (hash = value),
+    });
     let slices = 0;
     while (!work.slice(clock.looks)) slices++;
     return { hash, slices };

@@ -31,7 +31,9 @@ it.each<[string, (i: number, random: SeededRandom) => number]>([
     const key = `${String(n).padStart(5, '0')}x`;
     const found: KeyInterval[] = [];
     tree.find(key, found);
-    expect(new Set(found)).toEqual(new Set(all.filter((i) => i.keyText <= key && (i.endText === '' || key < i.endText))));
+    expect(new Set(found)).toEqual(
+      new Set(all.filter((i) => i.keyText <= key && (i.endText === '' || key < i.endText))),
+    );
   };
   for (let left = all.length; left > 0; left--) {
     if (left % 50 === 0) check();

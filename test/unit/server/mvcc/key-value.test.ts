@@ -2,7 +2,13 @@
 import { describe, expect, test } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { encodeDeleteEvent, encodeKeyValue, encodeTombstone, readRowKey, readRowKeyAsLatin1 } from '../../../../src/server/mvcc/key-value.ts';
+import {
+  encodeDeleteEvent,
+  encodeKeyValue,
+  encodeTombstone,
+  readRowKey,
+  readRowKeyAsLatin1,
+} from '../../../../src/server/mvcc/key-value.ts';
 
 const numbers = [
   1,
@@ -43,9 +49,12 @@ describe('rows', () => {
       expect(Buffer.compare(readRowKey(row), kv.key)).toBe(0);
       expect(readRowKeyAsLatin1(row)).toBe(Buffer.from(kv.key).toString('latin1'));
       expect(Buffer.compare(encodeTombstone(kv.key), KeyValue.encode({ key: kv.key }))).toBe(0);
-      expect(Buffer.compare(encodeDeleteEvent(kv.key, kv.modRevision), KeyValue.encode({ key: kv.key, modRevision: kv.modRevision }))).toBe(
-        0,
-      );
+      expect(
+        Buffer.compare(
+          encodeDeleteEvent(kv.key, kv.modRevision),
+          KeyValue.encode({ key: kv.key, modRevision: kv.modRevision }),
+        ),
+      ).toBe(0);
     }
   });
 

@@ -33,7 +33,8 @@ function rest(h: Harness, unread: LazyRangeRows): Uint8Array[] {
   }
   return parts;
 }
-const keysIn = (parts: readonly Uint8Array[]): string[] => RangeResponse.decode(Buffer.concat(parts)).kvs.map((kv) => bytesToLatin1(kv.key));
+const keysIn = (parts: readonly Uint8Array[]): string[] =>
+  RangeResponse.decode(Buffer.concat(parts)).kvs.map((kv) => bytesToLatin1(kv.key));
 
 test('what was gathered and what is read later are the whole answer', () => {
   const h = filled();
@@ -46,7 +47,9 @@ test('what was gathered and what is read later are the whole answer', () => {
   h.delete('k050');
   const parts = rest(h, unread);
   expect(parts.reduce((sum, part) => sum + part.length, 0)).toBe(unread.bytes);
-  expect(keysIn([...(encoded?.take() ?? []), ...parts])).toEqual(Array.from({ length: keys }, (_, i) => `k${String(i).padStart(3, '0')}`));
+  expect(keysIn([...(encoded?.take() ?? []), ...parts])).toEqual(
+    Array.from({ length: keys }, (_, i) => `k${String(i).padStart(3, '0')}`),
+  );
   unread.close();
 });
 

@@ -83,7 +83,14 @@ export class ListModel {
       if (end === undefined ? k !== key : k < key || (end !== '' && k >= end)) continue;
       const v = newest(versions, rev);
       if (v === undefined || v.tombstone) continue;
-      out.push({ key: k, createRevision: v.createRevision, modRevision: v.main, version: v.version, value: v.value, lease: v.lease });
+      out.push({
+        key: k,
+        createRevision: v.createRevision,
+        modRevision: v.main,
+        version: v.version,
+        value: v.value,
+        lease: v.lease,
+      });
     }
     return out.sort((a, b) => (a.key < b.key ? -1 : 1));
   }
@@ -99,7 +106,12 @@ export class ListModel {
   }
 }
 
-export function rowText(v: { readonly main: number; readonly sub: number; readonly tombstone: boolean; readonly key: string }): string {
+export function rowText(v: {
+  readonly main: number;
+  readonly sub: number;
+  readonly tombstone: boolean;
+  readonly key: string;
+}): string {
   return `${String(v.main)}.${String(v.sub)}${v.tombstone ? 't' : ''} ${v.key}`;
 }
 

@@ -17,7 +17,13 @@ async function compacted(sleepMs: number): Promise<{ tookMs: number; hash: HashR
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, { verify: false });
-  const store = new WatchableStore({ backend, clock, log: silentLog, compactionBatchRows: 10, compactionSleepMs: sleepMs });
+  const store = new WatchableStore({
+    backend,
+    clock,
+    log: silentLog,
+    compactionBatchRows: 10,
+    compactionSleepMs: sleepMs,
+  });
   let index = 0;
   const write = (keys: readonly string[], value: string): void => {
     const txn = store.write();
@@ -47,7 +53,8 @@ async function compacted(sleepMs: number): Promise<{ tookMs: number; hash: HashR
   }
   const rows: string[] = [];
   const scan = backend.scan(0, rev + 1);
-  for (let row: RevisionRow | undefined = scan.next(); row !== undefined; row = scan.next()) rows.push(`${String(row.main)}/${String(row.sub)}`);
+  for (let row: RevisionRow | undefined = scan.next(); row !== undefined; row = scan.next())
+    rows.push(`${String(row.main)}/${String(row.sub)}`);
   scan.close();
   store.close();
   return { tookMs: clock.mono() - began, hash, rows };

@@ -103,9 +103,15 @@ export class ModelBackend implements Backend {
     return entry === undefined ? undefined : visibleOf(entry, rev);
   }
 
-  versionsUpTo(rev: number, place: KeyIndexPosition | undefined, max: number, found: KeyVersion[]): KeyIndexPosition | undefined {
+  versionsUpTo(
+    rev: number,
+    place: KeyIndexPosition | undefined,
+    max: number,
+    found: KeyVersion[],
+  ): KeyIndexPosition | undefined {
     const from = place === undefined ? '' : bytesToLatin1(place.key);
-    const isPassed = (v: ModelRow): boolean => place !== undefined && v.keyText === from && (v.main - place.main || v.sub - place.sub) > 0;
+    const isPassed = (v: ModelRow): boolean =>
+      place !== undefined && v.keyText === from && (v.main - place.main || v.sub - place.sub) > 0;
     let left = max;
     for (const { key, versions } of this.#keys.slice(this.#lowerBound(from)))
       for (const version of versions.filter((v) => !isPassed(v)).reverse()) {
@@ -209,9 +215,13 @@ export class ModelBackend implements Backend {
   read(version: StoredVersion): Uint8Array {
     this.reads++;
     const row = this.#rows[version.position];
-    invariant(row !== undefined && !row.dead && row.main === version.main && row.sub === version.sub, 'a version read is alive', {
-      version,
-    });
+    invariant(
+      row !== undefined && !row.dead && row.main === version.main && row.sub === version.sub,
+      'a version read is alive',
+      {
+        version,
+      },
+    );
     return row.value;
   }
 
@@ -224,7 +234,11 @@ export class ModelBackend implements Backend {
     readonly lease: bigint;
   }): void {
     const last = this.#rows.at(-1);
-    invariant(last === undefined || last.main < row.main || (last.main === row.main && last.sub < row.sub), 'revisions go up', { row });
+    invariant(
+      last === undefined || last.main < row.main || (last.main === row.main && last.sub < row.sub),
+      'revisions go up',
+      { row },
+    );
     const text = bytesToLatin1(row.key);
     this.#log((b) => {
       b.append({ ...row, key: latin1ToBytes(text) });
@@ -239,7 +253,15 @@ export class ModelBackend implements Backend {
     }
     const wasLive = entry.versions.at(-1)?.tombstone === false;
     const { main, sub, tombstone } = row;
-    const stored: ModelRow = { main, sub, tombstone, value: row.kv, keyText: text, dead: false, position: this.#rows.length };
+    const stored: ModelRow = {
+      main,
+      sub,
+      tombstone,
+      value: row.kv,
+      keyText: text,
+      dead: false,
+      position: this.#rows.length,
+    };
     this.#rows.push(stored);
     entry.versions.push(stored);
     this.#live += (tombstone ? 0 : 1) - (wasLive ? 1 : 0);
@@ -322,7 +344,12 @@ export class ModelBackend implements Backend {
     this.#buckets.get(bucket)?.delete(text);
   }
 
-  eachValue(bucket: Exclude<BucketName, 'meta'>, from: Uint8Array, max: number, show: BucketValueVisitor): Uint8Array | undefined {
+  eachValue(
+    bucket: Exclude<BucketName, 'meta'>,
+    from: Uint8Array,
+    max: number,
+    show: BucketValueVisitor,
+  ): Uint8Array | undefined {
     const all = this.entries(bucket).filter(([key]) => compareBytes(key, from) >= 0);
     for (const [, value] of all.slice(0, max)) show(value, 0, value.length);
     return all[max]?.[0];
@@ -474,5 +501,10 @@ function visibleOf(entry: ModelKey, rev: number): ModelRow | undefined {
 }
 
 function listed(list: VersionList, i: number): StoredVersion {
-  return { main: list.main[i] as number, sub: list.sub[i] as number, tombstone: false, position: list.position[i] as number };
+  return {
+    main: list.main[i] as number,
+    sub: list.sub[i] as number,
+    tombstone: false,
+    position: list.position[i] as number,
+  };
 }

@@ -64,12 +64,18 @@ test.each([1, 2, 3])('seed %d', (seed) => {
       scan.encoded === undefined
         ? scan.kvs
         : gatheredRows(h, scan.encoded, scan.unread, { end: bytes(end), rev: Math.min(rev, model.rev) });
-    if (kvs.length > 0) expect(kvs.map((b) => decodeKv(b).key)).toEqual(expected.slice(0, limit || undefined).map((kv) => kv.key));
+    if (kvs.length > 0)
+      expect(kvs.map((b) => decodeKv(b).key)).toEqual(expected.slice(0, limit || undefined).map((kv) => kv.key));
   }
 });
 
 /** What was gathered, and read behind it of what was only measured. */
-function gatheredRows(h: Harness, gathered: RangeRowCollector, rest: RangeScan['unread'], range: { end: Uint8Array; rev: number }): Uint8Array[] {
+function gatheredRows(
+  h: Harness,
+  gathered: RangeRowCollector,
+  rest: RangeScan['unread'],
+  range: { end: Uint8Array; rev: number },
+): Uint8Array[] {
   const parts = gathered.take();
   if (rest !== undefined && rest.measured.rows > 0) {
     const pins = new ReadRevisionPins();

@@ -42,7 +42,14 @@ class Member {
       etcd,
       ['--name', 'default', '--data-dir', dir, '--unsafe-no-fsync', '--log-level', 'error']
         .concat(['--listen-client-urls', this.url, '--advertise-client-urls', this.url])
-        .concat(['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', `default=${peer}`])
+        .concat([
+          '--listen-peer-urls',
+          peer,
+          '--initial-advertise-peer-urls',
+          peer,
+          '--initial-cluster',
+          `default=${peer}`,
+        ])
         .concat(['--compaction-sleep-interval', '1ms']),
       { stdio: 'ignore' },
     );
@@ -106,7 +113,12 @@ async function scenario(name, seed, build) {
       const success = ops.map((o) =>
         o.put !== undefined
           ? { request_put: { key: b64(o.put[0]), value: b64(o.put[1]), lease: o.put[2] } }
-          : { request_delete_range: { key: b64(o.delete[0]), range_end: o.delete[1] === undefined ? undefined : b64(o.delete[1]) } },
+          : {
+              request_delete_range: {
+                key: b64(o.delete[0]),
+                range_end: o.delete[1] === undefined ? undefined : b64(o.delete[1]),
+              },
+            },
       );
       const reply = await member.call('kv/txn', { success });
       if (reply.succeeded !== true) throw new Error(JSON.stringify(reply));
@@ -142,7 +154,10 @@ async function scenario(name, seed, build) {
       const { members } = await member.call('cluster/member/list', {});
       const m = members[0];
       const reply = await member.call('maintenance/hash', {});
-      steps.push({ hash: reply.hash, member: { id: m.ID, name: m.name, peerURLs: m.peerURLs, clientURLs: m.clientURLs } });
+      steps.push({
+        hash: reply.hash,
+        member: { id: m.ID, name: m.name, peerURLs: m.peerURLs, clientURLs: m.clientURLs },
+      });
     },
   };
   try {
@@ -234,7 +249,9 @@ const scenarios = [
   }),
   await scenario('batches: more rows than one compaction batch', 5, async (op) => {
     for (let i = 0; i < 25; i++) {
-      await op.txn(Array.from({ length: 120 }, (_, j) => ({ put: [`k${(i * 37 + j * 11) % 900}-${j}`, 'v'.repeat(j)] })));
+      await op.txn(
+        Array.from({ length: 120 }, (_, j) => ({ put: [`k${(i * 37 + j * 11) % 900}-${j}`, 'v'.repeat(j)] })),
+      );
     }
     await op.hashKV(0);
     await op.compact(10);
@@ -292,6 +309,9 @@ for (let seed = 10; seed < 18; seed++) {
 }
 process.stdout.write(
   `{ "server": "etcd 3.7.1", "scenarios": [\n${scenarios
-    .map((s) => `{ "name": ${JSON.stringify(s.name)}, "steps": [\n${s.steps.map((x) => `  ${JSON.stringify(x)}`).join(',\n')}\n] }`)
+    .map(
+      (s) =>
+        `{ "name": ${JSON.stringify(s.name)}, "steps": [\n${s.steps.map((x) => `  ${JSON.stringify(x)}`).join(',\n')}\n] }`,
+    )
     .join(',\n')}\n] }\n`,
 );

@@ -42,15 +42,18 @@ test('a compaction that rests between two batches leaves no timer', () => {
 test.each([
   [1, 1],
   [1000, 3],
-])('a compaction that rests %i ms after each batch opens its scan %i times: every five seconds', (compactionSleepMs, scans) => {
-  const h = new Harness({ compactionBatchRows: 50, compactionSleepMs });
-  for (let i = 0; i < 600; i++) h.put('k', String(i));
-  let opened = 0;
-  const scan = h.backend.scan.bind(h.backend);
-  h.backend.scan = (from, to) => (opened++, scan(from, to));
-  h.compact(h.store.currentRev);
-  expect([opened, h.backend.rowCount]).toEqual([scans, 1]);
-});
+])(
+  'a compaction that rests %i ms after each batch opens its scan %i times: every five seconds',
+  (compactionSleepMs, scans) => {
+    const h = new Harness({ compactionBatchRows: 50, compactionSleepMs });
+    for (let i = 0; i < 600; i++) h.put('k', String(i));
+    let opened = 0;
+    const scan = h.backend.scan.bind(h.backend);
+    h.backend.scan = (from, to) => (opened++, scan(from, to));
+    h.compact(h.store.currentRev);
+    expect([opened, h.backend.rowCount]).toEqual([scans, 1]);
+  },
+);
 
 describe('other content', () => {
   test('has other counts', () => {
@@ -132,7 +135,11 @@ test('a txn deletes so many keys at most, and says where to go on', () => {
     // Keys that are gone take time as well.
     const third = t.deleteRange(range, 2);
     expect([third.deleted, third.rev, Buffer.from(third.next ?? []).toString()]).toEqual([0, 6, 'c\0']);
-    expect(t.deleteRange({ ...range, key: third.next ?? bytes('') }, 2)).toMatchObject({ deleted: 0, rev: 6, next: undefined });
+    expect(t.deleteRange({ ...range, key: third.next ?? bytes('') }, 2)).toMatchObject({
+      deleted: 0,
+      rev: 6,
+      next: undefined,
+    });
     expect(t.deleteRange({ key: bytes('d'), end: bytes('a') })).toMatchObject({ deleted: 0 });
   });
   expect(h.range(everything).count).toBe(1);

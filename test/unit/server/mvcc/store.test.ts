@@ -109,7 +109,10 @@ describe('ranges', () => {
 });
 
 describe('sliced ranges', () => {
-  const collect = (h: Harness, q = query(everything)): { result: RangeResult | undefined; error: Error | undefined; calls: number } => {
+  const collect = (
+    h: Harness,
+    q = query(everything),
+  ): { result: RangeResult | undefined; error: Error | undefined; calls: number } => {
     const out: { result: RangeResult | undefined; error: Error | undefined; calls: number } = {
       result: undefined,
       error: undefined,
@@ -192,7 +195,8 @@ describe('counts at past revisions', () => {
       for (let i = 0; i < keys; i++) t.put(bytes(name(i)), bytes('v'), 0n);
     });
     h.put(name(7), 'later');
-    const page = (start: string, rev: number): RangeResult => h.range({ key: bytes(start), end: bytes('l') }, { rev, limit: 100 });
+    const page = (start: string, rev: number): RangeResult =>
+      h.range({ key: bytes(start), end: bytes('l') }, { rev, limit: 100 });
     // From the newest revision the first page knows its total, the next ones derive theirs.
     h.backend.cursorSteps = 0;
     let start = 'k';

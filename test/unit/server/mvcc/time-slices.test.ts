@@ -23,7 +23,10 @@ describe('a slice', () => {
     const clock = new FakeClock({ startMs: 1000 });
     const now = clock.mono();
     expect(rowsOf(0, Infinity)).toBeGreaterThan(1000);
-    expect([new TimeSliceBudget(clock, now + 1).isSpent(), new TimeSliceBudget(clock, now).isSpent()]).toEqual([false, true]);
+    expect([new TimeSliceBudget(clock, now + 1).isSpent(), new TimeSliceBudget(clock, now).isSpent()]).toEqual([
+      false,
+      true,
+    ]);
     // The next look comes as many rows later.
     const budget = new TimeSliceBudget(clock, now);
     const looks = Array.from({ length: 96 }, () => budget.spend(0)).flatMap((over, i) => (over ? [i + 1] : []));

@@ -18,7 +18,8 @@ test.each([1, 2, 3])('seed %d', (seed) => {
       waiting.add(w);
       model.add(w);
     } else if (model.size > 0) {
-      const w = step === 3 ? ([...model][pick(model.size)] as Watcher) : waiting.peek(pick(2) === 0 ? 'oldest' : 'newest');
+      const w =
+        step === 3 ? ([...model][pick(model.size)] as Watcher) : waiting.peek(pick(2) === 0 ? 'oldest' : 'newest');
       if (w === undefined) throw new Error('somebody waits');
       waiting.delete(w);
       // Leaving twice changes nothing.

@@ -23,31 +23,35 @@ const open = (name: string, also: () => void = () => undefined): WatchStream =>
     also();
     return true;
   });
-const watch = (stream: WatchStream, more: object = {}, range = everything): void => void stream.watch(watchOptions(range, more), 0);
+const watch = (stream: WatchStream, more: object = {}, range = everything): void =>
+  void stream.watch(watchOptions(range, more), 0);
 const many = (n: number): string[] => Array.from({ length: n }, (_, i) => `k${String(i).padStart(4, '0')}`);
 
 describe('a revision that is written in several turns', () => {
-  test.each([true, false])('is told as a whole, also to who came meanwhile; somebody was there before: %s', (before) => {
-    const stream = open('a');
-    if (before) watch(stream);
-    const txn = h.store.write();
-    txn.put(bytes('x'), bytes('1'), 0n);
-    h.store.pauseWrite();
-    const late = open('b');
-    watch(late);
-    // One that waits for a later revision misses nothing.
-    watch(late, { startRev: 5 });
-    txn.put(bytes('y'), bytes('2'), 0n);
-    h.store.pauseWrite();
-    txn.end();
-    h.clock.drain();
-    h.put('z', '3');
-    const all = ['x=1@2', 'y=2@2', 'z=3@3'];
-    expect([got.get('a0'), got.get('b0'), got.get('b1')]).toEqual([before ? all : undefined, all, undefined]);
-    h.put('z', '4');
-    h.put('z', '5');
-    expect(got.get('b1')).toEqual(['z=5@5']);
-  });
+  test.each([true, false])(
+    'is told as a whole, also to who came meanwhile; somebody was there before: %s',
+    (before) => {
+      const stream = open('a');
+      if (before) watch(stream);
+      const txn = h.store.write();
+      txn.put(bytes('x'), bytes('1'), 0n);
+      h.store.pauseWrite();
+      const late = open('b');
+      watch(late);
+      // One that waits for a later revision misses nothing.
+      watch(late, { startRev: 5 });
+      txn.put(bytes('y'), bytes('2'), 0n);
+      h.store.pauseWrite();
+      txn.end();
+      h.clock.drain();
+      h.put('z', '3');
+      const all = ['x=1@2', 'y=2@2', 'z=3@3'];
+      expect([got.get('a0'), got.get('b0'), got.get('b1')]).toEqual([before ? all : undefined, all, undefined]);
+      h.put('z', '4');
+      h.put('z', '5');
+      expect(got.get('b1')).toEqual(['z=5@5']);
+    },
+  );
 
   test('and changes nothing after all leaves everybody as they were', () => {
     const txn = h.store.write();
@@ -309,7 +313,8 @@ describe('more watchers of a key than one turn can tell', () => {
     for (let i = 0; i < 200; i++) watch(stream);
     watch(closed);
     const answers: [rev: number, events: number | undefined][] = [];
-    const ask = (of: WatchStream): void => h.store.watchers.requestStreamProgress(of, (rev) => answers.push([rev, got.get('a199')?.length]));
+    const ask = (of: WatchStream): void =>
+      h.store.watchers.requestStreamProgress(of, (rev) => answers.push([rev, got.get('a199')?.length]));
     put('1', 10);
     ask(stream);
     h.put('k', '2');
@@ -453,7 +458,12 @@ test('ids are told apart by stream, and progress is that of one watcher', () => 
   watch(b, { startRev: 9 });
   h.put('k', '1');
   got.clear();
-  expect([a.requestProgress(0), b.requestProgress(0), b.requestProgress(1), b.progressRev > 0]).toEqual([true, true, false, false]);
+  expect([a.requestProgress(0), b.requestProgress(0), b.requestProgress(1), b.progressRev > 0]).toEqual([
+    true,
+    true,
+    false,
+    false,
+  ]);
   expect([...got]).toEqual([
     ['a0', []],
     ['b0', []],

@@ -24,7 +24,12 @@ test.each([1, 2, 3])('seed %d', (seed) => {
     // Grows to some hundreds, shrinks to none, again and again.
     const grow = Math.floor(n / 1000) % 2 === 0 ? random.u32() % 3 > 0 : random.u32() % 3 === 0;
     if (grow || all.length === 0) {
-      const item = { n, keyText: text(1), endText: random.u32() % 8 === 0 ? '' : text(1), single: random.u32() % 3 === 0 };
+      const item = {
+        n,
+        keyText: text(1),
+        endText: random.u32() % 8 === 0 ? '' : text(1),
+        single: random.u32() % 3 === 0,
+      };
       all.push(item);
       matcher.add(item);
     } else {

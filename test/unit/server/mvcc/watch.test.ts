@@ -38,7 +38,10 @@ class Receiver {
   shape(id: number): string[] {
     return this.deliveries
       .filter((d) => d.watcher.id === id)
-      .map((d) => `${String(d.rev)}: ${String(d.events.length)}${d.compactRev === 0 ? '' : ` compacted ${String(d.compactRev)}`}`);
+      .map(
+        (d) =>
+          `${String(d.rev)}: ${String(d.events.length)}${d.compactRev === 0 ? '' : ` compacted ${String(d.compactRev)}`}`,
+      );
   }
 
   clear(): void {
@@ -125,7 +128,16 @@ describe('synced watchers', () => {
       t.put(bytes('ab'), bytes('2'), 0n);
     });
     h.delete('a', 'b');
-    expect(r.events(0)).toEqual(['a=2@3(1)', 'ab=1@4', '-a@5(2)', 'a=3@6', 'a=4@7(3)', 'ab=2@7(1)', '-a@8(4)', '-ab@8(2)']);
+    expect(r.events(0)).toEqual([
+      'a=2@3(1)',
+      'ab=1@4',
+      '-a@5(2)',
+      'a=3@6',
+      'a=4@7(3)',
+      'ab=2@7(1)',
+      '-a@8(4)',
+      '-ab@8(2)',
+    ]);
     expect(r.events(1)).toEqual(['a=2@3', 'ab=1@4', '-a@5', 'a=3@6', 'a=4@7', 'ab=2@7', '-a@8', '-ab@8']);
   });
 
@@ -271,7 +283,11 @@ describe('watchers of the past', () => {
     }
     r.watch(everything, { startRev: 1 });
     h.clock.drain();
-    expect(r.deliveries.map((d) => d.events.length)).toEqual([2 * watchBatchRevisionsMax, 2 * watchBatchRevisionsMax, 200]);
+    expect(r.deliveries.map((d) => d.events.length)).toEqual([
+      2 * watchBatchRevisionsMax,
+      2 * watchBatchRevisionsMax,
+      200,
+    ]);
     expect(r.events(0)).toHaveLength(2 * revisions);
   });
 
@@ -348,7 +364,9 @@ describe('watchers of the past', () => {
       if (i % 10 === 0) h.clock.turn();
     }
     h.clock.drain();
-    expect(r.events(0)).toEqual(Array.from({ length: 4000 }, (_, i) => `k${String(i % 7)}=${String(i)}@${String(i + 2)}`));
+    expect(r.events(0)).toEqual(
+      Array.from({ length: 4000 }, (_, i) => `k${String(i % 7)}=${String(i)}@${String(i + 2)}`),
+    );
     h.clock.settle();
     expect(h.backend.openScans).toBe(0);
   });

@@ -17,7 +17,8 @@ beforeEach(() => {
 });
 const entries = (): Entry[] => lines.map((line) => JSON.parse(line) as Entry);
 const clock = Object.assign(new FakeClock({ startMs: 1000 }), { wall: () => Date.UTC(2026, 0, 2, 3, 4, 5) });
-const audit = (...prefixes: string[]): AuditLog => new AuditLog({ clock, prefixes, write: (line) => void lines.push(line) });
+const audit = (...prefixes: string[]): AuditLog =>
+  new AuditLog({ clock, prefixes, write: (line) => void lines.push(line) });
 const peer = { address: '10.0.0.1:5', commonName: undefined, viaGateway: false };
 
 /** Ends a call; the line about it, if there is one. */
@@ -31,8 +32,18 @@ function ended<Req, Res>(
   const { revision, code = Code.OK, ...rest } = more;
   const requestBytes = (method.request as ProtoCodec<Req>).encode(request);
   const answer =
-    revision === undefined ? undefined : [(method.response as ProtoCodec<Res>).encode({ header: { revision } } as unknown as MessageInit<Res>)];
-  const call = { method, peer, request: method.request.decode(requestBytes), requestBytes, answer, user: 'alice', ...rest };
+    revision === undefined
+      ? undefined
+      : [(method.response as ProtoCodec<Res>).encode({ header: { revision } } as unknown as MessageInit<Res>)];
+  const call = {
+    method,
+    peer,
+    request: method.request.decode(requestBytes),
+    requestBytes,
+    answer,
+    user: 'alice',
+    ...rest,
+  };
   log
     .over(noopCallObserver)
     .method(method as unknown as MethodDef)
@@ -42,7 +53,9 @@ function ended<Req, Res>(
 }
 
 it('a line says who did what from where, when, and what came of it', () => {
-  expect(ended(audit(), KV.put, { key: utf8Bytes('a'), value: utf8Bytes('secret'), lease: 31n }, { revision: 42 })).toEqual({
+  expect(
+    ended(audit(), KV.put, { key: utf8Bytes('a'), value: utf8Bytes('secret'), lease: 31n }, { revision: 42 }),
+  ).toEqual({
     ts: '2026-01-02T03:04:05.000000Z',
     user: 'alice',
     address: '10.0.0.1:5',
@@ -58,9 +71,12 @@ it('a line says who did what from where, when, and what came of it', () => {
 
 it('a caller without a user is known by its certificate, by JSON too', () => {
   const certified = { ...peer, commonName: 'apiserver' };
-  const put = (more: Partial<CompletedCallInfo>): Entry | undefined => ended(audit(), KV.put, { key: utf8Bytes('a') }, more);
+  const put = (more: Partial<CompletedCallInfo>): Entry | undefined =>
+    ended(audit(), KV.put, { key: utf8Bytes('a') }, more);
   expect(put({ peer: certified, user: undefined })).toMatchObject({ certificate: 'apiserver', address: '10.0.0.1:5' });
-  expect(put({ peer: { ...peer, viaGateway: true, holder: 'apiserver' }, user: undefined })).toMatchObject({ certificate: 'apiserver' });
+  expect(put({ peer: { ...peer, viaGateway: true, holder: 'apiserver' }, user: undefined })).toMatchObject({
+    certificate: 'apiserver',
+  });
   expect(put({ peer: certified, user: 'alice' })).toMatchObject({ user: 'alice', certificate: 'apiserver' });
   for (const alone of [
     { ...peer, commonName: 'alice' },
@@ -79,7 +95,9 @@ it('a client behind a proxy is named as the proxy says', () => {
 
 it('a call that failed has its reason; one that its caller gave up is canceled', () => {
   const failure = { code: Code.PermissionDenied, message: 'etcdserver: permission denied' };
-  expect(ended(audit(), KV.range, { key: utf8Bytes('a') }, { code: failure.code, failure })).toMatchObject({ outcome: failure.message });
+  expect(ended(audit(), KV.range, { key: utf8Bytes('a') }, { code: failure.code, failure })).toMatchObject({
+    outcome: failure.message,
+  });
   const canceled = ended(audit(), KV.range, {}, { code: Code.Canceled, request: undefined });
   expect(canceled).toMatchObject({ call: 'KV/Range', outcome: 'canceled' });
   expect(canceled).not.toHaveProperty('keys');
@@ -90,23 +108,32 @@ it('a put that keeps the lease of its key does not look like one that ends it', 
   const requestPut = { key: utf8Bytes('a'), ignoreLease: true };
   expect(ended(audit(), KV.put, requestPut)).toMatchObject({ lease: 'kept' });
   const answer = [TxnResponse.encode({ succeeded: true, responses: [{ responsePut: {} }] })];
-  expect(ended(audit(), KV.txn, { success: [{ requestPut }] }, { answer })).toMatchObject({ written: [{ key: 'a', lease: 'kept' }] });
+  expect(ended(audit(), KV.txn, { success: [{ requestPut }] }, { answer })).toMatchObject({
+    written: [{ key: 'a', lease: 'kept' }],
+  });
 });
 
 it('ids are hexadecimal, names are as they are, and passwords are left out', () => {
   expect(ended(audit(), Lease.leaseGrant, { ID: 0xabcn, TTL: 60 })).toMatchObject({ ID: 'abc', TTL: 60 });
-  expect(ended(audit(), Cluster.memberUpdate, { ID: 0xan, peerURLs: ['http://a:1'] })).toMatchObject({ ID: 'a', peerURLs: ['http://a:1'] });
+  expect(ended(audit(), Cluster.memberUpdate, { ID: 0xan, peerURLs: ['http://a:1'] })).toMatchObject({
+    ID: 'a',
+    peerURLs: ['http://a:1'],
+  });
   ended(audit(), Auth.userAdd, { name: 'bob', password: 'geheim' });
   expect(entries()[0]).toMatchObject({ user: 'alice', name: 'bob' });
   expect(lines[0]).not.toContain('geheim');
   // Who logs in is known by the name that is given.
-  expect(ended(audit(), Auth.authenticate, { name: 'bob', password: 'geheim' }, { user: undefined })).toMatchObject({ user: 'bob' });
+  expect(ended(audit(), Auth.authenticate, { name: 'bob', password: 'geheim' }, { user: undefined })).toMatchObject({
+    user: 'bob',
+  });
 });
 
 it('the answer’s revision is in its header, whatever else the answer is', () => {
-  const revisionOf = (answer: Uint8Array[]): unknown => ended(audit(), KV.put, { key: utf8Bytes('a') }, { answer })?.['at-revision'];
+  const revisionOf = (answer: Uint8Array[]): unknown =>
+    ended(audit(), KV.put, { key: utf8Bytes('a') }, { answer })?.['at-revision'];
   const header = [0x0a, 2, 0x18, 7];
-  for (const rest of [[], [0x12, 3, 0x0a, 1, 0x61]]) expect(revisionOf([Uint8Array.from([...header, ...rest])])).toBe(7);
+  for (const rest of [[], [0x12, 3, 0x0a, 1, 0x61]])
+    expect(revisionOf([Uint8Array.from([...header, ...rest])])).toBe(7);
   // A store that nobody has written to stands at 1.
   expect(revisionOf([Uint8Array.of(0x0a, 2, 0x18, 1)])).toBe(1);
   const others = [[], [0x0a], [0x12, 2, 0x18, 7], header.slice(0, 3), [0x0a, 200, 1, ...header]];
@@ -120,7 +147,11 @@ describe('keys', () => {
   it('of a transaction are those of its conditions and of both branches, also of inner ones', () => {
     const request = {
       compare: [{ key: utf8Bytes('c') }],
-      success: [put('s'), { requestRange: { key: utf8Bytes('r'), rangeEnd: utf8Bytes('s') } }, { requestTxn: { failure: [put('inner')] } }],
+      success: [
+        put('s'),
+        { requestRange: { key: utf8Bytes('r'), rangeEnd: utf8Bytes('s') } },
+        { requestTxn: { failure: [put('inner')] } },
+      ],
       failure: [{ requestDeleteRange: { key: utf8Bytes('d') } }, {}],
     };
     expect(ended(audit(), KV.txn, request)?.['keys']).toEqual([
@@ -152,32 +183,58 @@ describe('keys', () => {
   it('that are no text are base64; of long ones a kibibyte is shown', () => {
     expect(ended(audit(), KV.put, { key: Uint8Array.of(255, 0) })?.['keys']).toEqual([{ key_base64: '/wA=' }]);
     expect(ended(audit(), KV.put, { key: utf8Bytes('k'.repeat(1024)) })?.['keys']).toEqual([{ key: 'k'.repeat(1024) }]);
-    expect(ended(audit(), KV.put, { key: utf8Bytes('k'.repeat(1025)) })?.['keys']).toEqual([{ key: 'k'.repeat(1024), key_length: '1025' }]);
+    expect(ended(audit(), KV.put, { key: utf8Bytes('k'.repeat(1025)) })?.['keys']).toEqual([
+      { key: 'k'.repeat(1024), key_length: '1025' },
+    ]);
   });
 });
 
 describe('writes', () => {
-  const put = (key: string, lease = 0n): object => ({ requestPut: { key: utf8Bytes(key), value: utf8Bytes('secret'), lease } });
-  const remove = (key: string, rangeEnd: string): object => ({ requestDeleteRange: { key: utf8Bytes(key), rangeEnd: utf8Bytes(rangeEnd) } });
+  const put = (key: string, lease = 0n): object => ({
+    requestPut: { key: utf8Bytes(key), value: utf8Bytes('secret'), lease },
+  });
+  const remove = (key: string, rangeEnd: string): object => ({
+    requestDeleteRange: { key: utf8Bytes(key), rangeEnd: utf8Bytes(rangeEnd) },
+  });
   const deleted = (count: number): object => ({
     responseDeleteRange: { header: {}, deleted: count, prevKvs: [{ value: utf8Bytes('secret') }] },
   });
   const request = {
     compare: [{ key: utf8Bytes('c') }],
-    success: [put('s', 31n), remove('a', 'b'), remove('x', 'y'), { requestTxn: { success: [put('no')], failure: [put('inner')] } }],
+    success: [
+      put('s', 31n),
+      remove('a', 'b'),
+      remove('x', 'y'),
+      { requestTxn: { success: [put('no')], failure: [put('inner')] } },
+    ],
     failure: [put('f'), { requestRange: { key: utf8Bytes('r') } }],
   };
 
   it('of a transaction are those of the branch that ran, also of inner ones, and deletions that found something', () => {
-    const responses = [{ responsePut: {} }, deleted(2), deleted(0), { responseTxn: { header: {}, responses: [{ responsePut: {} }] } }];
-    const answer = [TxnResponse.encode({ header: { revision: 300 } }), TxnResponse.encode({ succeeded: true, responses })];
+    const responses = [
+      { responsePut: {} },
+      deleted(2),
+      deleted(0),
+      { responseTxn: { header: {}, responses: [{ responsePut: {} }] } },
+    ];
+    const answer = [
+      TxnResponse.encode({ header: { revision: 300 } }),
+      TxnResponse.encode({ succeeded: true, responses }),
+    ];
     const written = [{ key: 's', lease: '1f' }, { key: 'a', range_end: 'b', deleted: 2 }, { key: 'inner' }];
     expect(ended(audit(), KV.txn, request, { answer })).toMatchObject({ succeeded: true, written, 'at-revision': 300 });
     // An answer that the handler gave as a message.
     const response = TxnResponse.decode(Buffer.concat(answer));
     expect(ended(audit(), KV.txn, request, { response })).toMatchObject({ succeeded: true, written });
-    const other = [TxnResponse.encode({ responses: [{ responsePut: {} }, { responseRange: { kvs: [{ value: utf8Bytes('secret') }] } }] })];
-    expect(ended(audit(), KV.txn, request, { answer: other })).toMatchObject({ succeeded: false, written: [{ key: 'f' }] });
+    const other = [
+      TxnResponse.encode({
+        responses: [{ responsePut: {} }, { responseRange: { kvs: [{ value: utf8Bytes('secret') }] } }],
+      }),
+    ];
+    expect(ended(audit(), KV.txn, request, { answer: other })).toMatchObject({
+      succeeded: false,
+      written: [{ key: 'f' }],
+    });
     expect(lines.join('')).not.toContain('secret');
   });
 
@@ -195,8 +252,14 @@ describe('writes', () => {
   });
 
   it('of a deletion are counted', () => {
-    const answer = [DeleteRangeResponse.encode({ header: { revision: 7 } }), DeleteRangeResponse.encode({ deleted: 300, prevKvs: [{}] })];
-    expect(ended(audit(), KV.deleteRange, { key: utf8Bytes('a') }, { answer })).toMatchObject({ keys: [{ key: 'a' }], deleted: 300 });
+    const answer = [
+      DeleteRangeResponse.encode({ header: { revision: 7 } }),
+      DeleteRangeResponse.encode({ deleted: 300, prevKvs: [{}] }),
+    ];
+    expect(ended(audit(), KV.deleteRange, { key: utf8Bytes('a') }, { answer })).toMatchObject({
+      keys: [{ key: 'a' }],
+      deleted: 300,
+    });
   });
 });
 
@@ -236,9 +299,17 @@ describe('a stream', () => {
 
   it('is told of when it asks for keys, not at its end', () => {
     const createRequest = { key: utf8Bytes('app/'), rangeEnd: utf8Bytes('app0') };
-    const entry = { call: 'Watch/Watch', user: 'alice', address: '10.0.0.1:5', keys: [{ key: 'app/', range_end: 'app0' }] };
+    const entry = {
+      call: 'Watch/Watch',
+      user: 'alice',
+      address: '10.0.0.1:5',
+      keys: [{ key: 'app/', range_end: 'app0' }],
+    };
     expect(asked(Watch.watch, { createRequest })).toMatchObject({ ...entry, outcome: 'OK' });
-    expect(asked(Watch.watch, { createRequest }, 'permission denied')).toMatchObject({ ...entry, outcome: 'permission denied' });
+    expect(asked(Watch.watch, { createRequest }, 'permission denied')).toMatchObject({
+      ...entry,
+      outcome: 'permission denied',
+    });
     expect(asked(KV.rangeStream, createRequest)).toMatchObject({ call: 'KV/RangeStream' });
     const observer: MethodObserver = noopCallObserver.method(Watch.watch as unknown as MethodDef);
     expect(
@@ -258,9 +329,19 @@ describe('a stream', () => {
 
 it('what a service does for a call names that call; its reads and watches have no line', () => {
   const own = { peer: { ...peer, within: Lock.lock as unknown as MethodDef } };
-  expect(ended(audit(), KV.put, { key: utf8Bytes('a') }, own)).toMatchObject({ call: 'KV/Put', within: 'Lock/Lock', address: '10.0.0.1:5' });
+  expect(ended(audit(), KV.put, { key: utf8Bytes('a') }, own)).toMatchObject({
+    call: 'KV/Put',
+    within: 'Lock/Lock',
+    address: '10.0.0.1:5',
+  });
   expect(ended(audit(), KV.range, { key: utf8Bytes('a') }, own)).toBeUndefined();
-  audit().asked(Watch.watch as unknown as MethodDef, own.peer, 'alice', { createRequest: { key: utf8Bytes('a') } }, undefined);
+  audit().asked(
+    Watch.watch as unknown as MethodDef,
+    own.peer,
+    'alice',
+    { createRequest: { key: utf8Bytes('a') } },
+    undefined,
+  );
   expect(lines).toEqual([]);
 });
 

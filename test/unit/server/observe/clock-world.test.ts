@@ -10,13 +10,16 @@ describe('members whose clocks are right', () => {
     [2, 2],
     [3, 3],
     [5, 4],
-  ])('know the revision of each time, over restarts, pauses and power failures: %i members, seed %i', (members, seed) => {
-    const world = new ClockWorld({ seed, members, wrongClocks: 0 });
-    world.run(rounds);
-    expect(world.wrong, world.events.join('\n')).toEqual([]);
-    expect(world.asked).toBeGreaterThan(100);
-    expect(world.known / world.asked).toBeGreaterThan(0.99);
-  });
+  ])(
+    'know the revision of each time, over restarts, pauses and power failures: %i members, seed %i',
+    (members, seed) => {
+      const world = new ClockWorld({ seed, members, wrongClocks: 0 });
+      world.run(rounds);
+      expect(world.wrong, world.events.join('\n')).toEqual([]);
+      expect(world.asked).toBeGreaterThan(100);
+      expect(world.known / world.asked).toBeGreaterThan(0.99);
+    },
+  );
 });
 
 describe('members of which some have a wrong clock', () => {
@@ -41,9 +44,12 @@ describe('members of which some have a wrong clock', () => {
 });
 
 // With seeds 13 and 533, the first member that is asked has late times, too.
-it.each([1, 2, 3, 13, 533])('members that are reached late without noticing it correct their times, seed %i', (seed) => {
-  const world = new ClockWorld({ seed, members: 3, wrongClocks: 0, slowLinks: true });
-  world.run(rounds);
-  expect(world.wrong, world.events.join('\n')).toEqual([]);
-  expect(world.known / world.asked).toBeGreaterThan(0.99);
-});
+it.each([1, 2, 3, 13, 533])(
+  'members that are reached late without noticing it correct their times, seed %i',
+  (seed) => {
+    const world = new ClockWorld({ seed, members: 3, wrongClocks: 0, slowLinks: true });
+    world.run(rounds);
+    expect(world.wrong, world.events.join('\n')).toEqual([]);
+    expect(world.known / world.asked).toBeGreaterThan(0.99);
+  },
+);

@@ -153,7 +153,13 @@ class Member {
   }
 
   open(isNew: boolean): RevisionTimes {
-    return (this.times = new RevisionTimes({ clock: this.machine, disk: this.disk, log: silentLog, dir: 'member', isNew }));
+    return (this.times = new RevisionTimes({
+      clock: this.machine,
+      disk: this.disk,
+      log: silentLog,
+      dir: 'member',
+      isNew,
+    }));
   }
 
   get isReached(): boolean {
@@ -167,7 +173,10 @@ class Member {
   apply({ revision, proposer, proposedMs }: Entry): void {
     this.revision = revision;
     const request = { ...InternalRaftRequest.create(), header: { ID: 1n, username: 'ann', authRevision: 0 } };
-    this.times.applied(revision, request, { isLate: this.isLate, proposedAt: () => (proposer === this.id ? proposedMs : undefined) });
+    this.times.applied(revision, request, {
+      isLate: this.isLate,
+      proposedAt: () => (proposer === this.id ? proposedMs : undefined),
+    });
   }
 }
 
@@ -245,7 +254,8 @@ export class ClockWorld {
       },
     };
     const transport: RevisionTimesSyncOptions['transport'] = {
-      activeSince: (id) => (member.isReached && this.#members.some((one) => one.id === id && one.isReached) ? 0 : undefined),
+      activeSince: (id) =>
+        member.isReached && this.#members.some((one) => one.id === id && one.isReached) ? 0 : undefined,
       revisionTimes: (id, from, done) => {
         const other = this.#members.find((one) => one.id === id);
         const answer = (body: Buffer | undefined): void => {
@@ -253,12 +263,17 @@ export class ClockWorld {
         };
         const lagMs = this.#pick(10) === 0 ? this.#pick(3000) : this.#pick(20);
         this.#world.after(lagMs, () => {
-          const body = member.isReached && other?.isReached === true ? Buffer.concat([...other.times.encoded(from)]) : undefined;
+          const body =
+            member.isReached && other?.isReached === true ? Buffer.concat([...other.times.encoded(from)]) : undefined;
           this.#world.after(body === undefined ? 5000 : this.#pick(20), () => answer(body));
         });
       },
     };
-    member.upkeep = new RevisionTimesSync({ member: own as unknown as RevisionTimesSyncOptions['member'], transport, times });
+    member.upkeep = new RevisionTimesSync({
+      member: own as unknown as RevisionTimesSyncOptions['member'],
+      transport,
+      times,
+    });
     this.#catchUp(member);
   }
 
@@ -306,7 +321,8 @@ export class ClockWorld {
     if (machine.wrongMs !== 0) machine.wrongMs = 0;
     else if (wrong.length < this.#options.wrongClocks)
       machine.wrongMs =
-        ([3_600_000, -3_600_000, 7_200_000][this.#pick(6)] ?? this.#pick(7_200_000) - 3_600_000) + 10_000 * Number(member.id);
+        ([3_600_000, -3_600_000, 7_200_000][this.#pick(6)] ?? this.#pick(7_200_000) - 3_600_000) +
+        10_000 * Number(member.id);
     this.#note(`the clock of ${member.id} is wrong by ${Math.round(machine.wrongMs / 1000)} s`);
   }
 
@@ -385,7 +401,13 @@ export class ClockWorld {
     const pausedMs = this.#world.nowMs - (machine.pausedAtMs ?? 0);
     machine.resume(isNoticed);
     const wrong = this.#members.filter((one) => one.machine.wrongMs !== 0).length;
-    if (!isNoticed && this.#members.length > 1 && machine.wrongMs === 0 && wrong < this.#options.wrongClocks && this.#pick(2) === 0) {
+    if (
+      !isNoticed &&
+      this.#members.length > 1 &&
+      machine.wrongMs === 0 &&
+      wrong < this.#options.wrongClocks &&
+      this.#pick(2) === 0
+    ) {
       machine.lag(pausedMs, this.#pick(120_000), pausedMs < 60_000);
       this.#note(`the clock of ${member.id} lags by ${Math.round(pausedMs / 1000)} s`);
     }

@@ -35,9 +35,14 @@ const logAt = (debugEnabled: boolean): Log => ({
 
 /** The moment at which each call below is over. */
 const nowMs = 10_000;
-const clock = Object.assign(new FakeClock({ startMs: 1000 }), { mono: () => nowMs, wall: () => Date.UTC(2026, 0, 2, 3, 4, 5) });
+const clock = Object.assign(new FakeClock({ startMs: 1000 }), {
+  mono: () => nowMs,
+  wall: () => Date.UTC(2026, 0, 2, 3, 4, 5),
+});
 
-function logger(options: { readonly debug?: boolean; readonly slowMs?: number; readonly slowApplyMs?: number } = {}): SlowRequestLog {
+function logger(
+  options: { readonly debug?: boolean; readonly slowMs?: number; readonly slowApplyMs?: number } = {},
+): SlowRequestLog {
   return new SlowRequestLog(noopCallObserver, {
     log: logAt(options.debug ?? false),
     clock,
@@ -102,11 +107,22 @@ describe('steps', () => {
     });
     expect(slowReads).toBe(1);
     expect(find('apply request took too long')).toMatchObject({ took: '500ms', prefix: 'read-only range ' });
-    expect(find('request stats')).toMatchObject({ 'response count': 9000, 'time spent': '500ms', remote: '10.0.0.1:5' });
+    expect(find('request stats')).toMatchObject({
+      'response count': 9000,
+      'time spent': '500ms',
+      remote: '10.0.0.1:5',
+    });
   });
 
   it('short ones are left out', () => {
-    ended(logger(), KV.range, 150, { key: utf8Bytes('a') }, { header }, { agreedMs: nowMs - 145, workedMs: nowMs - 140 });
+    ended(
+      logger(),
+      KV.range,
+      150,
+      { key: utf8Bytes('a') },
+      { header },
+      { agreedMs: nowMs - 145, workedMs: nowMs - 140 },
+    );
     expect(find('trace')?.['steps']).toEqual(["'assemble the response'  (duration: 140ms)"]);
   });
 
@@ -130,7 +146,10 @@ describe('steps', () => {
     expect(find('trace')).toMatchObject({
       operation: 'transaction',
       detail: '{read_only:true; number_of_response:1; response_revision:42; }',
-      steps: ["'agreement among raft nodes before linearized reading'  (duration: 50ms)", "'assemble the response'  (duration: 150ms)"],
+      steps: [
+        "'agreement among raft nodes before linearized reading'  (duration: 50ms)",
+        "'assemble the response'  (duration: 150ms)",
+      ],
     });
     expect(find('apply request took too long')?.['response']).toMatch(/^responses:<range_response_count:1> size:\d+$/);
     lines = [];
@@ -255,13 +274,24 @@ describe('figures', () => {
     expect(statsOf()).toMatchObject({ 'request count': 1, 'request size': size / 2 });
     lines = [];
     ended(logger(), KV.txn, 400, request, undefined);
-    expect(statsOf()).toMatchObject({ 'request count': 0, 'request size': 0, 'response size': 0, 'request content': '' });
+    expect(statsOf()).toMatchObject({
+      'request count': 0,
+      'request size': 0,
+      'response size': 0,
+      'request content': '',
+    });
     expect(find('trace')).toBeUndefined();
   });
 
   it('of calls that are not about keys are not known', () => {
     ended(logger(), Lease.leaseGrant, 400, { ID: 7n, TTL: 60 }, { header });
-    const unknown = { 'request count': -1, 'request size': -1, 'response count': -1, 'response size': -1, 'request content': '' };
+    const unknown = {
+      'request count': -1,
+      'request size': -1,
+      'response count': -1,
+      'response size': -1,
+      'request content': '',
+    };
     expect(statsOf()).toMatchObject({ ...unknown, code: Code.OK });
     expect(lines.map((l) => l.message)).toEqual(['request stats']);
   });
@@ -281,7 +311,9 @@ describe('figures', () => {
     ended(logger(), KV.range, 400, { key: utf8Bytes('key') }, undefined);
     expect(find('trace')?.['detail']).toBe('{range_begin_size:3; range_end_size:0; }');
     lines = [];
-    ended(logger(), KV.txn, 400, { success: [{ requestRange: { key: utf8Bytes('k') } }] }, undefined, { failure: undefined });
+    ended(logger(), KV.txn, 400, { success: [{ requestRange: { key: utf8Bytes('k') } }] }, undefined, {
+      failure: undefined,
+    });
     expect(find('trace')?.['detail']).toBe('{read_only:true; number_of_response:0; response_revision:0; }');
   });
 
@@ -294,7 +326,10 @@ describe('figures', () => {
   });
 
   it('of answers up to a mebibyte are read', () => {
-    const whole = TxnResponse.encode({ succeeded: true, responses: [{ responseRange: { kvs: [{ value: new Uint8Array(1 << 20) }] } }] });
+    const whole = TxnResponse.encode({
+      succeeded: true,
+      responses: [{ responseRange: { kvs: [{ value: new Uint8Array(1 << 20) }] } }],
+    });
     const value = new Uint8Array((1 << 20) - (whole.length - (1 << 20)));
     const fitting = TxnResponse.encode({ succeeded: true, responses: [{ responseRange: { kvs: [{ value }] } }] });
     expect(fitting.length).toBe(1 << 20);
@@ -316,7 +351,14 @@ it('who watched calls before still does, and streams are left to them', () => {
     received: (bytes) => told.push(['received', bytes]),
     sent: (bytes) => told.push(['sent', bytes]),
   };
-  const options = { log: silentLog, clock, slowMs: 300, slowApplyMs: 100, applyBeganMs: () => 0, onSlowRead: () => undefined };
+  const options = {
+    log: silentLog,
+    clock,
+    slowMs: 300,
+    slowApplyMs: 100,
+    applyBeganMs: () => 0,
+    onSlowRead: () => undefined,
+  };
   const log = new SlowRequestLog({ method: () => inner }, options);
   ended(log, KV.put, 5, { key: utf8Bytes('k') }, { header });
   expect(told).toEqual(['started', ['received', 3], ['sent', 4], [Code.OK, 5]]);

@@ -5,7 +5,11 @@ import { Auth, KV, Lease, type MethodDef } from '../../../../src/api/gen/methods
 import type { ProtoCodec, MessageInit } from '../../../../src/api/proto-io.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { CallSpan, TraceSpan, SpanAttributes } from '../../../../src/base/trace.ts';
-import { beginRangeStreamSpan, beginWatchSpan, beginRequestSpan } from '../../../../src/server/observe/request-spans.ts';
+import {
+  beginRangeStreamSpan,
+  beginWatchSpan,
+  beginRequestSpan,
+} from '../../../../src/server/observe/request-spans.ts';
 
 type Begun = readonly [name: string, attributes: SpanAttributes | undefined];
 
@@ -40,7 +44,10 @@ it('of a read, a write, a removal, a compaction and leases', () => {
     { range_begin: 'a', range_end: 'b', rev: 5, limit: 7, count_only: false, keys_only: true },
   ]);
   expect(workOf(KV.put, { key: a, value: b })).toEqual(['put', { key: 'a' }]);
-  expect(workOf(KV.deleteRange, { key: a, rangeEnd: b })).toEqual(['delete_range', { range_begin: 'a', range_end: 'b' }]);
+  expect(workOf(KV.deleteRange, { key: a, rangeEnd: b })).toEqual([
+    'delete_range',
+    { range_begin: 'a', range_end: 'b' },
+  ]);
   expect(workOf(KV.compact, { revision: 9, physical: true })).toEqual(['compact', { is_physical: true, rev: 9 }]);
   expect(workOf(Lease.leaseGrant, { ID: 7n, TTL: 60 })).toEqual(['lease_grant', { id: 7n, ttl: 60 }]);
   expect(workOf(Lease.leaseRevoke, { ID: 7n })).toEqual(['lease_revoke', { id: 7n }]);

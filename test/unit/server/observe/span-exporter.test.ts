@@ -61,7 +61,8 @@ function setUp(): {
       if (answer.next === 'hang') return new Promise(() => {});
       if (answer.next === 'away') return Promise.reject(new RpcError({ code: Code.Unavailable, message: 'away' }));
       if (answer.next === 'refused') return Promise.reject(new RpcError({ code: Code.InvalidArgument, message: 'no' }));
-      if (answer.next === 'some') return Promise.resolve({ partialSuccess: { rejectedSpans: 2, errorMessage: 'too old' } });
+      if (answer.next === 'some')
+        return Promise.resolve({ partialSuccess: { rejectedSpans: 2, errorMessage: 'too old' } });
       return Promise.resolve({ partialSuccess: undefined });
     },
     close: () => void (closed = true),
@@ -186,7 +187,10 @@ describe('the export of spans', () => {
       clock.wallOffsetMs = 1_700_000_000_000 + set;
       spans.add(span('a'));
       await pass(clock, 5000);
-      return (requests.at(-1)?.resourceSpans[0]?.scopeSpans[0]?.spans[0]?.startTimeUnixNano ?? 0n) - 1_700_000_001_000_250_000n;
+      return (
+        (requests.at(-1)?.resourceSpans[0]?.scopeSpans[0]?.spans[0]?.startTimeUnixNano ?? 0n) -
+        1_700_000_001_000_250_000n
+      );
     };
     expect([await startOf(100), await startOf(101), await startOf(0)]).toEqual([0n, 101_000_000n, 0n]);
   });
@@ -224,9 +228,19 @@ describe('the export of spans', () => {
   it('says who it is only where it has a name', async () => {
     const { clock } = setUp();
     const requests: ExportTraceServiceRequest[] = [];
-    const unary = (_method: unknown, request: ExportTraceServiceRequest): Promise<object> => (requests.push(request), Promise.resolve({}));
+    const unary = (_method: unknown, request: ExportTraceServiceRequest): Promise<object> => (
+      requests.push(request),
+      Promise.resolve({})
+    );
     const channel = { unary, close: () => undefined } as unknown as Channel;
-    const spans = new OtlpSpanExporter({ channel, clock, log: silentLog, serviceName: 'etcd', instanceId: '', version: '3.7.1' });
+    const spans = new OtlpSpanExporter({
+      channel,
+      clock,
+      log: silentLog,
+      serviceName: 'etcd',
+      instanceId: '',
+      version: '3.7.1',
+    });
     spans.add(span('a'));
     await pass(clock, 5000);
     expect(requests[0]?.resourceSpans[0]?.resource?.attributes.map((a) => a.key)).toEqual(['service.name']);

@@ -30,7 +30,9 @@ describe('traceparent', () => {
     expect(parseTraceparent(parent.replace(/01$/, '03'), undefined)!.sampled).toBe(true);
     // A later version may have more fields.
     expect(parseTraceparent(`01${parent.slice(2)}-more`, undefined)!.sampled).toBe(true);
-    const states = ['x'.repeat(512), 'x'.repeat(513), Buffer.from('a=b')].map((state) => parseTraceparent(parent, state)?.state.length);
+    const states = ['x'.repeat(512), 'x'.repeat(513), Buffer.from('a=b')].map(
+      (state) => parseTraceparent(parent, state)?.state.length,
+    );
     expect(states).toEqual([512, 0, 0]);
     expect(parseTraceparent(Buffer.from(parent), undefined)).toBeUndefined();
   });
@@ -91,7 +93,9 @@ describe('a call', () => {
     expect(new Set(done.map((s) => hex(s.traceId)))).toEqual(new Set(['0af7651916cd43dd8448eb211c80319c']));
     expect(hex(whole.parentId)).toBe('b7ad6b7169203331');
     expect([whole.remoteParent, put.remoteParent]).toEqual([true, false]);
-    expect([put.parentId, raftSpan.parentId, wal.parentId].map(hex)).toEqual([whole.spanId, put.spanId, raftSpan.spanId].map(hex));
+    expect([put.parentId, raftSpan.parentId, wal.parentId].map(hex)).toEqual(
+      [whole.spanId, put.spanId, raftSpan.spanId].map(hex),
+    );
     expect([whole.startMs, whole.endMs, wal.startMs, wal.endMs, raftSpan.endMs]).toEqual([90, 105, 101, 103, 104]);
     expect(put.attributes).toEqual([['key', 'k'.repeat(256)]]);
     expect(put.events).toEqual([{ name: 'Send raft proposal', atMs: 104 }]);

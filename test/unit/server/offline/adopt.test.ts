@@ -3,7 +3,11 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Log } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { type DataDirPaths, resolveDataDirPaths, UnusableDataError } from '../../../../src/server/bootstrap/data-dir.ts';
+import {
+  type DataDirPaths,
+  resolveDataDirPaths,
+  UnusableDataError,
+} from '../../../../src/server/bootstrap/data-dir.ts';
 import { convertEtcdDatabaseInPlace } from '../../../../src/server/offline/adopt.ts';
 import type { OfflineToolContext } from '../../../../src/server/offline/tool-context.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
@@ -33,7 +37,10 @@ function leaveStore(): void {
 describe('a file that cannot be read', () => {
   it.each([
     ['is damaged', () => store(disk, db, Buffer.alloc(16_384, 1))],
-    ['is closed to this process', () => (disk.fault = (op, path) => (op === 'open' && path === db ? 'EACCES' : undefined))],
+    [
+      'is closed to this process',
+      () => (disk.fault = (op, path) => (op === 'open' && path === db ? 'EACCES' : undefined)),
+    ],
   ])('because it %s is set aside for the store', async (_, spoil) => {
     await etcdAt(disk, '/e', { index: 3 }, logged);
     leaveStore();
@@ -63,7 +70,10 @@ describe('a file that cannot be read', () => {
 it('a file that does not fit the log is refused, with what can be done where there is a store', async () => {
   await etcdAt(disk, '/e', { index: 9 }, logged);
   const refused = `${db} is a bbolt file that cannot be taken over: the raft log ends at index 4, before what ${db} holds (9)`;
-  await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({ code: 'data-refused', message: refused });
+  await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
+    code: 'data-refused',
+    message: refused,
+  });
   leaveStore();
   await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
     code: 'data-refused',

@@ -4,7 +4,12 @@ import { utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
 import { DiskError, type DiskFile, type DiskLock, type FileOpenOptions } from '../../../../src/base/disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { DataDirLockedError, resolveDataDirPaths, UnusableDataError, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
+import {
+  DataDirLockedError,
+  resolveDataDirPaths,
+  UnusableDataError,
+  openDataDir,
+} from '../../../../src/server/bootstrap/data-dir.ts';
 import { reconcileDatabaseFile } from '../../../../src/server/bootstrap/database-file.ts';
 import { convertEtcdDatabaseInPlace } from '../../../../src/server/offline/adopt.ts';
 import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
@@ -24,7 +29,18 @@ import { WAL } from '../../../../src/server/wal/wal.ts';
 import { type Entry, EntryType } from '../../../../src/raft/types.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { plain } from '../../store/bbolt/harness.ts';
-import { contentOfBackend, newDisk, openAt, put, restoreDefaults, sample, snapshotOf, store, toolOn, tree } from './harness.ts';
+import {
+  contentOfBackend,
+  newDisk,
+  openAt,
+  put,
+  restoreDefaults,
+  sample,
+  snapshotOf,
+  store,
+  toolOn,
+  tree,
+} from './harness.ts';
 
 async function members(): Promise<{ disk: ReturnType<typeof newDisk>; tool: ReturnType<typeof toolOn> }> {
   const disk = newDisk();
@@ -66,7 +82,13 @@ describe('a move', () => {
     const path = '/etcd/member/snap/db';
     const file = disk.open(path, { write: false });
     const content = new BoltStore(new BoltReader(file));
-    const stale = encodeConfStateJson({ voters: [5n, 6n, 7n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false });
+    const stale = encodeConfStateJson({
+      voters: [5n, 6n, 7n],
+      learners: [],
+      votersOutgoing: [],
+      learnersNext: [],
+      autoLeave: false,
+    });
     const entries = (bucket: BucketName): [Uint8Array, Uint8Array][] =>
       content.entries(bucket).map(([key, value]) => [key, utf8Text(key) === 'confState' ? stale : value]);
     await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path);
@@ -80,7 +102,10 @@ describe('a move', () => {
     const { disk, tool } = await members();
     const path = '/etcd/member/snap/db';
     const content = new BoltStore(new BoltReader(disk.open(path, { write: false })));
-    const other: [Uint8Array, Uint8Array] = [utf8Bytes('abc'), utf8Bytes('{"id":2748,"peerURLs":["http://10.0.0.2:2380"],"name":"m2"}')];
+    const other: [Uint8Array, Uint8Array] = [
+      utf8Bytes('abc'),
+      utf8Bytes('{"id":2748,"peerURLs":["http://10.0.0.2:2380"],"name":"m2"}'),
+    ];
     const entries = (bucket: BucketName): [Uint8Array, Uint8Array][] => {
       if (bucket === 'cluster') return [[utf8Bytes('clusterVersion'), utf8Bytes('3.4.0')]];
       return bucket === 'members' ? [...content.entries(bucket), other] : content.entries(bucket);
@@ -96,22 +121,32 @@ describe('a move', () => {
     const { disk, tool } = await members();
     await expect(migrateFromEtcd(tool, { dataDir: '/ts', ...plainMove, to: '/x' })).rejects.toThrow('tsetcd already');
     await expect(migrateToEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow('of etcd already');
-    await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/ts' })).rejects.toThrow('data-dir "/ts" not empty');
+    await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/ts' })).rejects.toThrow(
+      'data-dir "/ts" not empty',
+    );
     await expect(migrateFromEtcd(tool, { dataDir: '/none', ...plainMove, to: '/x' })).rejects.toThrow(
       'stat /none/member/snap/db: no such file or directory',
     );
-    await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, walDir: '/w', to: '/x' })).rejects.toThrow('stat /w:');
+    await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, walDir: '/w', to: '/x' })).rejects.toThrow(
+      'stat /w:',
+    );
     expect(disk.stat('/x')).toBeUndefined();
     // A store ahead of the log.
     const path = '/etcd/member/snap/db';
     const content = new BoltStore(new BoltReader(disk.open(path, { write: false })));
     const entries = (bucket: BucketName): [Uint8Array, Uint8Array][] =>
-      content.entries(bucket).map(([key, value]) => [key, utf8Text(key) === 'consistent_index' ? encodeMetaIndex(99) : value]);
+      content
+        .entries(bucket)
+        .map(([key, value]) => [key, utf8Text(key) === 'consistent_index' ? encodeMetaIndex(99) : value]);
     await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path);
-    await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow('ends at index 1');
+    await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow(
+      'ends at index 1',
+    );
     // What was begun is told from a whole one.
     await expect(defragDataDir(tool, '/x')).rejects.toThrow();
-    expect(() => openDataDir(disk, resolveDataDirPaths({ dataDir: '/x', walDir: '' }), silentLog)).toThrow('incomplete');
+    expect(() => openDataDir(disk, resolveDataDirPaths({ dataDir: '/x', walDir: '' }), silentLog)).toThrow(
+      'incomplete',
+    );
   });
 
   it("to etcd leaves out requests of etcd 3.5 and older, at which today's ends", async () => {
@@ -119,7 +154,12 @@ describe('a move', () => {
     const paths = resolveDataDirPaths({ dataDir: '/ts', walDir: '' });
     const wal = { disk, clock: new RealClock(), dir: paths.walDir, log: silentLog, onFatal: () => undefined };
     const opened = WAL.open(wal, { index: 1, term: 1 });
-    const entry = (index: number, data: Uint8Array): Entry => ({ Type: EntryType.EntryNormal, Term: 1, Index: index, Data: data });
+    const entry = (index: number, data: Uint8Array): Entry => ({
+      Type: EntryType.EntryNormal,
+      Term: 1,
+      Index: index,
+      Data: data,
+    });
     const former = Buffer.from('080112035055541a0a2f302f6d656d6265727322027b7d', 'hex');
     const request = Buffer.from('a20602080122030a016b', 'hex');
     await new Promise<void>((resolve) =>
@@ -219,9 +259,16 @@ describe('a directory that cannot be written', () => {
     expect((await readSnapshotStatus(tool, '/ts')).revision).toBe(6);
     await migrateToEtcd(tool, { dataDir: '/ts', ...plainMove, to: '/etcd' });
     expect(await computeOfflineHashKv(tool, '/etcd', 0)).toEqual(hash);
-    await restoreSnapshot(tool, { ...restoreDefaults, path: '/ts/member/snap/db', skipHashCheck: true, dataDir: '/again' });
+    await restoreSnapshot(tool, {
+      ...restoreDefaults,
+      path: '/ts/member/snap/db',
+      skipHashCheck: true,
+      dataDir: '/again',
+    });
     expect(await computeOfflineHashKv(tool, '/again', 0)).toEqual(hash);
-    await expect(defragDataDir(tool, '/ts')).rejects.toThrow(code === 'EROFS' ? 'read-only file system' : 'permission denied');
+    await expect(defragDataDir(tool, '/ts')).rejects.toThrow(
+      code === 'EROFS' ? 'read-only file system' : 'permission denied',
+    );
   });
 });
 
@@ -259,11 +306,17 @@ describe('migrate', () => {
       expect(await to('3.7')).toEqual({ from: '3.5', to: '3.7' });
       expect(await version()).toBe('3.7.0');
       await expect(to('3.8')).rejects.toThrow('cannot create migration plan: version "3.8.0" is not supported');
-      await expect(to('4.0')).rejects.toThrow('cannot create migration plan: changing major storage version is not supported');
+      await expect(to('4.0')).rejects.toThrow(
+        'cannot create migration plan: changing major storage version is not supported',
+      );
       expect(await version()).toBe('3.7.0');
       const logged: unknown[] = [];
       const info = (message: string): unknown => logged.push(message);
-      const log = { ...tool.log, info, warn: (message: string, fields?: object) => logged.push([message, fields]) } as typeof tool.log;
+      const log = {
+        ...tool.log,
+        info,
+        warn: (message: string, fields?: object) => logged.push([message, fields]),
+      } as typeof tool.log;
       await migrateStorageVersion({ ...tool, log }, { dataDir, target: parseTargetVersion('3.8'), force: true });
       expect(logged).toEqual([
         'normal migrate failed, trying with force',

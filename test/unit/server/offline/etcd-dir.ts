@@ -40,7 +40,15 @@ export interface Stored {
   readonly rows?: readonly RevisionRow[];
 }
 
-export function database({ index, term, version, members = [member(own)], cluster, removed = [], rows = [] }: Stored): Content {
+export function database({
+  index,
+  term,
+  version,
+  members = [member(own)],
+  cluster,
+  removed = [],
+  rows = [],
+}: Stored): Content {
   const entry = (key: string, value: Uint8Array | undefined): [Uint8Array, Uint8Array][] =>
     value === undefined ? [] : [[utf8Bytes(key), value]];
   return {
@@ -73,7 +81,14 @@ export interface Logged {
 
 /** An etcd's directory: its database, its log, and the snapshots that the log knows. */
 export async function etcdAt(disk: Disk, dataDir: string, stored: Stored, logged: Logged): Promise<void> {
-  const { terms, holding = {}, commit = terms.length, snapshots = [], segmentBytes = 1 << 20, oneByOne = false } = logged;
+  const {
+    terms,
+    holding = {},
+    commit = terms.length,
+    snapshots = [],
+    segmentBytes = 1 << 20,
+    oneByOne = false,
+  } = logged;
   const paths = resolveDataDirPaths({ dataDir, walDir: '' });
   disk.mkdir(paths.snapDir, 0o700);
   store(disk, paths.backendDir, await fileOf(database(stored)));

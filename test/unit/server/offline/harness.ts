@@ -25,7 +25,12 @@ export function newDisk(): MemoryDisk {
 }
 
 export function put(main: number, sub: number, key: string, value: string, lease = 0n): RevisionRow {
-  return { main, sub, tombstone: false, value: encodeKeyValue(Buffer.from(key), main, main, 1, Buffer.from(value), lease) };
+  return {
+    main,
+    sub,
+    tombstone: false,
+    value: encodeKeyValue(Buffer.from(key), main, main, 1, Buffer.from(value), lease),
+  };
 }
 
 export function del(main: number, sub: number, key: string): RevisionRow {
@@ -51,7 +56,10 @@ export const sample: Content = {
     members: [[utf8Bytes('abc'), utf8Bytes('{"id":2748,"peerURLs":["http://old:2380"],"name":"old"}')]],
     members_removed: [[utf8Bytes('def'), utf8Bytes('removed')]],
     meta: [
-      [utf8Bytes('confState'), encodeConfStateJson({ voters: [2748n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false })],
+      [
+        utf8Bytes('confState'),
+        encodeConfStateJson({ voters: [2748n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }),
+      ],
       [utf8Bytes('consistent_index'), encodeMetaIndex(900)],
       [utf8Bytes('finishedCompactRev'), encodeRevisionKey(3, 0)],
       [utf8Bytes('scheduledCompactRev'), encodeRevisionKey(3, 0)],
@@ -114,7 +122,17 @@ export function contentOfBackend(backend: LogBackend): Content {
   for (let row = scan.next(); row !== undefined; row = scan.next()) rows.push(row);
   scan.close();
   const entries: Record<string, [Uint8Array, Uint8Array][]> = {};
-  for (const bucket of ['alarm', 'auth', 'authRoles', 'authUsers', 'cluster', 'lease', 'members', 'members_removed', 'meta'] as const)
+  for (const bucket of [
+    'alarm',
+    'auth',
+    'authRoles',
+    'authUsers',
+    'cluster',
+    'lease',
+    'members',
+    'members_removed',
+    'meta',
+  ] as const)
     entries[bucket] = view.entries(bucket);
   view.release();
   return { rows, entries };

@@ -14,12 +14,25 @@ import type { RevisionRow } from '../../../../src/store/backend.ts';
 import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { readKeyValueFields } from '../../../../src/store/revlog/format.ts';
 import { below, type Content } from '../../store/bbolt/harness.ts';
-import { del, load, newDisk, openAt, put, restoreDefaults, sample, snapshotOf, store, toolOn, tree } from './harness.ts';
+import {
+  del,
+  load,
+  newDisk,
+  openAt,
+  put,
+  restoreDefaults,
+  sample,
+  snapshotOf,
+  store,
+  toolOn,
+  tree,
+} from './harness.ts';
 
 /** HashKV word for word as it is defined. */
 function hashKvOf(rows: readonly RevisionRow[], rev: number, compactRev: number): number {
   const newest = new Map<string, RevisionRow>();
-  for (const row of rows) if (row.main <= rev) newest.set(Buffer.from(readKeyValueFields(row.value).key).toString('latin1'), row);
+  for (const row of rows)
+    if (row.main <= rev) newest.set(Buffer.from(readKeyValueFields(row.value).key).toString('latin1'), row);
   const keep = new Set([...newest.values()].filter((r) => !r.tombstone));
   let hash = crc32c(0, utf8Bytes('key'));
   for (const row of rows) {
@@ -38,7 +51,12 @@ describe('snapshot status', () => {
     store(disk, '/s.db', await snapshotOf(sample));
     const tool = toolOn(disk);
     const status = await readSnapshotStatus(tool, '/s.db');
-    expect(status).toMatchObject({ revision: 6, totalKey: 3, totalSize: load(disk, '/s.db').length - 32, version: '3.7.0' });
+    expect(status).toMatchObject({
+      revision: 6,
+      totalKey: 3,
+      totalSize: load(disk, '/s.db').length - 32,
+      version: '3.7.0',
+    });
     await restoreSnapshot(tool, restoreDefaults);
     const before = tree(disk, '/out');
     const ofDir = await readSnapshotStatus(tool, '/out');
@@ -104,7 +122,9 @@ describe('hashkv', () => {
       const gone = (row: RevisionRow): boolean => {
         if (compactRev === undefined || row.main > compactRev || (half && row.main > compactRev / 2)) return false;
         const key = Buffer.from(readKeyValueFields(row.value).key).toString('latin1');
-        const newest = rows.findLast((r) => r.main <= compactRev && Buffer.from(readKeyValueFields(r.value).key).toString('latin1') === key);
+        const newest = rows.findLast(
+          (r) => r.main <= compactRev && Buffer.from(readKeyValueFields(r.value).key).toString('latin1') === key,
+        );
         return newest !== row || (row.tombstone && row.main !== compactRev);
       };
       const left = rows.filter((r) => !gone(r));
@@ -128,15 +148,21 @@ describe('hashkv', () => {
         });
       expect((await computeOfflineHashKv(tool, '/s.db', 0)).hashRevision).toBe(59);
       if (compactRev !== undefined && compactRev > 2)
-        await expect(computeOfflineHashKv(tool, '/s.db', compactRev - 1)).rejects.toThrow('mvcc: required revision has been compacted');
-      await expect(computeOfflineHashKv(tool, '/s.db', 60)).rejects.toThrow('mvcc: required revision is a future revision');
+        await expect(computeOfflineHashKv(tool, '/s.db', compactRev - 1)).rejects.toThrow(
+          'mvcc: required revision has been compacted',
+        );
+      await expect(computeOfflineHashKv(tool, '/s.db', 60)).rejects.toThrow(
+        'mvcc: required revision is a future revision',
+      );
     }
   });
 
   /** What a compaction at 30 removes. */
   function isDead(row: RevisionRow, rows: readonly RevisionRow[]): boolean {
     const key = Buffer.from(readKeyValueFields(row.value).key).toString('latin1');
-    const newest = rows.findLast((r) => r.main <= 30 && Buffer.from(readKeyValueFields(r.value).key).toString('latin1') === key);
+    const newest = rows.findLast(
+      (r) => r.main <= 30 && Buffer.from(readKeyValueFields(r.value).key).toString('latin1') === key,
+    );
     return newest !== row || (row.tombstone && row.main !== 30);
   }
 

@@ -7,7 +7,14 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { encodeConfChangeV2 } from '../../../../src/raft/confchange/codec.ts';
-import { type ConfState, ConfChangeTransition, ConfChangeType, emptyConfState, type Entry, EntryType } from '../../../../src/raft/types.ts';
+import {
+  type ConfState,
+  ConfChangeTransition,
+  ConfChangeType,
+  emptyConfState,
+  type Entry,
+  EntryType,
+} from '../../../../src/raft/types.ts';
 import { resolveDataDirPaths, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { decodeMember, encodeMemberContext } from '../../../../src/server/membership/member-json.ts';
@@ -64,12 +71,19 @@ describe('the place in the log', () => {
     const disk = newDisk();
     await etcdAt(disk, '/e', { index: 3 }, { terms, snapshots });
     expect(await migrateFromEtcd(toolOn(disk), fromEtcd)).toMatchObject({ revision: 1, rows: 0 });
-    expect(await migrateToEtcd(toolOn(disk), { ...fromEtcd, dataDir: '/n', to: '/again' })).toMatchObject({ revision: 1, rows: 0 });
+    expect(await migrateToEtcd(toolOn(disk), { ...fromEtcd, dataDir: '/n', to: '/again' })).toMatchObject({
+      revision: 1,
+      rows: 0,
+    });
   });
 });
 
 describe('who votes', () => {
-  const change = (type: number, nodeId: bigint, context: Uint8Array = new Uint8Array(0)): Pick<Entry, 'Type' | 'Data'> => ({
+  const change = (
+    type: number,
+    nodeId: bigint,
+    context: Uint8Array = new Uint8Array(0),
+  ): Pick<Entry, 'Type' | 'Data'> => ({
     Type: EntryType.EntryConfChange,
     Data: ConfChangeCodec.encode({ id: 0n, type, nodeId, context }),
   });
@@ -93,7 +107,10 @@ describe('who votes', () => {
   const learners = [member(a), member(b, true), member(c, true)];
   const atThree = [{ index: 3, term: 1, confState: { ...emptyConfState(), voters: [a], learners: [b, c] } }];
 
-  async function moved(stored: Stored, log: Logged): Promise<{ confState: ConfState | undefined; members: ClusterMember[] }> {
+  async function moved(
+    stored: Stored,
+    log: Logged,
+  ): Promise<{ confState: ConfState | undefined; members: ClusterMember[] }> {
     const disk = newDisk();
     await etcdAt(disk, '/e', stored, log);
     await migrateFromEtcd(toolOn(disk), fromEtcd);
@@ -109,11 +126,14 @@ describe('who votes', () => {
     ['at a promotion', 9, [], [a, b, c], []],
     ['before a promotion, behind a snapshot', 8, atThree, [a, b], [c]],
     ['behind a promotion and a snapshot', 10, atThree, [a, b, c], []],
-  ])('in a store of etcd 3.5, which may not know of promotions, the log says: %s', async (_, index, known, voters, rest) => {
-    const { confState, members } = await moved({ index, members: learners }, { ...logged, snapshots: known });
-    expect(confState).toEqual({ ...emptyConfState(), voters, learners: rest });
-    expect(members).toEqual([member(a), member(b), member(c, rest.length > 0)]);
-  });
+  ])(
+    'in a store of etcd 3.5, which may not know of promotions, the log says: %s',
+    async (_, index, known, voters, rest) => {
+      const { confState, members } = await moved({ index, members: learners }, { ...logged, snapshots: known });
+      expect(confState).toEqual({ ...emptyConfState(), voters, learners: rest });
+      expect(members).toEqual([member(a), member(b), member(c, rest.length > 0)]);
+    },
+  );
 
   it('in a store that names its version, its members say', async () => {
     const { confState, members } = await moved({ index: 8, members: learners, version: '3.7.0' }, logged);
@@ -145,7 +165,11 @@ describe('who votes', () => {
     const stored = { members: [member(a), member(b), member(c)] };
     const log = { terms: [1, 1, 1, 1, 1], holding: joint };
     const voters = [a, b, c];
-    expect((await moved({ ...stored, index: 4 }, log)).confState).toEqual({ ...emptyConfState(), voters, votersOutgoing: [a, b] });
+    expect((await moved({ ...stored, index: 4 }, log)).confState).toEqual({
+      ...emptyConfState(),
+      voters,
+      votersOutgoing: [a, b],
+    });
     expect((await moved({ ...stored, index: 5 }, log)).confState).toEqual({ ...emptyConfState(), voters });
   });
 
@@ -159,7 +183,12 @@ describe('who votes', () => {
   ])('of a cluster at %s with %i members one alone is refused: %s', async (cluster, count, refused) => {
     const disk = newDisk();
     const members = [member(a), member(b)].slice(0, count);
-    await etcdAt(disk, '/e', { index: 2, members, version: '3.7.0', ...(cluster === undefined ? {} : { cluster }) }, { terms });
+    await etcdAt(
+      disk,
+      '/e',
+      { index: 2, members, version: '3.7.0', ...(cluster === undefined ? {} : { cluster }) },
+      { terms },
+    );
     const move = migrateFromEtcd(toolOn(disk), fromEtcd);
     if (refused) await expect(move).rejects.toThrow('one of several members of a cluster older than 3.6');
     else expect(await move).toMatchObject({ memberId: a });
@@ -208,7 +237,12 @@ describe('the database', () => {
       mono: () => (now += 100),
       defer: (fn: () => void) => void setImmediate(fn),
     });
-    const tool = { ...toolOn(disk), lockTimeoutMs: 0, clock: hurried, progress: (p: OfflineToolProgress) => told.push(p) };
+    const tool = {
+      ...toolOn(disk),
+      lockTimeoutMs: 0,
+      clock: hurried,
+      progress: (p: OfflineToolProgress) => told.push(p),
+    };
     await migrateFromEtcd(tool, fromEtcd);
     const totalBytes = load(disk, '/e/member/snap/db').length;
     const sizes = large.map((row) => row.value.length);
@@ -224,7 +258,9 @@ describe('a stopped member’s directory', () => {
     await expect(migrateToEtcd(toolOn(disk), fromEtcd)).rejects.toThrow('/e is a data directory of etcd already');
     disk.mkdir('/e/member/snap/db.store', 0o700);
     expect(await migrateToEtcd(toolOn(disk), fromEtcd)).toMatchObject({ rows: 2, revision: 3, consistentIndex: 5 });
-    expect(await computeOfflineHashKv(toolOn(disk), '/n', 0)).toEqual(await computeOfflineHashKv(toolOn(disk), '/e', 0));
+    expect(await computeOfflineHashKv(toolOn(disk), '/n', 0)).toEqual(
+      await computeOfflineHashKv(toolOn(disk), '/e', 0),
+    );
   });
 
   it('is copied with its certificates, all of its log and the snapshots, and with nothing else', async () => {
@@ -240,7 +276,9 @@ describe('a stopped member’s directory', () => {
     expect(segments.length).toBe(2);
     await migrateFromEtcd(toolOn(disk), { dataDir: '/e/', walDir: '/e/member/wal/', to: '/n/', toWalDir: '/w/' });
     const snap = 'member/snap/0000000000000001-0000000000000002.snap';
-    const copied = Object.entries({ ...tree(disk, '/n'), ...tree(disk, '/w') }).filter(([path]) => !path.startsWith('/n/member/snap/db/'));
+    const copied = Object.entries({ ...tree(disk, '/n'), ...tree(disk, '/w') }).filter(
+      ([path]) => !path.startsWith('/n/member/snap/db/'),
+    );
     expect(Object.fromEntries(copied)).toEqual({
       '/n/fixtures/peer/cert.pem': from['/e/fixtures/peer/cert.pem'],
       [`/n/${snap}`]: from[`/e/${snap}`],
@@ -332,40 +370,50 @@ describe('the log', () => {
     expect(found.wal.entries.map((e) => e.Index)).toEqual([5, 6, 7, 8]);
     for (const name of disk.list(paths.snapDir)) if (name.endsWith('.snap')) disk.unlink(`${paths.snapDir}/${name}`);
     const whole = readRaftState(toolOn(disk), paths);
-    expect([whole.snapshotIndex, whole.snapshotTerm, whole.snapshot, whole.wal.entries.length]).toEqual([0, 0, undefined, 8]);
+    expect([whole.snapshotIndex, whole.snapshotTerm, whole.snapshot, whole.wal.entries.length]).toEqual([
+      0,
+      0,
+      undefined,
+      8,
+    ]);
   });
 
-  it.each(['is missing', 'is damaged'])('serves, and moves, when an old segment that no start needs %s', async (how) => {
-    const disk = newDisk();
-    const large = { Type: EntryType.EntryNormal, Data: new Uint8Array(3000) };
-    const logged = {
-      terms: Array.from({ length: 12 }, () => 1),
-      holding: Object.fromEntries(Array.from({ length: 12 }, (_, i) => [i + 1, large])),
-    };
-    const after = { index: 12, term: 1 };
-    await etcdAt(
-      disk,
-      '/e',
-      { index: 12, term: 1, version: '3.7.0' },
-      { ...logged, snapshots: [after], segmentBytes: 4096, oneByOne: true },
-    );
-    const segments = disk.list('/e/member/wal').filter((name) => name.endsWith('.wal'));
-    expect(segments.length).toBeGreaterThan(3);
-    const old = `/e/member/wal/${segments[1] as string}`;
-    if (how === 'is missing') disk.unlink(old);
-    else {
-      const bytes = load(disk, old);
-      bytes.fill(0xff, 100, 200);
-      store(disk, old, bytes);
-    }
-    expect(readRaftState(toolOn(disk), resolveDataDirPaths({ dataDir: '/e', walDir: '' }))).toMatchObject({ snapshotIndex: 12 });
-    await migrateFromEtcd(toolOn(disk), { ...fromEtcd, to: '/n' });
-    await migrateToEtcd(toolOn(disk), { dataDir: '/n', ...plain, to: '/back' });
-    // etcd reads all segments at each start.
-    const { snapshots: known } = readWal(disk, '/back/member/wal', after);
-    expect(known.at(-1)).toMatchObject(after);
-    expect(disk.list('/back/member/wal')).not.toContain(segments[1]);
-  });
+  it.each(['is missing', 'is damaged'])(
+    'serves, and moves, when an old segment that no start needs %s',
+    async (how) => {
+      const disk = newDisk();
+      const large = { Type: EntryType.EntryNormal, Data: new Uint8Array(3000) };
+      const logged = {
+        terms: Array.from({ length: 12 }, () => 1),
+        holding: Object.fromEntries(Array.from({ length: 12 }, (_, i) => [i + 1, large])),
+      };
+      const after = { index: 12, term: 1 };
+      await etcdAt(
+        disk,
+        '/e',
+        { index: 12, term: 1, version: '3.7.0' },
+        { ...logged, snapshots: [after], segmentBytes: 4096, oneByOne: true },
+      );
+      const segments = disk.list('/e/member/wal').filter((name) => name.endsWith('.wal'));
+      expect(segments.length).toBeGreaterThan(3);
+      const old = `/e/member/wal/${segments[1] as string}`;
+      if (how === 'is missing') disk.unlink(old);
+      else {
+        const bytes = load(disk, old);
+        bytes.fill(0xff, 100, 200);
+        store(disk, old, bytes);
+      }
+      expect(readRaftState(toolOn(disk), resolveDataDirPaths({ dataDir: '/e', walDir: '' }))).toMatchObject({
+        snapshotIndex: 12,
+      });
+      await migrateFromEtcd(toolOn(disk), { ...fromEtcd, to: '/n' });
+      await migrateToEtcd(toolOn(disk), { dataDir: '/n', ...plain, to: '/back' });
+      // etcd reads all segments at each start.
+      const { snapshots: known } = readWal(disk, '/back/member/wal', after);
+      expect(known.at(-1)).toMatchObject(after);
+      expect(disk.list('/back/member/wal')).not.toContain(segments[1]);
+    },
+  );
 
   it('and its snapshots end the tool with a word when they are damaged', async () => {
     const disk = newDisk();
@@ -406,30 +454,33 @@ describe('requests of the former API', () => {
     expect([6, 7, 8].map((index) => walHasV2Requests({ entries }, index))).toEqual([false, former, former]);
   });
 
-  it.each([undefined, '3.6.0'])('leave a log that begins behind them, at the store (cluster version %s)', async (cluster) => {
-    const disk = newDisk();
-    const members = [member(a), member(c, true)];
-    const former = { Type: EntryNormal, Data: Buffer.from([0x08, 1, 0x12, 0]) };
-    const stored = { index: 4, members, removed: ['f'], rows, ...(cluster === undefined ? {} : { cluster }) };
-    // The commit index had not reached the disk as far as the store.
-    await etcdAt(disk, '/e', stored, { terms, snapshots, holding: { 4: former }, commit: 3 });
-    disk.mkdir('/e/member/snap/db.store', 0o700);
-    expect(await migrateToEtcd(toolOn(disk), fromEtcd)).toMatchObject({ consistentIndex: 4, rows: 2 });
-    const paths = resolveDataDirPaths({ dataDir: '/n', walDir: '' });
-    const { wal, snapshot } = readRaftState(toolOn(disk), paths);
-    const confState = { ...emptyConfState(), voters: [a], learners: [c] };
-    expect(snapshot?.metadata).toEqual({ index: 4, term: 2, confState });
-    expect(Buffer.from(snapshot?.data ?? []).toString()).toBe(
-      Buffer.from(encodeV2StoreSnapshot({ members, removed: [15n], version: cluster })).toString(),
-    );
-    expect(wal.entries.map((e) => [e.Index, e.Term])).toEqual([
-      [5, 3],
-      [6, 3],
-      [7, 4],
-      [8, 4],
-    ]);
-    expect(wal.hardState).toEqual({ term: 4, vote: a, commit: 4 });
-    expect(Metadata.decode(wal.metadata)).toMatchObject({ NodeID: a, ClusterID: 99n });
-    expect(disk.list(paths.snapDir)).toEqual(['0000000000000002-0000000000000004.snap', 'db']);
-  });
+  it.each([undefined, '3.6.0'])(
+    'leave a log that begins behind them, at the store (cluster version %s)',
+    async (cluster) => {
+      const disk = newDisk();
+      const members = [member(a), member(c, true)];
+      const former = { Type: EntryNormal, Data: Buffer.from([0x08, 1, 0x12, 0]) };
+      const stored = { index: 4, members, removed: ['f'], rows, ...(cluster === undefined ? {} : { cluster }) };
+      // The commit index had not reached the disk as far as the store.
+      await etcdAt(disk, '/e', stored, { terms, snapshots, holding: { 4: former }, commit: 3 });
+      disk.mkdir('/e/member/snap/db.store', 0o700);
+      expect(await migrateToEtcd(toolOn(disk), fromEtcd)).toMatchObject({ consistentIndex: 4, rows: 2 });
+      const paths = resolveDataDirPaths({ dataDir: '/n', walDir: '' });
+      const { wal, snapshot } = readRaftState(toolOn(disk), paths);
+      const confState = { ...emptyConfState(), voters: [a], learners: [c] };
+      expect(snapshot?.metadata).toEqual({ index: 4, term: 2, confState });
+      expect(Buffer.from(snapshot?.data ?? []).toString()).toBe(
+        Buffer.from(encodeV2StoreSnapshot({ members, removed: [15n], version: cluster })).toString(),
+      );
+      expect(wal.entries.map((e) => [e.Index, e.Term])).toEqual([
+        [5, 3],
+        [6, 3],
+        [7, 4],
+        [8, 4],
+      ]);
+      expect(wal.hardState).toEqual({ term: 4, vote: a, commit: 4 });
+      expect(Metadata.decode(wal.metadata)).toMatchObject({ NodeID: a, ClusterID: 99n });
+      expect(disk.list(paths.snapDir)).toEqual(['0000000000000002-0000000000000004.snap', 'db']);
+    },
+  );
 });

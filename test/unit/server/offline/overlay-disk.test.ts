@@ -67,7 +67,9 @@ it('a thread does its jobs at once and tells of them later, the first error of e
   const thread = overlay.thread();
   const file = overlay.open('/d/a', { write: true });
   const told: unknown[] = [];
-  thread.submit([{ kind: 'write', file, bytes: utf8Bytes('X'), position: 0 }], (error, syncMs) => told.push(error, syncMs));
+  thread.submit([{ kind: 'write', file, bytes: utf8Bytes('X'), position: 0 }], (error, syncMs) =>
+    told.push(error, syncMs),
+  );
   const done = new Promise<void>((resolve) =>
     thread.submit(
       [

@@ -10,7 +10,18 @@ import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
 import type { OfflineToolProgress } from '../../../../src/server/offline/tool-context.ts';
 import { parseRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
-import { contentOfBackend, load, newDisk, openAt, put, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
+import {
+  contentOfBackend,
+  load,
+  newDisk,
+  openAt,
+  put,
+  restoreDefaults,
+  sample,
+  snapshotOf,
+  store,
+  toolOn,
+} from './harness.ts';
 
 let disk: MemoryDisk;
 beforeEach(async () => {
@@ -27,7 +38,13 @@ it.each([
     initialCluster,
     initialAdvertisePeerUrls: peerUrls.toReversed().join(','),
   });
-  const own = { id: computeMemberId({ peerUrls, clusterToken: 'token' }), name: 'm1', peerUrls, clientUrls: [], isLearner: false };
+  const own = {
+    id: computeMemberId({ peerUrls, clusterToken: 'token' }),
+    name: 'm1',
+    peerUrls,
+    clientUrls: [],
+    isLearner: false,
+  };
   expect(restored.memberId).toBe(own.id);
   const backend = openAt(disk, '/out/member/snap/db');
   expect((contentOfBackend(backend).entries.members ?? []).map(([, value]) => decodeMember(value))).toEqual([own]);
@@ -41,21 +58,35 @@ it.each([
 
 it('a directory that is not named is that of the member’s name; an empty one may be there, a file not', async () => {
   disk.mkdir('/there', 0o700);
-  expect(await restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '/there' })).toMatchObject({ walDir: '/there/member/wal' });
-  expect(await restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '' })).toMatchObject({ dataDir: 'm1.etcd' });
+  expect(await restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '/there' })).toMatchObject({
+    walDir: '/there/member/wal',
+  });
+  expect(await restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '' })).toMatchObject({
+    dataDir: 'm1.etcd',
+  });
   expect(disk.list('/m1.etcd')).toEqual(['member']);
-  await expect(restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '/s.db' })).rejects.toThrow('data-dir "/s.db" not empty');
+  await expect(restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '/s.db' })).rejects.toThrow(
+    'data-dir "/s.db" not empty',
+  );
 });
 
-it.each(['token', 'another'])('says that a member of several gets its former id, with the token %s', async (initialClusterToken) => {
-  const former = computeMemberId({ peerUrls: restoreDefaults.initialAdvertisePeerUrls.split(','), clusterToken: 'token' });
-  const members = [former, 7n].map((id): [Uint8Array, Uint8Array] => [utf8Bytes(formatIdAsHex(id)), utf8Bytes('{}')]);
-  store(disk, '/s.db', await snapshotOf({ rows: [], entries: { members } }));
-  const told: string[] = [];
-  const log = { ...silentLog, warn: (message: string) => told.push(message) };
-  await restoreSnapshot({ ...toolOn(disk), log }, { ...restoreDefaults, initialClusterToken });
-  expect(told.filter((text) => text.includes('the id that it had'))).toHaveLength(initialClusterToken === 'token' ? 1 : 0);
-});
+it.each(['token', 'another'])(
+  'says that a member of several gets its former id, with the token %s',
+  async (initialClusterToken) => {
+    const former = computeMemberId({
+      peerUrls: restoreDefaults.initialAdvertisePeerUrls.split(','),
+      clusterToken: 'token',
+    });
+    const members = [former, 7n].map((id): [Uint8Array, Uint8Array] => [utf8Bytes(formatIdAsHex(id)), utf8Bytes('{}')]);
+    store(disk, '/s.db', await snapshotOf({ rows: [], entries: { members } }));
+    const told: string[] = [];
+    const log = { ...silentLog, warn: (message: string) => told.push(message) };
+    await restoreSnapshot({ ...toolOn(disk), log }, { ...restoreDefaults, initialClusterToken });
+    expect(told.filter((text) => text.includes('the id that it had'))).toHaveLength(
+      initialClusterToken === 'token' ? 1 : 0,
+    );
+  },
+);
 
 it('an empty store that is bumped beyond revision 1 has a row there', async () => {
   store(disk, '/s.db', await snapshotOf({ rows: [], entries: {} }));
@@ -69,7 +100,8 @@ it('an empty store that is bumped beyond revision 1 has a row there', async () =
 it('compactions that were begun stay as they are without a bump', async () => {
   await restoreSnapshot(toolOn(disk), restoreDefaults);
   const backend = openAt(disk, '/out/member/snap/db');
-  const at = (name: string): number | undefined => parseRevisionKey(backend.get('meta', utf8Bytes(name)) ?? new Uint8Array(0))?.main;
+  const at = (name: string): number | undefined =>
+    parseRevisionKey(backend.get('meta', utf8Bytes(name)) ?? new Uint8Array(0))?.main;
   expect([at('scheduledCompactRev'), at('finishedCompactRev')]).toEqual([3, 3]);
   backend.abandon();
 });

@@ -6,7 +6,12 @@ import type { Clock } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { decodeConfChangeEntry } from '../../../../src/raft/confchange/codec.ts';
-import { DataDirLockedError, resolveDataDirPaths, UnusableDataError, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
+import {
+  DataDirLockedError,
+  resolveDataDirPaths,
+  UnusableDataError,
+  openDataDir,
+} from '../../../../src/server/bootstrap/data-dir.ts';
 import { computeClusterId, formatIdAsHex, computeMemberId } from '../../../../src/server/membership/ids.ts';
 import { decodeMember } from '../../../../src/server/membership/member-json.ts';
 import { OfflineToolError } from '../../../../src/server/offline/errors.ts';
@@ -17,15 +22,30 @@ import { readWal } from '../../../../src/server/wal/replay.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
 import { plain, randomContent } from '../../store/bbolt/harness.ts';
-import { contentOfBackend, load, newDisk, openAt, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
+import {
+  contentOfBackend,
+  load,
+  newDisk,
+  openAt,
+  restoreDefaults,
+  sample,
+  snapshotOf,
+  store,
+  toolOn,
+} from './harness.ts';
 
-async function prepared(content = sample): Promise<{ disk: ReturnType<typeof newDisk>; tool: ReturnType<typeof toolOn> }> {
+async function prepared(
+  content = sample,
+): Promise<{ disk: ReturnType<typeof newDisk>; tool: ReturnType<typeof toolOn> }> {
   const disk = newDisk();
   store(disk, '/s.db', await snapshotOf(content));
   return { disk, tool: toolOn(disk) };
 }
 
-async function problem(options: Partial<SnapshotRestoreOptions>, change?: (file: Buffer) => Buffer): Promise<OfflineToolError> {
+async function problem(
+  options: Partial<SnapshotRestoreOptions>,
+  change?: (file: Buffer) => Buffer,
+): Promise<OfflineToolError> {
   const { disk, tool } = await prepared();
   if (change !== undefined) store(disk, '/s.db', change(load(disk, '/s.db')));
   const error = await restoreSnapshot(tool, { ...restoreDefaults, ...options }).catch((e: unknown) => e);
@@ -38,14 +58,24 @@ describe('restore', () => {
     const { disk, tool } = await prepared();
     const restored = await restoreSnapshot(tool, restoreDefaults);
     const own = computeMemberId({ peerUrls: ['http://10.0.0.1:2380'], clusterToken: 'token' });
-    expect(restored).toMatchObject({ dataDir: '/out', memberId: own, clusterId: computeClusterId([own]), rows: 7, revision: 6 });
+    expect(restored).toMatchObject({
+      dataDir: '/out',
+      memberId: own,
+      clusterId: computeClusterId([own]),
+      rows: 7,
+      revision: 6,
+    });
 
     const backend = openAt(disk, '/out/member/snap/db');
     const got = contentOfBackend(backend);
     expect(plain({ rows: got.rows, entries: {} })).toEqual(plain({ rows: sample.rows, entries: {} }));
-    for (const bucket of ['auth', 'authUsers', 'cluster', 'lease'] as const) expect(got.entries[bucket]).toEqual(sample.entries[bucket]);
+    for (const bucket of ['auth', 'authUsers', 'cluster', 'lease'] as const)
+      expect(got.entries[bucket]).toEqual(sample.entries[bucket]);
     expect(got.entries.members?.map(([key, value]) => [Buffer.from(key).toString(), decodeMember(value)])).toEqual([
-      [formatIdAsHex(own), { id: own, name: 'm1', peerUrls: ['http://10.0.0.1:2380'], clientUrls: [], isLearner: false }],
+      [
+        formatIdAsHex(own),
+        { id: own, name: 'm1', peerUrls: ['http://10.0.0.1:2380'], clientUrls: [], isLearner: false },
+      ],
     ]);
     expect(got.entries.members_removed).toEqual([]);
     expect(backend.consistentIndex).toBe(1);
@@ -57,7 +87,10 @@ describe('restore', () => {
   });
 
   it('leaves the damage of a former member behind, and its alarm', async () => {
-    const alarm = (kind: number): [Uint8Array, Uint8Array] => [AlarmMember.encode({ memberID: 5n, alarm: kind }), new Uint8Array(0)];
+    const alarm = (kind: number): [Uint8Array, Uint8Array] => [
+      AlarmMember.encode({ memberID: 5n, alarm: kind }),
+      new Uint8Array(0),
+    ];
     const alarms = [alarm(AlarmType.NOSPACE), alarm(AlarmType.CORRUPT)];
     for (const wasDamaged of [false, true]) {
       const meta = [...(sample.entries.meta ?? [])];
@@ -90,10 +123,15 @@ describe('restore', () => {
           initialAdvertisePeerUrls: url,
         }),
       );
-    const ids = urls.map((u) => computeMemberId({ peerUrls: [u], clusterToken: 'token' })).sort((a, b) => (a < b ? -1 : 1));
+    const ids = urls
+      .map((u) => computeMemberId({ peerUrls: [u], clusterToken: 'token' }))
+      .sort((a, b) => (a < b ? -1 : 1));
     for (const [i, result] of results.entries()) {
       const wal = readWal(disk, i === 2 ? '/wal2' : `/out${i}/member/wal`, { index: 3, term: 1 });
-      expect(Metadata.decode(wal.metadata)).toMatchObject({ NodeID: result.memberId, ClusterID: computeClusterId(ids) });
+      expect(Metadata.decode(wal.metadata)).toMatchObject({
+        NodeID: result.memberId,
+        ClusterID: computeClusterId(ids),
+      });
       expect(wal.hardState).toEqual({ term: 1, vote: ids[0], commit: 3 });
       expect(wal.snapshots.at(-1)).toMatchObject({ index: 3, term: 1, confState: { voters: ids } });
       const whole = readWal(disk, i === 2 ? '/wal2' : `/out${i}/member/wal`, { index: 0, term: 0 });
@@ -101,7 +139,9 @@ describe('restore', () => {
       const snapshotter = new Snapshotter({ disk, dir: `/out${i}/member/snap`, log: silentLog });
       const snapshot = snapshotter.load(snapshotter.names()[0]!);
       expect(snapshot?.metadata).toMatchObject({ index: 3, term: 1, confState: { voters: ids } });
-      expect(Buffer.from(snapshot?.data ?? []).toString()).toContain(`/0/members/${formatIdAsHex(result.memberId)}/raftAttributes`);
+      expect(Buffer.from(snapshot?.data ?? []).toString()).toContain(
+        `/0/members/${formatIdAsHex(result.memberId)}/raftAttributes`,
+      );
     }
     expect(new Set(results.map((r) => r.memberId)).size).toBe(3);
     expect(disk.stat('/out2/member/wal')).toBeUndefined();
@@ -109,7 +149,11 @@ describe('restore', () => {
 
   it('bumps the revision and has everything before compacted', async () => {
     const { disk, tool } = await prepared();
-    const { revision } = await restoreSnapshot(tool, { ...restoreDefaults, bumpRevision: 1_000_000_000, markCompacted: true });
+    const { revision } = await restoreSnapshot(tool, {
+      ...restoreDefaults,
+      bumpRevision: 1_000_000_000,
+      markCompacted: true,
+    });
     expect(revision).toBe(1_000_000_006);
     const backend = openAt(disk, '/out/member/snap/db');
     const { rows } = contentOfBackend(backend);
@@ -156,7 +200,9 @@ describe('restore', () => {
     const short = await problem({ skipHashCheck: true }, (b) => b.subarray(0, b.length - 5000));
     expect(short.message).toContain('/s.db');
     expect((await problem({ skipHashCheck: true }, () => Buffer.alloc(1024))).message).toBe('invalid database');
-    expect((await problem({ skipHashCheck: true }, () => Buffer.alloc(7))).message).toBe('seek /s.db: invalid argument');
+    expect((await problem({ skipHashCheck: true }, () => Buffer.alloc(7))).message).toBe(
+      'seek /s.db: invalid argument',
+    );
     expect((await problem({ path: '/none.db' })).message).toBe('open /none.db: no such file or directory');
   });
 
@@ -172,12 +218,18 @@ describe('restore', () => {
   });
 
   it("refuses a wrong membership in etcd's words", async () => {
-    expect((await problem({ name: 'zed' })).message).toBe('couldn\'t find local name "zed" in the initial cluster configuration');
-    expect((await problem({ initialCluster: 'm1=bad' })).message).toBe('URL scheme must be http, https, unix, or unixs: bad');
+    expect((await problem({ name: 'zed' })).message).toBe(
+      'couldn\'t find local name "zed" in the initial cluster configuration',
+    );
+    expect((await problem({ initialCluster: 'm1=bad' })).message).toBe(
+      'URL scheme must be http, https, unix, or unixs: bad',
+    );
     expect((await problem({ initialAdvertisePeerUrls: 'http://10.0.0.9:2380' })).message).toContain(
       '--initial-cluster has m1=http://10.0.0.1:2380 but missing from --initial-advertise-peer-urls=http://10.0.0.9:2380',
     );
-    expect((await problem({ initialCluster: 'm1=http://10.0.0.1:2380,m2=http://10.0.0.1:2380' })).message).toContain('duplicate url');
+    expect((await problem({ initialCluster: 'm1=http://10.0.0.1:2380,m2=http://10.0.0.1:2380' })).message).toContain(
+      'duplicate url',
+    );
     for (const half of [{ bumpRevision: 5 }, { markCompacted: true }]) {
       const e = await problem(half);
       expect(e.message).toBe('--mark-compacted required if --revision-bump > 0');
@@ -200,9 +252,13 @@ describe('restore', () => {
     disk.rename('/out/lost+found', '/out/member');
     disk.open('/out/member/incomplete', { write: true, create: true }).close();
     disk.mkdir('/wal', 0o700);
-    await expect(restoreSnapshot(tool, { ...restoreDefaults, dataDir: '/o2', walDir: '/wal' })).rejects.toThrow('wal-dir "/wal" exists');
+    await expect(restoreSnapshot(tool, { ...restoreDefaults, dataDir: '/o2', walDir: '/wal' })).rejects.toThrow(
+      'wal-dir "/wal" exists',
+    );
     // A server takes none of it.
-    expect(() => openDataDir(disk, resolveDataDirPaths({ dataDir: '/out', walDir: '' }), silentLog)).toThrow(UnusableDataError);
+    expect(() => openDataDir(disk, resolveDataDirPaths({ dataDir: '/out', walDir: '' }), silentLog)).toThrow(
+      UnusableDataError,
+    );
   });
 });
 
@@ -240,7 +296,11 @@ describe('a crash in the middle of a restore', () => {
         every: (ms, fn) => real.every(ms, () => alive && fn()),
         defer: (fn) => real.defer(() => alive && fn()),
       };
-      const disk = new SimDisk({ clock, random: new SeededRandom(n), faults: { crashKeeps: n % 2 === 0 ? 'random' : 'all' } });
+      const disk = new SimDisk({
+        clock,
+        random: new SeededRandom(n),
+        faults: { crashKeeps: n % 2 === 0 ? 'random' : 'all' },
+      });
       store(disk, '/s.db', snapshot);
       const synced = disk.open('/s.db', { write: true });
       synced.sync();
@@ -292,7 +352,9 @@ describe('a crash in the middle of a restore', () => {
       return false;
     }
     const backend = openAt(disk, paths.backendDir);
-    expect(plain({ rows: contentOfBackend(backend).rows, entries: {} })).toEqual(plain({ rows: sample.rows, entries: {} }));
+    expect(plain({ rows: contentOfBackend(backend).rows, entries: {} })).toEqual(
+      plain({ rows: sample.rows, entries: {} }),
+    );
     expect(backend.consistentIndex).toBe(1);
     backend.abandon();
     expect(readWal(disk, paths.walDir, { index: 1, term: 1 }).hardState.commit).toBe(1);

@@ -10,9 +10,22 @@ import type { OfflineToolContext } from '../../../../src/server/offline/tool-con
 import type { RevisionRow } from '../../../../src/store/backend.ts';
 import { trailerRecordBytes } from '../../../../src/store/revlog/format.ts';
 import { defaultBackendOptions, openBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { contentOfBackend, load, newDisk, openAt, put, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
+import {
+  contentOfBackend,
+  load,
+  newDisk,
+  openAt,
+  put,
+  restoreDefaults,
+  sample,
+  snapshotOf,
+  store,
+  toolOn,
+} from './harness.ts';
 
-const rows: readonly RevisionRow[] = Array.from({ length: 400 }, (_, i) => put(i + 2, 0, `key${i}`, `value ${i} `.repeat(20)));
+const rows: readonly RevisionRow[] = Array.from({ length: 400 }, (_, i) =>
+  put(i + 2, 0, `key${i}`, `value ${i} `.repeat(20)),
+);
 const plain = { walDir: '', toWalDir: '' };
 
 /** Changes the file below `dir` that holds `text`, in the middle of that. */
@@ -30,13 +43,23 @@ function spoil(disk: Disk, dir: string, text: string, change = (byte: number) =>
   throw new Error(`nobody holds ${text}`);
 }
 
-async function restored(): Promise<{ disk: ReturnType<typeof newDisk>; tool: OfflineToolContext; salvaging: () => OfflineToolContext; lines: string[] }> {
+async function restored(): Promise<{
+  disk: ReturnType<typeof newDisk>;
+  tool: OfflineToolContext;
+  salvaging: () => OfflineToolContext;
+  lines: string[];
+}> {
   const disk = newDisk();
   store(disk, '/s.db', await snapshotOf({ rows: [...rows], entries: sample.entries }));
   const tool = toolOn(disk);
   await restoreSnapshot(tool, { ...restoreDefaults, dataDir: '/ts' });
   const lines: string[] = [];
-  return { disk, tool, salvaging: () => ({ ...tool, salvage: new SkippedCorruptionReporter((line) => lines.push(line)) }), lines };
+  return {
+    disk,
+    tool,
+    salvaging: () => ({ ...tool, salvage: new SkippedCorruptionReporter((line) => lines.push(line)) }),
+    lines,
+  };
 }
 
 function keysIn(disk: Disk, dir: string): number[] {
@@ -62,7 +85,9 @@ describe('a store with a damaged row', () => {
     ])
       await expect(work()).rejects.toMatchObject({
         code: 'offline',
-        message: expect.stringMatching(/^invalid database: \/ts\/member\/snap\/db\/\S+\.seg: offset \d+: .*--skip-corrupt/) as string,
+        message: expect.stringMatching(
+          /^invalid database: \/ts\/member\/snap\/db\/\S+\.seg: offset \d+: .*--skip-corrupt/,
+        ) as string,
       });
 
     await restoreSnapshot(salvaging(), { ...again, dataDir: '/new' });
@@ -92,7 +117,14 @@ describe('a store whose log has to be replayed', () => {
       backend.append({ main, sub: 0, tombstone: false, key, kv: value, lease: 0n });
     }
     await new Promise<void>((resolve) => backend.commit(resolve));
-    backend.append({ main: 900, sub: 0, tombstone: false, key: Buffer.from('last'), kv: put(900, 0, 'last', 'v').value, lease: 0n });
+    backend.append({
+      main: 900,
+      sub: 0,
+      tombstone: false,
+      key: Buffer.from('last'),
+      kv: put(900, 0, 'last', 'v').value,
+      lease: 0n,
+    });
     await new Promise<void>((resolve) => backend.commit(resolve));
     // As after a kill: no index was left.
     backend.abandon();
@@ -101,7 +133,10 @@ describe('a store whose log has to be replayed', () => {
     const tool = toolOn(disk);
     await expect(readSnapshotStatus(tool, '/d/db')).rejects.toThrow('--skip-corrupt');
     const lines: string[] = [];
-    const { totalKey, revision } = await readSnapshotStatus({ ...tool, salvage: new SkippedCorruptionReporter((line) => lines.push(line)) }, '/d/db');
+    const { totalKey, revision } = await readSnapshotStatus(
+      { ...tool, salvage: new SkippedCorruptionReporter((line) => lines.push(line)) },
+      '/d/db',
+    );
     expect({ totalKey, revision }).toEqual({ totalKey: 400, revision: 900 });
     expect(lines).toEqual([expect.stringMatching(/offset \d+: .*"key100", revision 102/)]);
   });
@@ -142,7 +177,14 @@ describe('a salvage', () => {
     const backend = openBackend({ ...defaultBackendOptions, disk, clock, log, dir, ...options });
     for (let main = 2; main <= 201; main++) {
       const key = Buffer.from(keyOf(main));
-      backend.append({ main, sub: 0, tombstone: false, key, kv: put(1, 0, keyOf(main), 'v'.repeat(82)).value, lease: 0n });
+      backend.append({
+        main,
+        sub: 0,
+        tombstone: false,
+        key,
+        kv: put(1, 0, keyOf(main), 'v'.repeat(82)).value,
+        lease: 0n,
+      });
       if (main % 20 !== 1) continue;
       backend.put('authUsers', Buffer.from(`user${main}`), Buffer.from('u'));
       await new Promise<void>((resolve) => backend.commit(resolve));
@@ -177,19 +219,28 @@ describe('a salvage', () => {
   it('loses one row to a wrong length that leads to a later row', async () => {
     const disk = await closed();
     damage(disk, (file, rowAt) => file.writeUInt32LE(file.readUInt32LE(rowAt(5) + 4) ^ 1024, rowAt(5) + 4));
-    expect(await salvaged(disk)).toEqual({ lost: [5], lines: [expect.stringContaining('(key "key1005", revision 5)')] });
+    expect(await salvaged(disk)).toEqual({
+      lost: [5],
+      lines: [expect.stringContaining('(key "key1005", revision 5)')],
+    });
   });
 
   it('leaves out a damaged row of the newest revision', async () => {
     const disk = await closed();
     damage(disk, (file, rowAt) => file.write('w', rowAt(201) + 100));
-    expect(await salvaged(disk)).toEqual({ lost: [201], lines: [expect.stringContaining('(key "key1201", revision 201)')] });
+    expect(await salvaged(disk)).toEqual({
+      lost: [201],
+      lines: [expect.stringContaining('(key "key1201", revision 201)')],
+    });
   });
 
   it('names the right key when the wrong byte is in it', async () => {
     const disk = await closed();
     damage(disk, (file, rowAt) => file.write('7', rowAt(5) + 37));
-    expect(await salvaged(disk)).toEqual({ lost: [5], lines: [expect.stringContaining('(key "key1005", revision 5)')] });
+    expect(await salvaged(disk)).toEqual({
+      lost: [5],
+      lines: [expect.stringContaining('(key "key1005", revision 5)')],
+    });
   });
 
   it('says that a sector held more than the row in which it begins', async () => {
@@ -197,7 +248,9 @@ describe('a salvage', () => {
     damage(disk, (file, rowAt) => file.fill(0, rowAt(5) + 100, rowAt(5) + 612));
     const { lost, lines } = await salvaged(disk);
     expect(lost).toEqual([5, 6, 7, 8, 9]);
-    expect(lines).toEqual([expect.stringContaining('(key "key1005", revision 5); 640 bytes, which may have held other writes')]);
+    expect(lines).toEqual([
+      expect.stringContaining('(key "key1005", revision 5); 640 bytes, which may have held other writes'),
+    ]);
   });
 
   it('names a bucket that lost entries', async () => {

@@ -41,7 +41,10 @@ describe('a saved snapshot', () => {
     [545, 545, false],
   ])('of %d bytes', (bytes, databaseBytes, hasDigest) => {
     const { databaseBytes: found, digest } = readSnapshotFileLayout(fileOf(Buffer.alloc(bytes, 7)));
-    expect([found, digest === undefined ? undefined : [...digest]]).toEqual([databaseBytes, hasDigest ? Array(32).fill(7) : undefined]);
+    expect([found, digest === undefined ? undefined : [...digest]]).toEqual([
+      databaseBytes,
+      hasDigest ? Array(32).fill(7) : undefined,
+    ]);
   });
 
   it('too short for one', () => {
@@ -51,7 +54,8 @@ describe('a saved snapshot', () => {
   it.each(['tsetcdDI', 'tsetcdBK'])('beginning with %s: a backup that is no snapshot', async (begin) => {
     const bytes = Buffer.alloc(4096 + 32);
     bytes.write(begin);
-    const why = '/f is a backup that is encrypted or needs the whole one before it; `tsetcd backup fetch` writes it as a snapshot file';
+    const why =
+      '/f is a backup that is encrypted or needs the whole one before it; `tsetcd backup fetch` writes it as a snapshot file';
     expect(() => readSnapshotFileLayout(fileOf(bytes))).toThrow(why);
     await expect(readSnapshotStatus(toolOn(disk), '/f')).rejects.toThrow(why);
   });
@@ -63,20 +67,30 @@ describe('a saved snapshot', () => {
     const file = fileOf(Buffer.concat([database, createHash('sha256').update(database).digest()]));
     await verifySnapshotDigest(tool, file, readSnapshotFileLayout(file));
     const totalBytes = database.length;
-    expect(told).toEqual([1024 * 1024, 2 * 1024 * 1024, totalBytes].map((bytes) => ({ what: 'verify', bytes, totalBytes })));
-    await expect(verifySnapshotDigest(tool, file, { databaseBytes: 1e9, digest: Buffer.alloc(32) })).rejects.toThrow('read /f: unexpected EOF');
-    await expect(verifySnapshotDigest(tool, file, { databaseBytes: 512, digest: Buffer.alloc(32) })).rejects.toThrow('expected sha256 [0 0 0');
+    expect(told).toEqual(
+      [1024 * 1024, 2 * 1024 * 1024, totalBytes].map((bytes) => ({ what: 'verify', bytes, totalBytes })),
+    );
+    await expect(verifySnapshotDigest(tool, file, { databaseBytes: 1e9, digest: Buffer.alloc(32) })).rejects.toThrow(
+      'read /f: unexpected EOF',
+    );
+    await expect(verifySnapshotDigest(tool, file, { databaseBytes: 512, digest: Buffer.alloc(32) })).rejects.toThrow(
+      'expected sha256 [0 0 0',
+    );
   });
 });
 
 it('errors of the disk and of stores end a tool with words; mistakes of the program stay what they are', () => {
   const full = new DiskError({ code: 'ENOSPC', op: 'write', path: '/a' });
-  expect([formatDiskError(full), formatDiskError(full, 'open', '/b'), formatDiskError(new DiskError({ code: 'EODD', op: 'sync', path: '/a' }))]).toEqual([
-    'write /a: no space left on device',
-    'open /b: no space left on device',
-    'sync /a: EODD',
-  ]);
-  expect(toOfflineToolError(full)).toMatchObject({ message: 'write /a: no space left on device', exitCode: 1, cause: full });
+  expect([
+    formatDiskError(full),
+    formatDiskError(full, 'open', '/b'),
+    formatDiskError(new DiskError({ code: 'EODD', op: 'sync', path: '/a' })),
+  ]).toEqual(['write /a: no space left on device', 'open /b: no space left on device', 'sync /a: EODD']);
+  expect(toOfflineToolError(full)).toMatchObject({
+    message: 'write /a: no space left on device',
+    exitCode: 1,
+    cause: full,
+  });
   const mistake = new TypeError('x');
   expect(toOfflineToolError(mistake)).toBe(mistake);
   const known = new OfflineToolError('y', { exitCode: 128 });
@@ -125,10 +139,16 @@ describe('nothing stays open, and nobody is kept out', () => {
     ],
     ['migrate-to-etcd', (tool, at) => migrateToEtcd(tool, { dataDir: at, ...plain, to: '/new' })],
     ['migrate-from-etcd', (tool, at) => migrateFromEtcd(tool, { dataDir: at, ...plain, to: '/new' })],
-    ['restore', (tool, at) => restoreSnapshot(tool, { ...restoreDefaults, path: at, dataDir: '/new', skipHashCheck: true })],
+    [
+      'restore',
+      (tool, at) => restoreSnapshot(tool, { ...restoreDefaults, path: at, dataDir: '/new', skipHashCheck: true }),
+    ],
     ['restore with a digest', (tool, at) => restoreSnapshot(tool, { ...restoreDefaults, path: at, dataDir: '/new' })],
     ['a look at what is left', (tool, at) => readSurvivingMember(tool, at, '')],
-    ['a rescue', (tool, at) => forceSingleMemberCluster(tool, { dataDir: at, walDir: '', copy: '/copy', peerUrls: [] })],
+    [
+      'a rescue',
+      (tool, at) => forceSingleMemberCluster(tool, { dataDir: at, walDir: '', copy: '/copy', peerUrls: [] }),
+    ],
   ];
 
   it.each(tools)('%s', async (_name, run) => {

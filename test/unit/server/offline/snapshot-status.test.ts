@@ -17,7 +17,9 @@ function hashOf(content: Content): number {
   for (const bucket of [...bucketNames, 'key' as const].sort()) {
     parts.push(utf8Bytes(bucket));
     if (bucket !== 'key') for (const entry of content.entries[bucket] ?? []) parts.push(...entry);
-    else for (const row of content.rows) parts.push(encodeRevisionKey(row.main, row.sub), utf8Bytes(row.tombstone ? 't' : ''), row.value);
+    else
+      for (const row of content.rows)
+        parts.push(encodeRevisionKey(row.main, row.sub), utf8Bytes(row.tombstone ? 't' : ''), row.value);
   }
   return crc32c(0, Buffer.concat(parts));
 }

@@ -2,17 +2,24 @@
 import { expect, it } from 'vitest';
 import { utf8Text } from '../../../../src/base/bytes.ts';
 import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { migrateStorageVersion, type StorageMigrationResult, parseTargetVersion } from '../../../../src/server/offline/storage-version.ts';
+import {
+  migrateStorageVersion,
+  type StorageMigrationResult,
+  parseTargetVersion,
+} from '../../../../src/server/offline/storage-version.ts';
 import { contentOf, diskFile } from '../../store/bbolt/harness.ts';
 import { etcdAt, type Stored } from './etcd-dir.ts';
 import { load, newDisk, toolOn } from './harness.ts';
 
-async function etcd(stored: Stored): Promise<{ disk: MemoryDisk; to: (version: string, force?: boolean) => Promise<StorageMigrationResult> }> {
+async function etcd(
+  stored: Stored,
+): Promise<{ disk: MemoryDisk; to: (version: string, force?: boolean) => Promise<StorageMigrationResult> }> {
   const disk = newDisk();
   await etcdAt(disk, '/e', stored, { terms: [1, 1] });
   return {
     disk,
-    to: (version, force = false) => migrateStorageVersion(toolOn(disk), { dataDir: '/e', target: parseTargetVersion(version), force }),
+    to: (version, force = false) =>
+      migrateStorageVersion(toolOn(disk), { dataDir: '/e', target: parseTargetVersion(version), force }),
   };
 }
 

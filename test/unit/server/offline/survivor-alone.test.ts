@@ -44,7 +44,10 @@ describe('a directory of etcd', () => {
     const files = Object.keys(tree(disk, '/e')).filter((path) => disk.stat(path)?.isDirectory === false);
     const bytes = files.reduce((sum, path) => sum + (disk.stat(path)?.bytes ?? 0), 0);
     disk.mkdir('/e/lost+found', 0o700);
-    expect(await measureRescueCopySpace(toolOn(disk), { dataDir: '/e', walDir: '' })).toEqual({ bytes, freeBytes: disk.freeBytes() });
+    expect(await measureRescueCopySpace(toolOn(disk), { dataDir: '/e', walDir: '' })).toEqual({
+      bytes,
+      freeBytes: disk.freeBytes(),
+    });
     expect(bytes).toBeGreaterThan(0);
   });
 
@@ -77,7 +80,9 @@ describe('a directory of etcd', () => {
 it('a store that a received snapshot has not reached is refused', async () => {
   const disk = new FaultyDisk(clock);
   await etcdAt(disk, '/e', { ...two, index: 1 }, logged);
-  await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toThrow('/e holds a snapshot that has not become its store yet');
+  await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toThrow(
+    '/e holds a snapshot that has not become its store yet',
+  );
   expect((await readSurvivingMember(toolOn(disk), '/e', '')).lastIndex).toBe(6);
 });
 

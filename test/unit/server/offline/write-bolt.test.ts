@@ -20,7 +20,11 @@ it('what is written is told, piece by piece, up to all of it', async () => {
   const disk = newDisk();
   const told: OfflineToolProgress[] = [];
   const content = database({ index: 2, rows });
-  const bytes = await writeStoreAsBoltFile({ ...toolOn(disk), progress: (p) => told.push(p) }, new ArrayView(content), '/db');
+  const bytes = await writeStoreAsBoltFile(
+    { ...toolOn(disk), progress: (p) => told.push(p) },
+    new ArrayView(content),
+    '/db',
+  );
   expect(load(disk, '/db').equals(await fileOf(content))).toBe(true);
   expect(bytes).toBe(load(disk, '/db').length);
   expect(told.length).toBeGreaterThan(2);
@@ -61,6 +65,8 @@ it('buckets that no etcd has are not thrown away', async () => {
   const file = load(disk, db);
   file.write('alarn', file.lastIndexOf('alarm'));
   store(disk, db, file);
-  await expect(defragDataDir(toolOn(disk), '/e')).rejects.toThrow('Failed to defragment etcd data[/e] (buckets that no etcd has: alarn)');
+  await expect(defragDataDir(toolOn(disk), '/e')).rejects.toThrow(
+    'Failed to defragment etcd data[/e] (buckets that no etcd has: alarn)',
+  );
   expect(load(disk, db).equals(file)).toBe(true);
 });

@@ -1,5 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { compareMajorMinorStrings, peerIdentityHeaders, parseHexMemberId, checkPeerCompatibility, versionSupportsStreams } from '../../../../src/server/peer/compatibility.ts';
+import {
+  compareMajorMinorStrings,
+  peerIdentityHeaders,
+  parseHexMemberId,
+  checkPeerCompatibility,
+  versionSupportsStreams,
+} from '../../../../src/server/peer/compatibility.ts';
 import { parseMembersResponse, parsePeerVersion } from '../../../../src/server/peer/peer-requests.ts';
 
 const own = {
@@ -66,7 +72,10 @@ describe('compatibility', () => {
     ]);
     expect(parseMembersResponse('[]\n')).toEqual([]);
     for (const bad of ['', '{', '[{"id":1,]']) expect(parseMembersResponse(bad)).toBeUndefined();
-    expect(parsePeerVersion('{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}')).toEqual({ server: '3.7.1', cluster: '3.7.0' });
+    expect(parsePeerVersion('{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}')).toEqual({
+      server: '3.7.1',
+      cluster: '3.7.0',
+    });
     for (const bad of ['', '[]', '{"etcdserver":1}']) expect(parsePeerVersion(bad)).toBeUndefined();
   });
 });

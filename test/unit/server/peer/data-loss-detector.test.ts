@@ -15,7 +15,11 @@ const list = (count: number, served: readonly number[]): ClusterMember[] =>
 const all = [1, 2, 3, 4, 5];
 
 /** Judges each peer, in order, by the members of its list that have served. */
-function harmful(count: number, lists: readonly (readonly [peer: number, served: readonly number[]])[], known = all): boolean[] {
+function harmful(
+  count: number,
+  lists: readonly (readonly [peer: number, served: readonly number[]])[],
+  known = all,
+): boolean[] {
   const emptied = new PeerDataLossDetector({ memberId: 1n, members: () => list(count, known) });
   return lists.map(([peer, served]) => emptied.isHarmful(BigInt(peer), list(count, served)));
 }

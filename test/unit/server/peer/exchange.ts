@@ -44,7 +44,13 @@ export class PeerPort {
   constructor(member: object, transport: object = {}, rowCopy: PeerRoutesOptions['rowCopy'] = () => undefined) {
     this.disk.mkdir('snap', 0o700);
     this.#routes = createPeerRoutes({
-      member: { memberId: own.memberId, clock: this.clock, log: silentLog, random: { u64: () => 7n }, ...member } as never,
+      member: {
+        memberId: own.memberId,
+        clock: this.clock,
+        log: silentLog,
+        random: { u64: () => 7n },
+        ...member,
+      } as never,
       serverVersion: own.serverVersion,
       transport: { own, ...transport } as unknown as HttpTransport,
       metrics: new PeerMetrics(new MetricsRegistry()),
@@ -61,7 +67,13 @@ export class PeerPort {
   request(method: string, path: string, headers: Headers = {}, body?: Uint8Array | string): Exchange {
     const exchange = { status: 0, headers: {} as Headers, text: '', ended: false };
     const lower = Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value] as const);
-    const request = { method, path, headers: new Map(lower), pause: () => undefined, resume: () => undefined } as unknown as HttpRequest;
+    const request = {
+      method,
+      path,
+      headers: new Map(lower),
+      pause: () => undefined,
+      resume: () => undefined,
+    } as unknown as HttpRequest;
     const parts: Buffer[] = [];
     const response = {
       head: (status: number, sent: HttpHeaders) => Object.assign(exchange, { status, headers: sent }),
@@ -81,7 +93,10 @@ export class PeerPort {
 
   /** What another member uses to ask. */
   get client(): PeerClient {
-    const ask = (options: PeerRequestOptions, done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void): { cancel(): void } => {
+    const ask = (
+      options: PeerRequestOptions,
+      done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void,
+    ): { cancel(): void } => {
       const { status, headers, text } = this.request(options.method, options.path, options.headers, options.body ?? '');
       if (status === 0) done(new Error('timed out'), undefined);
       else done(undefined, { status, headers, body: Buffer.from(text, 'latin1') });

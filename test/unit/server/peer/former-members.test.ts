@@ -18,7 +18,11 @@ const list = (...served: readonly number[]): List =>
   }));
 
 /** What member 1 does with member 3, whose lists are given; undefined for no answer. */
-function verdict(lists: { readonly own: List; readonly second: List | undefined; readonly third: List | undefined }): string {
+function verdict(lists: {
+  readonly own: List;
+  readonly second: List | undefined;
+  readonly third: List | undefined;
+}): string {
   const { rule, ask } = createFormerClusterGuard({
     memberId: 1n,
     members: () => lists.own,

@@ -3,7 +3,11 @@ import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
 import { ProtoDecodeError } from '../../../../src/api/proto-io.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { type Entry, type Message, MessageType } from '../../../../src/raft/types.ts';
-import { createPeerStreamDecoder, createPeerStreamEncoder, PeerStreamFrameError } from '../../../../src/server/peer/framing.ts';
+import {
+  createPeerStreamDecoder,
+  createPeerStreamEncoder,
+  PeerStreamFrameError,
+} from '../../../../src/server/peer/framing.ts';
 
 const ends = { local: 2n, remote: 1n };
 
@@ -85,7 +89,9 @@ describe('message stream', () => {
     const huge = Buffer.alloc(8);
     huge.writeBigUInt64BE(512n * 1024n * 1024n + 1n);
     expect(() => createPeerStreamDecoder('message', ends).push(huge, () => {})).toThrow(PeerStreamFrameError);
-    expect(() => createPeerStreamDecoder('message', ends).push(Buffer.from('0000000000000002ffff', 'hex'), () => {})).toThrow(ProtoDecodeError);
+    expect(() =>
+      createPeerStreamDecoder('message', ends).push(Buffer.from('0000000000000002ffff', 'hex'), () => {}),
+    ).toThrow(ProtoDecodeError);
   });
 });
 
@@ -93,13 +99,17 @@ describe('msgapp stream', () => {
   it('is the recorded form', () => {
     const encoder = createPeerStreamEncoder('msgapp');
     encoder.heartbeat();
-    encoder.message(message({ type: MessageType.MsgApp, term: 3, logTerm: 2, index: 5, entries: entries(6, 2, 3), commit: 4 }));
+    encoder.message(
+      message({ type: MessageType.MsgApp, term: 3, logTerm: 2, index: 5, entries: entries(6, 2, 3), commit: 4 }),
+    );
     const first = encoder.take();
     expect(first[0]).toBe(0);
     expect(first[1]).toBe(2);
     encoder.message(message({ type: MessageType.MsgApp, term: 3, logTerm: 3, index: 7, commit: 7 }));
     expect(Buffer.from(encoder.take()).toString('hex')).toBe('0100000000000000000000000000000007');
-    encoder.message(message({ type: MessageType.MsgApp, term: 3, logTerm: 3, index: 7, entries: entries(8, 1, 3), commit: 7 }));
+    encoder.message(
+      message({ type: MessageType.MsgApp, term: 3, logTerm: 3, index: 7, entries: entries(8, 1, 3), commit: 7 }),
+    );
     const third = Buffer.from(encoder.take()).toString('hex');
     expect(third).toMatch(/^010000000000000001000000000000000[0-9a-f]/);
     expect(third).toMatch(/0000000000000007$/);
@@ -132,13 +142,20 @@ describe('msgapp stream', () => {
       if (i % 9 === 0) encoder.heartbeat();
     }
     const bytes = encoder.take();
-    for (const size of [1, 3, 100, bytes.length]) expect(readAll('msgapp', bytes, () => size).map(plain)).toEqual(sent.map(plain));
+    for (const size of [1, 3, 100, bytes.length])
+      expect(readAll('msgapp', bytes, () => size).map(plain)).toEqual(sent.map(plain));
   });
 
   it('refuses unknown records and impossible numbers', () => {
-    expect(() => createPeerStreamDecoder('msgapp', ends).push(Buffer.from([3]), () => {})).toThrow(PeerStreamFrameError);
-    expect(() => createPeerStreamDecoder('msgapp', ends).push(Buffer.from('010000000100000000', 'hex'), () => {})).toThrow(PeerStreamFrameError);
-    expect(() => createPeerStreamDecoder('msgapp', ends).push(Buffer.from('010000000000000000ffffffffffffffff', 'hex'), () => {})).toThrow(PeerStreamFrameError);
+    expect(() => createPeerStreamDecoder('msgapp', ends).push(Buffer.from([3]), () => {})).toThrow(
+      PeerStreamFrameError,
+    );
+    expect(() =>
+      createPeerStreamDecoder('msgapp', ends).push(Buffer.from('010000000100000000', 'hex'), () => {}),
+    ).toThrow(PeerStreamFrameError);
+    expect(() =>
+      createPeerStreamDecoder('msgapp', ends).push(Buffer.from('010000000000000000ffffffffffffffff', 'hex'), () => {}),
+    ).toThrow(PeerStreamFrameError);
   });
 
   it('takes what is as long as the limits allow', () => {
@@ -152,7 +169,9 @@ describe('msgapp stream', () => {
     createPeerStreamDecoder('message', ends).push(longest, none);
     createPeerStreamDecoder('msgapp', ends).push(Buffer.concat([Buffer.of(2), longest]), none);
     createPeerStreamDecoder('msgapp', ends).push(Buffer.concat([Buffer.of(1), number(1 << 20)]), none);
-    expect(() => createPeerStreamDecoder('msgapp', ends).push(Buffer.concat([Buffer.of(1), number((1 << 20) + 1)]), none)).toThrow(PeerStreamFrameError);
+    expect(() =>
+      createPeerStreamDecoder('msgapp', ends).push(Buffer.concat([Buffer.of(1), number((1 << 20) + 1)]), none),
+    ).toThrow(PeerStreamFrameError);
     const commits: number[] = [];
     const commit = (value: bigint): Buffer => {
       const bytes = Buffer.alloc(17);
@@ -160,7 +179,9 @@ describe('msgapp stream', () => {
       bytes.writeBigUInt64BE(value, 9);
       return bytes;
     };
-    createPeerStreamDecoder('msgapp', ends).push(commit(BigInt(Number.MAX_SAFE_INTEGER)), (m) => commits.push(m.commit));
+    createPeerStreamDecoder('msgapp', ends).push(commit(BigInt(Number.MAX_SAFE_INTEGER)), (m) =>
+      commits.push(m.commit),
+    );
     expect(commits).toEqual([Number.MAX_SAFE_INTEGER]);
     expect(() => createPeerStreamDecoder('msgapp', ends).push(commit(1n << 53n), none)).toThrow(PeerStreamFrameError);
   });
@@ -172,7 +193,8 @@ describe('msgapp stream', () => {
       const bytes = random.bytes(random.u32() % 60);
       // A plausible start gets further in.
       if (kind === 'msgapp' && bytes.length > 0) bytes[0] = random.u32() % 3;
-      for (let k = kind === 'msgapp' ? 1 : 0; k < Math.min(bytes.length, 8); k++) if (random.u32() % 3 !== 0) bytes[k] = 0;
+      for (let k = kind === 'msgapp' ? 1 : 0; k < Math.min(bytes.length, 8); k++)
+        if (random.u32() % 3 !== 0) bytes[k] = 0;
       try {
         createPeerStreamDecoder(kind, ends).push(bytes, () => {});
       } catch (error) {

@@ -35,7 +35,13 @@ function addressOf(urls: readonly string[], isOn = true): unknown {
 }
 
 it('is the first one of a network', () => {
-  const useless = ['http://127.0.0.1:2380', 'https://[::1]:2380', 'http://member.example:2380', 'http://0.0.0.0:2380', 'http://[::]:2380'];
+  const useless = [
+    'http://127.0.0.1:2380',
+    'https://[::1]:2380',
+    'http://member.example:2380',
+    'http://0.0.0.0:2380',
+    'http://[::]:2380',
+  ];
   expect(addressOf([...useless, 'http://10.1.2.3:2380', 'http://10.9.9.9:2380'])).toBe('10.1.2.3');
   expect(addressOf([...useless, 'https://[fd00::7]:2380', 'http://10.9.9.9:2380'])).toBe('fd00::7');
   expect(addressOf(useless)).toBeUndefined();

@@ -3,14 +3,19 @@ import { describe, expect, it } from 'vitest';
 import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { encodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
 import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
-import { lacksPeerNewestWrite, type PeerNewestWrite, type LocalWriteHistory } from '../../../../src/server/peer/newest-write.ts';
+import {
+  lacksPeerNewestWrite,
+  type PeerNewestWrite,
+  type LocalWriteHistory,
+} from '../../../../src/server/peer/newest-write.ts';
 
 const tableOf = (...times: number[]): RevisionTimesTable => {
   const table = new RevisionTimesTable();
   times.forEach((time, i) => table.add(i + 2, time, ''));
   return table;
 };
-const timesOf = (...times: number[]): Buffer => Buffer.concat([...encodeRevisionTimes(tableOf(...times), Number.MAX_SAFE_INTEGER)]);
+const timesOf = (...times: number[]): Buffer =>
+  Buffer.concat([...encodeRevisionTimes(tableOf(...times), Number.MAX_SAFE_INTEGER)]);
 const row = (text: string): Uint8Array => Buffer.from(text);
 
 const own: LocalWriteHistory = {
@@ -18,7 +23,12 @@ const own: LocalWriteHistory = {
   rowCopy: ({ main, sub }) => (main === 5 && sub === 0 ? row('fifth') : undefined),
   times: tableOf(900, 1000),
 };
-const newest = (changed: Partial<PeerNewestWrite>): PeerNewestWrite => ({ revision: 5, row: row('fifth'), times: timesOf(900, 1000), ...changed });
+const newest = (changed: Partial<PeerNewestWrite>): PeerNewestWrite => ({
+  revision: 5,
+  row: row('fifth'),
+  times: timesOf(900, 1000),
+  ...changed,
+});
 
 describe('the newest write of a peer', () => {
   it('is there, whatever the clocks of the two members say', () => {
@@ -38,7 +48,11 @@ describe('the newest write of a peer', () => {
     const compacted = (times: Buffer | undefined, ownTimes = own.times): boolean =>
       lacksPeerNewestWrite({ ...own, times: ownTimes }, newest({ revision: 4, times }));
     expect([compacted(timesOf(0, 1031)), compacted(timesOf(0, 1030))]).toEqual([true, false]);
-    expect([compacted(timesOf(0)), compacted(undefined), compacted(timesOf(1000), tableOf(0))]).toEqual([false, false, false]);
+    expect([compacted(timesOf(0)), compacted(undefined), compacted(timesOf(1000), tableOf(0))]).toEqual([
+      false,
+      false,
+      false,
+    ]);
   });
 
   it('is judged by its time if the own row is damaged', () => {
@@ -48,6 +62,9 @@ describe('the newest write of a peer', () => {
         throw new StoreCorruptError({ path: 'log', offset: 0, what: 'a row' });
       },
     };
-    expect([lacksPeerNewestWrite(damaged, newest({})), lacksPeerNewestWrite(damaged, newest({ times: timesOf(900, 1031) }))]).toEqual([false, true]);
+    expect([
+      lacksPeerNewestWrite(damaged, newest({})),
+      lacksPeerNewestWrite(damaged, newest({ times: timesOf(900, 1031) })),
+    ]).toEqual([false, true]);
   });
 });

@@ -13,7 +13,13 @@ import {
   type PeerDistrustReason,
 } from '../../../../src/server/peer/peer-admission.ts';
 
-const own = (...clientUrls: string[]): ClusterMember => ({ id: 1n, name: 'a', peerUrls: ['http://a:1'], clientUrls, isLearner: false });
+const own = (...clientUrls: string[]): ClusterMember => ({
+  id: 1n,
+  name: 'a',
+  peerUrls: ['http://a:1'],
+  clientUrls,
+  isLearner: false,
+});
 const from = (peer: bigint, index = 0, type: MessageType = MessageType.MsgPreVote): Message => ({
   ...newRaftMessage(type, 1n),
   from: peer,
@@ -26,7 +32,10 @@ let refused: number;
 let doubted: bigint[];
 let stepped: Message[];
 /** Answers that peers owe. */
-let asked: { readonly peer: bigint; answer(members: readonly ClusterMember[] | undefined, suspicion?: PeerDistrustReason): void }[];
+let asked: {
+  readonly peer: bigint;
+  answer(members: readonly ClusterMember[] | undefined, suspicion?: PeerDistrustReason): void;
+}[];
 let meeting: PeerAdmission;
 function start(rule: PeerAdmissionRule): void {
   [nowMs, leader, refused, doubted, stepped, asked] = [0, false, 0, [], [], []];
@@ -185,7 +194,11 @@ describe('a member that returns with its data, and may lead', () => {
 describe('the question for more', () => {
   const missed = [own(), { ...own('http://b:2'), id: 2n }];
   const caughtUp = [own('http://a:2'), { ...own('http://b:2'), id: 2n }];
-  const answerTo = (lists: readonly (readonly ClusterMember[] | undefined)[], does: boolean, isHarmful = false): unknown => {
+  const answerTo = (
+    lists: readonly (readonly ClusterMember[] | undefined)[],
+    does: boolean,
+    isHarmful = false,
+  ): unknown => {
     let [said, round]: [unknown, number] = [undefined, 0];
     const ask = withPeerDistrustChecks({
       memberId: 1n,

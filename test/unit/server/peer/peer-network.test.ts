@@ -61,14 +61,19 @@ it('serves the member that it is bound to, until it is closed', () => {
     random: { u64: () => 7n },
   } as unknown as Member);
   expect(transport.own.peerUrls()).toEqual(['http://moved:1']);
-  expect([transport.receive(message), transport.receive({ ...message, from: 3n }), stepped.length]).toEqual([undefined, removedSenderMessage, 1]);
+  expect([transport.receive(message), transport.receive({ ...message, from: 3n }), stepped.length]).toEqual([
+    undefined,
+    removedSenderMessage,
+    1,
+  ]);
   // A member tells which others it has removed when it was forced to go on alone.
   const told: unknown[] = [];
   const ask = (): void =>
     side.handler(
       { method: 'GET', path: '/members/own-id', headers: new Map() } as unknown as HttpRequest,
       {
-        head: (_status: number, sent: Record<string, string>) => told.push(sent['x-forced-out'], sent['x-gone-on-without']),
+        head: (_status: number, sent: Record<string, string>) =>
+          told.push(sent['x-forced-out'], sent['x-gone-on-without']),
         end: () => undefined,
       } as unknown as HttpResponse,
     );
@@ -76,7 +81,10 @@ it('serves the member that it is bound to, until it is closed', () => {
   expect(told).toEqual(['2 90', undefined]);
   // A snapshot that begins has a disk thread started.
   const headers = new Map(
-    Object.entries(peerIdentityHeaders({ ...transport.own, memberId: 2n })).map(([name, value]) => [name.toLowerCase(), value]),
+    Object.entries(peerIdentityHeaders({ ...transport.own, memberId: 2n })).map(([name, value]) => [
+      name.toLowerCase(),
+      value,
+    ]),
   );
   side.handler({ method: 'POST', path: '/raft/snapshot', headers } as unknown as HttpRequest, {} as HttpResponse);
   expect(threads).toBe(1);

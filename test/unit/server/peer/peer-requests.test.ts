@@ -34,7 +34,9 @@ const told = <T>(ask: (done: (...answer: T[]) => void) => void): T[] => {
 const answering = (status: number | undefined, text = ''): PeerClient =>
   ({
     ask: (_options: unknown, done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void) =>
-      status === undefined ? done(new Error(text), undefined) : done(undefined, { status, headers: {}, body: Buffer.from(text) }),
+      status === undefined
+        ? done(new Error(text), undefined)
+        : done(undefined, { status, headers: {}, body: Buffer.from(text) }),
   }) as unknown as PeerClient;
 
 describe('versions', () => {
@@ -48,8 +50,14 @@ describe('versions', () => {
   });
 
   it('that are none say why', () => {
-    expect(told<unknown>((done) => fetchPeerVersion(answering(500), timeoutMs, done))).toEqual([undefined, 'unexpected answer with status 500']);
-    expect(told<unknown>((done) => fetchPeerVersion(answering(undefined, 'away'), timeoutMs, done))).toEqual([undefined, 'away']);
+    expect(told<unknown>((done) => fetchPeerVersion(answering(500), timeoutMs, done))).toEqual([
+      undefined,
+      'unexpected answer with status 500',
+    ]);
+    expect(told<unknown>((done) => fetchPeerVersion(answering(undefined, 'away'), timeoutMs, done))).toEqual([
+      undefined,
+      'away',
+    ]);
   });
 });
 
@@ -58,7 +66,9 @@ describe('times of revisions', () => {
   port.times.add(5, 100, 'ann');
   port.times.add(9, 200, 'bob');
   const ask = (client: PeerClient, clusterId = own.clusterId): Buffer | 'unknown' | undefined =>
-    told<Buffer | 'unknown' | undefined>((done) => fetchPeerRevisionTimes(client, { from: 3, clusterId, timeoutMs }, done))[0];
+    told<Buffer | 'unknown' | undefined>((done) =>
+      fetchPeerRevisionTimes(client, { from: 3, clusterId, timeoutMs }, done),
+    )[0];
 
   it('are those that the other member knows', () => {
     const table = new RevisionTimesTable();
@@ -82,7 +92,10 @@ describe('hashes', () => {
       kv: {
         currentRev: 9,
         hashByRev: (rev: number, done: (error: unknown, result: unknown) => void) =>
-          done(code === undefined ? undefined : { code }, outcome === undefined ? undefined : { ...outcome, hashRevision: rev }),
+          done(
+            code === undefined ? undefined : { code },
+            outcome === undefined ? undefined : { ...outcome, hashRevision: rev },
+          ),
       },
     });
   const ask = (client: PeerClient, clusterId = own.clusterId): unknown =>
@@ -99,13 +112,21 @@ describe('hashes', () => {
     const timeouts = new Set<number>();
     /** An etcd at revision 9, compacted at 5, which has no ids to tell. */
     const etcd = {
-      ask({ path, body, timeoutMs: ms = 0 }: PeerRequestOptions, done: (error: Error | undefined, answer: PeerHttpResponse) => void) {
+      ask(
+        { path, body, timeoutMs: ms = 0 }: PeerRequestOptions,
+        done: (error: Error | undefined, answer: PeerHttpResponse) => void,
+      ) {
         const { revision = 0 } = JSON.parse(String(body ?? '{}')) as { revision?: number };
         if (path === '/members/hashkv') {
           revisions.push(revision);
           timeouts.add(ms);
         }
-        const text = revision > 9 ? 'a future revision' : revision > 0 && revision < 5 ? 'has been compacted' : '{"header":{"revision":9}}';
+        const text =
+          revision > 9
+            ? 'a future revision'
+            : revision > 0 && revision < 5
+              ? 'has been compacted'
+              : '{"header":{"revision":9}}';
         done(undefined, {
           status: path !== '/members/hashkv' ? 404 : text.startsWith('{') ? 200 : 400,
           headers: {},
@@ -114,7 +135,9 @@ describe('hashes', () => {
       },
     } as unknown as PeerClient;
     const newest = (client: PeerClient, from: number): unknown =>
-      told<unknown>((done) => fetchPeerRevision(client, { from, clusterId: own.clusterId, timeoutMs, readTimeoutMs: 60_000 }, done))[0];
+      told<unknown>((done) =>
+        fetchPeerRevision(client, { from, clusterId: own.clusterId, timeoutMs, readTimeoutMs: 60_000 }, done),
+      )[0];
     expect([newest(etcd, 10), newest(etcd, 8), newest(etcd, 2)]).toEqual([9, 9, 9]);
     expect(newest(etcd, 20)).toBe(19);
     expect(revisions).toEqual([10, 8, 2, -1, 20]);
@@ -144,7 +167,8 @@ describe('hashes', () => {
   });
 
   it('say whether a revision is to come or gone', () => {
-    const textOf = (code: string): string => portWith(undefined, code).request('GET', '/members/hashkv', {}, '{"revision":5}').text;
+    const textOf = (code: string): string =>
+      portWith(undefined, code).request('GET', '/members/hashkv', {}, '{"revision":5}').text;
     expect(textOf('future-revision')).toBe('mvcc: required revision is a future revision\n');
     expect(textOf('compacted')).toBe('mvcc: required revision has been compacted\n');
   });
@@ -182,13 +206,17 @@ describe('leases', () => {
   const portWith = (error: Status | undefined, value: unknown, isLeader = true): PeerPort =>
     new PeerPort({
       isLeader,
-      renewLease: (asked: bigint, done: (error: Status | undefined, ttl: unknown) => void) => (expect(asked).toBe(id), done(error, value)),
+      renewLease: (asked: bigint, done: (error: Status | undefined, ttl: unknown) => void) => (
+        expect(asked).toBe(id),
+        done(error, value)
+      ),
       leaseTimeToLive: (asked: bigint, keys: boolean, done: (error: Status | undefined, info: unknown) => void) => (
         expect([asked, keys]).toEqual([id, true]),
         done(error, value)
       ),
     });
-  const renew = (client: PeerClient): unknown[] => told<unknown>((done) => forwardLeaseRenew(client, { id, timeoutMs }, done));
+  const renew = (client: PeerClient): unknown[] =>
+    told<unknown>((done) => forwardLeaseRenew(client, { id, timeoutMs }, done));
   const timeToLive = (client: PeerClient): unknown[] =>
     told<unknown>((done) => forwardLeaseTimeToLive(client, { id, withKeys: true, timeoutMs }, done));
 
@@ -230,7 +258,10 @@ describe('leases', () => {
     const port = portWith(undefined, 60);
     expect(port.request('POST', '/leases', {}, new Uint8Array(65_537))).toMatchObject({ status: 413 });
     expect(port.request('POST', '/leases', {}, new Uint8Array(65_536))).toMatchObject({ status: 400 });
-    expect(port.request('POST', '/leases/internal', {}, '')).toMatchObject({ status: 400, text: 'error unmarshalling request\n' });
+    expect(port.request('POST', '/leases/internal', {}, '')).toMatchObject({
+      status: 400,
+      text: 'error unmarshalling request\n',
+    });
   });
 });
 
@@ -249,7 +280,8 @@ describe('promotions', () => {
         done(error, error === undefined ? { members } : undefined)
       ),
     });
-  const promote = (client: PeerClient): unknown[] => told<unknown>((done) => forwardMemberPromote(client, { id: 2n, timeoutMs }, done));
+  const promote = (client: PeerClient): unknown[] =>
+    told<unknown>((done) => forwardMemberPromote(client, { id: 2n, timeoutMs }, done));
 
   it('come back with all members', () => {
     expect(promote(portWith(undefined).client)).toEqual([undefined, { member: members[1], members }]);
@@ -288,15 +320,23 @@ it('whether a downgrade is under way is told once the member has caught up', () 
       linearizableRead: (done: (error: Status | undefined) => void) => done(error),
     });
   for (const enabled of [true, false])
-    expect(portWith(undefined, enabled).request('GET', '/downgrade/enabled')).toMatchObject({ status: 200, text: String(enabled) });
+    expect(portWith(undefined, enabled).request('GET', '/downgrade/enabled')).toMatchObject({
+      status: 200,
+      text: String(enabled),
+    });
   expect(portWith(errors.timeout, true).request('GET', '/downgrade/enabled').status).toBe(500);
 });
 
 it('what an answer leaves out is nothing', () => {
-  const hash = told<unknown>((done) => fetchPeerHashKv(answering(200, '{}'), { rev: 5, clusterId: 1n, timeoutMs }, done))[0];
+  const hash = told<unknown>((done) =>
+    fetchPeerHashKv(answering(200, '{}'), { rev: 5, clusterId: 1n, timeoutMs }, done),
+  )[0];
   expect(hash).toEqual({ hash: 0, hashRevision: 0, compactRevision: 0, revision: 0 });
   for (const client of [answering(500), answering(200, 'no protobuf')])
-    expect(told<unknown>((done) => forwardLeaseRenew(client, { id: 1n, timeoutMs }, done))).toEqual([errors.noLeader, 0]);
+    expect(told<unknown>((done) => forwardLeaseRenew(client, { id: 1n, timeoutMs }, done))).toEqual([
+      errors.noLeader,
+      0,
+    ]);
 });
 
 describe('a list of members', () => {
@@ -316,6 +356,10 @@ describe('a list of members', () => {
   it('may have fields of a later version, with objects in them', () => {
     const found = parseMembersResponse('[{"id":1,"more":{"a":{},"b":[{}]},"name":"x"}, {"id":2,"name":"y"}]');
     expect(found?.map((m) => `${m.id} ${m.name}`)).toEqual(['1 x', '2 y']);
-    expect([parseMembersResponse('[]'), parseMembersResponse('['), parseMembersResponse('[{"id":1}')]).toEqual([[], undefined, undefined]);
+    expect([parseMembersResponse('[]'), parseMembersResponse('['), parseMembersResponse('[{"id":1}')]).toEqual([
+      [],
+      undefined,
+      undefined,
+    ]);
   });
 });

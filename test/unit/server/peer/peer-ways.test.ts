@@ -78,7 +78,13 @@ beforeEach(() => {
   };
 });
 
-const append = (index: number): Message => ({ ...newRaftMessage(MessageType.MsgApp, 2n), from: 1n, term: 3, logTerm: 3, index });
+const append = (index: number): Message => ({
+  ...newRaftMessage(MessageType.MsgApp, 2n),
+  from: 1n,
+  term: 3,
+  logTerm: 3,
+  index,
+});
 const vote = (index: number): Message => ({ ...newRaftMessage(MessageType.MsgVote, 2n), from: 1n, index });
 const attach = (peer: Peer, kind: PeerStreamKind): Stream => {
   const stream = new Stream(kind);

@@ -11,7 +11,8 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('a stream that its peer closes makes it inactive, and unreachable to raft', () => {
   const told: unknown[] = [];
-  const warn = (message: string, fields?: Record<string, unknown>): void => void told.push([message, fields?.['error']]);
+  const warn = (message: string, fields?: Record<string, unknown>): void =>
+    void told.push([message, fields?.['error']]);
   const unreachable: bigint[] = [];
   const peer = new Peer({
     id: 2n,
@@ -26,7 +27,12 @@ it('a stream that its peer closes makes it inactive, and unreachable to raft', (
     unreachable: (id) => unreachable.push(id),
     onRemoved: () => undefined,
   });
-  const response = { bufferedBytes: 0, write: () => true, abort: () => undefined, end: () => undefined } as unknown as HttpResponse;
+  const response = {
+    bufferedBytes: 0,
+    write: () => true,
+    abort: () => undefined,
+    end: () => undefined,
+  } as unknown as HttpResponse;
   peer.attach('message', response);
   expect(peer.status.since).toBe(0);
   peer.detach('message', response, 'the peer closed the stream');

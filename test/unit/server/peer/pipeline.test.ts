@@ -33,8 +33,16 @@ beforeEach(() => {
   });
 });
 
-const message = (bytes = 1) => ({ ...newRaftMessage(MessageType.MsgApp, 2n), from: 1n, context: new Uint8Array(bytes) });
-const answer = (status: number, text = ''): PeerHttpResponse => ({ status, headers: {}, body: Buffer.from(`${text}\n`) });
+const message = (bytes = 1) => ({
+  ...newRaftMessage(MessageType.MsgApp, 2n),
+  from: 1n,
+  context: new Uint8Array(bytes),
+});
+const answer = (status: number, text = ''): PeerHttpResponse => ({
+  status,
+  headers: {},
+  body: Buffer.from(`${text}\n`),
+});
 const sendUntilFull = (bytes?: number): number => {
   for (let n = 0; ; n++) if (!pipeline.send(message(bytes))) return n;
 };

@@ -68,7 +68,9 @@ it.each([
   answer(driftMs, 100);
   runTo(30_000);
   expect(warnings).toEqual(
-    warns ? [['prober found high clock drift', { 'remote-peer-id': 2n, 'clock-drift': `${driftMs / 1000}s`, rtt: '100ms' }]] : [],
+    warns
+      ? [['prober found high clock drift', { 'remote-peer-id': 2n, 'clock-drift': `${driftMs / 1000}s`, rtt: '100ms' }]]
+      : [],
   );
 });
 
@@ -83,7 +85,10 @@ it('a peer that does not answer, or not as it should, is told of every five seco
   asked.shift()?.(undefined, { status: 200, headers: {}, body: Buffer.from('{"Now":"yesterday"}') });
   runTo(15_000);
   expect(warnings.map(([message, fields]) => [message, fields?.['error']])).toEqual(
-    ['away', 'unexpected answer with status 404', 'unexpected answer with status 200'].map((e) => ['prober detected unhealthy status', e]),
+    ['away', 'unexpected answer with status 404', 'unexpected answer with status 200'].map((e) => [
+      'prober detected unhealthy status',
+      e,
+    ]),
   );
   runTo(16_000);
   answer(0, 10);

@@ -8,7 +8,8 @@ import { RemovalNoticeHandler } from '../../../../src/server/peer/removal-notice
 import { DivergedPeers } from '../../../../src/server/peer/diverged-peers.ts';
 import { clock } from '../bootstrap/harness.ts';
 
-const voters = (...ids: bigint[]): ClusterMember[] => ids.map((id) => ({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false }));
+const voters = (...ids: bigint[]): ClusterMember[] =>
+  ids.map((id) => ({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false }));
 
 let nowMs: number;
 let leader: MemberId;

@@ -14,9 +14,19 @@ const peer = peerIdentityHeaders({ ...own, memberId: 2n });
 const clusterId = { 'X-Etcd-Cluster-Id': '9c' };
 
 it('the members of the cluster are a list, with the id of the cluster', () => {
-  const members = [1n, 2n].map((id) => ({ id, name: `m${id}`, peerUrls: [`http://h${id}:1`], clientUrls: [], isLearner: id === 2n }));
+  const members = [1n, 2n].map((id) => ({
+    id,
+    name: `m${id}`,
+    peerUrls: [`http://h${id}:1`],
+    clientUrls: [],
+    isLearner: id === 2n,
+  }));
   const answer = new PeerPort({ cluster: { members: () => members } }).request('GET', '/members');
-  expect(answer).toMatchObject({ status: 200, headers: { 'content-type': 'application/json', ...clusterId }, ended: true });
+  expect(answer).toMatchObject({
+    status: 200,
+    headers: { 'content-type': 'application/json', ...clusterId },
+    ended: true,
+  });
   expect(JSON.parse(answer.text)).toMatchObject([
     { id: 1, name: 'm1', peerURLs: ['http://h1:1'] },
     { id: 2, isLearner: true },
@@ -51,7 +61,10 @@ describe('hashes', () => {
 
   it('are JSON, also for who does not say which cluster is meant', () => {
     for (const headers of [{}, { 'X-Etcd-Cluster-ID': '' }, { 'X-Etcd-Cluster-ID': '9c' }])
-      expect(ask(undefined, headers)).toMatchObject({ status: 200, headers: { 'content-type': 'application/json', ...clusterId } });
+      expect(ask(undefined, headers)).toMatchObject({
+        status: 200,
+        headers: { 'content-type': 'application/json', ...clusterId },
+      });
   });
 
   it('that are not to be had are refused', () => {
@@ -97,10 +110,19 @@ describe('a lease', () => {
       status: 200,
       headers: { 'content-type': 'application/protobuf' },
     });
-    expect(portWith(undefined, false).request('POST', path, {}, body)).toMatchObject({ status: 500, text: 'not a primary lessor\n' });
-    expect(portWith(errors.leaseNotFound).request('POST', path, {}, body)).toMatchObject({ status: 404, text: 'lease not found\n' });
+    expect(portWith(undefined, false).request('POST', path, {}, body)).toMatchObject({
+      status: 500,
+      text: 'not a primary lessor\n',
+    });
+    expect(portWith(errors.leaseNotFound).request('POST', path, {}, body)).toMatchObject({
+      status: 404,
+      text: 'lease not found\n',
+    });
     expect(portWith(errors.timeoutWaitAppliedIndex).request('POST', path, {}, body)).toMatchObject({ status: 408 });
-    expect(portWith(errors.timeout).request('POST', path, {}, body)).toMatchObject({ status: 500, text: `${errors.timeout.message}\n` });
+    expect(portWith(errors.timeout).request('POST', path, {}, body)).toMatchObject({
+      status: 500,
+      text: `${errors.timeout.message}\n`,
+    });
     const cutOff = portWith(undefined).request('POST', path);
     cutOff.request.onAbort?.();
     expect(cutOff.status).toBe(0);
@@ -110,7 +132,10 @@ describe('a lease', () => {
 describe('a snapshot', () => {
   const framed = (type: MessageType): Buffer => {
     const metadata = { index: 42, term: 2, confState: undefined };
-    const encoded = MessageCodec.encode({ ...newRaftMessage(type, 1n), snapshot: { data: new Uint8Array(0), metadata } });
+    const encoded = MessageCodec.encode({
+      ...newRaftMessage(type, 1n),
+      snapshot: { data: new Uint8Array(0), metadata },
+    });
     const head = Buffer.alloc(8);
     head.writeBigUInt64BE(BigInt(encoded.length));
     return Buffer.concat([head, encoded]);
@@ -124,8 +149,14 @@ describe('a snapshot', () => {
   };
 
   it('that raft does not want is refused, as is another message', () => {
-    expect(send(portWhose(raftNotRunningMessage))).toMatchObject({ status: 500, text: `failed to process raft message (${raftNotRunningMessage})\n` });
-    expect(send(portWhose(removedSenderMessage))).toMatchObject({ status: 403, headers: { 'content-type': 'application/json', ...clusterId } });
+    expect(send(portWhose(raftNotRunningMessage))).toMatchObject({
+      status: 500,
+      text: `failed to process raft message (${raftNotRunningMessage})\n`,
+    });
+    expect(send(portWhose(removedSenderMessage))).toMatchObject({
+      status: 403,
+      headers: { 'content-type': 'application/json', ...clusterId },
+    });
     expect(send(portWhose(), MessageType.MsgApp)).toMatchObject({ status: 400, text: 'wrong raft message type\n' });
   });
 

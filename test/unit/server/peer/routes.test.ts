@@ -4,7 +4,12 @@ import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
 import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import { peerIdentityHeaders } from '../../../../src/server/peer/compatibility.ts';
-import { raftNotRunningMessage, wrongReceiverMessage, type RaftMessageRejection, removedSenderMessage } from '../../../../src/server/peer/transport.ts';
+import {
+  raftNotRunningMessage,
+  wrongReceiverMessage,
+  type RaftMessageRejection,
+  removedSenderMessage,
+} from '../../../../src/server/peer/transport.ts';
 import { own, PeerPort } from './exchange.ts';
 import { createPeerRoutes, type PeerRoutesOptions } from '../../../../src/server/peer/routes.ts';
 import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
@@ -14,14 +19,23 @@ it('the answer to a probe is well and has the time', () => {
   const clock = { wall: () => Date.UTC(2026, 0, 2, 3, 4, 5, 6) };
   const { handler, close } = createPeerRoutes({ member: { clock } } as unknown as PeerRoutesOptions);
   const answer: unknown[] = [];
-  const response = { head: (status: number, headers: unknown) => answer.push(status, headers), end: (body: string) => answer.push(body) };
-  handler({ path: '/raft/probing', method: 'GET', headers: new Map() } as unknown as HttpRequest, response as unknown as HttpResponse);
+  const response = {
+    head: (status: number, headers: unknown) => answer.push(status, headers),
+    end: (body: string) => answer.push(body),
+  };
+  handler(
+    { path: '/raft/probing', method: 'GET', headers: new Map() } as unknown as HttpRequest,
+    response as unknown as HttpResponse,
+  );
   expect(answer.slice(0, 2)).toEqual([200, { 'content-type': 'text/plain; charset=utf-8' }]);
   expect(JSON.parse(answer[2] as string)).toEqual({ OK: true, Now: '2026-01-02T03:04:05.006Z' });
   close();
 });
 
-const from = (memberId: bigint, more: object = {}): Record<string, string> => ({ ...peerIdentityHeaders({ ...own, memberId }), ...more });
+const from = (memberId: bigint, more: object = {}): Record<string, string> => ({
+  ...peerIdentityHeaders({ ...own, memberId }),
+  ...more,
+});
 
 let received: Message[];
 let refused: RaftMessageRejection | undefined;
@@ -74,7 +88,10 @@ describe('a message', () => {
   it('of another cluster, by another method or without sense goes no further', () => {
     expect(port.request('POST', '/raft', from(2n, { 'X-Etcd-Cluster-ID': '9d' }), message).status).toBe(412);
     expect(port.request('GET', '/raft', from(2n), message)).toMatchObject({ status: 405, headers: { allow: 'POST' } });
-    expect(port.request('POST', '/raft', from(2n), 'x')).toMatchObject({ status: 400, text: 'error unmarshalling raft message\n' });
+    expect(port.request('POST', '/raft', from(2n), 'x')).toMatchObject({
+      status: 400,
+      text: 'error unmarshalling raft message\n',
+    });
     const cutOff = port.request('POST', '/raft', from(2n));
     cutOff.request.onAbort?.();
     expect([cutOff.status, received]).toEqual([0, []]);
@@ -93,12 +110,12 @@ describe('a sender that is not known', () => {
   });
 
   it('is not when it was removed, is known after all, or says nothing of use', () => {
-    expect([announce(3n, 'http://c:1'), announce(2n, 'http://b:1'), announce(4n, ''), announce(4n, 'http://d:1,ftp://d')]).toEqual([
-      [],
-      [],
-      [],
-      [],
-    ]);
+    expect([
+      announce(3n, 'http://c:1'),
+      announce(2n, 'http://b:1'),
+      announce(4n, ''),
+      announce(4n, 'http://d:1,ftp://d'),
+    ]).toEqual([[], [], [], []]);
   });
 });
 
@@ -108,7 +125,11 @@ describe('a stream', () => {
 
   it.each(['message', 'msgapp'])('of kind %s lasts until the peer goes', (kind) => {
     const stream = open(`/raft/stream/${kind}/2`);
-    expect(stream).toMatchObject({ status: 200, headers: { 'X-Server-Version': '3.7.1', 'X-Etcd-Cluster-Id': '9c' }, ended: false });
+    expect(stream).toMatchObject({
+      status: 200,
+      headers: { 'X-Server-Version': '3.7.1', 'X-Etcd-Cluster-Id': '9c' },
+      ended: false,
+    });
     stream.request.onAbort?.();
     expect(streams).toEqual([
       ['attach', 2n, kind],
@@ -168,7 +189,10 @@ describe('a snapshot', () => {
     ['that ends early', (e) => e.request.onEnd?.(), 400, 'failed to decode raft message (unexpected EOF)'],
     [
       'that does not fit',
-      (e) => ((port.disk.fault = (op) => (op === 'open' ? 'ENOSPC' : undefined)), e.request.onData?.(Buffer.concat([head, encoded]))),
+      (e) => (
+        (port.disk.fault = (op) => (op === 'open' ? 'ENOSPC' : undefined)),
+        e.request.onData?.(Buffer.concat([head, encoded]))
+      ),
       500,
       'failed to save KV snapshot (open snap/tmp-snapshot-7: ENOSPC)',
     ],

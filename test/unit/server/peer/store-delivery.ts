@@ -147,7 +147,10 @@ export class Delivered {
   begun = 0;
   arrived = 0;
   paused = false;
-  readonly request = { pause: () => (this.paused = true), resume: () => (this.paused = false) } as unknown as HttpRequest;
+  readonly request = {
+    pause: () => (this.paused = true),
+    resume: () => (this.paused = false),
+  } as unknown as HttpRequest;
 
   constructor({ inbox }: Receiver) {
     receiveStoreFiles(this.request, inbox, {

@@ -12,7 +12,8 @@ function countUncached(disk: Disk): { bytes: number } {
     const thread = threadOf(name);
     const submit = thread.submit.bind(thread);
     thread.submit = (ops, done) => {
-      for (const op of ops) if ('position' in op && op.uncached === true) counted.bytes += (op.kind === 'read' ? op.into : op.bytes).length;
+      for (const op of ops)
+        if ('position' in op && op.uncached === true) counted.bytes += (op.kind === 'read' ? op.into : op.bytes).length;
       submit(ops, done);
     };
     return thread;

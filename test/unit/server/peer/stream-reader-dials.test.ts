@@ -13,7 +13,11 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 
 /** A request that this test answers. */
 class Dial extends EventEmitter {
-  readonly options: { readonly method: string; readonly path: string; readonly headers: Readonly<Record<string, string>> };
+  readonly options: {
+    readonly method: string;
+    readonly path: string;
+    readonly headers: Readonly<Record<string, string>>;
+  };
   destroyed = false;
   ended = false;
 
@@ -28,7 +32,10 @@ class Dial extends EventEmitter {
     this.ended = true;
     if (connects) this.emit('socket');
   }
-  answer(statusCode: number, headers: Readonly<Record<string, string>> = { 'x-server-version': '3.7.1' }): EventEmitter {
+  answer(
+    statusCode: number,
+    headers: Readonly<Record<string, string>> = { 'x-server-version': '3.7.1' },
+  ): EventEmitter {
     const response = Object.assign(new EventEmitter(), { statusCode, headers, setEncoding: () => undefined });
     this.emit('response', response);
     return response;

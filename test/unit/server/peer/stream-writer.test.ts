@@ -46,7 +46,8 @@ const message = (index = 1): Message => ({ ...newRaftMessage(MessageType.MsgAppR
 /** Indexes of the messages in a write; a heartbeat is none. */
 const indexesIn = (bytes: Uint8Array | undefined): number[] => {
   const found: number[] = [];
-  if (bytes !== undefined) createPeerStreamDecoder('message', { local: 2n, remote: 1n }).push(Buffer.from(bytes), (m) => found.push(m.index));
+  if (bytes !== undefined)
+    createPeerStreamDecoder('message', { local: 2n, remote: 1n }).push(Buffer.from(bytes), (m) => found.push(m.index));
   return found;
 };
 
@@ -77,7 +78,10 @@ it('raft’s heartbeats go as other messages do, unless a failpoint loses them a
   expect(writer.send(heartbeat(8))).toBe(true);
   writer.flush();
   expect(indexesIn(response.writes[1])).toEqual([8]);
-  setFailpoints({ hit: (name) => (name === 'raftDropHeartbeat' ? '' : undefined), pass: (_name, next) => next(undefined) });
+  setFailpoints({
+    hit: (name) => (name === 'raftDropHeartbeat' ? '' : undefined),
+    pass: (_name, next) => next(undefined),
+  });
   try {
     expect([writer.send(heartbeat(9)), writer.send(message(10))]).toEqual([true, true]);
     writer.heartbeat();

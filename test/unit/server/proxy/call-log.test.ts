@@ -31,7 +31,13 @@ it('a call is told when it begins and when it has ended, also to who counts call
     { message: 'started call', fields },
     {
       message: 'finished call',
-      fields: { ...fields, 'peer.address': '10.0.0.1:5', 'grpc.code': 'OK', 'grpc.time_ms': 250, 'grpc.start_time': start },
+      fields: {
+        ...fields,
+        'peer.address': '10.0.0.1:5',
+        'grpc.code': 'OK',
+        'grpc.time_ms': 250,
+        'grpc.start_time': start,
+      },
     },
   ]);
   observer.method(Watch.watch as never).started();
@@ -56,7 +62,9 @@ it.each([
 ] as const)('%s: codes %j', (level, codes) => {
   const { log, lines } = keptLog();
   const inner = { started() {}, handled() {}, received() {}, sent() {} };
-  const observer = createGrpcCallLogger({ method: () => inner }, log, new FakeClock({ startMs: 1000 })).method(KV.range as never);
+  const observer = createGrpcCallLogger({ method: () => inner }, log, new FakeClock({ startMs: 1000 })).method(
+    KV.range as never,
+  );
   for (const code of codes) observer.handled({ peer: { address: '' } } as CompletedCallInfo, code, 0);
   expect(lines.map((l) => l.level)).toEqual(codes.map(() => level));
 });

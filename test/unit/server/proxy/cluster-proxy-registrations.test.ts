@@ -21,7 +21,8 @@ beforeEach(() => {
 });
 
 const kv = (key: string, value = ''): object => ({ key: Buffer.from(key), value: Buffer.from(value) });
-const named = (address: string, name: string): string => JSON.stringify({ Op: 0, Addr: address, Metadata: JSON.stringify({ name }) });
+const named = (address: string, name: string): string =>
+  JSON.stringify({ Op: 0, Addr: address, Metadata: JSON.stringify({ name }) });
 const client = {
   get: (key: string, options: object) => {
     asked.push(['get', key, options]);
@@ -56,7 +57,10 @@ async function start(): Promise<{ readonly proxy: ClusterProxy; readonly members
   proxy.register(table);
   await turns();
   const members = (): string[] => {
-    const list = callAt(table, Cluster.memberList, {}).response?.['members'] as { name: string; clientURLs: string[] }[];
+    const list = callAt(table, Cluster.memberList, {}).response?.['members'] as {
+      name: string;
+      clientURLs: string[];
+    }[];
     return list.map((m) => `${m.name}@${m.clientURLs.join()}`);
   };
   return { proxy, members };
@@ -76,7 +80,10 @@ it('names whom it finds, and follows what becomes of them from the next revision
   expect(members()).toEqual(['ann@a:1', 'bob@b:1']);
   await tell({ type: 1, kv: kv('p/a') }, { type: 0 }, { type: 0, kv: kv('p/c', named('c:1', 'cat')) });
   expect(members()).toEqual(['bob@b:1', 'cat@c:1']);
-  await tell({ type: 0, kv: kv('p/b', 'none') }, { type: 0, kv: kv('p/c', '{"Addr":"c:2","Metadata":"{\\"name\\":1}"}') });
+  await tell(
+    { type: 0, kv: kv('p/b', 'none') },
+    { type: 0, kv: kv('p/c', '{"Addr":"c:2","Metadata":"{\\"name\\":1}"}') },
+  );
   expect(members()).toEqual(['bob@b:1', '@c:2']);
   await tell({ type: 1, kv: kv('p/b') }, { type: 1, kv: kv('p/c') });
   expect(members()).toEqual(['edge@self:1']);

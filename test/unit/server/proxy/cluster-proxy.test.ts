@@ -18,7 +18,11 @@ it('a proxy alone names itself', async () => {
   } as unknown as ConstructorParameters<typeof ClusterProxy>[0]);
   const table = new GrpcHandlerTable();
   proxy.register(table);
-  const channel = new InProcessChannel({ table, clock: new RealClock(), onHandlerError: (e) => expect.unreachable(String(e)) });
+  const channel = new InProcessChannel({
+    table,
+    clock: new RealClock(),
+    onHandlerError: (e) => expect.unreachable(String(e)),
+  });
   const { members } = await channel.unary(Cluster.memberList, {});
   expect(members).toEqual([{ ID: 0n, name: 'edge', peerURLs: [], clientURLs: ['127.0.0.1:23790'], isLearner: false }]);
 });

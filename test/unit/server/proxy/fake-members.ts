@@ -95,8 +95,12 @@ export class FakeMembers implements CallLayer {
     });
   }
 
-  stream<Req, Res>(method: MethodDef<Req, Res>, options: CallOptions = {}): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
-    if (this.away !== undefined) return Promise.reject(this.away instanceof Error ? this.away : new RpcError(this.away));
+  stream<Req, Res>(
+    method: MethodDef<Req, Res>,
+    options: CallOptions = {},
+  ): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
+    if (this.away !== undefined)
+      return Promise.reject(this.away instanceof Error ? this.away : new RpcError(this.away));
     const stream = new MemberStream(method as MethodDef, options);
     this.streams.push(stream);
     return Promise.resolve({
@@ -131,7 +135,11 @@ export class ClientCall {
   bufferedBytes = 0;
   readonly #call: StreamCall<unknown, unknown>;
 
-  constructor(table: GrpcHandlerTable, method: MethodDef<never, never> | MethodDef, metadata: Readonly<Record<string, string>> = {}) {
+  constructor(
+    table: GrpcHandlerTable,
+    method: MethodDef<never, never> | MethodDef,
+    metadata: Readonly<Record<string, string>> = {},
+  ) {
     const { response } = method as MethodDef;
     const take = (bytes: Uint8Array): boolean => {
       if (this.status === undefined) this.got.push(response.decode(bytes) as Record<string, unknown>);
@@ -201,7 +209,11 @@ export function callAt<Req, Res>(
   table: GrpcHandlerTable,
   method: MethodDef<Req, Res>,
   request: MessageInit<Req>,
-  more: { readonly metadata?: Readonly<Record<string, string>>; readonly deadline?: number; readonly peer?: CallPeerInfo } = {},
+  more: {
+    readonly metadata?: Readonly<Record<string, string>>;
+    readonly deadline?: number;
+    readonly peer?: CallPeerInfo;
+  } = {},
 ): Answered {
   const result: { -readonly [K in keyof Answered]: Answered[K] } = {
     response: undefined,

@@ -54,7 +54,11 @@ describe('metrics', () => {
     const type = 'text/plain; version=0.0.4';
     expect(await get('/metrics?x=1')).toEqual({ status: 200, headers: { 'content-type': type }, body: 'figures' });
     expect((await get('/metrics', {}, { secure: true })).body).toBe('secure figures');
-    const own = { status: 200, headers: { 'content-type': `${type}; charset=utf-8; escaping=underscores` }, body: 'own figures' };
+    const own = {
+      status: 200,
+      headers: { 'content-type': `${type}; charset=utf-8; escaping=underscores` },
+      body: 'own figures',
+    };
     expect(await get('/proxy/metrics')).toEqual(own);
   });
 
@@ -126,7 +130,10 @@ describe('the proxy’s own health', () => {
   };
 
   it('needs a client, a read and a watch', async () => {
-    expect(JSON.parse((await get('/proxy/health')).body)).toEqual({ health: 'false', reason: 'no connection to proxy' });
+    expect(JSON.parse((await get('/proxy/health')).body)).toEqual({
+      health: 'false',
+      reason: 'no connection to proxy',
+    });
     for (const event of ['onCreated', 'onEnd'] as const) {
       const { own, watcher } = watched((w) => w[event]?.());
       expect((await get('/proxy/health', { own })).status).toBe(200);
@@ -135,7 +142,10 @@ describe('the proxy’s own health', () => {
     }
     readError = new Error('away');
     const { own, watcher } = watched(() => undefined);
-    expect(JSON.parse((await get('/proxy/health', { own })).body)).toEqual({ health: 'false', reason: 'GET ERROR:away' });
+    expect(JSON.parse((await get('/proxy/health', { own })).body)).toEqual({
+      health: 'false',
+      reason: 'GET ERROR:away',
+    });
     expect(watcher.cancelled).toBe(0);
   });
 

@@ -12,14 +12,18 @@ it('is told by what members read of a call, and by nothing else', () => {
   expect(ann).toMatchObject({ metadata: { token: 'ann', hasleader: 'true' }, requireLeader: true });
   expect(ann.key).toBe(of({ hasleader: 'true', token: 'ann' }).key);
   expect(of({ hasleader: 'false' }).requireLeader).toBe(false);
-  const keys = [ann, of({ token: 'ann' }), of({ authorization: 'ann' }), of({ token: 'bob' }), nobody].map((i) => i.key);
+  const keys = [ann, of({ token: 'ann' }), of({ authorization: 'ann' }), of({ token: 'bob' }), nobody].map(
+    (i) => i.key,
+  );
   expect(new Set(keys).size).toBe(5);
 });
 
 it('answers are shared by credentials alone: whether one asks for a leader says nothing about what it may read', () => {
   expect(credentialsCacheKey(of({ hasleader: 'true' }))).toBe(credentialsCacheKey(of({})));
   expect(credentialsCacheKey(of({ token: 'ann', hasleader: 'true' }))).toBe(credentialsCacheKey(of({ token: 'ann' })));
-  const all = [of({}), of({ token: 'a' }), of({ authorization: 'a' }), of({ token: 'a', authorization: 'a' })].map(credentialsCacheKey);
+  const all = [of({}), of({ token: 'a' }), of({ authorization: 'a' }), of({ token: 'a', authorization: 'a' })].map(
+    credentialsCacheKey,
+  );
   expect(new Set(all).size).toBe(4);
   expect(credentialsCacheKey(of({}))).toBe('');
 });

@@ -39,7 +39,12 @@ interface Read {
   readonly serializable?: boolean;
 }
 function read({ key = 'k', end = '', revision = 0, token = '', serializable = true }: Read = {}): Answered {
-  return callAt(table, KV.range, { key: b(key), rangeEnd: b(end), revision, serializable }, { metadata: token === '' ? {} : { token } });
+  return callAt(
+    table,
+    KV.range,
+    { key: b(key), rangeEnd: b(end), revision, serializable },
+    { metadata: token === '' ? {} : { token } },
+  );
 }
 /** Whether a read is answered without the members. */
 const isKept = (what: Read = {}): boolean => {
@@ -86,7 +91,10 @@ describe('a range', () => {
     expect(compaction.response).toBeDefined();
     expect(read({ revision: 6 }).failure).toEqual(errors.compacted);
     expect(metrics.cacheHits.value).toBe(1);
-    expect([read({ revision: 7 }).failure, read({ revision: 6, serializable: false }).failure]).toEqual([undefined, undefined]);
+    expect([read({ revision: 7 }).failure, read({ revision: 6, serializable: false }).failure]).toEqual([
+      undefined,
+      undefined,
+    ]);
   });
 
   it('is refused by no compaction that failed', async () => {
@@ -106,7 +114,10 @@ describe('what a write may change', () => {
     ['a delete of a range', () => callAt(table, KV.deleteRange, { key: b('a'), rangeEnd: b('z') })],
     ['a txn that puts', () => callAt(table, KV.txn, { success: [put('k')] })],
     ['one that puts when it fails', () => callAt(table, KV.txn, { failure: [put('k')] })],
-    ['one that deletes', () => callAt(table, KV.txn, { success: [{ requestDeleteRange: { key: b('a'), rangeEnd: b('z') } }] })],
+    [
+      'one that deletes',
+      () => callAt(table, KV.txn, { success: [{ requestDeleteRange: { key: b('a'), rangeEnd: b('z') } }] }),
+    ],
     ['one inside another', () => callAt(table, KV.txn, { success: [{ requestTxn: { failure: [put('k')] } }] })],
     ['a compare, which is a hint that it moves', () => callAt(table, KV.txn, { compare: [{ key: b('k') }] })],
     ['one that reads too', () => callAt(table, KV.txn, { success: [put('k'), range('x')] })],
@@ -127,7 +138,9 @@ describe('what a write may change', () => {
       else await asked?.refuse(refused);
       await overtaken?.answer({ count: 1 });
       expect([isKept(), isKept({ key: 'k', end: 'l' })]).toEqual([false, false]);
-      expect(how === 'answer' ? outcome.response : outcome.failure).toEqual(how === 'answer' ? expect.anything() : refused);
+      expect(how === 'answer' ? outcome.response : outcome.failure).toEqual(
+        how === 'answer' ? expect.anything() : refused,
+      );
     }
   });
 
@@ -158,7 +171,9 @@ describe('what a txn reads', () => {
       const outcome = callAt(table, KV.txn, txn, { metadata: { token: 'ann' } });
       await members.calls.pop()?.answer({ succeeded, ...(succeeded ? answer('a', 'b') : answer('c')) });
       expect(outcome.response).toMatchObject({ succeeded });
-      const kept = [{ key: 'a' }, { key: 'b', revision: 5 }, { key: 'b' }, { key: 'c' }].map((what) => isKept({ ...what, token: 'ann' }));
+      const kept = [{ key: 'a' }, { key: 'b', revision: 5 }, { key: 'b' }, { key: 'c' }].map((what) =>
+        isKept({ ...what, token: 'ann' }),
+      );
       expect(kept).toEqual(succeeded ? [true, true, false, false] : [false, false, false, true]);
       expect(isKept({ key: succeeded ? 'a' : 'c' })).toBe(false);
     }
@@ -169,7 +184,9 @@ describe('what a txn reads', () => {
     const [txn] = members.calls.splice(0);
     callAt(table, KV.put, { key: b('b') });
     await members.calls.pop()?.answer();
-    const [a, bb, c] = [answer('a'), answer('b'), answer('c')].map((one) => (one as { responses: object[] }).responses[0]);
+    const [a, bb, c] = [answer('a'), answer('b'), answer('c')].map(
+      (one) => (one as { responses: object[] }).responses[0],
+    );
     await txn?.answer({ succeeded: true, responses: [a, { responsePut: {} }, bb, c] });
     expect(['a', 'b', 'c'].map((key) => isKept({ key }))).toEqual([false, false, true]);
   });

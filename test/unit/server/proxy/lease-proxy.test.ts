@@ -139,27 +139,30 @@ describe('a member that goes away', () => {
     expect(second?.cancelled).toBe(true);
   });
 
-  it.each([Code.Unavailable, Code.OK, Code.Internal])('with code %i is replaced after 200 ms, and asked what is open', async (code) => {
-    const a = client();
-    await a.ask({ ID: 5n }, { ID: 6n });
-    members.streams[0]?.say({ ID: 5n, TTL: 9 });
-    const before = clock.mono();
-    await members.streams[0]?.end({ code, message: 'gone' });
-    expect(members.failures).toBe(1);
-    // What comes meanwhile waits with the others.
-    await a.ask({ ID: 7n });
-    expect(members.streams).toHaveLength(1);
-    expect(clock.fire()).toBe(true);
-    expect(clock.mono() - before).toBe(200);
-    await turns();
-    expect(idsSent(members.streams[1])).toEqual([6n, 7n]);
-    members.streams[1]?.say({ ID: 6n, TTL: 9 });
-    expect(answersOf(a)).toEqual([
-      [5n, 9],
-      [6n, 9],
-    ]);
-    expect([a.status, clock.idle]).toEqual([undefined, true]);
-  });
+  it.each([Code.Unavailable, Code.OK, Code.Internal])(
+    'with code %i is replaced after 200 ms, and asked what is open',
+    async (code) => {
+      const a = client();
+      await a.ask({ ID: 5n }, { ID: 6n });
+      members.streams[0]?.say({ ID: 5n, TTL: 9 });
+      const before = clock.mono();
+      await members.streams[0]?.end({ code, message: 'gone' });
+      expect(members.failures).toBe(1);
+      // What comes meanwhile waits with the others.
+      await a.ask({ ID: 7n });
+      expect(members.streams).toHaveLength(1);
+      expect(clock.fire()).toBe(true);
+      expect(clock.mono() - before).toBe(200);
+      await turns();
+      expect(idsSent(members.streams[1])).toEqual([6n, 7n]);
+      members.streams[1]?.say({ ID: 6n, TTL: 9 });
+      expect(answersOf(a)).toEqual([
+        [5n, 9],
+        [6n, 9],
+      ]);
+      expect([a.status, clock.idle]).toEqual([undefined, true]);
+    },
+  );
 
   it('while nothing is open is not replaced before somebody asks', async () => {
     const a = client();

@@ -11,7 +11,8 @@ const clock = { mono: (): number => now };
 
 function filled(entries: readonly (readonly [id: string, key: string, end: string, revision?: number])[]): RangeCache {
   const cache = new RangeCache(new Gauge(), clock);
-  for (const [id, key, end, revision] of entries) cache.add(cache.begin(b(key), b(end), revision), id, revision ?? 0, b(id));
+  for (const [id, key, end, revision] of entries)
+    cache.add(cache.begin(b(key), b(end), revision), id, revision ?? 0, b(id));
   return cache;
 }
 const kept = (cache: RangeCache, ...ids: string[]): string[] => ids.filter((id) => cache.get(id) !== undefined);

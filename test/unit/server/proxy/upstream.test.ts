@@ -26,7 +26,10 @@ describe('a call', () => {
     const metadata = { token: 'ann', other: 'x' };
     const call = callAt(table, KV.range, { limit: 3 }, { metadata, deadline: clock.mono() + 500 });
     const [asked] = members.calls;
-    expect([asked?.request, asked?.options]).toMatchObject([{ limit: 3 }, { metadata: { token: 'ann' }, timeoutMs: 500 }]);
+    expect([asked?.request, asked?.options]).toMatchObject([
+      { limit: 3 },
+      { metadata: { token: 'ann' }, timeoutMs: 500 },
+    ]);
     expect(asked?.options.signal?.aborted).toBe(false);
     call.cancel();
     expect(asked?.options.signal?.aborted).toBe(true);
@@ -66,8 +69,13 @@ describe('an answer that is a stream', () => {
     const client = new ClientCall(table, Maintenance.snapshot, { token: 'ann' });
     await client.ask({});
     const [stream] = members.streams;
-    expect([stream?.sent, stream?.halfClosed, stream?.options]).toMatchObject([[{}], true, { metadata: { token: 'ann' } }]);
-    const say = (remainingBytes: number): void => stream?.say(raw ? SnapshotResponse.encode({ remainingBytes }) : { remainingBytes });
+    expect([stream?.sent, stream?.halfClosed, stream?.options]).toMatchObject([
+      [{}],
+      true,
+      { metadata: { token: 'ann' } },
+    ]);
+    const say = (remainingBytes: number): void =>
+      stream?.say(raw ? SnapshotResponse.encode({ remainingBytes }) : { remainingBytes });
     say(2);
     expect(stream?.paused).toBe(false);
     client.reads = false;
@@ -105,5 +113,7 @@ describe('an answer that is a stream', () => {
 
 it('what is no answer of a member is told all the same', () => {
   expect(upstreamErrorStatus(new RpcError(away))).toEqual(away);
-  expect([upstreamErrorStatus(new Error('why')), upstreamErrorStatus('why')]).toEqual(Array.from({ length: 2 }, () => ({ code: Code.Unknown, message: 'why' })));
+  expect([upstreamErrorStatus(new Error('why')), upstreamErrorStatus('why')]).toEqual(
+    Array.from({ length: 2 }, () => ({ code: Code.Unknown, message: 'why' })),
+  );
 });

@@ -69,7 +69,11 @@ const sent = (): string[] =>
 const confirm = (watchId: number): void => stream().say({ created: true, watchId, header: { revision: 10 } });
 const mark = (watchId: number, revision: number): void => stream().say({ watchId, header: { revision } });
 const events = (watchId: number, ...revisions: readonly number[]): void =>
-  stream().say({ watchId, header: { revision: revisions.at(-1) }, events: revisions.map((modRevision) => ({ kv: { key, modRevision } })) });
+  stream().say({
+    watchId,
+    header: { revision: revisions.at(-1) },
+    events: revisions.map((modRevision) => ({ kv: { key, modRevision } })),
+  });
 
 /** Adds a watcher of a store at 10. */
 function join(nextRevision: number, fromNow = false, at = 10): Watching {
@@ -273,7 +277,12 @@ describe('the end', () => {
 
 it('ranges and previous values are kept apart', () => {
   const end = Buffer.from('z');
-  const groups = [group, hub.group(key, end, false), hub.group(key, none, true), hub.group(Buffer.from('kz'), none, false)];
+  const groups = [
+    group,
+    hub.group(key, end, false),
+    hub.group(key, none, true),
+    hub.group(Buffer.from('kz'), none, false),
+  ];
   expect(new Set(groups).size).toBe(4);
   expect(hub.group(Buffer.from('k'), Buffer.from('z'), false)).toBe(groups[1]);
 });
@@ -285,7 +294,9 @@ describe('what is encoded', () => {
     for (const revisions of [[4], [4, 5]]) {
       const batch = new EncodedEventBatch(revisions.map(event));
       expect([batch.firstRevision, batch.lastRevision]).toEqual([4, revisions.at(-1)]);
-      const read = WatchResponse.decode(Buffer.concat([encodeWatchHeader({ clusterId: 2n ** 64n - 1n, revision: 7 }), batch.whole]));
+      const read = WatchResponse.decode(
+        Buffer.concat([encodeWatchHeader({ clusterId: 2n ** 64n - 1n, revision: 7 }), batch.whole]),
+      );
       expect(read).toMatchObject({
         header: { clusterId: 2n ** 64n - 1n, revision: 7 },
         events: revisions.map((modRevision) => ({ kv: { modRevision } })),
@@ -295,7 +306,10 @@ describe('what is encoded', () => {
   });
 
   it('is a header with another revision, or none at all', () => {
-    expect(WatchResponse.decode(encodeWatchHeader({ memberId: 3n, revision: 7 }, 9)).header).toMatchObject({ memberId: 3n, revision: 9 });
+    expect(WatchResponse.decode(encodeWatchHeader({ memberId: 3n, revision: 7 }, 9)).header).toMatchObject({
+      memberId: 3n,
+      revision: 9,
+    });
     expect(WatchResponse.decode(encodeWatchHeader(undefined, 9)).header).toMatchObject({ revision: 9 });
     expect(encodeWatchHeader(undefined)).toHaveLength(0);
   });

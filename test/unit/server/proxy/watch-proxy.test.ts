@@ -27,13 +27,19 @@ beforeEach(() => {
   table = new GrpcHandlerTable();
   metrics = new ProxyMetrics({ ...processMetricReaders, startSeconds: () => 0 });
   cache = new RangeCache(metrics.cacheKeys, clock);
-  new WatchProxy({ upstream: new ProxyUpstream(members, clock, false), metrics, cache, log: silentLog }).register(table);
+  new WatchProxy({ upstream: new ProxyUpstream(members, clock, false), metrics, cache, log: silentLog }).register(
+    table,
+  );
 });
 afterEach(async () => {
   for (const c of clients.splice(0)) await c.cancel();
   // Nothing stays of clients that have left.
   for (let i = 0; i < 3 && clock.fire(); i++) await turns();
-  expect([clock.idle, members.streams.every((s) => s.cancelled || s.ended), metrics.watchersCoalescing.value]).toEqual([true, true, 0]);
+  expect([clock.idle, members.streams.every((s) => s.cancelled || s.ended), metrics.watchersCoalescing.value]).toEqual([
+    true,
+    true,
+    0,
+  ]);
 });
 
 const key = Buffer.from('k');
@@ -57,10 +63,15 @@ const asked = (): unknown[] =>
     .map((m) => {
       const c = m['createRequest'] as { startRevision: number } | undefined;
       if (c !== undefined) return `from ${c.startRevision}`;
-      return m['cancelRequest'] === undefined ? 'progress' : `cancel ${(m['cancelRequest'] as { watchId: number }).watchId}`;
+      return m['cancelRequest'] === undefined
+        ? 'progress'
+        : `cancel ${(m['cancelRequest'] as { watchId: number }).watchId}`;
     });
 const confirm = (watchId: number, revision = 10): void => stream().say({ created: true, watchId, ...header(revision) });
-const put = (modRevision: number, value = ''): object => ({ type: 0, kv: { key, value: Buffer.from(value), modRevision } });
+const put = (modRevision: number, value = ''): object => ({
+  type: 0,
+  kv: { key, value: Buffer.from(value), modRevision },
+});
 const del = (modRevision: number): object => ({ type: 1, kv: { key, modRevision } });
 const events = (watchId: number, ...list: readonly object[]): void => {
   const last = list.at(-1) as { kv: { modRevision: number } };
@@ -111,7 +122,9 @@ describe('a new watch', () => {
     await client().ask({ createRequest: { key: new Uint8Array(0), rangeEnd: Uint8Array.of(0) } });
     expect(members.calls[0]?.request).toMatchObject({ key: Buffer.of(0), rangeEnd: Buffer.of(0) });
     await members.calls.pop()?.answer(header(10));
-    expect(stream().sent[0]).toMatchObject({ createRequest: { key: Buffer.of(0), rangeEnd: Buffer.of(0), prevKv: false } });
+    expect(stream().sent[0]).toMatchObject({
+      createRequest: { key: Buffer.of(0), rangeEnd: Buffer.of(0), prevKv: false },
+    });
   });
 
   it('has the id that the client chose, or the next free one', async () => {
@@ -119,7 +132,12 @@ describe('a new watch', () => {
     const ids = [];
     for (const watchId of [0, 1, 0, 0, -5]) ids.push(((await create(a, { watchId })) as { watchId: number }).watchId);
     expect(ids).toEqual([0, 1, 2, 3, -5]);
-    const twice = { created: true, canceled: true, watchId: -1, cancelReason: 'mvcc: duplicate watch ID provided on the WatchStream' };
+    const twice = {
+      created: true,
+      canceled: true,
+      watchId: -1,
+      cancelReason: 'mvcc: duplicate watch ID provided on the WatchStream',
+    };
     expect(await create(a, { watchId: -5 })).toMatchObject({ ...twice, ...header(10) });
     await a.ask({ cancelRequest: { watchId: -5 } }, { cancelRequest: { watchId: 99 } });
     expect(a.take()).toMatchObject([{ canceled: true, created: false, watchId: -5, ...header(10) }]);
@@ -137,9 +155,12 @@ describe('a new watch', () => {
     expect([members.calls, a.status]).toEqual([[], undefined]);
   });
 
-  it.each([{ rangeEnd: Buffer.from('l') }, { rangeEnd: Uint8Array.of(0) }, {}])('%j is no empty range', async (request) => {
-    expect(await create(client(), request)).toMatchObject({ created: true, canceled: false });
-  });
+  it.each([{ rangeEnd: Buffer.from('l') }, { rangeEnd: Uint8Array.of(0) }, {}])(
+    '%j is no empty range',
+    async (request) => {
+      expect(await create(client(), request)).toMatchObject({ created: true, canceled: false });
+    },
+  );
 
   it('that the members do not allow is refused; without a leader the whole stream is', async () => {
     const a = client({ hasleader: 'true' });
@@ -183,7 +204,11 @@ describe('a new watch', () => {
 
   it('and what comes behind it are answered in their order', async () => {
     const a = client();
-    await a.ask({ createRequest: { key, watchId: 7 } }, { cancelRequest: { watchId: 7 } }, { createRequest: { key, startRevision: -1 } });
+    await a.ask(
+      { createRequest: { key, watchId: 7 } },
+      { cancelRequest: { watchId: 7 } },
+      { createRequest: { key, startRevision: -1 } },
+    );
     expect(a.take()).toEqual([]);
     await members.calls.pop()?.answer(header(10));
     expect(a.take().map((m) => [m['watchId'], m['created'], m['canceled']])).toEqual([
@@ -425,7 +450,9 @@ describe('an end', () => {
     confirm(0);
     stream().say({ watchId: 0, canceled: true, compactRevision: 8, ...header(10) });
     for (const call of [a, b])
-      expect(call.take()).toMatchObject([{ watchId: 0, canceled: true, compactRevision: 8, cancelReason: '', ...header(10) }]);
+      expect(call.take()).toMatchObject([
+        { watchId: 0, canceled: true, compactRevision: 8, cancelReason: '', ...header(10) },
+      ]);
     expect(await create(a, { watchId: 0 })).toMatchObject({ created: true, canceled: false });
   });
 
@@ -443,7 +470,13 @@ describe('an end', () => {
       const retried = { code: Code.Unavailable, message: errors.invalidAuthToken.message };
       const [a, b] = [client({ token: 'ann' }), client({ token: 'ann' })];
       for (const call of [a, b]) await create(call);
-      stream().say({ created: true, canceled: true, watchId: -1, cancelReason: formatGrpcStatus(errors[name]), ...header(10) });
+      stream().say({
+        created: true,
+        canceled: true,
+        watchId: -1,
+        cancelReason: formatGrpcStatus(errors[name]),
+        ...header(10),
+      });
       expect([a.status, b.status]).toEqual([retried, retried]);
       const c = client({ token: 'bob' });
       await create(c);

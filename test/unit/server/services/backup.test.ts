@@ -48,7 +48,10 @@ it('names the rows that a compaction left, and sends a file with the later ones'
 
 it('the store must have the earlier revision', async () => {
   const services = new Services();
-  expect([(await changesSince(services, 2)).end, (await changesSince(services, 0)).end]).toEqual([errors.futureRev, errors.futureRev]);
+  expect([(await changesSince(services, 2)).end, (await changesSince(services, 0)).end]).toEqual([
+    errors.futureRev,
+    errors.futureRev,
+  ]);
 });
 
 it('a compaction meanwhile ends it, so that no row is missing', async () => {

@@ -71,7 +71,14 @@ describe('headers', () => {
 describe('the list of leases', () => {
   it('is etcd’s message, whatever the ids and however many there are', async () => {
     const services = new Services();
-    const ids = [-1n, -(2n ** 63n), 2n ** 63n - 1n, 127n, 128n, ...Array.from({ length: 8000 }, (_, i) => BigInt(i + 1) * 7919n)];
+    const ids = [
+      -1n,
+      -(2n ** 63n),
+      2n ** 63n - 1n,
+      127n,
+      128n,
+      ...Array.from({ length: 8000 }, (_, i) => BigInt(i + 1) * 7919n),
+    ];
     ids.forEach((id, i) => services.member.lessor.grant(id, 100 + i));
     const ask = () => services.channel.unary(Lease.leaseLeases, {});
     // Each shows what was there when it was asked for.
@@ -210,7 +217,11 @@ describe('locks and elections', () => {
     abort.abort();
     await given;
     await until(() => member.kv.watchers.watcherCount === 0);
-    await until(() => member.kv.range({ key: latin1ToBytes('k/'), end: latin1ToBytes('k0'), rev: 0, limit: 0, countOnly: true }).count === 1);
+    await until(
+      () =>
+        member.kv.range({ key: latin1ToBytes('k/'), end: latin1ToBytes('k0'), rev: 0, limit: 0, countOnly: true })
+          .count === 1,
+    );
     await channel.unary(Lock.unlock, { key: held.key });
     expect(member.listeners).toBe(0);
   });

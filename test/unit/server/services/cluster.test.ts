@@ -5,7 +5,13 @@ import { Code, errors } from '../../../../src/api/status.ts';
 import { refusal, Services } from './lone-member.ts';
 
 const peerURLs = ['http://127.0.0.1:9'];
-const self = { ID: 0x1234n, name: 'default', peerURLs: ['http://127.0.0.1:1'], clientURLs: ['http://127.0.0.1:2'], isLearner: false };
+const self = {
+  ID: 0x1234n,
+  name: 'default',
+  peerURLs: ['http://127.0.0.1:1'],
+  clientURLs: ['http://127.0.0.1:2'],
+  isLearner: false,
+};
 
 it('members are listed from this member alone, unless the list has to be the newest', async () => {
   const { channel, member } = new Services();
@@ -19,7 +25,10 @@ it('members are listed from this member alone, unless the list has to be the new
 
 it('a new member is answered with all members, an update with all of them as well', async () => {
   const { channel } = new Services();
-  const added = await channel.unary(Cluster.memberAdd, { peerURLs: [...peerURLs, 'http://127.0.0.1:8'], isLearner: true });
+  const added = await channel.unary(Cluster.memberAdd, {
+    peerURLs: [...peerURLs, 'http://127.0.0.1:8'],
+    isLearner: true,
+  });
   const learner = {
     ID: added.member!.ID,
     name: '',

@@ -14,8 +14,10 @@ beforeEach(async () => {
   for (const ID of [0x1an, 0x1bn]) await services.channel.unary(Lease.leaseGrant, { ID, TTL: 100 });
 });
 
-const campaign = (lease: bigint, value: string) => services.channel.unary(Election.campaign, { name, lease, value: utf8Bytes(value) });
-const leader = async (): Promise<string> => utf8Text((await services.channel.unary(Election.leader, { name })).kv?.value ?? utf8Bytes(''));
+const campaign = (lease: bigint, value: string) =>
+  services.channel.unary(Election.campaign, { name, lease, value: utf8Bytes(value) });
+const leader = async (): Promise<string> =>
+  utf8Text((await services.channel.unary(Election.leader, { name })).kv?.value ?? utf8Bytes(''));
 const candidates = async (): Promise<string[]> =>
   (await services.channel.unary(KV.range, { key: utf8Bytes('e/'), rangeEnd: utf8Bytes('e0') })).kvs.map(
     (kv) => `${bytesToLatin1(kv.key)}=${bytesToLatin1(kv.value)}`,
@@ -106,7 +108,9 @@ describe('who goes away', () => {
 describe('a leader', () => {
   it('proclaims values under its key and lease', async () => {
     const { leader: me } = await campaign(0x1an, 'a');
-    expect((await services.channel.unary(Election.proclaim, { leader: me, value: utf8Bytes('b') })).header?.revision).toBe(3);
+    expect(
+      (await services.channel.unary(Election.proclaim, { leader: me, value: utf8Bytes('b') })).header?.revision,
+    ).toBe(3);
     expect(await candidates()).toEqual(['e/1a=b']);
     expect(services.member.backend.leaseKeys(0x1an)).toHaveLength(1);
   });
@@ -115,16 +119,22 @@ describe('a leader', () => {
     const { leader: former } = await campaign(0x1an, 'a');
     await services.channel.unary(Election.resign, { leader: former });
     expect(await candidates()).toEqual([]);
-    expect(await refusal(services.channel.unary(Election.proclaim, { leader: former, value: name }))).toEqual(errors.electionNotLeader);
+    expect(await refusal(services.channel.unary(Election.proclaim, { leader: former, value: name }))).toEqual(
+      errors.electionNotLeader,
+    );
     await campaign(0x1an, 'again');
-    expect(await refusal(services.channel.unary(Election.proclaim, { leader: former, value: name }))).toEqual(errors.electionNotLeader);
+    expect(await refusal(services.channel.unary(Election.proclaim, { leader: former, value: name }))).toEqual(
+      errors.electionNotLeader,
+    );
     await services.channel.unary(Election.resign, { leader: former });
     expect(await candidates()).toEqual(['e/1a=again']);
   });
 
   it('is asked for in vain where nobody stands, and has to be named', async () => {
     expect(await refusal(services.channel.unary(Election.leader, { name }))).toEqual(errors.electionNoLeader);
-    expect(await refusal(services.channel.unary(Election.proclaim, { value: name }))).toEqual(errors.electionLeaderMissing);
+    expect(await refusal(services.channel.unary(Election.proclaim, { value: name }))).toEqual(
+      errors.electionLeaderMissing,
+    );
     expect(await refusal(services.channel.unary(Election.resign, {}))).toEqual(errors.electionLeaderMissing);
   });
 
@@ -189,10 +199,15 @@ describe('an observer', () => {
     opened.stream.pause();
     // The first fills what the connection takes; the rest is more than waits for a reader at a time.
     for (let i = 0; i < 100; i++)
-      await services.channel.unary(Election.proclaim, { leader: me, value: utf8Bytes(`${i} `.padEnd(i === 0 ? 70_000 : 0)) });
+      await services.channel.unary(Election.proclaim, {
+        leader: me,
+        value: utf8Bytes(`${i} `.padEnd(i === 0 ? 70_000 : 0)),
+      });
     opened.stream.resume();
     await until(() => opened.got.length === 101);
-    expect(opened.got.slice(1).map((m) => parseInt(bytesToLatin1(m.kv!.value)))).toEqual(Array.from({ length: 100 }, (_, i) => i));
+    expect(opened.got.slice(1).map((m) => parseInt(bytesToLatin1(m.kv!.value)))).toEqual(
+      Array.from({ length: 100 }, (_, i) => i),
+    );
     opened.stream.cancel();
   });
 
@@ -201,7 +216,8 @@ describe('an observer', () => {
     const opened = observe();
     await until(() => opened.got.length === 1);
     opened.stream.pause();
-    for (let i = 0; i < 3; i++) await services.channel.unary(Election.proclaim, { leader: me, value: new Uint8Array(40_000) });
+    for (let i = 0; i < 3; i++)
+      await services.channel.unary(Election.proclaim, { leader: me, value: new Uint8Array(40_000) });
     opened.stream.cancel();
     await until(() => services.member.kv.watchers.watcherCount === 0);
     expect(services.member.listeners).toBe(0);

@@ -36,7 +36,10 @@ function server() {
     const type = schema.lookupType('grpc.health.v1.HealthCheckRequest');
     const bytes = Buffer.concat([type.encode(type.create({ service })).finish(), later]);
     const request = entry.method.request.decode(bytes);
-    if (name !== 'List') expect(bytesToLatin1(entry.method.request.encode(request as never))).toBe(bytesToLatin1(bytes.subarray(0, -later.length)));
+    if (name !== 'List')
+      expect(bytesToLatin1(entry.method.request.encode(request as never))).toBe(
+        bytesToLatin1(bytes.subarray(0, -later.length)),
+      );
     const made = {
       request,
       reply,
@@ -83,7 +86,11 @@ it('each change is logged, and what does not change is not', () => {
 
 it('watching is a stream of answers, the others are single calls; what says nothing is empty', () => {
   const { table } = server();
-  const all = [...table.unary.values(), ...table.streams.values()].map(({ method: m }) => [m.name, m.requestStream, m.responseStream]);
+  const all = [...table.unary.values(), ...table.streams.values()].map(({ method: m }) => [
+    m.name,
+    m.requestStream,
+    m.responseStream,
+  ]);
   expect(all.sort()).toEqual([
     ['Check', false, false],
     ['List', false, false],

@@ -11,7 +11,10 @@ let holds: boolean;
 let services: Services;
 beforeEach(() => {
   [held, holds, services] = [[], true, new Services()];
-  setFailpoints({ hit: () => undefined, pass: (_name, next) => (holds ? void held.push(() => next(undefined)) : next(undefined)) });
+  setFailpoints({
+    hit: () => undefined,
+    pass: (_name, next) => (holds ? void held.push(() => next(undefined)) : next(undefined)),
+  });
 });
 afterEach(() => setFailpoints(undefined));
 

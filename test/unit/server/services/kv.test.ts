@@ -18,14 +18,18 @@ it('a txn that only reads leaves the log alone, and needs a leader unless all it
   await services.put('k', 'v');
   const index = member.appliedIndex;
   const answer = await channel.unary(KV.txn, { success: [range()], failure: [range(true)] });
-  expect([answer.succeeded, answer.header?.revision, bytesToLatin1(answer.responses[0]!.responseRange!.kvs[0]!.value)]).toEqual([true, 2, 'v']);
+  expect([
+    answer.succeeded,
+    answer.header?.revision,
+    bytesToLatin1(answer.responses[0]!.responseRange!.kvs[0]!.value),
+  ]).toEqual([true, 2, 'v']);
   expect(member.appliedIndex).toBe(index);
   member.loseLeader();
   expect(await refusal(channel.unary(KV.txn, { success: [range(true)], failure: [range()] }))).toEqual(errors.noLeader);
   expect((await channel.unary(KV.txn, { success: [range(true)], failure: [range(true)] })).succeeded).toBe(true);
-  expect(await refusal(channel.unary(KV.txn, { success: [{ requestRange: { key, revision: 9, serializable: true } }] }))).toEqual(
-    errors.futureRev,
-  );
+  expect(
+    await refusal(channel.unary(KV.txn, { success: [{ requestRange: { key, revision: 9, serializable: true } }] })),
+  ).toEqual(errors.futureRev);
 });
 
 it('each request is checked before it is proposed', async () => {
@@ -53,7 +57,9 @@ it('a full store takes nothing more, raises the alarm, and lets keys be deleted'
   // A lease is small.
   await channel.unary(Lease.leaseGrant, { ID: 1n, TTL: 60 });
   // Whether there is room is asked before the shape of the request.
-  expect(await refusal(channel.unary(KV.put, { key: new Uint8Array(0), value: new Uint8Array(400) }))).toEqual(errors.noSpace);
+  expect(await refusal(channel.unary(KV.put, { key: new Uint8Array(0), value: new Uint8Array(400) }))).toEqual(
+    errors.noSpace,
+  );
   expect(member.kv.currentRev).toBe(2);
   expect((await channel.unary(KV.deleteRange, { key })).deleted).toBe(1);
 });
@@ -73,7 +79,9 @@ it('a compaction answers when it is applied, a physical one when its last row is
   expect((await channel.unary(KV.compact, { revision: 5 })).header?.revision).toBe(7);
   expect(removed).toBeUndefined();
   let answered = 0;
-  const physical = channel.unary(KV.compact, { revision: 5, physical: true }).then((r) => (answered = r.header?.revision ?? -1));
+  const physical = channel
+    .unary(KV.compact, { revision: 5, physical: true })
+    .then((r) => (answered = r.header?.revision ?? -1));
   await until(() => removed !== undefined);
   expect(answered).toBe(0);
   removed?.();
@@ -86,6 +94,9 @@ it('a compaction answers when it is applied, a physical one when its last row is
 it('a txn that writes goes through the log', async () => {
   const { channel, member } = new Services();
   const index = member.appliedIndex;
-  expect(await channel.unary(KV.txn, { success: [range(), put] })).toMatchObject({ succeeded: true, header: { revision: 2 } });
+  expect(await channel.unary(KV.txn, { success: [range(), put] })).toMatchObject({
+    succeeded: true,
+    header: { revision: 2 },
+  });
   expect(member.appliedIndex).toBe(index + 1);
 });

@@ -7,7 +7,10 @@ import { LeaseListResponder } from '../../../../src/server/services/lease-list.t
 const user = { username: 'ann', revision: 1 };
 
 /** @param hidden  the lease that has a key out of reach */
-function listsOf(leases: number, hidden: number): { lists: LeaseListResponder; turn: () => boolean; checksOfTurns: number[] } {
+function listsOf(
+  leases: number,
+  hidden: number,
+): { lists: LeaseListResponder; turn: () => boolean; checksOfTurns: number[] } {
   const ids = Array.from({ length: leases }, (_, i) => BigInt(i + 1));
   const deferred: (() => void)[] = [];
   const checksOfTurns = [0];
@@ -26,7 +29,11 @@ function listsOf(leases: number, hidden: number): { lists: LeaseListResponder; t
     },
   };
   const lessor = { ids: () => ids, list: (done: (leases: unknown) => void) => done(ids.map((id) => ({ id }))) };
-  const context = { member: { clock, auth, lessor, kv: { currentRev: 1 } }, header: () => Buffer.alloc(2), recheckAuth: () => undefined };
+  const context = {
+    member: { clock, auth, lessor, kv: { currentRev: 1 } },
+    header: () => Buffer.alloc(2),
+    recheckAuth: () => undefined,
+  };
   const turn = (): boolean => {
     checksOfTurns.push(0);
     for (const fn of deferred.splice(0)) fn();

@@ -16,7 +16,9 @@ beforeEach(async () => {
 
 const lock = (lease: bigint, signal?: AbortSignal) => services.channel.unary(Lock.lock, { name, lease }, { signal });
 const keys = async (): Promise<string[]> =>
-  (await services.channel.unary(KV.range, { key: utf8Bytes('l/'), rangeEnd: utf8Bytes('l0') })).kvs.map((kv) => `${bytesToLatin1(kv.key)} ${kv.lease}`);
+  (await services.channel.unary(KV.range, { key: utf8Bytes('l/'), rangeEnd: utf8Bytes('l0') })).kvs.map(
+    (kv) => `${bytesToLatin1(kv.key)} ${kv.lease}`,
+  );
 const waiting = (count: number) => until(() => services.member.kv.watchers.watcherCount === count);
 
 it('a free lock is held by a key of the lease, also when it is asked for again', async () => {

@@ -1,7 +1,12 @@
 /**
  * A member without raft: real rooms on the model backend, proposals applied in the next turn. For tests of the services alone.
  */
-import { DeleteRangeRequest, InternalRaftRequest, PutRequest, TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
+import {
+  DeleteRangeRequest,
+  InternalRaftRequest,
+  PutRequest,
+  TxnRequest,
+} from '../../../../src/api/gen/etcdserverpb.ts';
 import { KV, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -109,7 +114,9 @@ export class LoneMember implements MemberFacade {
 
   proposeEncoded(field: number, request: Uint8Array, auth: AuthInfo | undefined, completion: ProposalCallback): void {
     const name = field === 4 ? 'put' : field === 5 ? 'deleteRange' : 'txn';
-    const inner = InternalRaftRequest.encode({ header: { ID: this.nextId(), username: auth?.username, authRevision: auth?.revision } });
+    const inner = InternalRaftRequest.encode({
+      header: { ID: this.nextId(), username: auth?.username, authRevision: auth?.revision },
+    });
     const decoded = InternalRaftRequest.decode(inner);
     const codec = { put: PutRequest, deleteRange: DeleteRangeRequest, txn: TxnRequest }[name];
     Object.assign(decoded, { [name]: codec.decode(request) });
@@ -161,10 +168,18 @@ export class LoneMember implements MemberFacade {
     done(ttl === undefined ? errors.leaseNotFound : undefined, ttl ?? 0);
   }
 
-  leaseTimeToLive(id: bigint, withKeys: boolean, done: (error: Status | undefined, info: LeaseInfo | undefined) => void): void {
+  leaseTimeToLive(
+    id: bigint,
+    withKeys: boolean,
+    done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
+  ): void {
     const lease = this.lessor.lookup(id);
     if (lease === undefined) return done(undefined, { ttl: -1, grantedTtl: 0, keys: [] });
-    done(undefined, { ttl: this.lessor.remaining(id) ?? 0, grantedTtl: lease.ttl, keys: withKeys ? this.backend.leaseKeys(id) : [] });
+    done(undefined, {
+      ttl: this.lessor.remaining(id) ?? 0,
+      grantedTtl: lease.ttl,
+      keys: withKeys ? this.backend.leaseKeys(id) : [],
+    });
   }
 
   onLeaderLost(fn: () => void): () => void {
@@ -251,7 +266,11 @@ export class Services {
   constructor(options: ConstructorParameters<typeof LoneMember>[0] = {}) {
     this.member = new LoneMember(options);
     ({ endWaits: this.endWaits } = registerServices(this.table, this.member, { snapshots: this.snapshots }));
-    this.channel = new InProcessChannel({ table: this.table, clock: this.member.clock, onHandlerError: (e) => this.errors.push(e) });
+    this.channel = new InProcessChannel({
+      table: this.table,
+      clock: this.member.clock,
+      onHandlerError: (e) => this.errors.push(e),
+    });
   }
 
   async put(key: string, value = ''): Promise<number> {

@@ -6,7 +6,8 @@ import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { until } from '../../../support/wait.mjs';
 import { refusal, Services } from './lone-member.ts';
 
-const gates = (on: boolean): Partial<ServerConfig> => ({ featureGates: new Map([['StopGRPCServiceOnDefrag', on]]), dataDir: 'd' }) as never;
+const gates = (on: boolean): Partial<ServerConfig> =>
+  ({ featureGates: new Map([['StopGRPCServiceOnDefrag', on]]), dataDir: 'd' }) as never;
 
 it('status tells of the store, of raft and of what is wrong', async () => {
   const services = new Services();
@@ -42,23 +43,27 @@ it('status tells of the store, of raft and of what is wrong', async () => {
   expect((await limited.channel.unary(Maintenance.status, {})).dbSizeQuota).toBe(12_345);
 });
 
-it.each([true, false])('a defragmentation takes the health service away only where that is asked for: %s', async (on) => {
-  const { channel, member, table } = new Services({ config: gates(on) });
-  const check = table.unary.get('/grpc.health.v1.Health/Check')!;
-  const status = async () => ((await channel.unary(check.method, {})) as { status: number }).status;
-  let end: ((error?: Error) => void) | undefined;
-  member.backend.defragment = () => new Promise((resolve, reject) => (end = (e) => (e === undefined ? resolve() : reject(e))));
-  for (const error of [undefined, new Error('no room')]) {
-    const done = channel.unary(Maintenance.defragment, {}).then(
-      () => undefined,
-      (e: unknown) => (e as RpcError).status,
-    );
-    expect(await status()).toBe(on ? 2 : 1);
-    end?.(error);
-    expect(await done).toEqual(error === undefined ? undefined : { code: Code.Unknown, message: 'no room' });
-    expect(await status()).toBe(1);
-  }
-});
+it.each([true, false])(
+  'a defragmentation takes the health service away only where that is asked for: %s',
+  async (on) => {
+    const { channel, member, table } = new Services({ config: gates(on) });
+    const check = table.unary.get('/grpc.health.v1.Health/Check')!;
+    const status = async () => ((await channel.unary(check.method, {})) as { status: number }).status;
+    let end: ((error?: Error) => void) | undefined;
+    member.backend.defragment = () =>
+      new Promise((resolve, reject) => (end = (e) => (e === undefined ? resolve() : reject(e))));
+    for (const error of [undefined, new Error('no room')]) {
+      const done = channel.unary(Maintenance.defragment, {}).then(
+        () => undefined,
+        (e: unknown) => (e as RpcError).status,
+      );
+      expect(await status()).toBe(on ? 2 : 1);
+      end?.(error);
+      expect(await done).toEqual(error === undefined ? undefined : { code: Code.Unknown, message: 'no room' });
+      expect(await status()).toBe(1);
+    }
+  },
+);
 
 it('hashes are those of the store, as of a revision where one is asked for', async () => {
   const services = new Services();
@@ -68,7 +73,10 @@ it('hashes are those of the store, as of a revision where one is asked for', asy
   const hash = await channel.unary(Maintenance.hash, {});
   expect(hash.header?.revision).toBe(3);
   expect(await channel.unary(Maintenance.hash, {})).toEqual(hash);
-  const [old, newest] = [await channel.unary(Maintenance.hashKV, { revision: 2 }), await channel.unary(Maintenance.hashKV, {})];
+  const [old, newest] = [
+    await channel.unary(Maintenance.hashKV, { revision: 2 }),
+    await channel.unary(Maintenance.hashKV, {}),
+  ];
   expect(old).toMatchObject({ header: { revision: 3 }, hashRevision: 2, compactRevision: -1 });
   expect(newest).toMatchObject({ header: { revision: 3 }, hashRevision: 3 });
   expect([hash.hash, old.hash, newest.hash].every((h) => h > 0)).toBe(true);
@@ -151,7 +159,9 @@ it('a snapshot comes in equal pieces, whatever those of the file are', async () 
 });
 
 it('a snapshot of whole pieces has no empty one at its end', async () => {
-  const { blobs, end } = await snapshotOf((n) => (n < 2 ? new Uint8Array(50_000) : n === 2 ? new Uint8Array(31_072) : undefined));
+  const { blobs, end } = await snapshotOf((n) =>
+    n < 2 ? new Uint8Array(50_000) : n === 2 ? new Uint8Array(31_072) : undefined,
+  );
   expect([blobs, end.code]).toEqual([[32_768, 32_768, 32_768, 32_768, 32], 0]);
 });
 

@@ -17,7 +17,17 @@ it('every method of the protos is served, as the kind of call that it is', () =>
 it('answers that may be large wait where much output does, those that cannot do not', () => {
   const { table } = new Services();
   const large = [...table.unary.values()].filter((e) => e.short !== true).map((e) => e.method.name);
-  const read = ['Range', 'DeleteRange', 'Txn', 'LeaseLeases', 'LeaseTimeToLive', 'UserList', 'RoleList', 'UserGet', 'RoleGet'];
+  const read = [
+    'Range',
+    'DeleteRange',
+    'Txn',
+    'LeaseLeases',
+    'LeaseTimeToLive',
+    'UserList',
+    'RoleList',
+    'UserGet',
+    'RoleGet',
+  ];
   expect(large.filter((name) => name !== 'List' && name !== 'Check').sort()).toEqual(read.sort());
 });
 
@@ -27,7 +37,11 @@ it('a transaction whose answer contains no keys does not wait either', () => {
     typeof short === 'function' && short(KV.txn.request.decode(KV.txn.request.encode({ success })) as never);
   const key = Buffer.from('k');
   const [put, remove] = [{ requestPut: { key } }, { requestDeleteRange: { key } }];
-  expect([isShort(), isShort(put, remove), isShort(put, { requestTxn: { failure: [put] } })]).toEqual([true, true, true]);
+  expect([isShort(), isShort(put, remove), isShort(put, { requestTxn: { failure: [put] } })]).toEqual([
+    true,
+    true,
+    true,
+  ]);
   for (const op of [
     { requestRange: { key } },
     { requestPut: { key, prevKv: true } },

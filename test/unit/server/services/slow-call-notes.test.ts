@@ -14,7 +14,12 @@ beforeEach(() => {
   for (let i = 0; i < 1100; i++) txn.put(utf8Bytes(`k${String(i).padStart(4, '0')}`), utf8Bytes('v'), 0n);
   txn.end();
   handled = [];
-  const observer = { started() {}, received() {}, sent() {}, handled: (call: CompletedCallInfo) => void handled.push(call) };
+  const observer = {
+    started() {},
+    received() {},
+    sent() {},
+    handled: (call: CompletedCallInfo) => void handled.push(call),
+  };
   channel = new InProcessChannel({ table, clock: member.clock, observer: { method: () => observer } as never });
 });
 

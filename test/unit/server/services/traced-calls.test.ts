@@ -40,7 +40,9 @@ function traced() {
   for (const name of ['propose', 'proposeEncoded'] as const) {
     const propose = member[name].bind(member) as (...args: unknown[]) => void;
     member[name] = (...args: unknown[]) => {
-      for (const a of args) if (typeof a === 'object' && a !== null && 'complete' in a) proposed.push(String((a as { span?: TraceSpan }).span));
+      for (const a of args)
+        if (typeof a === 'object' && a !== null && 'complete' in a)
+          proposed.push(String((a as { span?: TraceSpan }).span));
       propose(...args);
     };
   }
@@ -80,5 +82,9 @@ it('streams tell of each thing that they are asked for', async () => {
     await until(() => answers === calls.length);
     stream.cancel();
   }
-  expect(calls.map(String)).toEqual(['call(lease_renew.)', expect.stringMatching(/^call\(watch/), 'call(range_streaming)']);
+  expect(calls.map(String)).toEqual([
+    'call(lease_renew.)',
+    expect.stringMatching(/^call\(watch/),
+    'call(range_streaming)',
+  ]);
 });

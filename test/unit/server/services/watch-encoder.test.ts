@@ -3,7 +3,12 @@ import { describe, expect, it } from 'vitest';
 import type { WatchEvent } from '../../../../src/server/mvcc/types.ts';
 import { WatchEventEncoder, encodeLargeDelivery } from '../../../../src/server/services/watch-encoder.ts';
 
-const event = (kvBytes: number): WatchEvent => ({ type: 'put', kv: new Uint8Array(kvBytes), modRev: 1, prevKv: undefined });
+const event = (kvBytes: number): WatchEvent => ({
+  type: 'put',
+  kv: new Uint8Array(kvBytes),
+  modRev: 1,
+  prevKv: undefined,
+});
 const events = (count: number, kvBytes: number): WatchEvent[] => Array.from({ length: count }, () => event(kvBytes));
 
 describe('an encoder remembers', () => {

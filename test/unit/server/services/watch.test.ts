@@ -9,7 +9,11 @@ import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Timer } from '../../../../src/base/clock.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { batchingWatchStreamsMax } from '../../../../src/server/services/watch-event-batcher.ts';
-import { encodeWatchControlMessage, WatchEventEncoder, encodeLargeDelivery } from '../../../../src/server/services/watch-encoder.ts';
+import {
+  encodeWatchControlMessage,
+  WatchEventEncoder,
+  encodeLargeDelivery,
+} from '../../../../src/server/services/watch-encoder.ts';
 import type { WatchEvent } from '../../../../src/server/mvcc/types.ts';
 import { until } from '../../../support/wait.mjs';
 import { Services } from './lone-member.ts';
@@ -65,7 +69,8 @@ describe('watch ids', () => {
       method.request.decode(Buffer.concat([Buffer.from([tag]), varint(BigInt(inner.length)), inner]));
     const a = 2n ** 53n + 10n;
     const b = 2n ** 53n + 11n;
-    for (const id of [a, b, -3n, a]) call.onMessage?.(request(0x0a, Buffer.concat([Buffer.from([0x0a, 1, 97, 0x38]), varint(id)])));
+    for (const id of [a, b, -3n, a])
+      call.onMessage?.(request(0x0a, Buffer.concat([Buffer.from([0x0a, 1, 97, 0x38]), varint(id)])));
     expect(sent.map(wireIdOf)).toEqual([a, b, -3n, -1n]);
     await services.put('a');
     await until(() => sent.length === 7);
@@ -115,22 +120,27 @@ describe('fragments', () => {
   it('hold at least one event, however large, and are not made when nobody asked or nothing is too large', () => {
     const big = [event(0, 5000), event(1, 5000)];
     const encoder = new WatchEventEncoder();
-    expect(decoded(encoder.messages(new Uint8Array(0), 1, big, 100)).map((m) => [m.events.length, m.fragment])).toEqual([
-      [1, true],
-      [1, false],
-    ]);
+    expect(decoded(encoder.messages(new Uint8Array(0), 1, big, 100)).map((m) => [m.events.length, m.fragment])).toEqual(
+      [
+        [1, true],
+        [1, false],
+      ],
+    );
     expect(encoder.messages(new Uint8Array(0), 1, big, 0)).toHaveLength(1);
     expect(encoder.messages(new Uint8Array(0), 1, big, 1_000_000)).toHaveLength(1);
     expect(encoder.messages(new Uint8Array(0), 1, [big[0]!], 100)).toHaveLength(1);
     // As etcd: a message of just that length is cut already.
     const whole = Buffer.concat([...(encoder.messages(new Uint8Array(0), 1, big, 0)[0] ?? [])]).length;
-    expect([whole, whole + 1].map((bytes) => encoder.messages(new Uint8Array(0), 1, big, bytes).length)).toEqual([2, 1]);
+    expect([whole, whole + 1].map((bytes) => encoder.messages(new Uint8Array(0), 1, big, bytes).length)).toEqual([
+      2, 1,
+    ]);
   });
 
   it('are the same for very many events, put together in steps', () => {
     const events = Array.from({ length: 3000 }, (_, i) => event(i % 26, 1 + ((i * 7919) % 3000)));
     const header = Buffer.from([10, 1, 0]);
-    const bytesOf = (messages: readonly (readonly Uint8Array[])[]): Buffer[] => messages.map((parts) => Buffer.concat(parts));
+    const bytesOf = (messages: readonly (readonly Uint8Array[])[]): Buffer[] =>
+      messages.map((parts) => Buffer.concat(parts));
     const whole = bytesOf(new WatchEventEncoder().messages(header, 3, events, 0))[0]?.length ?? 0;
     for (const fragmentBytes of [0, 100, 50_000, whole - 1, whole, whole + 1]) {
       let messages: Buffer[] = [];
@@ -184,7 +194,9 @@ describe('a watch stream', () => {
     await until(() => w.got.reduce((sum, m) => sum + m.events.length, 0) === revisions);
     const seen = w.got.flatMap((m) => m.events.map((e) => e.kv?.modRevision));
     expect(seen).toEqual(Array.from({ length: revisions }, (_, i) => i + 2));
-    expect(w.got.every((m) => (m.header?.revision ?? 0) >= Math.max(0, ...m.events.map((e) => e.kv?.modRevision ?? 0)))).toBe(true);
+    expect(
+      w.got.every((m) => (m.header?.revision ?? 0) >= Math.max(0, ...m.events.map((e) => e.kv?.modRevision ?? 0))),
+    ).toBe(true);
   });
 
   it('takes several turns for very many events, and sends nothing in between', async () => {
@@ -250,7 +262,8 @@ describe('a watch stream', () => {
 
 describe('a client that lets the member gather events', () => {
   const gather = (ms: number): Record<string, string> => ({ [watchBatchDelayMetadataKey]: String(ms) });
-  const shown = (m: WatchResponse): unknown => (m.created ? 'created' : m.canceled ? 'canceled' : [keysOf(m).join(), m.header?.revision]);
+  const shown = (m: WatchResponse): unknown =>
+    m.created ? 'created' : m.canceled ? 'canceled' : [keysOf(m).join(), m.header?.revision];
   /** Timers wait until the test fires them. */
   class HeldClock extends RealClock {
     readonly waiting: (() => void)[] = [];
@@ -297,7 +310,16 @@ describe('a client that lets the member gather events', () => {
     await services.put('b');
     services.member.stop();
     await until(() => w.end !== undefined);
-    expect(w.got.slice(2).map(shown)).toEqual([['a', 2], ['a', 3], ['a', 4], ['b,b', 6], ['', 6], ['a', 7], 'canceled', ['b', 8]]);
+    expect(w.got.slice(2).map(shown)).toEqual([
+      ['a', 2],
+      ['a', 3],
+      ['a', 4],
+      ['b,b', 6],
+      ['', 6],
+      ['a', 7],
+      'canceled',
+      ['b', 8],
+    ]);
     expect(w.end).toEqual(errors.stopped);
     expect(services.errors).toEqual([]);
   });
@@ -320,7 +342,9 @@ describe('a client that lets the member gather events', () => {
 
   it('gets each event at once if there are many such streams', async () => {
     const services = new Services({ clock: new HeldClock() });
-    const streams = Array.from({ length: batchingWatchStreamsMax + 1 }, () => services.stream(Watch.watch, gather(100)));
+    const streams = Array.from({ length: batchingWatchStreamsMax + 1 }, () =>
+      services.stream(Watch.watch, gather(100)),
+    );
     const got = (): number[] => streams.map((w) => w.got.length);
     for (const w of streams) w.stream.send(create('k'));
     await until(() => got().every((n) => n === 1));

@@ -8,9 +8,21 @@ const dir = '/data/member/snap';
 
 it.each<[string, (s: Snapshotter) => void, number]>([
   ['all that it knows', () => undefined, 5],
-  ['one that it does not know', (s) => s.saveSync({ data: Buffer.from('m'), metadata: { index: 7, term: 1, confState } }), 5],
-  ['one of another history', (s) => s.saveSync({ data: Buffer.from('m'), metadata: { index: 5, term: 2, confState } }), 5],
-  ['one above its commit index', (s) => s.saveSync({ data: Buffer.from('m'), metadata: { index: 9, term: 1, confState } }), 5],
+  [
+    'one that it does not know',
+    (s) => s.saveSync({ data: Buffer.from('m'), metadata: { index: 7, term: 1, confState } }),
+    5,
+  ],
+  [
+    'one of another history',
+    (s) => s.saveSync({ data: Buffer.from('m'), metadata: { index: 5, term: 2, confState } }),
+    5,
+  ],
+  [
+    'one above its commit index',
+    (s) => s.saveSync({ data: Buffer.from('m'), metadata: { index: 9, term: 1, confState } }),
+    5,
+  ],
 ])('a log is opened behind the newest snapshot that it knows, beside %s', async (_name, add, expected) => {
   const m = machine();
   const wal = WAL.create(m.options, metadata);

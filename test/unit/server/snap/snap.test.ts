@@ -2,11 +2,27 @@ import { describe, expect, test } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import type { Snapshot } from '../../../../src/raft/types.ts';
 import { openWalAtNewestSnapshot } from '../../../../src/server/snap/recover.ts';
-import { encodeSnapshotFile, decodeSnapshotFile, Snapshotter, SnapshotFileError } from '../../../../src/server/snap/snapshotter.ts';
+import {
+  encodeSnapshotFile,
+  decodeSnapshotFile,
+  Snapshotter,
+  SnapshotFileError,
+} from '../../../../src/server/snap/snapshotter.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { SimCrash } from '../../../simulation/sim-disk.ts';
-import { closed, confState, entries, machine, metadata, putFile, readFile, saved, state, type Machine } from '../wal/harness.ts';
+import {
+  closed,
+  confState,
+  entries,
+  machine,
+  metadata,
+  putFile,
+  readFile,
+  saved,
+  state,
+  type Machine,
+} from '../wal/harness.ts';
 
 const snapDir = '/data/member/snap';
 
@@ -81,7 +97,8 @@ describe('snapshot files', () => {
   test('what a former try has left in its place does not end up in the file', async () => {
     const m = machine();
     const s = snapshotterOf(m);
-    for (const index of [5, 6]) putFile(m, `${snapDir}/tmp-0000000000000001-000000000000000${index}.snap`, Buffer.alloc(5000, 1));
+    for (const index of [5, 6])
+      putFile(m, `${snapDir}/tmp-0000000000000001-000000000000000${index}.snap`, Buffer.alloc(5000, 1));
     s.saveSync(snapshot(5));
     let done = false;
     s.save(snapshot(6), () => (done = true));
@@ -112,14 +129,18 @@ describe('snapshot files', () => {
       bad[bit >> 3] = (bad[bit >> 3] as number) ^ (1 << (bit & 7));
       expect(() => decodeSnapshotFile(bad, 'x')).toThrow(SnapshotFileError);
     }
-    for (let n = 0; n < bytes.length; n++) expect(() => decodeSnapshotFile(bytes.slice(0, n), 'x')).toThrow(SnapshotFileError);
+    for (let n = 0; n < bytes.length; n++)
+      expect(() => decodeSnapshotFile(bytes.slice(0, n), 'x')).toThrow(SnapshotFileError);
   });
 
   test('a file under the name of another snapshot is not used', () => {
     const m = machine();
     const s = snapshotterOf(m);
     s.saveSync(snapshot(3));
-    m.disk.rename(`${snapDir}/0000000000000001-0000000000000003.snap`, `${snapDir}/0000000000000001-0000000000000004.snap`);
+    m.disk.rename(
+      `${snapDir}/0000000000000001-0000000000000003.snap`,
+      `${snapDir}/0000000000000001-0000000000000004.snap`,
+    );
     expect(newest(s)).toBeUndefined();
   });
 

@@ -3,7 +3,12 @@ import { expect, it } from 'vitest';
 import { type Entry, EntryType } from '../../../../src/raft/types.ts';
 import { hasNeverSeenLeader } from '../../../../src/server/start/assemble-member.ts';
 
-const entry = (Term: number, Index: number): Entry => ({ Type: EntryType.EntryConfChange, Term, Index, Data: new Uint8Array() });
+const entry = (Term: number, Index: number): Entry => ({
+  Type: EntryType.EntryConfChange,
+  Term,
+  Index,
+  Data: new Uint8Array(),
+});
 const founded = [entry(1, 1), entry(1, 2)];
 
 it.each([
@@ -16,7 +21,14 @@ it.each([
   ['joins a cluster', { term: 0 }, false],
 ])('a member that %s', (_, { term, vote = 0n, entries = [], snapshotTerm = 0 }: Case, expected) => {
   const confState = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
-  const initial = { hardState: { term, vote, commit: 2 }, entries, snapshotTerm, snapshotIndex: 0, applied: 0, confState };
+  const initial = {
+    hardState: { term, vote, commit: 2 },
+    entries,
+    snapshotTerm,
+    snapshotIndex: 0,
+    applied: 0,
+    confState,
+  };
   expect(hasNeverSeenLeader(initial, 1n)).toBe(expected);
 });
 

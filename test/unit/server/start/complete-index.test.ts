@@ -24,7 +24,11 @@ async function put(clock: FakeClock, backend: LogBackend, from: number, to: numb
 type Change = (name: string, content: Buffer) => void;
 
 /** A received store: `indexed` rows are in its index, `rest` rows only in its log. */
-async function received(indexed: number, rest: number, change?: Change): Promise<{ clock: FakeClock; disk: MemoryDisk }> {
+async function received(
+  indexed: number,
+  rest: number,
+  change?: Change,
+): Promise<{ clock: FakeClock; disk: MemoryDisk }> {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);

@@ -16,7 +16,13 @@ import { fileOf } from '../../store/bbolt/harness.ts';
 import { until } from '../../../support/wait.mjs';
 
 const snapDir = 'data/member/snap';
-const paths: DataDirPaths = { dataDir: 'data', memberDir: 'data/member', snapDir, backendDir: `${snapDir}/db`, walDir: 'data/member/wal' };
+const paths: DataDirPaths = {
+  dataDir: 'data',
+  memberDir: 'data/member',
+  snapDir,
+  backendDir: `${snapDir}/db`,
+  walDir: 'data/member/wal',
+};
 
 function newDisk(): MemoryDisk {
   const disk = new MemoryDisk(clock);
@@ -24,7 +30,11 @@ function newDisk(): MemoryDisk {
   return disk;
 }
 
-function openOn(disk: MemoryDisk, more: Partial<ServerOptions> = {}, onFatal: (error: Error) => void = () => {}): CurrentStore {
+function openOn(
+  disk: MemoryDisk,
+  more: Partial<ServerOptions> = {},
+  onFatal: (error: Error) => void = () => {},
+): CurrentStore {
   const server = { config: configOf(), disk, clock, log: silentLog, ...more } as ServerOptions;
   return new CurrentStore({ server, paths, metrics: new ServerMetrics('basic', clock), onFatal });
 }
@@ -150,12 +160,16 @@ describe('a received snapshot', () => {
     const read: string[] = [];
     const waiting: (() => void)[] = [];
     let given: Backend | undefined;
-    const at = (what: string) => (): void => void read.push(`${what} of ${store.slot.current === former ? 'the former' : 'the new'}`);
+    const at = (what: string) => (): void =>
+      void read.push(`${what} of ${store.slot.current === former ? 'the former' : 'the new'}`);
     const watchers = { owesEvents: true };
     const readers: StoreConsumers = {
       lessor: { restore: (done) => (at('leases')(), waiting.push(done ?? (() => {}))) },
       kv: {
-        restore: (backend, done) => (at(`${backend === former ? 'former' : 'new'} keys`)(), waiting.push(done ?? (() => {}))),
+        restore: (backend, done) => (
+          at(`${backend === former ? 'former' : 'new'} keys`)(),
+          waiting.push(done ?? (() => {}))
+        ),
         watchers,
       },
       alarms: { restore: at('alarms') },
@@ -170,7 +184,9 @@ describe('a received snapshot', () => {
     expect([read, disk.stat(`${snapDir}/0000000000000384.snap.db`) !== undefined]).toEqual([[], true]);
     watchers.owesEvents = false;
     await until('the swap', () => given !== undefined);
-    expect(read.sort()).toEqual(['alarms', 'leases', 'members', 'new keys', 'users'].map((what) => `${what} of the new`));
+    expect(read.sort()).toEqual(
+      ['alarms', 'leases', 'members', 'new keys', 'users'].map((what) => `${what} of the new`),
+    );
     const turns = async (): Promise<void> => {
       for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
     };

@@ -13,9 +13,18 @@ const newDisk = (): MemoryDisk => {
   for (const dir of ['/d', memberDir]) disk.mkdir(dir, 0o700);
   return disk;
 };
-const start = (disk: MemoryDisk, more: { isForced?: boolean; term?: number; snapshotTerm?: number } = {}): ForcedSingleMember => {
+const start = (
+  disk: MemoryDisk,
+  more: { isForced?: boolean; term?: number; snapshotTerm?: number } = {},
+): ForcedSingleMember => {
   const { isForced = false, term = 5, snapshotTerm = 0 } = more;
-  return new ForcedSingleMember({ disk, log: silentLog, memberDir, isForced, raft: { hardState: { term, vote: 0n, commit: 9 }, snapshotTerm } });
+  return new ForcedSingleMember({
+    disk,
+    log: silentLog,
+    memberDir,
+    isForced,
+    raft: { hardState: { term, vote: 0n, commit: 9 }, snapshotTerm },
+  });
 };
 
 it.each([

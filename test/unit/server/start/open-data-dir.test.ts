@@ -28,7 +28,9 @@ describe('a bbolt file in the store’s place', () => {
   it('that was never ours is left alone, unless the program was called as etcd', async () => {
     const disk = await leftWith(/^db$/);
     const undo: CleanupStack = [];
-    await expect(prepareDataDir(optionsOn(disk), urls, undo)).rejects.toThrow(/is a bbolt file of etcd.* --data-dir data --to NEW/);
+    await expect(prepareDataDir(optionsOn(disk), urls, undo)).rejects.toThrow(
+      /is a bbolt file of etcd.* --data-dir data --to NEW/,
+    );
     // The lock was taken before, and can be given back.
     await expect(startOn(disk, { upgradesEtcd: true })).rejects.toThrow('in use');
     for (const step of undo) await step();
@@ -54,6 +56,9 @@ it('the initial cluster matters to a new member alone', async () => {
   const member = await startOn(disk);
   await member.stop();
   const undo: CleanupStack = [];
-  expect(await prepareDataDir(optionsOn(disk, strange), urls, undo)).toMatchObject({ initialized: true, paths: { walDir: 'data/member/wal' } });
+  expect(await prepareDataDir(optionsOn(disk, strange), urls, undo)).toMatchObject({
+    initialized: true,
+    paths: { walDir: 'data/member/wal' },
+  });
   for (const step of undo) await step();
 });

@@ -49,7 +49,12 @@ function open(args: readonly string[] = [], fill: (backend: LogBackend) => void 
     hasher: new PasswordWorker(),
     tokens: createTokenProvider(parseAuthTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile }),
   } as unknown as ServerOptions;
-  const store = new CurrentStore({ server, paths, metrics: new ServerMetrics('basic', clock), onFatal: () => undefined });
+  const store = new CurrentStore({
+    server,
+    paths,
+    metrics: new ServerMetrics('basic', clock),
+    onFatal: () => undefined,
+  });
   const { backend } = store;
   undo.push(() => backend.abandon());
   fill(backend);
@@ -64,7 +69,9 @@ describe('leases', () => {
     expect(open(args).state.lessor.grant(7n, 1).lease?.ttl).toBe(ttl);
   });
 
-  const gates = (...names: readonly string[]): string[] => [`--feature-gates=${names.map((name) => `${name}=true`).join(',')}`];
+  const gates = (...names: readonly string[]): string[] => [
+    `--feature-gates=${names.map((name) => `${name}=true`).join(',')}`,
+  ];
   it.each<[string | undefined, string[], number]>([
     [undefined, [], 0],
     ['3.5.0', [], 0],
@@ -102,7 +109,11 @@ it('a member alone goes on without a damaged row; one with others must not go on
   const withMembers = (...ids: readonly bigint[]): ReplicatedState =>
     open([], (b) => {
       for (const id of ids)
-        b.put('members', utf8Bytes(id.toString(16)), utf8Bytes(formatMemberJson({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false })));
+        b.put(
+          'members',
+          utf8Bytes(id.toString(16)),
+          utf8Bytes(formatMemberJson({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false })),
+        );
     }).state;
   const [alone, member] = [withMembers(1n).damagedRows, withMembers(1n, 3n).damagedRows];
   expect([alone.met(error), alone.met(error, true)]).toEqual([false, false]);

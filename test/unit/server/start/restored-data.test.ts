@@ -45,17 +45,23 @@ async function compare({
         return more.leaders?.[Math.min(Math.floor(nowMs / 50), more.leaders.length - 1)] ?? leader;
       },
       stopped: false,
-      cluster: { members: () => [1n, ...others].map((id) => ({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false })) },
+      cluster: {
+        members: () => [1n, ...others].map((id) => ({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false })),
+      },
       raftStatus: () => ({
         progress: new Map(
-          others.map((id) => [id, { ...progress, state: more.replicating?.includes(id) === true ? 'replicate' : 'snapshot' }]),
+          others.map((id) => [
+            id,
+            { ...progress, state: more.replicating?.includes(id) === true ? 'replicate' : 'snapshot' },
+          ]),
         ),
       }),
       kv: {
         get currentRev() {
           return own[Math.min(read, own.length - 1)] ?? 0;
         },
-        hashByRev: (rev, done) => done(undefined, { hash: hashes[0], hashRevision: rev, compactRevision: -1, bare: false }),
+        hashByRev: (rev, done) =>
+          done(undefined, { hash: hashes[0], hashRevision: rev, compactRevision: -1, bare: false }),
       },
       backend: { sizeInUseBytes: bytes },
       linearizableRead: (done) => done(reads[read++]),
@@ -75,7 +81,11 @@ async function compare({
         done(new Map(rounds[Math.min(round++, rounds.length - 1)]));
       },
       hashAt: (_id, rev, done) =>
-        done(hashes[1] === undefined ? undefined : { hash: hashes[1], hashRevision: rev, compactRevision: -1, revision: rev }),
+        done(
+          hashes[1] === undefined
+            ? undefined
+            : { hash: hashes[1], hashRevision: rev, compactRevision: -1, revision: rev },
+        ),
     },
     restoredRev,
   });
@@ -92,7 +102,8 @@ describe('a member that has served nobody yet', () => {
   });
 
   it('serves at once when it is alone', async () => {
-    for (const restoredRev of [0, 8]) expect(await compare({ own: [8], rounds: [[]], restoredRev, leader: 1n })).toBe(1);
+    for (const restoredRev of [0, 8])
+      expect(await compare({ own: [8], rounds: [[]], restoredRev, leader: 1n })).toBe(1);
   });
 
   it('waits for a follower to answer when it leads others', async () => {
@@ -108,13 +119,21 @@ describe('a member that has served nobody yet', () => {
   // there the backup that it should have.
   it('gives an etcd time to read gigabytes if it was not restored itself', async () => {
     const times: unknown[] = [];
-    for (const restoredRev of [0, 8]) await compare({ own: [8], rounds: [[[2n, 8]]], restoredRev, onReadTimeout: (ms) => times.push(ms) });
+    for (const restoredRev of [0, 8])
+      await compare({ own: [8], rounds: [[[2n, 8]]], restoredRev, onReadTimeout: (ms) => times.push(ms) });
     expect(times).toEqual([60_000, undefined]);
   });
 
   it('asks others only when it has what they have written while it was down', async () => {
     const asked: number[] = [];
-    expect(await compare({ own: [1, 1, 8], reads: [errors.timeout], rounds: [[[2n, 8]]], onFrom: (from) => asked.push(from) })).toBe(1);
+    expect(
+      await compare({
+        own: [1, 1, 8],
+        reads: [errors.timeout],
+        rounds: [[[2n, 8]]],
+        onFrom: (from) => asked.push(from),
+      }),
+    ).toBe(1);
     expect(asked).toEqual([9]);
   });
 
@@ -163,11 +182,15 @@ describe('a member that has served nobody yet', () => {
       rounds: Array.from({ length: 999 }, (_, i) => [[2n, 18 + i]]),
     };
     expect(await compare({ ...busy, restoredRev: 8 })).toBeGreaterThan(3);
-    await expect(compare({ ...busy, restoredRev: 8, hashes: [1, 2] })).rejects.toThrow('the others run without that data');
+    await expect(compare({ ...busy, restoredRev: 8, hashes: [1, 2] })).rejects.toThrow(
+      'the others run without that data',
+    );
   });
 
   it('is refused beside a leader without its backup, unless that leader goes soon', async () => {
-    await expect(compare({ own: [8], rounds: [[[2n, 1]]], restoredRev: 8 })).rejects.toThrow('the others run without that data');
+    await expect(compare({ own: [8], rounds: [[[2n, 1]]], restoredRev: 8 })).rejects.toThrow(
+      'the others run without that data',
+    );
     expect(await compare({ own: [8], rounds: [[[2n, 1]], [[2n, 8]]], restoredRev: 8 })).toBe(2);
   });
 
@@ -179,7 +202,9 @@ describe('a member that has served nobody yet', () => {
     const restored: There = { own: [8], restoredRev: 8, leader: 1n, rounds: [round(1)] };
     expect(await compare({ ...restored, rounds: [round(1), round(1), round(1, 8)] })).toBe(3);
     // One that gets the whole store has the time that it takes.
-    expect(await compare({ ...restored, rounds: [...Array.from({ length: 500 }, () => round(1)), round(8)] })).toBe(501);
+    expect(await compare({ ...restored, rounds: [...Array.from({ length: 500 }, () => round(1)), round(8)] })).toBe(
+      501,
+    );
     await expect(compare({ ...restored, replicating: [2n] })).rejects.toThrow('the others run without that data');
     // The one that lacked it has stopped. This one may go on when others come.
     expect(await compare({ ...restored, rounds: [round(1), round()] })).toBeGreaterThan(2);

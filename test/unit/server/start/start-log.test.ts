@@ -40,7 +40,11 @@ describe('the first line', () => {
   });
 
   it('of a member that was here before does not name a cluster to be made', () => {
-    expect(startFields([], true)).toMatchObject({ 'member-initialized': true, 'initial-cluster': '', 'initial-cluster-token': '' });
+    expect(startFields([], true)).toMatchObject({
+      'member-initialized': true,
+      'initial-cluster': '',
+      'initial-cluster-token': '',
+    });
   });
 
   it('names what was changed', () => {

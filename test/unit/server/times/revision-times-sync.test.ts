@@ -63,10 +63,18 @@ class Place {
           const { time = 0, user } = this.other.find(revision) ?? {};
           told.add(revision, time === 0 ? 0 : time + aheadMs / 1000, user);
         }
-        done(Buffer.concat([...encodeRevisionTimes(told, Math.abs(from), this.otherNowMs === 0 ? 0 : this.otherNowMs + aheadMs)]));
+        done(
+          Buffer.concat([
+            ...encodeRevisionTimes(told, Math.abs(from), this.otherNowMs === 0 ? 0 : this.otherNowMs + aheadMs),
+          ]),
+        );
       },
     };
-    return new RevisionTimesSync({ member: member as unknown as RevisionTimesSyncOptions['member'], transport, times: this.times });
+    return new RevisionTimesSync({
+      member: member as unknown as RevisionTimesSyncOptions['member'],
+      transport,
+      times: this.times,
+    });
   }
 
   /** Lets some looks pass. */
@@ -159,7 +167,9 @@ it('forgets the revisions that a compaction removed, once there are many', () =>
   place.rows = [7, 30_000];
   place.pass(2000);
   expect(times.table.bytes).toBeLessThan(before / 10);
-  expect([7, 30_000, 49_000, 50_000].map((revision) => times.of(revision).time)).toEqual([1007, 31_000, 50_000, 51_000]);
+  expect([7, 30_000, 49_000, 50_000].map((revision) => times.of(revision).time)).toEqual([
+    1007, 31_000, 50_000, 51_000,
+  ]);
   upkeep.stop();
 });
 
@@ -293,24 +303,27 @@ it('keeps a user whose name another member does not know', () => {
   upkeep.stop();
 });
 
-it.each(['stops', 'is idle'])('times that did not fit on the disk are saved when there is room and the member %s', async (what) => {
-  const place = new Place();
-  place.times.opened(1);
-  const upkeep = place.start([1n]);
-  place.times.applied(2, InternalRaftRequest.create(), { isLate: false, proposedAt: () => undefined });
-  place.disk.fault = (op) => (op === 'write' ? 'ENOSPC' : undefined);
-  place.times.save();
-  place.clock.drain();
-  place.disk.fault = () => undefined;
-  if (what === 'is idle') place.pass();
-  upkeep.stop();
-  const flushed = what === 'stops' ? place.times.flush() : undefined;
-  place.clock.drain();
-  await flushed;
-  place.restart();
-  expect(place.times.of(2).time).toBeGreaterThan(0);
-  expect(place.disk.stat('./revision-clocks')).toBeDefined();
-});
+it.each(['stops', 'is idle'])(
+  'times that did not fit on the disk are saved when there is room and the member %s',
+  async (what) => {
+    const place = new Place();
+    place.times.opened(1);
+    const upkeep = place.start([1n]);
+    place.times.applied(2, InternalRaftRequest.create(), { isLate: false, proposedAt: () => undefined });
+    place.disk.fault = (op) => (op === 'write' ? 'ENOSPC' : undefined);
+    place.times.save();
+    place.clock.drain();
+    place.disk.fault = () => undefined;
+    if (what === 'is idle') place.pass();
+    upkeep.stop();
+    const flushed = what === 'stops' ? place.times.flush() : undefined;
+    place.clock.drain();
+    await flushed;
+    place.restart();
+    expect(place.times.of(2).time).toBeGreaterThan(0);
+    expect(place.disk.stat('./revision-clocks')).toBeDefined();
+  },
+);
 
 it('times that other members told are saved although the store does not commit again', () => {
   const place = new Place();

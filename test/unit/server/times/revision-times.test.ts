@@ -143,7 +143,11 @@ describe('times of revisions', () => {
   it('name no user for a lease that expired, although the leader revokes it as root', () => {
     const life = new Life();
     const revoke = (revision: number, username: string): void => {
-      const request = { ...InternalRaftRequest.create(), header: { ID: 1n, username, authRevision: 0 }, leaseRevoke: { ID: 7n } };
+      const request = {
+        ...InternalRaftRequest.create(),
+        header: { ID: 1n, username, authRevision: 0 },
+        leaseRevoke: { ID: 7n },
+      };
       life.times.applied(revision, request, { isLate: false, proposedAt: () => undefined });
     };
     life.write('root');
@@ -245,16 +249,31 @@ describe('a member alone', () => {
     expect(ago(life, 5, 15)).toEqual([10, undefined]);
   });
 
-  it.each([3_600_000, -3_600_000])('knows what was written before and after its clock was wrong for a while: by %i ms', (wrongMs) => {
-    expect(ago(hour(wrongMs, 41, 46), 1, 10, 14, 17, 19, 21, 30, 50)).toEqual([60, 51, 47, undefined, undefined, 40, 31, 11]);
-  });
+  it.each([3_600_000, -3_600_000])(
+    'knows what was written before and after its clock was wrong for a while: by %i ms',
+    (wrongMs) => {
+      expect(ago(hour(wrongMs, 41, 46), 1, 10, 14, 17, 19, 21, 30, 50)).toEqual([
+        60,
+        51,
+        47,
+        undefined,
+        undefined,
+        40,
+        31,
+        11,
+      ]);
+    },
+  );
 
-  it.each([3_600_000, -3_600_000])('does not know how long ago it wrote what a clock showed that was corrected: by %i ms', (wrongMs) => {
-    const life = hour(wrongMs, 1, 46);
-    expect(ago(life, 1, 14, 17, 50)).toEqual([60, 47, undefined, undefined]);
-    // Behind it was only if the machine was not paused.
-    expect(life.times.of(31).time).toBe(wrongMs > 0 ? 0 : 1_700_000_000 + 1800 - 3600);
-  });
+  it.each([3_600_000, -3_600_000])(
+    'does not know how long ago it wrote what a clock showed that was corrected: by %i ms',
+    (wrongMs) => {
+      const life = hour(wrongMs, 1, 46);
+      expect(ago(life, 1, 14, 17, 50)).toEqual([60, 47, undefined, undefined]);
+      // Behind it was only if the machine was not paused.
+      expect(life.times.of(31).time).toBe(wrongMs > 0 ? 0 : 1_700_000_000 + 1800 - 3600);
+    },
+  );
 
   it.each([true, false])('leaves a doubt after its machine was paused, unless that knows it: %s', (knowsSleep) => {
     const life = hour(0, 0, 0);

@@ -6,7 +6,8 @@ import { errors } from '../../../../src/api/status.ts';
 import { checkTxnRequest } from '../../../../src/server/txn/checks.ts';
 
 const get = { requestRange: { key: Buffer.from('a') } };
-const check = (request: MessageInit<TxnRequest>, max: number): unknown => checkTxnRequest(TxnRequest.decode(TxnRequest.encode(request)), max);
+const check = (request: MessageInit<TxnRequest>, max: number): unknown =>
+  checkTxnRequest(TxnRequest.decode(TxnRequest.encode(request)), max);
 
 it.each(['success', 'failure'] as const)('the limit of operations counts those nested under %s', (branch) => {
   const inner = (['success', 'failure'] as const).map((b) => ({ requestTxn: { [b]: [get, get] } }));

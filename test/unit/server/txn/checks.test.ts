@@ -25,7 +25,8 @@ const txn = (success: Ops, failure: Ops = []): TxnRequest => TxnRequest.decode(T
 const check = (success: Ops, failure: Ops = [], max = 128): unknown => checkTxnRequest(txn(success, failure), max);
 
 describe('single requests', () => {
-  const range = (r: MessageInit<RangeRequest>): unknown => checkRangeRequest(RangeRequest.decode(RangeRequest.encode(r)));
+  const range = (r: MessageInit<RangeRequest>): unknown =>
+    checkRangeRequest(RangeRequest.decode(RangeRequest.encode(r)));
   const written = (r: MessageInit<PutRequest>): unknown => checkPutRequest(PutRequest.decode(PutRequest.encode(r)));
 
   it('need a key, and orders that there are', () => {
@@ -50,15 +51,25 @@ describe('single requests', () => {
 
   it('are looked at the same way inside a txn, in both branches and in compares', () => {
     const none = key('');
-    for (const op of [{ requestRange: { key: none } }, { requestPut: { key: none } }, { requestDeleteRange: { key: none } }]) {
+    for (const op of [
+      { requestRange: { key: none } },
+      { requestPut: { key: none } },
+      { requestDeleteRange: { key: none } },
+    ]) {
       expect(check([op])).toBe(errors.emptyKey);
       expect(check([], [op])).toBe(errors.emptyKey);
       expect(check([nested([], [op])])).toBe(errors.emptyKey);
     }
     expect(check([{}])).toBe(errors.keyNotFound);
-    expect(checkTxnRequest(TxnRequest.decode(TxnRequest.encode({ compare: [{ key: key('a') }, { key: none }] })), 128)).toBe(errors.emptyKey);
-    expect(checkTxnRequest(TxnRequest.decode(TxnRequest.encode({ compare: [{ key: key('a') }] })), 128)).toBeUndefined();
-    expect(checkTxnRequest(TxnRequest.decode(TxnRequest.encode({ compare: [{ key: key('a') }, { key: key('b') }] })), 1)).toBe(errors.tooManyOps);
+    expect(
+      checkTxnRequest(TxnRequest.decode(TxnRequest.encode({ compare: [{ key: key('a') }, { key: none }] })), 128),
+    ).toBe(errors.emptyKey);
+    expect(
+      checkTxnRequest(TxnRequest.decode(TxnRequest.encode({ compare: [{ key: key('a') }] })), 128),
+    ).toBeUndefined();
+    expect(
+      checkTxnRequest(TxnRequest.decode(TxnRequest.encode({ compare: [{ key: key('a') }, { key: key('b') }] })), 1),
+    ).toBe(errors.tooManyOps);
   });
 });
 
@@ -123,7 +134,11 @@ describe('txns that would end a real etcd', () => {
     ['one branch deletes nothing', [nested([del('a', '\0')], [get('a')]), keep('b')], true],
     ['the other deletes nothing', [nested([get('a')], [del('a', '\0')]), keep('b')], true],
     ['both nested deletes lie behind the put', [nested([del('c', '\0')], [del('d', '\0')]), keep('b')], false],
-    ['the delete stands before a nested txn that changes nothing', [del('a', '\0'), nested([get('x')]), keep('b')], true],
+    [
+      'the delete stands before a nested txn that changes nothing',
+      [del('a', '\0'), nested([get('x')]), keep('b')],
+      true,
+    ],
     ['they stand in branches that exclude each other', [nested([del('a', '\0')], [keep('b')])], false],
   ])('%s', (_, ops, refused) => {
     expect(check(ops)).toBe(refused ? errors.keyNotFound : undefined);
@@ -140,7 +155,10 @@ describe('txns that would end a real etcd', () => {
     for (const alarm of [0, 1, 2]) expect(checkAlarmRequest({ action: 1, memberID: 0n, alarm })).toBeUndefined();
     for (const alarm of [-1, 3]) {
       expect(checkAlarmRequest({ action: 1, memberID: 0n, alarm })).toBe(errors.unknownAlarmType);
-      expect([0, 2].map((action) => checkAlarmRequest({ action, memberID: 0n, alarm }))).toEqual([undefined, undefined]);
+      expect([0, 2].map((action) => checkAlarmRequest({ action, memberID: 0n, alarm }))).toEqual([
+        undefined,
+        undefined,
+      ]);
     }
   });
 });

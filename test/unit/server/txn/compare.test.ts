@@ -27,7 +27,8 @@ function viewOf(rows: readonly Row[]): { range(query: RangeQuery): RangeResult; 
 
 const branches = (rows: readonly Row[], txn: MessageInit<TxnRequest>): boolean[] =>
   runStepsToCompletion(chooseTxnBranches(viewOf(rows), TxnRequest.decode(TxnRequest.encode(txn)), unlimitedTimeSlice));
-const holds = (rows: readonly Row[], compare: MessageInit<Compare>): boolean => branches(rows, { compare: [compare] })[0]!;
+const holds = (rows: readonly Row[], compare: MessageInit<Compare>): boolean =>
+  branches(rows, { compare: [compare] })[0]!;
 
 const [equal, greater, less, notEqual] = [0, 1, 2, 3];
 const [version, create, mod, value, lease] = [0, 1, 2, 3, 4];
@@ -41,7 +42,8 @@ describe('a compare of a key', () => {
     [value, [{ value: utf8Bytes('l') }, { value: utf8Bytes('m') }, { value: utf8Bytes('n') }]],
     [lease, [{ lease: 34n }, { lease: 35n }, { lease: 36n }]],
   ])('by target %d holds for what stands below, at and above it', (target, operands) => {
-    const outcome = (result: number): boolean[] => operands.map((o) => holds([row], { key: utf8Bytes('k'), target, result, ...o }));
+    const outcome = (result: number): boolean[] =>
+      operands.map((o) => holds([row], { key: utf8Bytes('k'), target, result, ...o }));
     expect(outcome(equal)).toEqual([false, true, false]);
     expect(outcome(notEqual)).toEqual([true, false, true]);
     expect(outcome(greater)).toEqual([true, false, false]);
@@ -60,27 +62,35 @@ describe('a compare of a key', () => {
   });
 
   it('that is not there sees zeros, and no value whatever', () => {
-    for (const target of [version, create, mod, lease]) expect(holds([], { key: utf8Bytes('k'), target, result: equal })).toBe(true);
-    for (const result of [equal, greater, less, notEqual, 9]) expect(holds([], { key: utf8Bytes('k'), target: value, result })).toBe(false);
+    for (const target of [version, create, mod, lease])
+      expect(holds([], { key: utf8Bytes('k'), target, result: equal })).toBe(true);
+    for (const result of [equal, greater, less, notEqual, 9])
+      expect(holds([], { key: utf8Bytes('k'), target: value, result })).toBe(false);
   });
 });
 
 describe('a compare of a range', () => {
-  const many = Array.from({ length: 3 * keysPerStep }, (_, i) => ({ name: `k${String(i).padStart(4, '0')}`, version: 1 }));
+  const many = Array.from({ length: 3 * keysPerStep }, (_, i) => ({
+    name: `k${String(i).padStart(4, '0')}`,
+    version: 1,
+  }));
   const all = { key: utf8Bytes('k'), rangeEnd: utf8Bytes('l'), target: version, result: equal, version: 1 };
 
-  it.each([1, keysPerStep - 1, keysPerStep, keysPerStep + 1, 3 * keysPerStep])('holds when it does for each of %d keys', (count) => {
-    const rows = many.slice(0, count);
-    expect(holds(rows, all)).toBe(true);
-    for (const odd of new Set([0, count - 1, count >> 1]))
-      expect(
-        holds(
-          rows.map((r, i) => (i === odd ? { ...r, version: 2 } : r)),
-          all,
-        ),
-        String(odd),
-      ).toBe(false);
-  });
+  it.each([1, keysPerStep - 1, keysPerStep, keysPerStep + 1, 3 * keysPerStep])(
+    'holds when it does for each of %d keys',
+    (count) => {
+      const rows = many.slice(0, count);
+      expect(holds(rows, all)).toBe(true);
+      for (const odd of new Set([0, count - 1, count >> 1]))
+        expect(
+          holds(
+            rows.map((r, i) => (i === odd ? { ...r, version: 2 } : r)),
+            all,
+          ),
+          String(odd),
+        ).toBe(false);
+    },
+  );
 
   it('without keys is that of a key which is not there', () => {
     expect(holds([], { ...all, version: 0 })).toBe(true);
@@ -100,7 +110,9 @@ describe('a compare of a range', () => {
 it('the branches of nested txns are decided in order, those of the branch not taken never', () => {
   const there = { key: utf8Bytes('k'), target: version, result: greater };
   const gone = { ...there, result: equal };
-  const nested = (compare: MessageInit<Compare>[], success: MessageInit<TxnRequest>['success'] = []) => ({ requestTxn: { compare, success } });
+  const nested = (compare: MessageInit<Compare>[], success: MessageInit<TxnRequest>['success'] = []) => ({
+    requestTxn: { compare, success },
+  });
   const txn = {
     compare: [there, there],
     success: [nested([gone]), { requestRange: { key: utf8Bytes('k') } }, nested([there], [nested([there, gone])])],

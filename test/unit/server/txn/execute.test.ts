@@ -30,7 +30,8 @@ beforeEach(() => {
   }
 });
 
-const txnOf = (success: Op[], more: MessageInit<TxnRequest> = {}): TxnRequest => TxnRequest.decode(TxnRequest.encode({ success, ...more }));
+const txnOf = (success: Op[], more: MessageInit<TxnRequest> = {}): TxnRequest =>
+  TxnRequest.decode(TxnRequest.encode({ success, ...more }));
 const scope = (compactRev = -1) => ({
   rev: store.currentRev,
   compactRev,
@@ -40,9 +41,15 @@ const scope = (compactRev = -1) => ({
 /** Operations of the store's transactions. */
 let counted: number[] = [];
 
-function run(ops: Op[], more: MessageInit<TxnRequest> = {}, compactRev = -1): { error: Status | undefined; answer: TxnResponse } {
+function run(
+  ops: Op[],
+  more: MessageInit<TxnRequest> = {},
+  compactRev = -1,
+): { error: Status | undefined; answer: TxnResponse } {
   const write = store.write();
-  const { error, body } = runStepsToCompletion(executeWriteTxn(write, txnOf(ops, more), scope(compactRev), unlimitedTimeSlice));
+  const { error, body } = runStepsToCompletion(
+    executeWriteTxn(write, txnOf(ops, more), scope(compactRev), unlimitedTimeSlice),
+  );
   write.end();
   return { error, answer: TxnResponse.decode(Buffer.from(body)) };
 }
@@ -50,10 +57,16 @@ function run(ops: Op[], more: MessageInit<TxnRequest> = {}, compactRev = -1): { 
 /** `key=value@lease`, of all keys. */
 const content = (): string[] => {
   const { answer } = run([{ requestRange: { key: Buffer.of(0), rangeEnd: Buffer.of(0) } }]);
-  return answer.responses[0]!.responseRange!.kvs.map((kv) => `${bytesToLatin1(kv.key)}=${bytesToLatin1(kv.value)}@${kv.lease}`);
+  return answer.responses[0]!.responseRange!.kvs.map(
+    (kv) => `${bytesToLatin1(kv.key)}=${bytesToLatin1(kv.value)}@${kv.lease}`,
+  );
 };
-const put = (key: string, value: string, more: object = {}): Op => ({ requestPut: { key: utf8Bytes(key), value: utf8Bytes(value), ...more } });
-const del = (key: string, end = '', more: object = {}): Op => ({ requestDeleteRange: { key: utf8Bytes(key), rangeEnd: utf8Bytes(end), ...more } });
+const put = (key: string, value: string, more: object = {}): Op => ({
+  requestPut: { key: utf8Bytes(key), value: utf8Bytes(value), ...more },
+});
+const del = (key: string, end = '', more: object = {}): Op => ({
+  requestDeleteRange: { key: utf8Bytes(key), rangeEnd: utf8Bytes(end), ...more },
+});
 
 describe('a put', () => {
   it.each([
@@ -64,7 +77,10 @@ describe('a put', () => {
     ['keeps both', { ignoreValue: true, ignoreLease: true }, 'a=1@5'],
   ])('%s', (_, more, wanted) => {
     const { answer } = run([put('a', 'new', more)]);
-    expect(answer.responses[0]?.responsePut).toEqual({ header: expect.objectContaining({ revision: 5 }) as unknown, prevKv: undefined });
+    expect(answer.responses[0]?.responsePut).toEqual({
+      header: expect.objectContaining({ revision: 5 }) as unknown,
+      prevKv: undefined,
+    });
     expect(content()).toEqual([wanted, 'b=2@0', 'c=3@5']);
   });
 
@@ -108,30 +124,43 @@ it('operations see what those before them did, compares do not', () => {
     ['cx', 2, 5],
   ]);
   const nested = answer.responses.at(-1)?.responseTxn;
-  expect([answer.succeeded, nested?.succeeded, nested?.responses, nested?.header !== undefined]).toEqual([true, false, [], true]);
+  expect([answer.succeeded, nested?.succeeded, nested?.responses, nested?.header !== undefined]).toEqual([
+    true,
+    false,
+    [],
+    true,
+  ]);
 });
 
-it.each([true, false])('a compare of versions and revisions needs the row only where the index does not know them: %s', (isKnown) => {
-  run([put('a', 'x'), del('c')]);
-  const { latest } = backend;
-  const known: Record<string, object> = { a: { version: 2, createRevision: 2 }, b: { version: 1, createRevision: 3 } };
-  backend.latest = (key) => {
-    const newest = latest.call(backend, key);
-    return newest === undefined ? undefined : { ...newest, ...(isKnown ? known[bytesToLatin1(key)] : undefined) };
-  };
-  const reads = vi.spyOn(backend, 'read');
-  const numbers = (key: string): number[] =>
-    ['version', 'createRevision', 'modRevision'].map((field, target) =>
-      [0, 1, 2, 3, 4, 5].findIndex((n) => run([], { compare: [{ key: utf8Bytes(key), target, result: 0, [field]: n }] }).answer.succeeded),
-    );
-  expect(['a', 'b', 'c', 'd'].map(numbers)).toEqual([
-    [2, 2, 5],
-    [1, 3, 3],
-    [0, 0, 0],
-    [0, 0, 0],
-  ]);
-  expect(reads.mock.calls.length > 0).toBe(!isKnown);
-});
+it.each([true, false])(
+  'a compare of versions and revisions needs the row only where the index does not know them: %s',
+  (isKnown) => {
+    run([put('a', 'x'), del('c')]);
+    const { latest } = backend;
+    const known: Record<string, object> = {
+      a: { version: 2, createRevision: 2 },
+      b: { version: 1, createRevision: 3 },
+    };
+    backend.latest = (key) => {
+      const newest = latest.call(backend, key);
+      return newest === undefined ? undefined : { ...newest, ...(isKnown ? known[bytesToLatin1(key)] : undefined) };
+    };
+    const reads = vi.spyOn(backend, 'read');
+    const numbers = (key: string): number[] =>
+      ['version', 'createRevision', 'modRevision'].map((field, target) =>
+        [0, 1, 2, 3, 4, 5].findIndex(
+          (n) => run([], { compare: [{ key: utf8Bytes(key), target, result: 0, [field]: n }] }).answer.succeeded,
+        ),
+      );
+    expect(['a', 'b', 'c', 'd'].map(numbers)).toEqual([
+      [2, 2, 5],
+      [1, 3, 3],
+      [0, 0, 0],
+      [0, 0, 0],
+    ]);
+    expect(reads.mock.calls.length > 0).toBe(!isKnown);
+  },
+);
 
 it('a nested txn runs in its place, and answers for itself', () => {
   const { answer } = run([
@@ -155,7 +184,9 @@ it('the branch that was not taken neither runs nor is checked', () => {
 });
 
 describe('refused as a whole', () => {
-  const keep = (key: string, what: object = { ignoreValue: true }): Op => ({ requestPut: { key: utf8Bytes(key), ...what } });
+  const keep = (key: string, what: object = { ignoreValue: true }): Op => ({
+    requestPut: { key: utf8Bytes(key), ...what },
+  });
   it.each<[string, Op[], Status]>([
     ['a lease that is not there', [put('x', '1', { lease: 7n })], errors.leaseNotFound],
     ['a value kept that is not there', [keep('x')], errors.keyNotFound],
@@ -178,7 +209,10 @@ describe('refused as a whole', () => {
     ['one at the end of a deleted range', [del('a', 'c'), keep('c')]],
     ['one before a deleted range', [del('b', '\0'), keep('a')]],
     ['one beside a deleted key', [del('a'), keep('b')]],
-    ['the newest revision, and the compacted one itself', [3, 4, 0].map((revision) => ({ requestRange: { key: utf8Bytes('a'), revision } }))],
+    [
+      'the newest revision, and the compacted one itself',
+      [3, 4, 0].map((revision) => ({ requestRange: { key: utf8Bytes('a'), revision } })),
+    ],
   ])('but not %s', (_, ops) => {
     expect(run(ops, {}, 3).error).toBeUndefined();
   });
@@ -190,7 +224,9 @@ it('a txn that only reads is answered from any view, a large answer like a small
   write.end();
   const read = (key: string) => executeReadTxn(store, txnOf([{ requestRange: { key: utf8Bytes(key) } }]), scope());
   for (let i = 0; i < 2; i++) {
-    expect(TxnResponse.decode(Buffer.from(read('large').body)).responses[0]?.responseRange?.kvs[0]?.value.length).toBe(3 << 20);
+    expect(TxnResponse.decode(Buffer.from(read('large').body)).responses[0]?.responseRange?.kvs[0]?.value.length).toBe(
+      3 << 20,
+    );
     expect(TxnResponse.decode(Buffer.from(read('a').body)).responses[0]?.responseRange?.count).toBe(1);
   }
 });
@@ -202,7 +238,9 @@ it.each([0, 1, 63, 64, 65, 130, 200, 250])('a limit of %d holds over pages', (li
   const { answer } = run([{ requestRange: { key: utf8Bytes('p'), rangeEnd: utf8Bytes('q'), limit } }]);
   const range = answer.responses[0]!.responseRange!;
   const wanted = limit === 0 ? 200 : Math.min(limit, 200);
-  expect(range.kvs.map((kv) => bytesToLatin1(kv.key))).toEqual(Array.from({ length: wanted }, (_, i) => `p${String(i).padStart(3, '0')}`));
+  expect(range.kvs.map((kv) => bytesToLatin1(kv.key))).toEqual(
+    Array.from({ length: wanted }, (_, i) => `p${String(i).padStart(3, '0')}`),
+  );
   expect([range.count, range.more]).toEqual([200, wanted < 200]);
 });
 

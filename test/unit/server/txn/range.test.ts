@@ -4,16 +4,38 @@ import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { ProtoWriter } from '../../../../src/api/proto-io.ts';
 import { emptyBytes, bytesToLatin1 } from '../../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { returnsRowsAsStored, encodeRangeResponseParts, encodeRangeResponseTail, buildRangeResponse, toRangeQuery, writeRangeResponse } from '../../../../src/server/txn/range.ts';
+import {
+  returnsRowsAsStored,
+  encodeRangeResponseParts,
+  encodeRangeResponseTail,
+  buildRangeResponse,
+  toRangeQuery,
+  writeRangeResponse,
+} from '../../../../src/server/txn/range.ts';
 import { stripValueAndLease, decodeRowFields, stripRowValue } from '../../../../src/server/txn/row-fields.ts';
 
 const row = (key: string, value: string | Uint8Array, rest: object = {}): Uint8Array =>
-  KeyValue.encode({ key: Buffer.from(key), value: Buffer.from(value), createRevision: 2, modRevision: 3, version: 1, lease: 7n, ...rest });
+  KeyValue.encode({
+    key: Buffer.from(key),
+    value: Buffer.from(value),
+    createRevision: 2,
+    modRevision: 3,
+    version: 1,
+    lease: 7n,
+    ...rest,
+  });
 
 describe('rows', () => {
   it('give up single fields', () => {
     const f = decodeRowFields(row('k', 'v', { lease: -5n }));
-    expect(f).toEqual({ key: Buffer.from('k'), value: Buffer.from('v'), createRevision: 2, modRevision: 3, version: 1, lease: -5n });
+    expect(f).toEqual({
+      key: Buffer.from('k'),
+      value: Buffer.from('v'),
+      createRevision: 2,
+      modRevision: 3,
+      version: 1,
+      lease: -5n,
+    });
   });
 
   it('are cut without a copy', () => {
@@ -27,7 +49,12 @@ describe('rows', () => {
 
   it('are cut right when their fields stand in another order', () => {
     const mixed = Buffer.concat([Buffer.of(42, 1, 118), Buffer.of(10, 1, 107), Buffer.of(48, 7), Buffer.of(32, 9)]);
-    expect(KeyValue.decode(stripValueAndLease(mixed))).toMatchObject({ key: Buffer.from('k'), value: emptyBytes, version: 9, lease: 0n });
+    expect(KeyValue.decode(stripValueAndLease(mixed))).toMatchObject({
+      key: Buffer.from('k'),
+      value: emptyBytes,
+      version: 9,
+      lease: 0n,
+    });
   });
 });
 
@@ -41,7 +68,11 @@ describe('encodeRangeAnswer', () => {
       });
       const answer = { kvs, more: random.u32() % 2 === 0, count: [0, 5, 300, 2 ** 40][random.u32() % 4] ?? 0 };
       const encoded = Buffer.concat(encodeRangeResponseParts(answer));
-      const expected = RangeResponse.encode({ kvs: kvs.map((kv) => KeyValue.decode(kv)), more: answer.more, count: answer.count });
+      const expected = RangeResponse.encode({
+        kvs: kvs.map((kv) => KeyValue.decode(kv)),
+        more: answer.more,
+        count: answer.count,
+      });
       expect(encoded.equals(Buffer.from(expected))).toBe(true);
       const w = new ProtoWriter();
       writeRangeResponse(answer, w);
@@ -51,7 +82,10 @@ describe('encodeRangeAnswer', () => {
 
   it('has no tail where there is nothing to tell', () => {
     expect(encodeRangeResponseTail(false, 0)).toEqual([]);
-    expect(RangeResponse.decode(Buffer.concat(encodeRangeResponseTail(true, 2 ** 52)))).toMatchObject({ more: true, count: 2 ** 52 });
+    expect(RangeResponse.decode(Buffer.concat(encodeRangeResponseTail(true, 2 ** 52)))).toMatchObject({
+      more: true,
+      count: 2 ** 52,
+    });
   });
 
   it('hands large rows on as they are', () => {
@@ -99,9 +133,11 @@ describe('rangeAnswer', () => {
   it('keeps ties in key order, in both directions', () => {
     const kvs = [row('a', 'x'), row('b', 'x'), row('c', 'w')];
     const ask = (r: object): string[] =>
-      buildRangeResponse(RangeRequest.decode(RangeRequest.encode({ key: Buffer.from('a'), ...r })), { kvs, count: 3, rev: 3 }).kvs.map((kv) =>
-        Buffer.from(decodeRowFields(kv).key).toString(),
-      );
+      buildRangeResponse(RangeRequest.decode(RangeRequest.encode({ key: Buffer.from('a'), ...r })), {
+        kvs,
+        count: 3,
+        rev: 3,
+      }).kvs.map((kv) => Buffer.from(decodeRowFields(kv).key).toString());
     expect(ask({ sortTarget: 4, sortOrder: 1 })).toEqual(['c', 'a', 'b']);
     expect(ask({ sortTarget: 4, sortOrder: 2 })).toEqual(['a', 'b', 'c']);
     expect(ask({ sortTarget: 0, sortOrder: 2, limit: 2 })).toEqual(['c', 'b']);
@@ -113,7 +149,11 @@ describe('rangeAnswer', () => {
     row('c', 'x', { version: 2, createRevision: 11, modRevision: 22 }),
   ];
   const answer = (r: object) =>
-    buildRangeResponse(RangeRequest.decode(RangeRequest.encode({ key: Buffer.from('a'), ...r })), { kvs: [...rows], count: 3, rev: 3 });
+    buildRangeResponse(RangeRequest.decode(RangeRequest.encode({ key: Buffer.from('a'), ...r })), {
+      kvs: [...rows],
+      count: 3,
+      rev: 3,
+    });
   const keys = (r: object): string =>
     answer(r)
       .kvs.map((kv) => bytesToLatin1(decodeRowFields(kv).key))

@@ -16,7 +16,17 @@ it.each([
   [{ header: { ...header, username: 'a' }, put: { key } }, 'header:<ID:7 username:"a"> put:<key_size:6 value_size:0 >'],
   [{ deleteRange: { key, rangeEnd: utf8Bytes('x') } }, 'header:{ID:7}  delete_range:{key_size:6 range_end_size:1}'],
   [
-    { range: { key, rangeEnd: utf8Bytes('x'), limit: 5, revision: 4, serializable: true, keysOnly: true, countOnly: true } },
+    {
+      range: {
+        key,
+        rangeEnd: utf8Bytes('x'),
+        limit: 5,
+        revision: 4,
+        serializable: true,
+        keysOnly: true,
+        countOnly: true,
+      },
+    },
     'header:{ID:7}  range:{key_size:6 range_end_size:1 limit:5 revision:4 serializable:true keys_only:true count_only:true}',
   ],
   [{ range: { key } }, 'header:{ID:7}  range:{key_size:6}'],
@@ -46,7 +56,9 @@ it('a txn of many operations stays short', () => {
 });
 
 it('an entry without a header, as old members wrote them, has an ID of its own, and one without content is empty', () => {
-  expect(formatRequestForLog(InternalRaftRequest.decode(InternalRaftRequest.encode({ ID: 9n })))).toBe('header:{ID:9}  empty:{}');
+  expect(formatRequestForLog(InternalRaftRequest.decode(InternalRaftRequest.encode({ ID: 9n })))).toBe(
+    'header:{ID:9}  empty:{}',
+  );
 });
 
 it('sixteen operations are all told', () => {
@@ -67,6 +79,8 @@ it('keys are named for those who ask, each once and no longer than 256 bytes', (
     op({ requestRange: { key } }),
     op({ requestTxn: { success: [op({ requestPut: { key: utf8Bytes('c') } })] } }),
   ];
-  expect(formatRequestKeys({ compare: [], success, failure: [op({ requestDeleteRange: { key: utf8Bytes('d') } })] })).toEqual(['a', 'c', 'd']);
+  expect(
+    formatRequestKeys({ compare: [], success, failure: [op({ requestDeleteRange: { key: utf8Bytes('d') } })] }),
+  ).toEqual(['a', 'c', 'd']);
   expect(formatRequestKeys({})).toEqual([]);
 });

@@ -2,9 +2,21 @@
 import { expect, it } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
-import { stripValueAndLease, missingKeyFields, decodeRowFields, stripRowValue } from '../../../../src/server/txn/row-fields.ts';
+import {
+  stripValueAndLease,
+  missingKeyFields,
+  decodeRowFields,
+  stripRowValue,
+} from '../../../../src/server/txn/row-fields.ts';
 
-const full = { key: utf8Bytes('k'), createRevision: 2 ** 40, modRevision: 2 ** 41, version: 300, value: utf8Bytes('v'), lease: -(2n ** 62n) };
+const full = {
+  key: utf8Bytes('k'),
+  createRevision: 2 ** 40,
+  modRevision: 2 ** 41,
+  version: 300,
+  value: utf8Bytes('v'),
+  lease: -(2n ** 62n),
+};
 const stored = KeyValue.encode(full);
 /** A field of a later schema: number 9, a varint. */
 const later = Buffer.of(0x48, 5);
@@ -38,5 +50,7 @@ it.each([
 
 it('a row in order is cut without a copy, and what stands behind its value is kept', () => {
   expect(stripValueAndLease(stored).buffer).toBe(stored.buffer);
-  expect(bytesToLatin1(stripValueAndLease(Buffer.concat([stored, later])))).toBe(bytesToLatin1(rest) + bytesToLatin1(later));
+  expect(bytesToLatin1(stripValueAndLease(Buffer.concat([stored, later])))).toBe(
+    bytesToLatin1(rest) + bytesToLatin1(later),
+  );
 });

@@ -33,7 +33,9 @@ test('the last write of a key decides', () => {
         }
         done.push(`delete ${bytesToLatin1(key)} to ${bytesToLatin1(rangeEnd)}`);
       }
-      expect(keys.filter((k) => deletes.has(k)).map(bytesToLatin1), done.join(', ')).toEqual(keys.map(bytesToLatin1).filter((k) => gone.has(k)));
+      expect(keys.filter((k) => deletes.has(k)).map(bytesToLatin1), done.join(', ')).toEqual(
+        keys.map(bytesToLatin1).filter((k) => gone.has(k)),
+      );
     }
   }
 });

@@ -33,7 +33,14 @@ export function machine(setup: { seed?: number; segmentBytes?: number; faults?: 
   const fatal: DiskError[] = [];
   const warnings: string[] = [];
   const log: Log = { ...silentLog, warn: (m) => void warnings.push(m), named: () => log };
-  const options: WalOptions = { disk, clock, dir, log, onFatal: (e) => void fatal.push(e), segmentBytes: setup.segmentBytes ?? 65_536 };
+  const options: WalOptions = {
+    disk,
+    clock,
+    dir,
+    log,
+    onFatal: (e) => void fatal.push(e),
+    segmentBytes: setup.segmentBytes ?? 65_536,
+  };
   return { clock, disk, fatal, warnings, options };
 }
 
@@ -43,7 +50,8 @@ export function entry(index: number, term = 1, data: Uint8Array = Buffer.from(`e
 
 export function entries(from: number, to: number, term = 1, dataBytes = 0): Entry[] {
   const all: Entry[] = [];
-  for (let i = from; i <= to; i++) all.push(entry(i, term, dataBytes === 0 ? undefined : Buffer.alloc(dataBytes, 1 + (i % 250))));
+  for (let i = from; i <= to; i++)
+    all.push(entry(i, term, dataBytes === 0 ? undefined : Buffer.alloc(dataBytes, 1 + (i % 250))));
   return all;
 }
 
@@ -67,7 +75,9 @@ export async function closed(m: Machine, wal: WAL): Promise<void> {
 }
 
 /** What matters of a log's content, comparable by `toEqual`. */
-export function contentOf(opened: Pick<OpenedWal, 'entries' | 'hardState' | 'snapshots' | 'metadata' | 'lastIndex'>): unknown {
+export function contentOf(
+  opened: Pick<OpenedWal, 'entries' | 'hardState' | 'snapshots' | 'metadata' | 'lastIndex'>,
+): unknown {
   return {
     metadata: Buffer.from(opened.metadata).toString('hex'),
     hardState: opened.hardState,

@@ -78,7 +78,9 @@ test('equals a model under leaders that change', async () => {
       await saved(m, wal, entries(first, model.length, term, 1 + below(200)), state(term, commit));
     }
     const from = 1 + below(commit);
-    expect(await read(m, wal, from), `seed ${seed}`).toEqual(model.slice(from - 1, commit).map((t, i) => `${from + i}/${t}`));
+    expect(await read(m, wal, from), `seed ${seed}`).toEqual(
+      model.slice(from - 1, commit).map((t, i) => `${from + i}/${t}`),
+    );
     await closed(m, wal);
   }
 });

@@ -36,7 +36,17 @@ describe('a spare segment', () => {
     const { m, spares } = make();
     const half = segmentBytes / 2;
     const sizes: (number | undefined)[] = [];
-    for (const position of [0, half - 1, half, half, half + 1, half + megabyte / 2, half + megabyte / 2 + 1, segmentBytes, segmentBytes]) {
+    for (const position of [
+      0,
+      half - 1,
+      half,
+      half,
+      half + 1,
+      half + megabyte / 2,
+      half + megabyte / 2 + 1,
+      segmentBytes,
+      segmentBytes,
+    ]) {
       spares.advance(position);
       await m.clock.run();
       const bytes = bytesOf(m);

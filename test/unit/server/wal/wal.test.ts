@@ -10,7 +10,20 @@ import { WalRecordWriter } from '../../../../src/server/wal/record-writer.ts';
 import { readWal } from '../../../../src/server/wal/replay.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
-import { closed, confState, contentOf, dir, entries, entry, machine, metadata, noSnapshot, saved, state, usedBytes } from './harness.ts';
+import {
+  closed,
+  confState,
+  contentOf,
+  dir,
+  entries,
+  entry,
+  machine,
+  metadata,
+  noSnapshot,
+  saved,
+  state,
+  usedBytes,
+} from './harness.ts';
 
 function codeOf(run: () => unknown): string {
   try {
@@ -50,7 +63,11 @@ describe('record writer', () => {
     };
     for (let i = 0; i < 500; i++) {
       if (random.u32() % 4 === 0) {
-        const hs = { term: random.u32() * (random.u32() % 1000), vote: random.u64() >> BigInt(random.u32() % 64), commit: random.u32() };
+        const hs = {
+          term: random.u32() * (random.u32() % 1000),
+          vote: random.u64() >> BigInt(random.u32() % 64),
+          commit: random.u32(),
+        };
         writer.state(hs);
         frame(WalRecordType.state, HardStateCodec.encode(hs));
       } else {
@@ -85,13 +102,26 @@ describe('saving and opening', () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     await saved(m, wal, entries(1, 5), state(1, 3));
-    await saved(m, wal, [{ Type: 1, Term: 2, Index: 6, Data: Buffer.from('change') }, entry(7, 2, new Uint8Array(0))], state(2, 5));
+    await saved(
+      m,
+      wal,
+      [{ Type: 1, Term: 2, Index: 6, Data: Buffer.from('change') }, entry(7, 2, new Uint8Array(0))],
+      state(2, 5),
+    );
     await closed(m, wal);
     const opened = WAL.open(m.options, noSnapshot);
     expect(contentOf(opened)).toEqual({
       metadata: metadata.toString('hex'),
       hardState: { term: 2, vote: 7n, commit: 5 },
-      entries: ['1/1/0 entry 1', '2/1/0 entry 2', '3/1/0 entry 3', '4/1/0 entry 4', '5/1/0 entry 5', '6/2/1 change', '7/2/0 '],
+      entries: [
+        '1/1/0 entry 1',
+        '2/1/0 entry 2',
+        '3/1/0 entry 3',
+        '4/1/0 entry 4',
+        '5/1/0 entry 5',
+        '6/2/1 change',
+        '7/2/0 ',
+      ],
       snapshots: ['0/0 '],
       lastIndex: 7,
     });
@@ -108,7 +138,13 @@ describe('saving and opening', () => {
     await saved(m, wal, entries(4, 5, 2), state(2, 2));
     expect(wal.lastIndex).toBe(5);
     await closed(m, wal);
-    expect(readWal(m.disk, dir, noSnapshot).entries.map((e) => `${e.Index}/${e.Term}`)).toEqual(['1/1', '2/1', '3/1', '4/2', '5/2']);
+    expect(readWal(m.disk, dir, noSnapshot).entries.map((e) => `${e.Index}/${e.Term}`)).toEqual([
+      '1/1',
+      '2/1',
+      '3/1',
+      '4/2',
+      '5/2',
+    ]);
   });
 
   test('large numbers: terms, indexes and votes beyond 32 bits', async () => {
@@ -208,7 +244,9 @@ describe('saving and opening', () => {
     await saved(m, wal, entries(1, 3), state(1, 3));
     const error = wal.lost(12);
     expect(error.code).toBe('lost');
-    expect(error.message).toMatch(/up to index 12, .* ends at index 3 .*\/entries-lost\).*remove this member .* add it again/i);
+    expect(error.message).toMatch(
+      /up to index 12, .* ends at index 3 .*\/entries-lost\).*remove this member .* add it again/i,
+    );
     m.disk.crash();
     expect(() => WAL.open(m.options, noSnapshot)).toThrow(error.message);
     // The way out when nothing else is left.
@@ -269,7 +307,10 @@ describe('order and group commit', () => {
   test('what arrives during a sync is one next batch; callbacks come in order', async () => {
     const m = machine({ faults: { latencyMinMs: 5 } });
     const batches: number[] = [];
-    const wal = WAL.create({ ...m.options, observer: { synced: () => batches.push(order.length), wrote: () => {} } }, metadata);
+    const wal = WAL.create(
+      { ...m.options, observer: { synced: () => batches.push(order.length), wrote: () => {} } },
+      metadata,
+    );
     const order: number[] = [];
     for (let i = 1; i <= 10; i++) wal.save([entry(i)], state(1, i - 1), true, () => order.push(i));
     expect(order).toEqual([]);
@@ -338,7 +379,10 @@ describe('order and group commit', () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     const held: { name: string; next: () => void }[] = [];
-    setFailpoints({ hit: () => undefined, pass: (name, next) => void held.push({ name, next: () => next(undefined) }) });
+    setFailpoints({
+      hit: () => undefined,
+      pass: (name, next) => void held.push({ name, next: () => next(undefined) }),
+    });
     try {
       let done = false;
       wal.save([entry(1)], undefined, true, () => (done = true));
@@ -384,7 +428,9 @@ describe('segments', () => {
       const size = m.disk.stat(`${dir}/${name}`)?.bytes as number;
       // A closed segment has its used length; it was allowed to run over by its last batch.
       if (i < names.length - 1)
-        expect(size).toBe(usedBytes(m, `${dir}/${name}`).length + ((8 - (usedBytes(m, `${dir}/${name}`).length % 8)) % 8));
+        expect(size).toBe(
+          usedBytes(m, `${dir}/${name}`).length + ((8 - (usedBytes(m, `${dir}/${name}`).length % 8)) % 8),
+        );
       else expect(size).toBe(4096);
     }
     await closed(m, wal);
@@ -499,7 +545,9 @@ describe('a failing disk', () => {
     wal.saveSnapshot({ index: 2, term: 1, confState }, () => done.push(5));
     await m.clock.run();
     expect(done).toEqual([]);
-    expect(m.fatal.map((e) => [e.code, e.op, e.path])).toEqual([['EIO', 'sync', `${dir}/0000000000000000-0000000000000000.wal`]]);
+    expect(m.fatal.map((e) => [e.code, e.op, e.path])).toEqual([
+      ['EIO', 'sync', `${dir}/0000000000000000-0000000000000000.wal`],
+    ]);
     await closed(m, wal);
     // Entry 1 was acknowledged. The kernel dropped the pages of entry 2.
     m.disk.crash();
@@ -586,7 +634,11 @@ describe('S-016: content that cannot stand where it stands', () => {
     ['a hard state as an entry', 'corrupt', (w) => w.record(WalRecordType.entry, Buffer.from('080110071801', 'hex'))],
     ['an entry as a hard state', 'corrupt', (w) => w.record(WalRecordType.state, Buffer.from('10011801', 'hex'))],
     ['other metadata', 'metadata-conflict', (w) => w.record(WalRecordType.metadata, Buffer.from('0801', 'hex'))],
-    ['a snapshot without its configuration', 'corrupt', (w) => w.record(WalRecordType.snapshot, Buffer.from('08051001', 'hex'))],
+    [
+      'a snapshot without its configuration',
+      'corrupt',
+      (w) => w.record(WalRecordType.snapshot, Buffer.from('08051001', 'hex')),
+    ],
     ['a crc record that differs', 'corrupt', (w) => ((w.crc ^= 1), w.crcRecord())],
     ['nothing wrong', 'no error', (w) => (w.entry(entry(1)), w.state(state(1, 1)))],
   ])('%s: %s', (_name, code, build) => {

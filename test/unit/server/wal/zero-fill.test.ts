@@ -17,7 +17,8 @@ function sparse(freeBytes = 2 ** 30): { m: Machine; longEnds: number[] } {
     const made = thread(name);
     const submit = made.submit.bind(made);
     made.submit = (ops, done) => {
-      for (const op of ops) if (op.kind === 'write' && op.bytes.length > 10 * kibibyte) longEnds.push(op.position + op.bytes.length);
+      for (const op of ops)
+        if (op.kind === 'write' && op.bytes.length > 10 * kibibyte) longEnds.push(op.position + op.bytes.length);
       submit(ops, done);
     };
     return made;

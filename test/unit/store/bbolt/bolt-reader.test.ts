@@ -73,9 +73,24 @@ const twoLeaves = (...children: (readonly [string, number])[]): Buffer[] => [
 describe('a damaged page', () => {
   it.each<[string, Buffer[], string, string[]]>([
     ['has another number', [patched(leaf(3, abc), (b) => (b[0] = 4))], 'page 3: says that it is page 4', []],
-    ['runs beyond the file', [patched(leaf(3, abc), (b) => (b[12] = 1))], 'page 3: runs over 1 more pages, beyond the file’s 4', []],
-    ['is of no kind that a tree has', [patched(leaf(3, abc), (b) => (b[8] = 4))], 'page 3: neither leaf nor branch (flags 4)', []],
-    ['has more entries than fit', [patched(leaf(3, abc), (b) => b.writeUInt16LE(256, 10))], 'page 3: 256 entries, more than fit', []],
+    [
+      'runs beyond the file',
+      [patched(leaf(3, abc), (b) => (b[12] = 1))],
+      'page 3: runs over 1 more pages, beyond the file’s 4',
+      [],
+    ],
+    [
+      'is of no kind that a tree has',
+      [patched(leaf(3, abc), (b) => (b[8] = 4))],
+      'page 3: neither leaf nor branch (flags 4)',
+      [],
+    ],
+    [
+      'has more entries than fit',
+      [patched(leaf(3, abc), (b) => b.writeUInt16LE(256, 10))],
+      'page 3: 256 entries, more than fit',
+      [],
+    ],
     ['is a branch without children', [branch(3, [])], 'page 3: a branch without children', []],
     [
       'has a key beyond its end',
@@ -120,11 +135,31 @@ describe('a damaged page', () => {
       'page 3: keys out of order',
       ['a', 'c', 'd'],
     ],
-    ['begins before the key that its parent says', twoLeaves(['b', 4], ['m', 5]), 'page 4: keys below those its parent says', ['m', 'n']],
+    [
+      'begins before the key that its parent says',
+      twoLeaves(['b', 4], ['m', 5]),
+      'page 4: keys below those its parent says',
+      ['m', 'n'],
+    ],
     ['has children out of order', twoLeaves(['m', 5], ['a', 4]), 'page 3: keys out of order', ['m', 'n']],
-    ['has a child twice', twoLeaves(['a', 4], ['d', 4], ['m', 5]), 'page 4: belongs to two places', ['a', 'b', 'c', 'm', 'n']],
-    ['has a child before the first page', twoLeaves(['a', 1], ['m', 5]), 'page 1: outside the file’s 6 pages', ['m', 'n']],
-    ['has a child behind the last page', twoLeaves(['a', 4], ['m', 6]), 'page 6: outside the file’s 6 pages', ['a', 'b', 'c']],
+    [
+      'has a child twice',
+      twoLeaves(['a', 4], ['d', 4], ['m', 5]),
+      'page 4: belongs to two places',
+      ['a', 'b', 'c', 'm', 'n'],
+    ],
+    [
+      'has a child before the first page',
+      twoLeaves(['a', 1], ['m', 5]),
+      'page 1: outside the file’s 6 pages',
+      ['m', 'n'],
+    ],
+    [
+      'has a child behind the last page',
+      twoLeaves(['a', 4], ['m', 6]),
+      'page 6: outside the file’s 6 pages',
+      ['a', 'b', 'c'],
+    ],
     [
       'has a child without a place',
       [patched(twoLeaves(['a', 4], ['m', 5])[0] as Buffer, (b) => b.writeUInt32LE(5000, 16)), ...twoLeaves().slice(1)],
@@ -157,7 +192,11 @@ describe('a damaged page', () => {
     const full = leaf(3, [{ key: 'a', value: Buffer.alloc(4096 - 16 - 32 - 2) }, { key: 'b' }]);
     expect(keysOf(fileOf([full]))).toEqual(['a', 'b']);
     expect(
-      keysOf(fileOf([leaf(3, Array.from({ length: 255 }, (_, i) => ({ key: i === 0 ? '' : String.fromCharCode(i) })).slice(0, 1))])),
+      keysOf(
+        fileOf([
+          leaf(3, Array.from({ length: 255 }, (_, i) => ({ key: i === 0 ? '' : String.fromCharCode(i) })).slice(0, 1)),
+        ]),
+      ),
     ).toEqual(['']);
     expect(keysOf(fileOf(twoLeaves(['', 4], ['d', 5])))).toEqual(['a', 'b', 'c', 'm', 'n']);
     const long = leaf(3, [{ key: 'a', value: Buffer.alloc(9000, 7) }, { key: 'b' }], 3 * 4096);
@@ -183,7 +222,8 @@ describe('buckets', () => {
     expect([reader.buckets, reader.sizeBytes]).toEqual([['auth'], 4 * 4096]);
     expect(reader.cursor('key')).toBeUndefined();
     expect(
-      new BoltStore(new BoltReader(diskFile(fileOf([leaf(3, [])], leaf(2, [bucket('auth', 3), bucket('keys', 3)]))))).unknownBuckets,
+      new BoltStore(new BoltReader(diskFile(fileOf([leaf(3, [])], leaf(2, [bucket('auth', 3), bucket('keys', 3)])))))
+        .unknownBuckets,
     ).toEqual(['keys']);
   });
 
@@ -202,7 +242,8 @@ describe('buckets', () => {
 });
 
 describe('meta pages', () => {
-  const metaOf = (pageBytes: number, txid: bigint): Buffer => encodeBoltMetaPage(0, { pageBytes, root: 2, pages: 3, txid });
+  const metaOf = (pageBytes: number, txid: bigint): Buffer =>
+    encodeBoltMetaPage(0, { pageBytes, root: 2, pages: 3, txid });
   function fileWith(pageBytes: number, metas: readonly Buffer[]): Buffer {
     const root = Buffer.alloc(pageBytes);
     writeBoltPageHeader(root, 0, { id: 2, flags: leafFlag, count: 0, overflow: 0 });
@@ -218,7 +259,12 @@ describe('meta pages', () => {
       [damaged(metaOf(pageBytes, 9n)), newer],
       [newer, damaged(metaOf(pageBytes, 9n))],
     ])
-      expect(new BoltReader(diskFile(fileWith(pageBytes, metas))).meta).toEqual({ pageBytes, root: 2, pages: 3, txid: 5n });
+      expect(new BoltReader(diskFile(fileWith(pageBytes, metas))).meta).toEqual({
+        pageBytes,
+        root: 2,
+        pages: 3,
+        txid: 5n,
+      });
   });
 
   it('say what is wrong with them', () => {
@@ -234,7 +280,9 @@ describe('meta pages', () => {
     });
     expect(problems).toEqual(['/db: wrong checksum', '/db: unknown version', '/db: not a bbolt file']);
     for (const size of [512, 131_072, 4097])
-      expect(() => new BoltReader(diskFile(fileWith(size, [metaOf(size, 1n), metaOf(size, 1n)])))).toThrow(`a page size of ${size}`);
+      expect(() => new BoltReader(diskFile(fileWith(size, [metaOf(size, 1n), metaOf(size, 1n)])))).toThrow(
+        `a page size of ${size}`,
+      );
   });
 });
 
@@ -250,7 +298,12 @@ describe('rows', () => {
   const sound = { key: encodeRevisionKey(2 ** 47, 2 ** 32 - 2), value: kv('b') };
   it.each<[string, Entry, string, Entry[]]>([
     ['is no revision', { key: Buffer.alloc(17, 1), value: kv('a') }, 'is no revision', []],
-    ['has a revision of 49 bits', { key: encodeRevisionKey(2 ** 48, 0), value: kv('a') }, `revision ${2 ** 48}.0 cannot follow 3.1`, []],
+    [
+      'has a revision of 49 bits',
+      { key: encodeRevisionKey(2 ** 48, 0), value: kv('a') },
+      `revision ${2 ** 48}.0 cannot follow 3.1`,
+      [],
+    ],
     [
       'has no place in a transaction',
       { key: encodeRevisionKey(4, 2 ** 32 - 1), value: kv('a') },
@@ -258,24 +311,37 @@ describe('rows', () => {
       [sound],
     ],
     ['is no stored key', { key: encodeRevisionKey(4, 0), value: 'x' }, 'revision 4.0 is no stored key', [sound]],
-    ['is a tombstone with a value', { key: mark(encodeRevisionKey(4, 0)), value: kv('a') }, 'revision 4.0 is no stored key', [sound]],
+    [
+      'is a tombstone with a value',
+      { key: mark(encodeRevisionKey(4, 0)), value: kv('a') },
+      'revision 4.0 is no stored key',
+      [sound],
+    ],
   ])('one that %s is told and left out', (_name, entry, what, behind) => {
     const file = fileOf([leaf(3, [...good, entry, ...behind])], leaf(2, [bucket('key', 3)]));
     const read = (onDamage?: (error: BoltFormatError) => void): string[] => {
       const rows = new BoltStore(new BoltReader(diskFile(file), { onDamage })).rows();
       const seen: string[] = [];
-      for (let row = rows.next(); row !== undefined; row = rows.next()) seen.push(`${row.main}.${row.sub}${row.tombstone ? 't' : ''}`);
+      for (let row = rows.next(); row !== undefined; row = rows.next())
+        seen.push(`${row.main}.${row.sub}${row.tombstone ? 't' : ''}`);
       return seen;
     };
     expect(() => read()).toThrow(what);
     const told: string[] = [];
-    expect(read((error) => told.push(error.message))).toEqual(['2.0', '3.1t', ...behind.map(() => `${2 ** 47}.${2 ** 32 - 2}`)]);
+    expect(read((error) => told.push(error.message))).toEqual([
+      '2.0',
+      '3.1t',
+      ...behind.map(() => `${2 ** 47}.${2 ** 32 - 2}`),
+    ]);
     expect(told).toEqual([expect.stringContaining(what)]);
   });
 
   it('of the first revision that a store has', () => {
     const rowsOf = (main: number, sub: number): unknown => {
-      const file = fileOf([leaf(3, [{ key: encodeRevisionKey(main, sub), value: kv('a') }])], leaf(2, [bucket('key', 3)]));
+      const file = fileOf(
+        [leaf(3, [{ key: encodeRevisionKey(main, sub), value: kv('a') }])],
+        leaf(2, [bucket('key', 3)]),
+      );
       return new BoltStore(new BoltReader(diskFile(file))).rows().next();
     };
     expect(rowsOf(1, 1)).toMatchObject({ main: 1, sub: 1, tombstone: false });
@@ -301,7 +367,8 @@ it('pages that follow one another are read many at once, and none twice', () => 
     },
   };
   const cursor = new BoltReader(counting).cursor('auth');
-  for (const [key] of children) expect([cursor?.next(), Buffer.from(cursor?.key ?? '').toString()]).toEqual([true, key]);
+  for (const [key] of children)
+    expect([cursor?.next(), Buffer.from(cursor?.key ?? '').toString()]).toEqual([true, key]);
   expect(cursor?.next()).toBe(false);
   expect(reads).toBeLessThan(pages / 20);
   expect(bytes).toBeLessThan(1.1 * file.length);

@@ -6,7 +6,12 @@ import { BoltSnapshot, SnapshotClosedError } from '../../../../src/store/bbolt/b
 import { ArrayView, clock, type Content, diskFile, randomContent } from './harness.ts';
 
 const rowsOf = (count: number, bytes: number): Content => ({
-  rows: Array.from({ length: count }, (_, i) => ({ main: i + 2, sub: 0, tombstone: false, value: Buffer.alloc(bytes, i) })),
+  rows: Array.from({ length: count }, (_, i) => ({
+    main: i + 2,
+    sub: 0,
+    tombstone: false,
+    value: Buffer.alloc(bytes, i),
+  })),
   entries: {},
 });
 
@@ -47,7 +52,10 @@ describe('a snapshot', () => {
 
   it('tells how many transactions it has seen, the newer of its two meta pages last written first', async () => {
     for (const transaction of [undefined, 5000]) {
-      const file = await read(new BoltSnapshot({ view: new ArrayView(rowsOf(1, 1)), clock, transaction }), () => undefined);
+      const file = await read(
+        new BoltSnapshot({ view: new ArrayView(rowsOf(1, 1)), clock, transaction }),
+        () => undefined,
+      );
       expect(new BoltReader(diskFile(file)).meta.txid).toBe(BigInt(transaction ?? 0) + 2n);
       expect([file.readBigUInt64LE(16 + 48), file.readBigUInt64LE(4096 + 16 + 48)]).toEqual([
         BigInt(transaction ?? 0) + 2n,
@@ -65,7 +73,8 @@ describe('a snapshot', () => {
       if (when === 'before') snapshot.close();
       const measured = snapshot.totalBytes();
       if (when === 'while it is measured') snapshot.close();
-      if (when === 'before' || when === 'while it is measured') await expect(measured).rejects.toThrow(SnapshotClosedError);
+      if (when === 'before' || when === 'while it is measured')
+        await expect(measured).rejects.toThrow(SnapshotClosedError);
       else {
         await measured;
         await snapshot.next();

@@ -4,7 +4,13 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { encodeKeyValue, encodeTombstone } from '../../../../src/server/mvcc/key-value.ts';
 import { BoltFormatError, BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { isEncodedKeyValue } from '../../../../src/store/bbolt/bolt-store.ts';
-import { boltElementHeaderBytes, encodeBoltMetaPage, boltPageBytes, BoltPageFlag, boltPageHeaderBytes } from '../../../../src/store/bbolt/format.ts';
+import {
+  boltElementHeaderBytes,
+  encodeBoltMetaPage,
+  boltPageBytes,
+  BoltPageFlag,
+  boltPageHeaderBytes,
+} from '../../../../src/store/bbolt/format.ts';
 import { encodeRevisionKey, parseRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { below, contentOf, diskFile, fileOf, randomBytes, randomContent } from './harness.ts';
 
@@ -89,7 +95,12 @@ describe('a damaged file', () => {
       return b;
     };
     const meta = { pageBytes: boltPageBytes, root: 2, pages: 4, txid: 1n };
-    const circle = Buffer.concat([encodeBoltMetaPage(0, meta), encodeBoltMetaPage(1, meta), branch(2, 3), branch(3, 2)]);
+    const circle = Buffer.concat([
+      encodeBoltMetaPage(0, meta),
+      encodeBoltMetaPage(1, meta),
+      branch(2, 3),
+      branch(3, 2),
+    ]);
     expect(problemOf(circle)?.message).toContain('two places');
     const far = Buffer.concat([encodeBoltMetaPage(0, meta), encodeBoltMetaPage(1, meta), branch(2, 77), branch(3, 2)]);
     expect(problemOf(far)?.message).toContain('outside');
@@ -103,13 +114,19 @@ describe('a damaged file', () => {
       { pageBytes: boltPageBytes, root: 2 ** 60, pages: 4, txid: 1n },
       { pageBytes: boltPageBytes, root: 2, pages: 0, txid: 1n },
     ]) {
-      const file = Buffer.concat([encodeBoltMetaPage(0, meta), encodeBoltMetaPage(1, meta), Buffer.alloc(2 * boltPageBytes)]);
+      const file = Buffer.concat([
+        encodeBoltMetaPage(0, meta),
+        encodeBoltMetaPage(1, meta),
+        Buffer.alloc(2 * boltPageBytes),
+      ]);
       expect(problemOf(file)).toBeDefined();
     }
   });
 
   it('takes the newer of two meta pages', () => {
-    const metas = [5n, 9n].map((txid, i) => encodeBoltMetaPage(i, { pageBytes: boltPageBytes, root: 2 + i, pages: 4, txid }));
+    const metas = [5n, 9n].map((txid, i) =>
+      encodeBoltMetaPage(i, { pageBytes: boltPageBytes, root: 2 + i, pages: 4, txid }),
+    );
     const leaf = (id: number): Buffer => {
       const b = Buffer.alloc(boltPageBytes);
       b.writeUInt32LE(id, 0);
@@ -129,9 +146,12 @@ describe('a row', () => {
     expect(isEncodedKeyValue(encodeTombstone(Buffer.from('k')), true)).toBe(true);
     expect(isEncodedKeyValue(Buffer.alloc(0), false)).toBe(true);
     expect(isEncodedKeyValue(Buffer.alloc(0), true)).toBe(false);
-    for (let n = 1; n < kv.length; n++) if (isEncodedKeyValue(kv.subarray(0, n), false)) expect([3, 5, 7, 9, 12]).toContain(n);
+    for (let n = 1; n < kv.length; n++)
+      if (isEncodedKeyValue(kv.subarray(0, n), false)) expect([3, 5, 7, 9, 12]).toContain(n);
     expect(isEncodedKeyValue(Buffer.concat([kv, kv]), false)).toBe(false);
-    expect(isEncodedKeyValue(Buffer.from([0x0a, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]), false)).toBe(false);
+    expect(
+      isEncodedKeyValue(Buffer.from([0x0a, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]), false),
+    ).toBe(false);
   });
 
   it('has a key that sorts as its revision', () => {

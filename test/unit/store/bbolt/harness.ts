@@ -103,7 +103,9 @@ export function plain(content: Content): unknown {
   const hex = (b: Uint8Array): string => Buffer.from(b).toString('hex');
   return {
     rows: content.rows.map((r) => `${r.main}.${r.sub}${r.tombstone ? 't' : ''} ${hex(r.value)}`),
-    entries: Object.fromEntries(bucketNames.map((b) => [b, (content.entries[b] ?? []).map(([k, v]) => `${hex(k)}=${hex(v)}`)])),
+    entries: Object.fromEntries(
+      bucketNames.map((b) => [b, (content.entries[b] ?? []).map(([k, v]) => `${hex(k)}=${hex(v)}`)]),
+    ),
   };
 }
 

@@ -4,11 +4,17 @@ import type { BackendBuilder, BucketName, RevisionRow } from '../../../../src/st
 import type { StoreContent } from '../../../../src/store/bbolt/bolt-store.ts';
 import { ImportCancelledError, importBolt, type BoltImportOptions } from '../../../../src/store/bbolt/import-bolt.ts';
 
-const rowOf = (main: number, bytes: number): RevisionRow => ({ main, sub: main % 2, tombstone: false, value: Buffer.alloc(bytes) });
+const rowOf = (main: number, bytes: number): RevisionRow => ({
+  main,
+  sub: main % 2,
+  tombstone: false,
+  value: Buffer.alloc(bytes),
+});
 type Entries = Partial<Record<BucketName, [string, Uint8Array][]>>;
 
 function storeOf(rows: readonly RevisionRow[], entries: Entries = {}): StoreContent {
-  const walk = (bucket: BucketName): [Uint8Array, Uint8Array][] => (entries[bucket] ?? []).map(([k, v]) => [Buffer.from(k), v]);
+  const walk = (bucket: BucketName): [Uint8Array, Uint8Array][] =>
+    (entries[bucket] ?? []).map(([k, v]) => [Buffer.from(k), v]);
   let at = 0;
   return { path: '/db', rows: () => ({ next: () => rows[at++], close: () => undefined }), entries: walk, walk };
 }
@@ -51,7 +57,11 @@ describe('an import', () => {
     const result = await importBolt(storeOf(rows, entries), builder, { clock: slowClock(0.1) });
     expect(result).toEqual({ rows: 3, bytes: 5107, last: rows[2] });
     expect([builder.rows, builder.entries, builder.finished]).toEqual([[2, 3, 9], ['alarm b=2', 'lease a=1'], false]);
-    expect(await importBolt(storeOf([]), builder, { clock: slowClock(0.1) })).toEqual({ rows: 0, bytes: 0, last: undefined });
+    expect(await importBolt(storeOf([]), builder, { clock: slowClock(0.1) })).toEqual({
+      rows: 0,
+      bytes: 0,
+      last: undefined,
+    });
   });
 
   it('replaces entries or leaves them out', async () => {
@@ -71,7 +81,9 @@ describe('an import', () => {
     const clock = slowClock(1);
     const told: number[] = [];
     const rows = bytes < 0 ? [] : Array.from({ length: 320 }, (_, i) => rowOf(i + 2, bytes));
-    const entries: Entries = { auth: Array.from({ length: bytes < 0 ? 320 : 0 }, (_, i) => [String(i), Buffer.alloc(0)]) };
+    const entries: Entries = {
+      auth: Array.from({ length: bytes < 0 ? 320 : 0 }, (_, i) => [String(i), Buffer.alloc(0)]),
+    };
     await importBolt(storeOf(rows, entries), new Builder(), { clock, progress: (n) => told.push(n) });
     // The clock is looked at after each 32 rows, and every second look ends a slice of 2 ms.
     const looks = Math.floor((320 * cost) / 32);

@@ -83,7 +83,8 @@ class Life {
   content(): Content {
     const rows = [...this.#rows.values()].sort((a, b) => a.main - b.main || a.sub - b.sub);
     const entries: Partial<Record<BucketName, [Uint8Array, Uint8Array][]>> = {};
-    for (const [bucket, map] of this.#buckets) entries[bucket] = [...map.values()].sort((a, b) => Buffer.compare(a[0], b[0]));
+    for (const [bucket, map] of this.#buckets)
+      entries[bucket] = [...map.values()].sort((a, b) => Buffer.compare(a[0], b[0]));
     return { rows, entries };
   }
 }
@@ -92,7 +93,10 @@ function withoutOwn(content: Content): Content {
   const own = ['consistent_index', 'term', 'confState'];
   return {
     rows: content.rows,
-    entries: { ...content.entries, meta: (content.entries.meta ?? []).filter(([key]) => !own.includes(Buffer.from(key).toString())) },
+    entries: {
+      ...content.entries,
+      meta: (content.entries.meta ?? []).filter(([key]) => !own.includes(Buffer.from(key).toString())),
+    },
   };
 }
 
@@ -186,7 +190,8 @@ describe('a snapshot of a store in use', () => {
     let refused = 0;
     for (let i = 0; i < 60; i++) {
       // The store may still rewrite segments in the background: the list is that of this round, and damage comes only between rewrites.
-      while (backend.stats.rewriting || backend.stats.bulkJobs > 0) await new Promise((resolve) => setImmediate(resolve));
+      while (backend.stats.rewriting || backend.stats.bulkJobs > 0)
+        await new Promise((resolve) => setImmediate(resolve));
       const segments = disk.list('/d/db').filter((name) => name.endsWith('.seg'));
       const file = disk.open(`/d/db/${segments[i % (segments.length - 1)] as string}`, { write: true });
       const at = below(random, file.size());

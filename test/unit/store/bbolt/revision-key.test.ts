@@ -1,5 +1,10 @@
 import { expect, it } from 'vitest';
-import { parseRevisionKey, encodeRevisionKey, tombstoneKeyBytes, writeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
+import {
+  parseRevisionKey,
+  encodeRevisionKey,
+  tombstoneKeyBytes,
+  writeRevisionKey,
+} from '../../../../src/store/bbolt/revision-key.ts';
 
 it('writes and reads revision keys', () => {
   expect(encodeRevisionKey(258, 3).toString('hex')).toBe('00000000000001025f0000000000000003');

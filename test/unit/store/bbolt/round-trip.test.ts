@@ -4,7 +4,14 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { encodeKeyValue } from '../../../../src/server/mvcc/key-value.ts';
 import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { BoltSnapshot, SnapshotClosedError } from '../../../../src/store/bbolt/bolt-snapshot.ts';
-import { boltElementHeaderBytes, fnv1a64, boltPageBytes, BoltPageFlag, boltPageHeaderBytes, readU64 } from '../../../../src/store/bbolt/format.ts';
+import {
+  boltElementHeaderBytes,
+  fnv1a64,
+  boltPageBytes,
+  BoltPageFlag,
+  boltPageHeaderBytes,
+  readU64,
+} from '../../../../src/store/bbolt/format.ts';
 import { ArrayView, clock, contentOf, diskFile, fileOf, plain, randomContent, type Content } from './harness.ts';
 
 function pagesOf(file: Buffer): { id: number; flags: number; count: number; overflow: number; bytes: Buffer }[] {
@@ -86,7 +93,10 @@ describe('a bbolt file', () => {
         const at = boltPageHeaderBytes + boltElementHeaderBytes * i;
         const leaf = p.flags === BoltPageFlag.leaf;
         const start = at + p.bytes.readUInt32LE(at + (leaf ? 4 : 0));
-        end = Math.max(end, start + p.bytes.readUInt32LE(at + (leaf ? 8 : 4)) + (leaf ? p.bytes.readUInt32LE(at + 12) : 0));
+        end = Math.max(
+          end,
+          start + p.bytes.readUInt32LE(at + (leaf ? 8 : 4)) + (leaf ? p.bytes.readUInt32LE(at + 12) : 0),
+        );
       }
       expect(p.bytes.subarray(end).every((b) => b === 0)).toBe(true);
     }

@@ -10,7 +10,10 @@ interface Run {
 }
 
 /** The runs of pages of a tree with these entries, in their order: lengths of key and value. */
-function treeOf(entries: readonly (readonly [key: number, value: number])[], inline = false): { runs: Run[]; root: BoltBucketRoot } {
+function treeOf(
+  entries: readonly (readonly [key: number, value: number])[],
+  inline = false,
+): { runs: Run[]; root: BoltBucketRoot } {
   const written: Buffer[] = [];
   const counted: number[] = [];
   let next = 2;
@@ -21,7 +24,10 @@ function treeOf(entries: readonly (readonly [key: number, value: number])[], inl
     },
     { copying: true },
   );
-  const counting = new BoltTreeWriter({ take: (pages) => counted.push(pages), memory: () => undefined }, { copying: false });
+  const counting = new BoltTreeWriter(
+    { take: (pages) => counted.push(pages), memory: () => undefined },
+    { copying: false },
+  );
   for (const [i, [keyBytes, valueBytes]] of entries.entries()) {
     const key = Buffer.alloc(keyBytes);
     key.writeUInt32BE(i);
@@ -32,14 +38,19 @@ function treeOf(entries: readonly (readonly [key: number, value: number])[], inl
   counting.finish(inline);
   const runs = written.map((b): Run => {
     expect(b.readUInt32LE(12)).toBe(b.length / boltPageBytes - 1);
-    return { kind: b.readUInt16LE(8) === BoltPageFlag.leaf ? 'leaf' : 'branch', count: b.readUInt16LE(10), pages: b.length / boltPageBytes };
+    return {
+      kind: b.readUInt16LE(8) === BoltPageFlag.leaf ? 'leaf' : 'branch',
+      count: b.readUInt16LE(10),
+      pages: b.length / boltPageBytes,
+    };
   });
   // Both readings of a store must give the same file.
   expect(counted).toEqual(runs.map((run) => run.pages));
   return { runs, root };
 }
 
-const many = (n: number, key: number, value: number): (readonly [number, number])[] => Array.from({ length: n }, () => [key, value]);
+const many = (n: number, key: number, value: number): (readonly [number, number])[] =>
+  Array.from({ length: n }, () => [key, value]);
 const leaf = (count: number, pages = 1): Run => ({ kind: 'leaf', count, pages });
 const branch = (count: number, pages = 1): Run => ({ kind: 'branch', count, pages });
 
@@ -89,7 +100,8 @@ it.each<[number, number, number, Run[]]>([
 });
 
 it('a bucket lies inside its parent up to a quarter of a page, when it may', () => {
-  const sizeOf = ({ root }: ReturnType<typeof treeOf>): number | undefined => ('inline' in root ? root.inline.length : undefined);
+  const sizeOf = ({ root }: ReturnType<typeof treeOf>): number | undefined =>
+    'inline' in root ? root.inline.length : undefined;
   // The bucket's own header comes on top.
   expect(sizeOf(treeOf([[16, 976]], true))).toBe(1040);
   expect(sizeOf(treeOf([[16, 977]], true))).toBeUndefined();

@@ -10,7 +10,8 @@ const makeStore = (cacheBytes = 1 << 18): IndexPageStore =>
 /** Keys in the order of their numbers. */
 const keyOf = (i: number): Buffer => Buffer.from(`/registry/pods/namespace/${String(i).padStart(6, '0')}`);
 const has = (filter: KeyBloomFilter, key: Buffer): boolean => filter.has(key, murmurHashKey(key));
-const count = (n: number, test: (i: number) => boolean): number => Array.from({ length: n }, (_, i) => i).filter(test).length;
+const count = (n: number, test: (i: number) => boolean): number =>
+  Array.from({ length: n }, (_, i) => i).filter(test).length;
 
 /** Adds keys in their order, as a merge does. */
 function fill(filter: KeyBloomFilter, keys: readonly Buffer[]): void {

@@ -9,7 +9,11 @@ import { VersionList } from '../../../../src/store/version-list.ts';
 
 /** `runBytes`: the key tree is divided when it has this size. */
 function makeIndex(runBytes?: number): { index: KeyIndex; store: IndexPageStore } {
-  const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path: '/index.pages', cacheBytes: 4 << 20 });
+  const store = IndexPageStore.create({
+    disk: new MemoryDisk({ defer: (fn) => fn() }),
+    path: '/index.pages',
+    cacheBytes: 4 << 20,
+  });
   return { index: new KeyIndex(store, { keys: 0, leases: 0, buckets: 0 }, runBytes), store };
 }
 const none = Buffer.alloc(0);
@@ -70,11 +74,13 @@ function compare(index: KeyIndex, model: Model, random: SeededRandom, lastMain: 
     const wanted = newest && { ...newest.place, version: newest.version, createRevision: newest.createRevision };
     const latest = index.latest(name);
     // An older tree does not know that its newest version is superseded, and still has its count.
-    if (index.hasRuns && latest?.version !== wanted?.version) expect(latest).toEqual({ ...newest?.place, ...newest?.written });
+    if (index.hasRuns && latest?.version !== wanted?.version)
+      expect(latest).toEqual({ ...newest?.place, ...newest?.written });
     else expect(latest).toEqual(wanted);
     expect(index.leaseOf(name)).toBe(newest?.lease ?? 0n);
     expect(index.countLatest({ key: name, end: undefined })).toBe(newest?.place.tombstone === false ? 1 : 0);
-    for (const rev of [lastMain - (random.u32() % 600), Infinity]) expect(index.visible(name, rev)).toEqual(model.visible(key, rev));
+    for (const rev of [lastMain - (random.u32() % 600), Infinity])
+      expect(index.visible(name, rev)).toEqual(model.visible(key, rev));
     for (const v of model.keys.get(key) ?? []) {
       expect(index.find(name, v.place)).toEqual(v.place);
       expect(index.find(name, { main: v.place.main, sub: 999 })).toBeUndefined();
@@ -207,7 +213,9 @@ describe('versions', () => {
       [last + 1, 0],
       [0, last + 1],
     ] as const)
-      expect(() => index.append(Buffer.from(`of ${offset}`), 3, 0, false, segment, offset, 40, 0n)).toThrow('the place of a row fits');
+      expect(() => index.append(Buffer.from(`of ${offset}`), 3, 0, false, segment, offset, 40, 0n)).toThrow(
+        'the place of a row fits',
+      );
     expect(() => index.append(key, 2, 0, false, 1, 1, 40, 0n)).toThrow('revisions of a key go up');
     expect(() => index.kill(key, { main: 2, sub: 0 })).toThrow('the newest version of a key stays');
   });
@@ -218,10 +226,12 @@ describe('small buckets', () => {
     const random = new SeededRandom(6);
     const { index } = makeIndex();
     const model = new Map(bucketNames.map((name) => [name, new Map<string, string>()]));
-    const listOf = (name: BucketName): [string, string][] => [...(model.get(name) ?? [])].sort(([a], [b]) => (a < b ? -1 : 1));
+    const listOf = (name: BucketName): [string, string][] =>
+      [...(model.get(name) ?? [])].sort(([a], [b]) => (a < b ? -1 : 1));
     // A character a byte: buffers are compared a thousand times slower.
     const text = (b: Uint8Array): string => Buffer.from(b).latin1Slice();
-    const plain = (list: readonly [Uint8Array, Uint8Array][]): [string, string][] => list.map(([k, v]) => [text(k), text(v)]);
+    const plain = (list: readonly [Uint8Array, Uint8Array][]): [string, string][] =>
+      list.map(([k, v]) => [text(k), text(v)]);
     for (let i = 0; i < 700; i++) {
       // In etcd's order their numbers are those on disk.
       const number = random.u32() % 9;
@@ -255,11 +265,15 @@ describe('small buckets', () => {
         }
         expect(parts.flat()).toEqual(list);
         // Each holds what it may, and one entry more at most.
-        const bytes = (p: [string, string][]): number => p.reduce((sum, [k, v]) => sum + k.length + 1 + v.length + 16, 0);
-        for (const p of parts.slice(0, -1)) expect([bytes(p) >= bytesMax, bytes(p.slice(0, -1)) < bytesMax]).toEqual([true, true]);
+        const bytes = (p: [string, string][]): number =>
+          p.reduce((sum, [k, v]) => sum + k.length + 1 + v.length + 16, 0);
+        for (const p of parts.slice(0, -1))
+          expect([bytes(p) >= bytesMax, bytes(p.slice(0, -1)) < bytesMax]).toEqual([true, true]);
       }
     }
-    const all = bucketNames.flatMap((name, i) => listOf(name).map(([k, v]): [string, string] => [String.fromCharCode(i) + k, v]));
+    const all = bucketNames.flatMap((name, i) =>
+      listOf(name).map(([k, v]): [string, string] => [String.fromCharCode(i) + k, v]),
+    );
     const seen: [string, string][] = [];
     for (let from: Uint8Array | undefined = none; from !== undefined;) {
       const part = index.bucketSlice(from, 9000);

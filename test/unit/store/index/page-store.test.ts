@@ -12,7 +12,11 @@ const makeDisk = (): MemoryDisk => new MemoryDisk({ defer: (fn) => fn() });
 
 function fill(store: IndexPageStore, id: number, byte: number): void {
   const f = store.touch(id);
-  (store.chunks[cacheFrameChunk(f)] as Buffer).fill(byte, cacheFrameOffset(f) + 16, cacheFrameOffset(f) + indexPageBytes);
+  (store.chunks[cacheFrameChunk(f)] as Buffer).fill(
+    byte,
+    cacheFrameOffset(f) + 16,
+    cacheFrameOffset(f) + indexPageBytes,
+  );
 }
 function byteOf(store: IndexPageStore, id: number): number {
   store.beginOp();
@@ -265,7 +269,10 @@ describe('page store', () => {
       store.beginOp();
       const ids = [...now.keys()];
       const dice = random.u32() % 10;
-      const id = ids.length < 100 || dice < 2 ? store.allocate(indexPageType.overflow) : (ids[random.u32() % ids.length] as number);
+      const id =
+        ids.length < 100 || dice < 2
+          ? store.allocate(indexPageType.overflow)
+          : (ids[random.u32() % ids.length] as number);
       if (dice > 7 && now.delete(id)) return store.free(id);
       now.set(id, random.u32() & 255);
       fill(store, id, now.get(id) as number);
@@ -298,7 +305,8 @@ describe('page store', () => {
       for (const v of valid) {
         const opened = IndexPageStore.open({ disk, path, cacheBytes, table: v.table });
         opened.verify();
-        for (const [id, byte] of v.then) if (byteOf(opened, id) !== byte) throw new Error(`page ${id} of a checkpoint, after ${end}`);
+        for (const [id, byte] of v.then)
+          if (byteOf(opened, id) !== byte) throw new Error(`page ${id} of a checkpoint, after ${end}`);
         opened.close();
       }
     }
@@ -350,7 +358,10 @@ describe('page store', () => {
     store.beginOp();
     const leaf = store.allocate(indexPageType.leaf);
     const f = store.fetch(leaf);
-    const page = (store.chunks[cacheFrameChunk(f)] as Buffer).subarray(cacheFrameOffset(f), cacheFrameOffset(f) + indexPageBytes);
+    const page = (store.chunks[cacheFrameChunk(f)] as Buffer).subarray(
+      cacheFrameOffset(f),
+      cacheFrameOffset(f) + indexPageBytes,
+    );
     // Its number, its type, and where its cells begin; nothing of the page before.
     expect([page.readUInt32LE(0), page[4], page.readUInt16LE(8)]).toEqual([leaf, indexPageType.leaf, indexPageBytes]);
     expect(page.subarray(10).every((b) => b === 0)).toBe(true);
@@ -381,7 +392,9 @@ describe('page store', () => {
     store.beginCheckpoint();
     while (store.stepCheckpoint(300));
     const { ops, bytes, buffers } = store.takeCheckpointOps();
-    expect(ops.map((op) => op.kind === 'write' && [op.position / indexPageBytes, op.bytes.length / indexPageBytes])).toEqual([
+    expect(
+      ops.map((op) => op.kind === 'write' && [op.position / indexPageBytes, op.bytes.length / indexPageBytes]),
+    ).toEqual([
       [0, 128],
       [128, 128],
       [256, 44],
@@ -437,14 +450,18 @@ describe('page store', () => {
     disk.fault = () => undefined;
     expect(byteOf(store, 3)).toBe(3);
     made.file.truncate(2 * indexPageBytes - 1);
-    expect(() => IndexPageStore.open({ disk, path, cacheBytes, table }).fetch(3)).toThrow('the file ends before it does');
+    expect(() => IndexPageStore.open({ disk, path, cacheBytes, table }).fetch(3)).toThrow(
+      'the file ends before it does',
+    );
     for (const slots of [
       [0, 1, 0, 1],
       [0, 1, 0, 3],
     ])
-      expect(() => IndexPageStore.open({ disk, path, cacheBytes, table: { ...table, slots: Uint32Array.from(slots) } })).toThrow(
-        'where another one does',
-      );
-    expect(() => IndexPageStore.open({ disk, path: '/other.pages', cacheBytes, table })).toThrow('cannot be opened: ENOENT');
+      expect(() =>
+        IndexPageStore.open({ disk, path, cacheBytes, table: { ...table, slots: Uint32Array.from(slots) } }),
+      ).toThrow('where another one does');
+    expect(() => IndexPageStore.open({ disk, path: '/other.pages', cacheBytes, table })).toThrow(
+      'cannot be opened: ENOENT',
+    );
   });
 });

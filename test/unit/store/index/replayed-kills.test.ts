@@ -15,7 +15,11 @@ const all = { key: Buffer.alloc(0), end: Buffer.alloc(0) };
 
 function makeIndex(): KeyIndex {
   const disk = new MemoryDisk({ defer: (fn) => fn() });
-  return new KeyIndex(IndexPageStore.create({ disk, path: '/index.pages', cacheBytes: 1 << 20 }), { keys: 0, leases: 0, buckets: 0 });
+  return new KeyIndex(IndexPageStore.create({ disk, path: '/index.pages', cacheBytes: 1 << 20 }), {
+    keys: 0,
+    leases: 0,
+    buckets: 0,
+  });
 }
 
 function compare(index: KeyIndex, model: ReadonlyMap<string, readonly ModelVersion[]>): void {
@@ -33,7 +37,8 @@ function compare(index: KeyIndex, model: ReadonlyMap<string, readonly ModelVersi
     for (const v of versions) expect(index.visible(key, v.main)?.main).toBe(v.tombstone ? undefined : v.main);
   }
   expect(index.countLatest(all)).toBe(live);
-  for (let lease = 1n; lease <= 3n; lease++) expect(index.leaseKeys(lease).map(String)).toEqual(leases.get(lease) ?? []);
+  for (let lease = 1n; lease <= 3n; lease++)
+    expect(index.leaseKeys(lease).map(String)).toEqual(leases.get(lease) ?? []);
 }
 
 describe('kills of a replay', () => {
@@ -41,7 +46,9 @@ describe('kills of a replay', () => {
     const random = new SeededRandom(seed);
     const index = makeIndex();
     const model = new Map<string, ModelVersion[]>();
-    const names = Array.from({ length: 1 + (seed % 3) * 6 }, (_, i) => `key/${i}`.padEnd(seed % 2 === 0 ? 12 : 380, 'k'));
+    const names = Array.from({ length: 1 + (seed % 3) * 6 }, (_, i) =>
+      `key/${i}`.padEnd(seed % 2 === 0 ? 12 : 380, 'k'),
+    );
     let main = 1;
     for (let round = 0; round < 8; round++) {
       for (let i = 0; i < 250; i++) {

@@ -2,7 +2,14 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { indexCellFlag, inlineKeyBytesMax, inlinePayloadBytesMax, indexPageBytes, mainRevisionSentinel, subRevisionSentinel } from '../../../../src/store/index/page-format.ts';
+import {
+  indexCellFlag,
+  inlineKeyBytesMax,
+  inlinePayloadBytesMax,
+  indexPageBytes,
+  mainRevisionSentinel,
+  subRevisionSentinel,
+} from '../../../../src/store/index/page-format.ts';
 import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 import { IndexBTree } from '../../../../src/store/index/tree.ts';
 
@@ -16,11 +23,16 @@ interface Cell {
 
 const byPlace = (a: Pick<Cell, 'key' | 'main' | 'sub'>, b: Pick<Cell, 'key' | 'main' | 'sub'>): number =>
   Buffer.compare(a.key, b.key) || b.main - a.main || b.sub - a.sub;
-const isLive = (c: Cell): boolean => (c.flags & indexCellFlag.newest) !== 0 && (c.flags & indexCellFlag.tombstone) === 0;
+const isLive = (c: Cell): boolean =>
+  (c.flags & indexCellFlag.newest) !== 0 && (c.flags & indexCellFlag.tombstone) === 0;
 const live = (cells: readonly Cell[]): number => cells.filter(isLive).length;
 
 function makeTree(): { tree: IndexBTree; store: IndexPageStore } {
-  const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path: '/index.pages', cacheBytes: 16 << 20 });
+  const store = IndexPageStore.create({
+    disk: new MemoryDisk({ defer: (fn) => fn() }),
+    path: '/index.pages',
+    cacheBytes: 16 << 20,
+  });
   return { tree: new IndexBTree(store, 0), store };
 }
 
@@ -38,7 +50,8 @@ const textOf = (c: Cell): string => `${c.key.latin1Slice()}@${c.main}.${c.sub}/$
 function compareAll(tree: IndexBTree, cells: readonly Cell[]): void {
   const expected = cells.map(textOf);
   const forward: string[] = [];
-  for (let more = tree.seek(Buffer.alloc(0), mainRevisionSentinel, subRevisionSentinel); more; more = tree.step()) forward.push(cellAt(tree));
+  for (let more = tree.seek(Buffer.alloc(0), mainRevisionSentinel, subRevisionSentinel); more; more = tree.step())
+    forward.push(cellAt(tree));
   expect(forward).toEqual(expected);
   const back: string[] = [];
   // Wherever the last search was.
@@ -59,7 +72,11 @@ describe('a tree', () => {
       [1, 47, 48, 49, 64, 65, 97, inlineKeyBytesMax - 1, inlineKeyBytesMax],
       [0, 1, 48, 49, 64, 65, inlinePayloadBytesMax, inlinePayloadBytesMax + 1],
     ],
-    ['long keys and values', [1, inlineKeyBytesMax, inlineKeyBytesMax + 1, 4080, 4081, 9000], [0, inlinePayloadBytesMax + 1, 4080, 4081, 12_000]],
+    [
+      'long keys and values',
+      [1, inlineKeyBytesMax, inlineKeyBytesMax + 1, 4080, 4081, 9000],
+      [0, inlinePayloadBytesMax + 1, 4080, 4081, 12_000],
+    ],
   ])('holds what is in it, and nothing when all went: %s', (name, keySizes, payloadSizes) => {
     const random = new SeededRandom(keySizes.length);
     const { tree, store } = makeTree();
@@ -127,7 +144,8 @@ describe('a tree', () => {
   });
 
   /** Bytes of its cells for each byte of its pages. */
-  const useOf = (store: IndexPageStore, cells: number): number => (cells * (15 + 6 + 8 + 20)) / (store.livePages * indexPageBytes);
+  const useOf = (store: IndexPageStore, cells: number): number =>
+    (cells * (15 + 6 + 8 + 20)) / (store.livePages * indexPageBytes);
   const keyOf = (i: number): Buffer => Buffer.from(String(i).padStart(8, '0'));
   const payload = Buffer.alloc(20, 1);
 
@@ -170,7 +188,9 @@ describe('a tree', () => {
       const some = sorted[random.u32() % sorted.length] as string;
       const wanted = i % 4 === 0 ? some : some.slice(0, random.u32() % some.length) + part();
       const expected = sorted.find((k) => k >= wanted);
-      const found = tree.seek(Buffer.from(wanted), mainRevisionSentinel, subRevisionSentinel) ? tree.key().toString() : undefined;
+      const found = tree.seek(Buffer.from(wanted), mainRevisionSentinel, subRevisionSentinel)
+        ? tree.key().toString()
+        : undefined;
       if (found !== expected) throw new Error(`${found} behind ${wanted}, not ${expected}`);
     }
   });
@@ -179,7 +199,13 @@ describe('a tree', () => {
     const { tree } = makeTree();
     const cells: Cell[] = [];
     for (let i = 0; i < 400; i++) {
-      const cell = { key: keyOf(i >> 1), main: 5, sub: 1 - (i & 1), flags: i & 1 ? 0 : indexCellFlag.newest, payload: Buffer.alloc(i % 40, i) };
+      const cell = {
+        key: keyOf(i >> 1),
+        main: 5,
+        sub: 1 - (i & 1),
+        flags: i & 1 ? 0 : indexCellFlag.newest,
+        payload: Buffer.alloc(i % 40, i),
+      };
       tree.insertLast(cell.key, cell.main, cell.sub, cell.flags, cell.payload, cell.payload.length);
       cells.push(cell);
     }

@@ -107,7 +107,8 @@ it.each([false, true])(
     const old = open(disk, clock, { verify: false, cacheBytes: 64 * 4096 });
     fill(old, 3000);
     old.put('auth', Buffer.from('a'), Buffer.from('b'));
-    const durable = (backend: LogBackend): Promise<void> => settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
+    const durable = (backend: LogBackend): Promise<void> =>
+      settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
     await durable(old);
     const cursor: VersionCursor = old.cursor(everything, Infinity);
     cursor.next();
@@ -143,43 +144,47 @@ it.each([false, true])(
   },
 );
 
-it('no work begins on a store that was replaced in the middle of a compaction or a defragmentation', { timeout: 60_000 }, async () => {
-  for (let seed = 1; seed <= 40; seed++) {
-    const random = new SeededRandom(seed);
-    const clock = new FakeClock();
-    // Its threads and files refuse work once they are closed, as real ones do.
-    const disk = new MemoryDisk(clock);
-    disk.mkdir('/data/snap', 0o700);
-    const small = { cacheBytes: 64 * 4096, verify: false, segmentBytes: 8192, checkpointBytes: 4096, batchOps: 20 };
-    const fail = (error: Error): never => {
-      throw error;
-    };
-    const backend = open(disk, clock, { ...small, onError: fail });
-    const model = new Model();
-    for (let i = 0; i < 300; i++) {
-      const op = drawOp(random, model, { keys: 40, valueBytes: 300 });
-      model.apply(op);
-      drive(backend, op, model.index);
-      if (random.u32() % 4 === 0) await turns(clock, random.u32() % 6);
-    }
-    const kills = model.compaction(model.main);
-    const defragmented = random.u32() % 4 === 0 ? backend.defragment() : Promise.resolve();
-    let retired = false;
-    const over = backend.retire().then(() => {
-      backend.abandon();
-      disk.rename(dir, '/data/snap/former');
-      retired = true;
-    });
-    for (let n = 0; n < 4000; n++) {
-      if (!retired && random.u32() % 2 === 0) {
-        for (const { key, main, sub } of kills.splice(0, 1 + (random.u32() % 10))) backend.kill(key, { main, sub });
-        if (random.u32() % 3 === 0) backend.commit(() => undefined);
+it(
+  'no work begins on a store that was replaced in the middle of a compaction or a defragmentation',
+  { timeout: 60_000 },
+  async () => {
+    for (let seed = 1; seed <= 40; seed++) {
+      const random = new SeededRandom(seed);
+      const clock = new FakeClock();
+      // Its threads and files refuse work once they are closed, as real ones do.
+      const disk = new MemoryDisk(clock);
+      disk.mkdir('/data/snap', 0o700);
+      const small = { cacheBytes: 64 * 4096, verify: false, segmentBytes: 8192, checkpointBytes: 4096, batchOps: 20 };
+      const fail = (error: Error): never => {
+        throw error;
+      };
+      const backend = open(disk, clock, { ...small, onError: fail });
+      const model = new Model();
+      for (let i = 0; i < 300; i++) {
+        const op = drawOp(random, model, { keys: 40, valueBytes: 300 });
+        model.apply(op);
+        drive(backend, op, model.index);
+        if (random.u32() % 4 === 0) await turns(clock, random.u32() % 6);
       }
-      const went = clock.step();
-      for (let k = 0; k < 8; k++) await Promise.resolve();
-      if (retired && !went) break;
+      const kills = model.compaction(model.main);
+      const defragmented = random.u32() % 4 === 0 ? backend.defragment() : Promise.resolve();
+      let retired = false;
+      const over = backend.retire().then(() => {
+        backend.abandon();
+        disk.rename(dir, '/data/snap/former');
+        retired = true;
+      });
+      for (let n = 0; n < 4000; n++) {
+        if (!retired && random.u32() % 2 === 0) {
+          for (const { key, main, sub } of kills.splice(0, 1 + (random.u32() % 10))) backend.kill(key, { main, sub });
+          if (random.u32() % 3 === 0) backend.commit(() => undefined);
+        }
+        const went = clock.step();
+        for (let k = 0; k < 8; k++) await Promise.resolve();
+        if (retired && !went) break;
+      }
+      await Promise.all([over, defragmented]);
+      expect(disk.list('/data/snap'), `seed ${seed}`).toEqual(['former']);
     }
-    await Promise.all([over, defragmented]);
-    expect(disk.list('/data/snap'), `seed ${seed}`).toEqual(['former']);
-  }
-});
+  },
+);

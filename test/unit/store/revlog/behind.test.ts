@@ -13,7 +13,12 @@ function start(): { clock: FakeClock; backend: ReturnType<typeof open>; put: () 
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
-  const backend = open(disk, clock, { segmentBytes: 1 << 28, cacheBytes: 8 << 20, checkpointBytes: 1 << 28, verify: false });
+  const backend = open(disk, clock, {
+    segmentBytes: 1 << 28,
+    cacheBytes: 8 << 20,
+    checkpointBytes: 1 << 28,
+    verify: false,
+  });
   let held: (() => void)[] | undefined = [];
   setFailpoints({
     hit: () => undefined,
@@ -28,7 +33,14 @@ function start(): { clock: FakeClock; backend: ReturnType<typeof open>; put: () 
     backend,
     put() {
       main++;
-      backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(valueBytes), 0n), lease: 0n });
+      backend.append({
+        main,
+        sub: 0,
+        tombstone: false,
+        key,
+        kv: kvBytes(key, main, Buffer.alloc(valueBytes), 0n),
+        lease: 0n,
+      });
       backend.setConsistentIndex(main, 1);
     },
     releaseHold() {

@@ -1,11 +1,19 @@
 // The size model step by step, in pages: what a row and a bucket take, and when the file grows by a run of pages.
 import { describe, expect, it } from 'vitest';
-import { BoltSizeEstimator, boltRowElementBytes, boltBucketEntryBytes, boltRowPageBytes } from '../../../../src/store/revlog/bolt-size.ts';
+import {
+  BoltSizeEstimator,
+  boltRowElementBytes,
+  boltBucketEntryBytes,
+  boltRowPageBytes,
+} from '../../../../src/store/revlog/bolt-size.ts';
 
 const page = 4096;
 /** A page is filled up to here. */
 const filled = 3690;
-const pagesOf = (size: BoltSizeEstimator): [whole: number, inUse: number] => [size.sizeBytes / page, size.inUseBytes / page];
+const pagesOf = (size: BoltSizeEstimator): [whole: number, inUse: number] => [
+  size.sizeBytes / page,
+  size.inUseBytes / page,
+];
 
 it.each([
   // Ten fit, nine, two; then two on a run of one page, and of two.

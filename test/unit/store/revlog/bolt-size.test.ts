@@ -3,7 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { BoltSizeEstimator } from '../../../../src/store/revlog/bolt-size.ts';
 
 /** Element of a put: header, revision key, KeyValue with numbers below 128. */
-const put = (key: number, value: number): number => 16 + 17 + 2 + key + 6 + (value < 128 ? 2 : value < 16384 ? 3 : 4) + value;
+const put = (key: number, value: number): number =>
+  16 + 17 + 2 + key + 6 + (value < 128 ? 2 : value < 16384 ? 3 : 4) + value;
 const tombstone = (key: number): number => 16 + 18 + 2 + key;
 
 interface Step {
@@ -16,11 +17,15 @@ describe('size as bbolt', () => {
   it('follows etcd through puts, compactions and defrags', () => {
     const b = new BoltSizeEstimator(0, [0, 30, 0, 0, 45, 0, 220, 0, 200], 0);
     const near = (step: Step): void => {
-      expect(Math.abs(b.sizeBytes / step.size - 1), `${step.name}: ${b.sizeBytes}, etcd ${step.size}`).toBeLessThanOrEqual(0.2);
+      expect(
+        Math.abs(b.sizeBytes / step.size - 1),
+        `${step.name}: ${b.sizeBytes}, etcd ${step.size}`,
+      ).toBeLessThanOrEqual(0.2);
       if (step.inUse !== undefined)
-        expect(Math.abs(b.inUseBytes / step.inUse - 1), `${step.name} in use: ${b.inUseBytes}, etcd ${step.inUse}`).toBeLessThanOrEqual(
-          0.2,
-        );
+        expect(
+          Math.abs(b.inUseBytes / step.inUse - 1),
+          `${step.name} in use: ${b.inUseBytes}, etcd ${step.inUse}`,
+        ).toBeLessThanOrEqual(0.2);
     };
     const row = (bytes: number, times = 1): void => {
       for (let i = 0; i < times; i++) {

@@ -41,7 +41,8 @@ it('an image over several segments is whole at every moment of their rewrite', a
   const key = bytes('hot');
   const commit = async (): Promise<void> => {
     // What an image begins with changes each time, so that an older image is not good enough.
-    for (let i = 0; i < 120; i += 9) backend.put('authUsers', bytes(String(i).padStart(4, '0')), Buffer.alloc(3800, index));
+    for (let i = 0; i < 120; i += 9)
+      backend.put('authUsers', bytes(String(i).padStart(4, '0')), Buffer.alloc(3800, index));
     const old = backend.latest(key);
     const main = ++index + 1;
     backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(4200), 0n), lease: 0n });
@@ -50,7 +51,11 @@ it('an image over several segments is whole at every moment of their rewrite', a
     await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
   };
   for (let i = 0; i < 120; i++) {
-    backend.put(i % 9 === 0 ? 'authUsers' : i % 2 === 0 ? 'lease' : 'members', bytes(String(i).padStart(4, '0')), Buffer.alloc(3800, i));
+    backend.put(
+      i % 9 === 0 ? 'authUsers' : i % 2 === 0 ? 'lease' : 'members',
+      bytes(String(i).padStart(4, '0')),
+      Buffer.alloc(3800, i),
+    );
     if (i % 9 === 8) await commit();
   }
   let names = '';

@@ -11,7 +11,13 @@ import { filesOf } from '../../../support/stored-stores.ts';
 import { kvBytes, open, settle, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
-const options = { verify: false, opensDamaged: true, segmentBytes: 1 << 20, checkpointBytes: 1 << 30, batchOps: 10_000 };
+const options = {
+  verify: false,
+  opensDamaged: true,
+  segmentBytes: 1 << 20,
+  checkpointBytes: 1 << 30,
+  batchOps: 10_000,
+};
 const sector = 2048;
 /** With this value a row has 512 bytes, so that one more bit in a length leads to another row. */
 const value = Buffer.alloc(466, 'v');
@@ -45,7 +51,14 @@ class Store {
     const store = new Store();
     const backend = store.open();
     for (const main of mains) {
-      backend.append({ main, sub: 0, tombstone: false, key: keyOf(main), kv: kvBytes(keyOf(main), main, value, 0n), lease: 0n });
+      backend.append({
+        main,
+        sub: 0,
+        tombstone: false,
+        key: keyOf(main),
+        kv: kvBytes(keyOf(main), main, value, 0n),
+        lease: 0n,
+      });
       if (users.includes(main)) backend.put('authUsers', keyOf(main), Buffer.of(1));
       if (killed.includes(main - 7)) backend.kill(keyOf(main - 7), { main: main - 7, sub: 0 });
       backend.setConsistentIndex(main, 1);
@@ -168,7 +181,9 @@ describe('a new index', { timeout: 60_000 }, () => {
       store.lose(at);
       const backend = store.openWithoutIndex();
       expect(backend.damagedAtOpen.at(-1)?.what, `offset ${at}`).toMatch('bytes that cannot be recognised');
-      expect(backend.incompleteAtOpen, `offset ${at}`).toEqual(backend.entries('authUsers').length < users.length ? ['authUsers'] : []);
+      expect(backend.incompleteAtOpen, `offset ${at}`).toEqual(
+        backend.entries('authUsers').length < users.length ? ['authUsers'] : [],
+      );
     }
   });
 });
@@ -182,7 +197,9 @@ describe('a sector that can be read again', { timeout: 60_000 }, () => {
       const backend = store.open();
       backend.kill(keyOf(main), { main, sub: 0 });
       recover();
-      expect(scan(backend).rows, `offset ${at}`).toEqual(expect.arrayContaining(live.filter((other) => other !== main)));
+      expect(scan(backend).rows, `offset ${at}`).toEqual(
+        expect.arrayContaining(live.filter((other) => other !== main)),
+      );
     }
   });
 
@@ -231,7 +248,14 @@ describe('a read error that goes away', () => {
     const backend = store.open();
     // With a dead row of its own, the segment with the kill records is rewritten, too, and drops them.
     for (const main of [80, 81])
-      backend.append({ main, sub: 0, tombstone: false, key: keyOf(main), kv: kvBytes(keyOf(main), main, value, 0n), lease: 0n });
+      backend.append({
+        main,
+        sub: 0,
+        tombstone: false,
+        key: keyOf(main),
+        kv: kvBytes(keyOf(main), main, value, 0n),
+        lease: 0n,
+      });
     for (const main of [28, 80]) backend.kill(keyOf(main), { main, sub: 0 });
     backend.setConsistentIndex(81, 1);
     recover();
@@ -278,7 +302,8 @@ describe('a read error that goes away', () => {
     const store = new Store(rewritten);
     const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
     const backend = store.open();
-    const read = (): Uint8Array => backend.read(backend.latest(keyOf(27)) as NonNullable<ReturnType<LogBackend['latest']>>);
+    const read = (): Uint8Array =>
+      backend.read(backend.latest(keyOf(27)) as NonNullable<ReturnType<LogBackend['latest']>>);
     expect(read).toThrow(StoreCorruptError);
     recover();
     expect(read).not.toThrow();

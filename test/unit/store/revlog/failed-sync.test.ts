@@ -31,7 +31,12 @@ it('after a failed sync the next start writes anew what the disk may lack', { ti
       let backend: ReturnType<typeof open>;
       let failed: DiskError | undefined;
       try {
-        backend = open(disk, clock, { segmentBytes: 6000, checkpointBytes: 5000, batchOps: 25, onError: (error) => (failed = error) });
+        backend = open(disk, clock, {
+          segmentBytes: 6000,
+          checkpointBytes: 5000,
+          batchOps: 25,
+          onError: (error) => (failed = error),
+        });
       } catch (error) {
         expect(error).toMatchObject({ code: 'EIO' });
         refused++;

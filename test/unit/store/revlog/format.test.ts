@@ -57,7 +57,14 @@ function withField(record: Buffer, write: (b: Buffer) => void): Buffer {
 }
 
 const position = { segment: 3, offset: 4000 };
-const header = { first: 5, last: 7, generation: 2, before: position, commitsBefore: large, deadAsOf: { segment: 8, offset: 9 } };
+const header = {
+  first: 5,
+  last: 7,
+  generation: 2,
+  before: position,
+  commitsBefore: large,
+  deadAsOf: { segment: 8, offset: 9 },
+};
 const trailer = { footer: 77, firstMain: large, firstSub: 2, lastMain: large + 9, lastSub: 3, rows: 4, rowBytes: 5e10 };
 const commit: CommitRecord = {
   number: large,
@@ -135,7 +142,11 @@ describe('rows', () => {
     expect([b[7 + 8], b[7 + 9]]).toEqual([tombstone ? 2 : 1, padding]);
     expect(b.subarray(19, 36).toString('hex')).toBe('0000000200000001' + '5f' + '0000000000000009');
     expect(b.latin1Slice(36, 7 + size)).toBe((tombstone ? 't' : '') + kv.toString() + '\0'.repeat(padding));
-    expect([rowMainRevision(b, 7), rowSubRevision(b, 7), rowValue(b, 7).toString()]).toEqual([2 ** 33 + 1, 9, kv.toString()]);
+    expect([rowMainRevision(b, 7), rowSubRevision(b, 7), rowValue(b, 7).toString()]).toEqual([
+      2 ** 33 + 1,
+      9,
+      kv.toString(),
+    ]);
   });
 
   it('are puts and tombstones alone', () => {
@@ -145,7 +156,8 @@ describe('rows', () => {
   it('tell the index what it has to know, whatever else they hold', () => {
     const random = new SeededRandom(4);
     for (let i = 0; i < 400; i++) {
-      const number = (): number => Math.floor(random.u32() * 2 ** (random.u32() % 20)) >> 0 || random.u32() * (random.u32() % 2000);
+      const number = (): number =>
+        Math.floor(random.u32() * 2 ** (random.u32() % 20)) >> 0 || random.u32() * (random.u32() % 2000);
       const kv = {
         key: random.bytes([1, 127, 128, 300, 17_000][i % 5] as number),
         value: random.bytes([0, 1, 200, 17_000][i % 4] as number),
@@ -180,7 +192,22 @@ describe('commits', () => {
       1.5,
       17,
     ];
-    expect(fieldsOf(encodeCommitRecord(commit), fixed)).toEqual(['TSCOMMIT', ...numbers, 1, 2, 3, 4, 5, 6, 7, 8, 9, 4, 0xffffffff, '']);
+    expect(fieldsOf(encodeCommitRecord(commit), fixed)).toEqual([
+      'TSCOMMIT',
+      ...numbers,
+      1,
+      2,
+      3,
+      4,
+      5,
+      6,
+      7,
+      8,
+      9,
+      4,
+      0xffffffff,
+      '',
+    ]);
     expect(decodeCommitRecord(encodeCommitRecord(commit), 0)).toEqual(commit);
   });
 
@@ -218,10 +245,32 @@ describe('commits', () => {
 describe('the first and the last record of a segment', () => {
   it('hold what the file is', () => {
     const first = encodeSegmentHeader(header);
-    expect(fieldsOf(first, 'text8 u32 u32 u32 u32 u32 u32 f64 u32 u32')).toEqual(['TSREVLOG', 1, 5, 7, 2, 3, 4000, large, 8, 9, '']);
+    expect(fieldsOf(first, 'text8 u32 u32 u32 u32 u32 u32 f64 u32 u32')).toEqual([
+      'TSREVLOG',
+      1,
+      5,
+      7,
+      2,
+      3,
+      4000,
+      large,
+      8,
+      9,
+      '',
+    ]);
     expect(decodeSegmentHeader(first)).toEqual(header);
     const last = encodeSegmentTrailer(trailer);
-    expect(fieldsOf(last, 'text8 u32 f64 u32 f64 u32 f64 f64')).toEqual(['TSSEALED', 77, large, 2, large + 9, 3, 4, 5e10, '']);
+    expect(fieldsOf(last, 'text8 u32 f64 u32 f64 u32 f64 f64')).toEqual([
+      'TSSEALED',
+      77,
+      large,
+      2,
+      large + 9,
+      3,
+      4,
+      5e10,
+      '',
+    ]);
     expect(decodeSegmentTrailer(last)).toEqual(trailer);
   });
 
@@ -315,7 +364,11 @@ describe('places', () => {
     expect(formatSegmentName(1, 0xabcdef012, 3)).toBe('000000001-abcdef012-0003.seg');
     expect(parseSegmentName('000000001-abcdef012-0003.seg')).toEqual({ first: 1, last: 0xabcdef012, generation: 3 });
     expect(parseSegmentName(formatSegmentName(1, 2, 0x12345))).toEqual({ first: 1, last: 2, generation: 0x12345 });
-    for (const name of ['000000001-000000001-0003.seg.tmp', '00000001-000000001-0003.seg', 'x000000001-000000001-0003.seg'])
+    for (const name of [
+      '000000001-000000001-0003.seg.tmp',
+      '00000001-000000001-0003.seg',
+      'x000000001-000000001-0003.seg',
+    ])
       expect(parseSegmentName(name)).toBeUndefined();
   });
 });

@@ -56,7 +56,10 @@ export function kvBytes(key: Uint8Array, main: number, value: Uint8Array, lease:
   return Buffer.concat(parts);
 }
 export function tombstoneBytes(key: Uint8Array): Uint8Array {
-  return kvBytes(key, 0, Buffer.alloc(0), 0n).subarray(0, key.length + (key.length < 128 ? 2 : key.length < 16384 ? 3 : 4));
+  return kvBytes(key, 0, Buffer.alloc(0), 0n).subarray(
+    0,
+    key.length + (key.length < 128 ? 2 : key.length < 16384 ? 3 : 4),
+  );
 }
 
 export interface ModelVersion {
@@ -177,7 +180,12 @@ export function drawOp(random: SeededRandom, model: Model, options: ScriptOption
   if (dice < 78) return { kind: 'kill', kills: model.compaction(1 + (random.u32() % model.main)) };
   const bucket = usedBuckets[random.u32() % usedBuckets.length] as BucketName;
   const key = Buffer.from(`k${random.u32() % 20}`);
-  return { kind: 'bucket', bucket, key, value: random.u32() % 4 === 0 ? undefined : Buffer.alloc(random.u32() % 60, random.u32() & 255) };
+  return {
+    kind: 'bucket',
+    bucket,
+    key,
+    value: random.u32() % 4 === 0 ? undefined : Buffer.alloc(random.u32() % 60, random.u32() & 255),
+  };
 }
 
 export function keyOf(k: number, long: boolean): Uint8Array {
@@ -190,7 +198,9 @@ export function keyOf(k: number, long: boolean): Uint8Array {
 
 export function drive(backend: Backend, op: Op, index: number): void {
   if (op.kind === 'write')
-    op.rows.forEach((r, sub) => backend.append({ main: op.main, sub, tombstone: r.tombstone, key: r.key, kv: r.kv, lease: r.lease }));
+    op.rows.forEach((r, sub) =>
+      backend.append({ main: op.main, sub, tombstone: r.tombstone, key: r.key, kv: r.kv, lease: r.lease }),
+    );
   else if (op.kind === 'kill') for (const k of op.kills) backend.kill(k.key, { main: k.main, sub: k.sub });
   else if (op.value === undefined) backend.delete(op.bucket, op.key);
   else backend.put(op.bucket, op.key, op.value);
@@ -225,12 +235,17 @@ export function compare(backend: Backend, model: Model, random: SeededRandom): v
     const list = model.keys.get(hex(key)) as ModelVersion[];
     const newest = list[list.length - 1] as ModelVersion;
     const latest = backend.latest(key);
-    same(`${latest?.main}.${latest?.sub}.${latest?.tombstone}`, `${newest.main}.${newest.sub}.${newest.tombstone}`, 'latest');
+    same(
+      `${latest?.main}.${latest?.sub}.${latest?.tombstone}`,
+      `${newest.main}.${newest.sub}.${newest.tombstone}`,
+      'latest',
+    );
     same(backend.leaseOf(key), newest.lease, 'lease');
     if (newest.lease !== 0n) leases.set(newest.lease, [...(leases.get(newest.lease) ?? []), key]);
   }
   for (let lease = -1n; lease < 5n; lease++)
-    if (lease !== 0n) sameList(backend.leaseKeys(lease).map(hex), (leases.get(lease) ?? []).map(hex), `keys of lease ${lease}`);
+    if (lease !== 0n)
+      sameList(backend.leaseKeys(lease).map(hex), (leases.get(lease) ?? []).map(hex), `keys of lease ${lease}`);
   const live = keys.filter((key) => model.visible(key, Infinity) !== undefined);
   same(backend.countLatest({ key: Buffer.alloc(0), end: Buffer.alloc(0) }), live.length, 'count of all');
   for (let i = 0; i < 5 && keys.length > 0; i++) {
@@ -238,8 +253,16 @@ export function compare(backend: Backend, model: Model, random: SeededRandom): v
     const end = keys[random.u32() % keys.length] as Uint8Array;
     const within = live.filter((k) => Buffer.compare(k, key) >= 0 && Buffer.compare(k, end) < 0);
     same(backend.countLatest({ key, end }), within.length, 'count');
-    same(backend.countLatest({ key, end: undefined }), model.visible(key, Infinity) === undefined ? 0 : 1, 'count of one');
-    same(backend.countLatest({ key, end: Buffer.alloc(0) }), live.filter((k) => Buffer.compare(k, key) >= 0).length, 'count from');
+    same(
+      backend.countLatest({ key, end: undefined }),
+      model.visible(key, Infinity) === undefined ? 0 : 1,
+      'count of one',
+    );
+    same(
+      backend.countLatest({ key, end: Buffer.alloc(0) }),
+      live.filter((k) => Buffer.compare(k, key) >= 0).length,
+      'count from',
+    );
   }
   const rows = model.rows();
   compareRows(backend.scan(0, Infinity), rows);
@@ -293,7 +316,16 @@ export const smallOptions = {
 
 export function open(disk: Disk, clock: Clock, options?: Partial<LogBackendOptions> & { log?: Log }): LogBackend {
   const startSegmentHelper = (): SegmentScanWorker => segmentHelper(disk);
-  return openBackend({ disk, dir: '/data/snap/db', clock, log: silentLog, verify: true, startSegmentHelper, ...smallOptions, ...options });
+  return openBackend({
+    disk,
+    dir: '/data/snap/db',
+    clock,
+    log: silentLog,
+    verify: true,
+    startSegmentHelper,
+    ...smallOptions,
+    ...options,
+  });
 }
 
 /** The second thread that reads segments, in this one. It ends before it gives its answer number `end`. */
@@ -309,7 +341,11 @@ export function segmentHelper(disk: Disk, end = Infinity): SegmentScanWorker {
 }
 
 /** All rows visible at a revision, as an answer has them; so many taken from the index at once. */
-export function gatherAll(backend: Backend, rev: number, atOnce: number): { readonly bytes: Buffer; readonly measured: number } {
+export function gatherAll(
+  backend: Backend,
+  rev: number,
+  atOnce: number,
+): { readonly bytes: Buffer; readonly measured: number } {
   const into = new RangeRowCollector();
   const list = new VersionList();
   const cursor = backend.cursor({ key: Buffer.alloc(0), end: Buffer.alloc(0) }, rev);

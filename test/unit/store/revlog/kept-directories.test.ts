@@ -24,7 +24,11 @@ it('also of those that it has written or rewritten itself', async () => {
   for (let i = 0; i < 1600; i++) {
     const key = Buffer.from(`key/${i % 3 === 0 ? i : 'hot'}`);
     const main = model.main + 1;
-    apply({ kind: 'write', main, rows: [{ key, tombstone: false, kv: kvBytes(key, main, Buffer.alloc(1000, i), 0n), lease: 0n }] });
+    apply({
+      kind: 'write',
+      main,
+      rows: [{ key, tombstone: false, kv: kvBytes(key, main, Buffer.alloc(1000, i), 0n), lease: 0n }],
+    });
     if (i === 800) apply({ kind: 'kill', kills: model.compaction(model.main) });
     if (i % 8 === 0) await turns(clock, 20);
   }

@@ -102,41 +102,44 @@ it('is read as a stored index has it', () => {
 });
 
 describe('how often a key was written', () => {
-  it.each([1, 2, 3, 4, 5, 6])('is in the index after writes, compactions, restarts and the loss of the index, seed %d', async (seed) => {
-    const clock = new FakeClock();
-    const disk = newDisk(clock);
-    const random = new SeededRandom(seed);
-    const writer = new Writer(clock);
-    for (let round = 0; round < 8; round++) {
-      writer.use(open(disk, clock, cold));
-      writer.check();
-      let reads = 0;
-      for (let i = 0; i < 150; i++) {
-        disk.fault = (op, path) => {
-          if (op === 'read' && path.endsWith('.seg')) reads++;
-          return undefined;
-        };
-        writer.change(random);
-        disk.fault = () => undefined;
-        if (i % 20 === 0) await turns(clock, 10);
-        if (i === 100) {
-          let done = false;
-          writer.store.compact(writer.backend.lastMain - (random.u32() % 20), () => (done = true));
-          writer.backend.setConsistentIndex(writer.backend.consistentIndex + 1, 1);
-          while (!done) await turns(clock, 10);
+  it.each([1, 2, 3, 4, 5, 6])(
+    'is in the index after writes, compactions, restarts and the loss of the index, seed %d',
+    async (seed) => {
+      const clock = new FakeClock();
+      const disk = newDisk(clock);
+      const random = new SeededRandom(seed);
+      const writer = new Writer(clock);
+      for (let round = 0; round < 8; round++) {
+        writer.use(open(disk, clock, cold));
+        writer.check();
+        let reads = 0;
+        for (let i = 0; i < 150; i++) {
+          disk.fault = (op, path) => {
+            if (op === 'read' && path.endsWith('.seg')) reads++;
+            return undefined;
+          };
+          writer.change(random);
+          disk.fault = () => undefined;
+          if (i % 20 === 0) await turns(clock, 10);
+          if (i === 100) {
+            let done = false;
+            writer.store.compact(writer.backend.lastMain - (random.u32() % 20), () => (done = true));
+            writer.backend.setConsistentIndex(writer.backend.consistentIndex + 1, 1);
+            while (!done) await turns(clock, 10);
+          }
         }
+        expect(reads, 'reads of the log while keys were written').toBe(0);
+        writer.check();
+        writer.store.close();
+        if (random.u32() % 3 === 0) {
+          await settle(clock, new Promise<void>((resolve) => writer.backend.commit(resolve)));
+          writer.backend.abandon();
+        } else await settle(clock, writer.backend.close());
+        clock.clear();
+        if (round % 3 === 1) disk.unlink(`${dir}/index.ckpt`);
       }
-      expect(reads, 'reads of the log while keys were written').toBe(0);
-      writer.check();
-      writer.store.close();
-      if (random.u32() % 3 === 0) {
-        await settle(clock, new Promise<void>((resolve) => writer.backend.commit(resolve)));
-        writer.backend.abandon();
-      } else await settle(clock, writer.backend.close());
-      clock.clear();
-      if (round % 3 === 1) disk.unlink(`${dir}/index.ckpt`);
-    }
-  });
+    },
+  );
 
   it.each([true, false])('is taken over by a store that is built from rows, in slices: %s', async (inSlices) => {
     const clock = new FakeClock();
@@ -147,7 +150,10 @@ describe('how often a key was written', () => {
     writer.use(from);
     for (let i = 0; i < 400; i++) writer.change(random);
     const to = '/data/built';
-    const builder = buildBackend({ disk, dir: to, clock, log: silentLog, ...defaultBackendOptions, ...cold }, { inSlices });
+    const builder = buildBackend(
+      { disk, dir: to, clock, log: silentLog, ...defaultBackendOptions, ...cold },
+      { inSlices },
+    );
     const rows = from.scan(0, Infinity);
     for (let row = rows.next(); row !== undefined; row = rows.next()) builder.addRow(row);
     rows.close();

@@ -65,7 +65,8 @@ describe('dead rows of a large file', () => {
         marked.push(row);
       }
     const inOrder = (rows: readonly Row[]): Row[] => log.rows.filter((row) => rows.includes(row));
-    for (const { view, dead } of views) expect(deadOf(log, (f, offset) => view.isDead(f, offset))).toEqual(inOrder(dead));
+    for (const { view, dead } of views)
+      expect(deadOf(log, (f, offset) => view.isDead(f, offset))).toEqual(inOrder(dead));
     // Also when the originals go.
     log.store.freeBits(file);
     for (const { view, dead } of views) {

@@ -14,7 +14,19 @@ import { BackendFormatError } from '../../../../src/store/revlog/log-backend.ts'
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { gatherAll, Model, compare, drawOp, drive, kvBytes, open, settle, smallOptions, tombstoneBytes, turns } from './harness.ts';
+import {
+  gatherAll,
+  Model,
+  compare,
+  drawOp,
+  drive,
+  kvBytes,
+  open,
+  settle,
+  smallOptions,
+  tombstoneBytes,
+  turns,
+} from './harness.ts';
 
 function start(options?: Parameters<typeof open>[2]): { clock: FakeClock; disk: MemoryDisk; backend: LogBackend } {
   const clock = new FakeClock();
@@ -24,7 +36,14 @@ function start(options?: Parameters<typeof open>[2]): { clock: FakeClock; disk: 
 }
 const key = (s: string): Buffer => Buffer.from(s);
 function put(backend: LogBackend, name: string, main: number, value = 'v', lease = 0n, sub = 0): void {
-  backend.append({ main, sub, tombstone: false, key: key(name), kv: kvBytes(key(name), main, key(value), lease), lease });
+  backend.append({
+    main,
+    sub,
+    tombstone: false,
+    key: key(name),
+    kv: kvBytes(key(name), main, key(value), lease),
+    lease,
+  });
 }
 const conf = (...ids: bigint[]): ConfState => ({
   voters: ids as MemberId[],

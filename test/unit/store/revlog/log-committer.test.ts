@@ -18,7 +18,8 @@ class HeldDisk extends MemoryDisk {
     const thread = super.thread();
     if (name !== 'revlog') return thread;
     let waiting = 0;
-    const textOf = (op: DiskOp): string => (op.kind === 'write' ? `write ${(op.bytes.length / megabyte).toFixed(1)}` : op.kind);
+    const textOf = (op: DiskOp): string =>
+      op.kind === 'write' ? `write ${(op.bytes.length / megabyte).toFixed(1)}` : op.kind;
     const isLarge = (op: DiskOp): boolean => op.kind !== 'write' || op.bytes.length > 10_000;
     return {
       submit: (ops, done) => {
@@ -63,7 +64,12 @@ beforeEach(async () => {
   clock = new FakeClock();
   disk = new HeldDisk(clock);
   disk.mkdir('/data/snap', 0o700);
-  backend = open(disk, clock, { segmentBytes: 64 * megabyte, cacheBytes: 64 * megabyte, checkpointBytes: 256 * megabyte, verify: false });
+  backend = open(disk, clock, {
+    segmentBytes: 64 * megabyte,
+    cacheBytes: 64 * megabyte,
+    checkpointBytes: 256 * megabyte,
+    verify: false,
+  });
   main = 1;
   entry(10);
   await committed();

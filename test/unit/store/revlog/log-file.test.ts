@@ -2,7 +2,12 @@
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { encodeRowRecord, rowRecordBytes, writeRecordHeader, type SegmentHeader } from '../../../../src/store/revlog/format.ts';
+import {
+  encodeRowRecord,
+  rowRecordBytes,
+  writeRecordHeader,
+  type SegmentHeader,
+} from '../../../../src/store/revlog/format.ts';
 import { LogSegmentFile, RowDirectory, walkSegmentRecords } from '../../../../src/store/revlog/log-file.ts';
 import { SegmentReaderPool } from '../../../../src/store/revlog/segment-readers.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
@@ -41,59 +46,73 @@ describe('the directory of rows', () => {
     'large gaps': () => (random.u32() % 20 === 0 ? 1_000_000 : random.u32() % 3),
   };
 
-  it.each(Object.entries(steps))('finds the last entry at or before a revision, and the first behind an offset: %s', (_name, step) => {
-    for (const count of [0, 1, 2, 3, 63, 64, 65, 300]) {
-      const directory = new RowDirectory();
-      const entries: Entry[] = [];
-      let [main, sub, offset] = [2 ** 33, 0, 96];
-      for (let i = 0; i < count; i++) {
-        const more = step();
-        main += more;
-        sub = more === 0 ? sub + 1 + (random.u32() % 3) : random.u32() % 2;
-        offset += 4096 + (random.u32() % 100);
-        entries.push([main, sub, offset]);
-        directory.add(main, sub, offset);
-      }
-      expect(directory.count).toBe(count);
-      const decoded = RowDirectory.decode(Buffer.concat([Buffer.alloc(3), directory.encode(count)]), 3);
-      for (const d of [directory, decoded]) {
-        for (const [m, s, o] of [...entries, [1, 0, 0] as const, [2 ** 40, 0, 2 ** 31] as const]) {
-          for (const [dm, ds] of [
-            [0, 0],
-            [0, 1],
-            [0, -1],
-            [-1, 5],
-            [1, 0],
-          ] as const) {
-            const expected = entries.findLastIndex((e) => e[0] < m + dm || (e[0] === m + dm && e[1] <= s + ds));
-            if (d.find(m + dm, s + ds) !== expected) throw new Error(`${m + dm}.${s + ds} of ${JSON.stringify(entries)}`);
-          }
-          for (const at of [o - 1, o, o + 1]) expect(d.offsetAfter(at, 2 ** 30)).toBe(entries.find((e) => e[2] > at)?.[2] ?? 2 ** 30);
+  it.each(Object.entries(steps))(
+    'finds the last entry at or before a revision, and the first behind an offset: %s',
+    (_name, step) => {
+      for (const count of [0, 1, 2, 3, 63, 64, 65, 300]) {
+        const directory = new RowDirectory();
+        const entries: Entry[] = [];
+        let [main, sub, offset] = [2 ** 33, 0, 96];
+        for (let i = 0; i < count; i++) {
+          const more = step();
+          main += more;
+          sub = more === 0 ? sub + 1 + (random.u32() % 3) : random.u32() % 2;
+          offset += 4096 + (random.u32() % 100);
+          entries.push([main, sub, offset]);
+          directory.add(main, sub, offset);
         }
-        for (const [i, [m, s, o]] of entries.entries()) expect([d.main(i), d.sub(i), d.offset(i, 7)]).toEqual([m, s, o]);
-        expect(d.offset(count, 7)).toBe(7);
+        expect(directory.count).toBe(count);
+        const decoded = RowDirectory.decode(Buffer.concat([Buffer.alloc(3), directory.encode(count)]), 3);
+        for (const d of [directory, decoded]) {
+          for (const [m, s, o] of [...entries, [1, 0, 0] as const, [2 ** 40, 0, 2 ** 31] as const]) {
+            for (const [dm, ds] of [
+              [0, 0],
+              [0, 1],
+              [0, -1],
+              [-1, 5],
+              [1, 0],
+            ] as const) {
+              const expected = entries.findLastIndex((e) => e[0] < m + dm || (e[0] === m + dm && e[1] <= s + ds));
+              if (d.find(m + dm, s + ds) !== expected)
+                throw new Error(`${m + dm}.${s + ds} of ${JSON.stringify(entries)}`);
+            }
+            for (const at of [o - 1, o, o + 1])
+              expect(d.offsetAfter(at, 2 ** 30)).toBe(entries.find((e) => e[2] > at)?.[2] ?? 2 ** 30);
+          }
+          for (const [i, [m, s, o]] of entries.entries())
+            expect([d.main(i), d.sub(i), d.offset(i, 7)]).toEqual([m, s, o]);
+          expect(d.offset(count, 7)).toBe(7);
+        }
       }
-    }
-  });
+    },
+  );
 
   it('has an entry for about each 4 KiB', () => {
     const directory = new RowDirectory();
     for (let offset = 96; offset < 96 + 41_000; offset += 100) directory.add(offset, 0, offset);
     expect(directory.count).toBe(10);
-    expect([directory.offset(0, 0), directory.offset(1, 0), directory.offset(2, 0)]).toEqual([96, 96 + 4100, 96 + 8200]);
+    expect([directory.offset(0, 0), directory.offset(1, 0), directory.offset(2, 0)]).toEqual([
+      96,
+      96 + 4100,
+      96 + 8200,
+    ]);
     // No place behind the end of what was asked for.
     expect(directory.offsetAfter(96, 1000)).toBe(1000);
   });
 });
 
 describe('a finished segment', () => {
-  function finished(disk: FaultyDisk, generation = 0): { path: string; rows: ReturnType<typeof writeRows>; made: LogSegmentFile } {
+  function finished(
+    disk: FaultyDisk,
+    generation = 0,
+  ): { path: string; rows: ReturnType<typeof writeRows>; made: LogSegmentFile } {
     const made = LogSegmentFile.create(disk, '', { ...header, generation });
     const rows = writeRows(made, [0, 3000, 100, 5000, 1, 1, 70_000, 20]);
     made.file.write(made.finish([rows[1]!.offset, rows[4]!.offset]), made.end);
     return { path: made.path, rows, made };
   }
-  const open = (disk: FaultyDisk, path: string): LogSegmentFile => new LogSegmentFile(path, new SegmentReaderPool(disk).reader(path), header);
+  const open = (disk: FaultyDisk, path: string): LogSegmentFile =>
+    new LogSegmentFile(path, new SegmentReaderPool(disk).reader(path), header);
 
   it('says what rows it has, where they lie, and which are dead', () => {
     const disk = makeDisk();
@@ -112,7 +131,8 @@ describe('a finished segment', () => {
     });
     expect(file.footerDead()).toEqual([rows[1]!.offset, rows[4]!.offset]);
     expect(file.hasDirectory).toBe(false);
-    for (const r of rows) expect(file.directory().offset(file.directory().find(r.main, r.sub), -1)).toBeLessThanOrEqual(r.offset);
+    for (const r of rows)
+      expect(file.directory().offset(file.directory().find(r.main, r.sub), -1)).toBeLessThanOrEqual(r.offset);
     expect(file.hasDirectory).toBe(true);
     file.dropDirectory();
     expect(file.hasDirectory).toBe(false);

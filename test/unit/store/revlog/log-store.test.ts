@@ -62,8 +62,13 @@ describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (kee
         const expected = byRevision.get(`${main}.${sub}`);
         const found = store.findRevision(main, sub);
         const same =
-          found?.file.first === expected?.segment && found?.row.offset === expected?.offset && found?.row.size === expected?.size;
-        if (!same || (found !== undefined && Buffer.compare(rowValue(found.row.bytes, found.row.at), (expected as Row).kv) !== 0))
+          found?.file.first === expected?.segment &&
+          found?.row.offset === expected?.offset &&
+          found?.row.size === expected?.size;
+        if (
+          !same ||
+          (found !== undefined && Buffer.compare(rowValue(found.row.bytes, found.row.at), (expected as Row).kv) !== 0)
+        )
           throw new Error(`revision ${main}.${sub}`);
       }
   });
@@ -81,8 +86,10 @@ describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (kee
       if (isWrong) for (let at = 12; at < former.length; at += 16) file.write(Buffer.from([1]), first.end + 16 + at);
       for (const r of rows) {
         const found = store.findRevision(r.main, r.sub);
-        if (found?.row.offset !== r.offset || found.file.first !== r.segment) throw new Error(`row ${r.main}.${r.sub}, wrong: ${isWrong}`);
-        if (store.findRevision(r.main, r.sub + 7) !== undefined) throw new Error(`there is no row ${r.main}.${r.sub + 7}`);
+        if (found?.row.offset !== r.offset || found.file.first !== r.segment)
+          throw new Error(`row ${r.main}.${r.sub}, wrong: ${isWrong}`);
+        if (store.findRevision(r.main, r.sub + 7) !== undefined)
+          throw new Error(`there is no row ${r.main}.${r.sub + 7}`);
       }
       file.write(former, first.end + 16);
       file.close();
@@ -92,7 +99,10 @@ describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (kee
   it('lie in stretches that are read from memory and files', () => {
     const { store, rows } = made;
     for (const file of store.files) {
-      const whole = Buffer.concat([encodeSegmentHeader(file.header), ...rows.filter((r) => r.segment === file.first).map((r) => recordOf(r))]);
+      const whole = Buffer.concat([
+        encodeSegmentHeader(file.header),
+        ...rows.filter((r) => r.segment === file.first).map((r) => recordOf(r)),
+      ]);
       for (const [from, to] of [
         [0, file.end],
         [96, 97],
@@ -141,23 +151,30 @@ describe('memory', () => {
 });
 
 describe('a damaged row', () => {
-  it.each(['alone', 'behind another', 'gathered'])('is told when it is read %s, and its neighbours are sound', (how) => {
-    const made = makeLog(0);
-    const [before, bad, after] = made.rows.slice(20, 23) as [Row, Row, Row];
-    made.disk.open(made.store.files[0]!.path, { write: true }).write(Buffer.of(1, 2, 3), bad.offset + 20);
-    const what = { path: made.store.files[0]!.path, offset: bad.offset, what: `row ${bad.main}.${bad.sub} with a wrong checksum` };
-    const read = (r: Row): void => {
-      if (how !== 'gathered') return void made.read(r);
-      const list = new VersionList();
-      list.add(r.main, r.sub, r.offset, r.size, r.segment);
-      made.store.gatherRows(list, 0, new RangeRowCollector(), 1 << 20);
-    };
-    if (how !== 'alone') read(before);
-    expect(() => read(bad)).toThrow(expect.objectContaining(what));
-    read(after);
-    // Asked for by another revision than it has.
-    expect(() => made.read({ ...after, main: after.main + 1 })).toThrow('wrong checksum');
-  });
+  it.each(['alone', 'behind another', 'gathered'])(
+    'is told when it is read %s, and its neighbours are sound',
+    (how) => {
+      const made = makeLog(0);
+      const [before, bad, after] = made.rows.slice(20, 23) as [Row, Row, Row];
+      made.disk.open(made.store.files[0]!.path, { write: true }).write(Buffer.of(1, 2, 3), bad.offset + 20);
+      const what = {
+        path: made.store.files[0]!.path,
+        offset: bad.offset,
+        what: `row ${bad.main}.${bad.sub} with a wrong checksum`,
+      };
+      const read = (r: Row): void => {
+        if (how !== 'gathered') return void made.read(r);
+        const list = new VersionList();
+        list.add(r.main, r.sub, r.offset, r.size, r.segment);
+        made.store.gatherRows(list, 0, new RangeRowCollector(), 1 << 20);
+      };
+      if (how !== 'alone') read(before);
+      expect(() => read(bad)).toThrow(expect.objectContaining(what));
+      read(after);
+      // Asked for by another revision than it has.
+      expect(() => made.read({ ...after, main: after.main + 1 })).toThrow('wrong checksum');
+    },
+  );
 });
 
 describe('dead rows', () => {
@@ -175,11 +192,14 @@ describe('dead rows', () => {
       dead.add(r);
     }
     for (const file of store.files)
-      expect(file.deadBytes).toBe([...dead].filter((r) => r.segment === file.first).reduce((sum, r) => sum + r.size, 0));
+      expect(file.deadBytes).toBe(
+        [...dead].filter((r) => r.segment === file.first).reduce((sum, r) => sum + r.size, 0),
+      );
     for (const r of rows) {
       if (store.isDead(fileOf(r), r.offset) !== dead.has(r)) throw new Error(`row ${r.main}.${r.sub}`);
       for (const v of views)
-        if (v.snapshot.isDead(fileOf(r), r.offset) !== v.dead.has(r)) throw new Error(`row ${r.main}.${r.sub} of a view`);
+        if (v.snapshot.isDead(fileOf(r), r.offset) !== v.dead.has(r))
+          throw new Error(`row ${r.main}.${r.sub} of a view`);
     }
     for (const v of views) v.snapshot.release();
     expect(store.snapshots.size).toBe(0);
@@ -190,7 +210,8 @@ describe('dead rows', () => {
     const made = makeLog(0);
     const { store, gone } = made;
     const old = store.files.slice(0, 2) as [LogSegmentFile, LogSegmentFile];
-    for (const r of made.rows.slice(0, 400)) store.markDead(store.fileOf(r.segment) as LogSegmentFile, r.offset, r.size);
+    for (const r of made.rows.slice(0, 400))
+      store.markDead(store.fileOf(r.segment) as LogSegmentFile, r.offset, r.size);
     const [one, two] = [store.snapshot(0), store.snapshot(0)];
     const by = LogSegmentFile.create(made.disk, '', headerOf(1, 2, 1));
     store.replace(old, by);
@@ -220,7 +241,10 @@ describe('dead rows', () => {
 
 it('the file of a revision is the one whose rows lie around it', () => {
   const disk = new MemoryDisk({ defer: (fn) => fn() });
-  const store = new SegmentStore(IndexPageStore.create({ disk, path: '/index.pages', cacheBytes: 1 << 20 }), () => undefined);
+  const store = new SegmentStore(
+    IndexPageStore.create({ disk, path: '/index.pages', cacheBytes: 1 << 20 }),
+    () => undefined,
+  );
   const spans = [[2, 0, 4, 1], undefined, [4, 2, 4, 5], [6, 0, 6, 0], undefined, [8, 1, 9, 0]] as const;
   const files = spans.map((span, i) => {
     const file = new LogSegmentFile('', disk.open(`/${i}`, { write: true, create: true }), headerOf(i + 1));
@@ -237,7 +261,10 @@ it('the file of a revision is the one whose rows lie around it', () => {
       for (let sub = 0; sub < 7; sub++) {
         const at = main * 10 + sub;
         const expected = list.find(
-          (f) => f.rows > 0 && f.firstMain * 10 + f.firstSub <= at && (at <= f.lastMain * 10 + f.lastSub || f === list.at(-1)),
+          (f) =>
+            f.rows > 0 &&
+            f.firstMain * 10 + f.firstSub <= at &&
+            (at <= f.lastMain * 10 + f.lastSub || f === list.at(-1)),
         );
         if (store.fileOfRevision(main, sub) !== expected) throw new Error(`${main}.${sub} of ${list.length} files`);
       }

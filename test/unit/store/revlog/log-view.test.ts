@@ -5,9 +5,20 @@ import { type BucketName } from '../../../../src/store/backend.ts';
 import { bucketNameToNumber } from '../../../../src/store/bucket-numbers.ts';
 import type { LogScan, LogSnapshot } from '../../../../src/store/revlog/recovery/log-scan.ts';
 import { LogBackendView, type BucketEntrySource } from '../../../../src/store/revlog/log-view.ts';
-import { encodeConfStateJson, decodeMetaIndex, encodeMetaIndex, parseConfStateJson } from '../../../../src/store/revlog/meta.ts';
+import {
+  encodeConfStateJson,
+  decodeMetaIndex,
+  encodeMetaIndex,
+  parseConfStateJson,
+} from '../../../../src/store/revlog/meta.ts';
 
-const confState = { voters: [1n, 2n ** 64n - 1n], learners: [3n], votersOutgoing: [], learnersNext: [4n], autoLeave: true };
+const confState = {
+  voters: [1n, 2n ** 64n - 1n],
+  learners: [3n],
+  votersOutgoing: [],
+  learnersNext: [4n],
+  autoLeave: true,
+};
 type Entry = [Uint8Array, Uint8Array];
 
 /** A backend that has nothing but small buckets, of which it gives two entries at a time. */
@@ -19,7 +30,9 @@ class Buckets implements BucketEntrySource {
   readonly views: LogBackendView[] = [];
 
   entries(bucket: BucketName): Entry[] {
-    return [...(this.content.get(bucket) ?? [])].sort(([a], [b]) => (a < b ? -1 : 1)).map(([k, v]) => [Buffer.from(k), Buffer.from(v)]);
+    return [...(this.content.get(bucket) ?? [])]
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([k, v]) => [Buffer.from(k), Buffer.from(v)]);
   }
   entriesFrom(bucket: BucketName, from: Uint8Array): { entries: Entry[]; next: Uint8Array | undefined } {
     const rest = this.entries(bucket).filter(([k]) => Buffer.compare(k, from) >= 0);
@@ -29,13 +42,17 @@ class Buckets implements BucketEntrySource {
     const map = this.content.get(bucket) ?? new Map<string, string>();
     this.content.set(bucket, map);
     const former = map.get(key);
-    for (const v of this.views) v.keepEntry(bucketNameToNumber(bucket), Buffer.from(key), former === undefined ? undefined : Buffer.from(former));
+    for (const v of this.views)
+      v.keepEntry(bucketNameToNumber(bucket), Buffer.from(key), former === undefined ? undefined : Buffer.from(former));
     if (value === undefined) map.delete(key);
     else map.set(key, value);
   }
 }
 
-function viewOf(backend: Buckets): { view: LogBackendView; held: { releases: number; gone: number; wasRead: boolean } } {
+function viewOf(backend: Buckets): {
+  view: LogBackendView;
+  held: { releases: number; gone: number; wasRead: boolean };
+} {
   const held = { releases: 0, gone: 0, wasRead: false };
   const snapshot = {
     expired: false,
@@ -77,7 +94,10 @@ describe('a view', () => {
       const bucket = buckets[random.u32() % 3] as BucketName;
       backend.set(bucket, `k${random.u32() % 15}`, random.u32() % 3 === 0 ? undefined : String(i));
       if (i % 80 === 30)
-        taken.push({ view: viewOf(backend).view, expected: Object.fromEntries(buckets.map((b) => [b, plain(backend.entries(b))])) });
+        taken.push({
+          view: viewOf(backend).view,
+          expected: Object.fromEntries(buckets.map((b) => [b, plain(backend.entries(b))])),
+        });
     }
     expect(taken).toHaveLength(5);
     for (const { view, expected } of taken)
@@ -106,7 +126,13 @@ describe('a view', () => {
     expect(plain(view.entries('meta'))).toEqual(own);
     expect(held.wasRead).toBe(false);
     expect(sliced(view, 'meta')).toEqual(own);
-    expect([held.wasRead, view.consistentIndex, view.consistentTerm, view.confState, view.rowCount]).toEqual([true, 7, 2, confState, 5]);
+    expect([held.wasRead, view.consistentIndex, view.consistentTerm, view.confState, view.rowCount]).toEqual([
+      true,
+      7,
+      2,
+      confState,
+      5,
+    ]);
     Object.assign(backend, { consistentIndex: 0, consistentTerm: 0 });
     expect(plain(viewOf(backend).view.entries('meta'))).toEqual(['a=2', 'storageVersion=3.6.0']);
   });
@@ -118,7 +144,11 @@ describe('a view', () => {
     view.release();
     view.release();
     expect(held).toMatchObject({ releases: 1, gone: 1 });
-    for (const use of [() => view.rows(), () => view.entries('auth'), () => view.entriesFrom('auth', Buffer.alloc(0), 1)])
+    for (const use of [
+      () => view.rows(),
+      () => view.entries('auth'),
+      () => view.entriesFrom('auth', Buffer.alloc(0), 1),
+    ])
       expect(use).toThrow('the view is held');
   });
 });
@@ -127,7 +157,9 @@ it('the configuration is written as etcd writes it, and read with ids beyond wha
   const text = '{"voters":[1,18446744073709551615],"learners":[3],"learners_next":[4],"auto_leave":true}';
   expect(encodeConfStateJson(confState).toString()).toBe(text);
   expect(parseConfStateJson(Buffer.from(text))).toEqual(confState);
-  expect(parseConfStateJson(Buffer.from('{ "voters" : [ 5 , 6 ], "voters_outgoing":[7], "auto_leave" : false }'))).toEqual({
+  expect(
+    parseConfStateJson(Buffer.from('{ "voters" : [ 5 , 6 ], "voters_outgoing":[7], "auto_leave" : false }')),
+  ).toEqual({
     voters: [5n, 6n],
     learners: [],
     votersOutgoing: [7n],
@@ -135,5 +167,8 @@ it('the configuration is written as etcd writes it, and read with ids beyond wha
     autoLeave: false,
   });
   expect(parseConfStateJson(Buffer.from('{"voters":[]}'))).toMatchObject({ voters: [], autoLeave: false });
-  expect([encodeMetaIndex(2 ** 40).toString('hex'), decodeMetaIndex(encodeMetaIndex(2 ** 40))]).toEqual(['0000010000000000', 2 ** 40]);
+  expect([encodeMetaIndex(2 ** 40).toString('hex'), decodeMetaIndex(encodeMetaIndex(2 ** 40))]).toEqual([
+    '0000010000000000',
+    2 ** 40,
+  ]);
 });

@@ -94,7 +94,11 @@ describe('a store of index layout 3 with long keys', () => {
     compare(backend, model, new SeededRandom(1));
     const main = model.main + 1;
     const key = Buffer.from('short');
-    const op: Op = { kind: 'write', main, rows: [{ key, tombstone: false, kv: kvBytes(key, main, Buffer.from('v'), 0n), lease: 0n }] };
+    const op: Op = {
+      kind: 'write',
+      main,
+      rows: [{ key, tombstone: false, kv: kvBytes(key, main, Buffer.from('v'), 0n), lease: 0n }],
+    };
     model.apply(op);
     drive(backend, op, model.index);
     await settle(clock, backend.close());

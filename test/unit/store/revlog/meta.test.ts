@@ -1,7 +1,12 @@
 // Raft's configuration as etcd writes it into its store: ids are numbers of 64 bits, and empty lists are left out.
 import { expect, it } from 'vitest';
 import type { ConfState } from '../../../../src/raft/types.ts';
-import { encodeConfStateJson, decodeMetaIndex, encodeMetaIndex, parseConfStateJson } from '../../../../src/store/revlog/meta.ts';
+import {
+  encodeConfStateJson,
+  decodeMetaIndex,
+  encodeMetaIndex,
+  parseConfStateJson,
+} from '../../../../src/store/revlog/meta.ts';
 
 const none: ConfState = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 
@@ -20,5 +25,9 @@ it.each<[string, ConfState]>([
 
 it('positions in the log are eight bytes, the highest first', () => {
   expect([...encodeMetaIndex(2 ** 40 + 258)]).toEqual([0, 0, 1, 0, 0, 0, 1, 2]);
-  expect([0, 7, Number.MAX_SAFE_INTEGER].map((n) => decodeMetaIndex(encodeMetaIndex(n)))).toEqual([0, 7, Number.MAX_SAFE_INTEGER]);
+  expect([0, 7, Number.MAX_SAFE_INTEGER].map((n) => decodeMetaIndex(encodeMetaIndex(n)))).toEqual([
+    0,
+    7,
+    Number.MAX_SAFE_INTEGER,
+  ]);
 });

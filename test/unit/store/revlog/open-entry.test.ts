@@ -87,7 +87,13 @@ it('keys of a lease come in pages', () => {
   const keys = (max?: number, from?: string): string =>
     backend.leaseKeys(7n, max, from === undefined ? undefined : Buffer.from(from)).join();
   expect(keys()).toBe('k,k1,k3,k5');
-  expect([keys(2), keys(2, 'k1'), keys(1, 'k2'), keys(5, 'k6'), keys(1, 'k\0')]).toEqual(['k,k1', 'k1,k3', 'k3', '', 'k1']);
+  expect([keys(2), keys(2, 'k1'), keys(1, 'k2'), keys(5, 'k6'), keys(1, 'k\0')]).toEqual([
+    'k,k1',
+    'k1,k3',
+    'k3',
+    '',
+    'k1',
+  ]);
   expect(backend.leaseKeys(6n)).toEqual([]);
   backend.abandon();
 });

@@ -5,7 +5,18 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { Model, compare, drive, kvBytes, open, segmentHelper, settle, smallOptions, tombstoneBytes, turns } from './harness.ts';
+import {
+  Model,
+  compare,
+  drive,
+  kvBytes,
+  open,
+  segmentHelper,
+  settle,
+  smallOptions,
+  tombstoneBytes,
+  turns,
+} from './harness.ts';
 import type { Op } from './harness.ts';
 
 const dir = '/data/snap/db';
@@ -30,7 +41,8 @@ async function makeLog(): Promise<{ clock: FakeClock; disk: MemoryDisk; model: M
     const tombstone = n % 11 === 0 && model.keys.get(key.toString('latin1'))?.at(-1)?.tombstone === false;
     const kv = tombstone ? tombstoneBytes(key) : kvBytes(key, main, Buffer.alloc(n % 200, i), lease);
     apply({ kind: 'write', main, rows: [{ key, tombstone, kv, lease: tombstone ? 0n : lease }] });
-    if (i % 50 === 0) apply({ kind: 'bucket', bucket: 'lease', key: Buffer.from(`lease ${i % 300}`), value: Buffer.from(`${i}`) });
+    if (i % 50 === 0)
+      apply({ kind: 'bucket', bucket: 'lease', key: Buffer.from(`lease ${i % 300}`), value: Buffer.from(`${i}`) });
     if (i === 700) apply({ kind: 'kill', kills: model.compaction(model.main) });
     if (i % 20 === 0) await turns(clock, 20);
   }
@@ -84,7 +96,10 @@ it.each([
     return file;
   };
   const left = [...ends];
-  const backend = open(disk, clock, { uncachedBytesMin: 100_000, startSegmentHelper: () => segmentHelper(disk, left.shift()) });
+  const backend = open(disk, clock, {
+    uncachedBytesMin: 100_000,
+    startSegmentHelper: () => segmentHelper(disk, left.shift()),
+  });
   expect(left).toEqual([]);
   expect([...passed].sort()).toEqual(finished);
   compare(backend, model, new SeededRandom(1));

@@ -45,7 +45,10 @@ it('rows that outlive their tombstones do not come back, and do not keep the sto
   const stayed = backend.stats.segments;
   for (let i = 0; i < 2000 && backend.stats.segments === stayed; i++) await turns(clock, 1);
   expect(backend.stats.segments, 'some segments were rewritten').toBeLessThan(stayed);
-  expect(disk.list(dir).filter((name) => name.endsWith('-0000.seg')).length, 'and the first ones were not').toBeGreaterThan(1);
+  expect(
+    disk.list(dir).filter((name) => name.endsWith('-0000.seg')).length,
+    'and the first ones were not',
+  ).toBeGreaterThan(1);
   compare(backend, model, new SeededRandom(1));
   await settle(clock, backend.close());
 
@@ -68,7 +71,11 @@ it('a new index is whole although the disk refused a page, and after a start tha
     // Long keys, so that the index is larger than its cache.
     const key = Buffer.from(String(Math.imul(i, 2654435761) >>> 0).padStart(200, '0'));
     const main = model.main + 1;
-    const op: Op = { kind: 'write', main, rows: [{ key, tombstone: false, kv: kvBytes(key, main, Buffer.alloc(1), 0n), lease: 0n }] };
+    const op: Op = {
+      kind: 'write',
+      main,
+      rows: [{ key, tombstone: false, kv: kvBytes(key, main, Buffer.alloc(1), 0n), lease: 0n }],
+    };
     model.apply(op);
     drive(backend, op, model.index);
     if (i % 200 === 0) await turns(clock, 20);

@@ -27,7 +27,9 @@ const expectRows = (backend: LogBackend): void => {
   for (let main = 2; main <= rows; main += 97) {
     const latest = backend.latest(keyOf(main));
     expect(latest?.main).toBe(main);
-    expect(backend.read(latest as NonNullable<typeof latest>)).toEqual(kvBytes(keyOf(main), main, Buffer.alloc(40), 0n));
+    expect(backend.read(latest as NonNullable<typeof latest>)).toEqual(
+      kvBytes(keyOf(main), main, Buffer.alloc(40), 0n),
+    );
   }
 };
 

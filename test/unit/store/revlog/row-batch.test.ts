@@ -15,7 +15,8 @@ it('sorts keys that begin with each other, however many they are', () => {
 
 it('puts the newest version of such a key first', () => {
   const batch = new IndexEntryBatch(1024 * 1024);
-  for (let main = 1; main <= 3000; main++) batch.add({ ...entry, key: Buffer.alloc(1 + ((main * 7) % 300), 'a'), main });
+  for (let main = 1; main <= 3000; main++)
+    batch.add({ ...entry, key: Buffer.alloc(1 + ((main * 7) % 300), 'a'), main });
   batch.sort();
   const sorted: [number, number][] = [];
   while (batch.next()) sorted.push([decodeIndexEntry(batch).key.length, decodeIndexEntry(batch).main]);

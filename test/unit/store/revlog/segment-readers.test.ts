@@ -67,7 +67,13 @@ it('another one is closed when the process has no descriptor left, and other err
 it('nothing is written through them', () => {
   const { disk } = makeDisk();
   const file = new SegmentReaderPool(disk).reader('/3');
-  const refused = [() => file.write(Buffer.of(1), 0), () => file.truncate(0), () => file.allocate(9), () => file.sync(), () => file.lock()];
+  const refused = [
+    () => file.write(Buffer.of(1), 0),
+    () => file.truncate(0),
+    () => file.allocate(9),
+    () => file.sync(),
+    () => file.lock(),
+  ];
   for (const act of refused) expect(act).toThrow('/3: EBADF');
   expect(file.size()).toBe(1);
 });

@@ -23,9 +23,16 @@ const segments = (): string[] => disk.list(dir).filter((name) => name.endsWith('
 function contentOf(backend: LogBackend): unknown {
   const rows: string[] = [];
   const scan = backend.scan(0, Infinity);
-  for (let row = scan.next(); row !== undefined; row = scan.next()) rows.push(`${row.main} ${Buffer.from(row.value).toString('base64')}`);
+  for (let row = scan.next(); row !== undefined; row = scan.next())
+    rows.push(`${row.main} ${Buffer.from(row.value).toString('base64')}`);
   scan.close();
-  return { rows, index: backend.consistentIndex, size: backend.sizeBytes, inUse: backend.sizeInUseBytes, count: backend.rowCount };
+  return {
+    rows,
+    index: backend.consistentIndex,
+    size: backend.sizeBytes,
+    inUse: backend.sizeInUseBytes,
+    count: backend.rowCount,
+  };
 }
 function reopened(): unknown {
   const backend = open(disk, clock, { log });
@@ -51,7 +58,14 @@ beforeEach(async () => {
   const backend = open(disk, clock);
   for (let main = 2; main < 150; main++) {
     const key = Buffer.from(`key${main}`);
-    backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(300, main), 0n), lease: 0n });
+    backend.append({
+      main,
+      sub: 0,
+      tombstone: false,
+      key,
+      kv: kvBytes(key, main, Buffer.alloc(300, main), 0n),
+      lease: 0n,
+    });
     backend.setConsistentIndex(main, 1);
     if (main % 10 === 0) await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
   }

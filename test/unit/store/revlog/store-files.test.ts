@@ -70,7 +70,8 @@ async function run(seed: number): Promise<void> {
   again.abandon();
 }
 
-for (let seed = 1; seed <= 6; seed++) it(`of one moment, while rows come, die and are rewritten: seed ${seed}`, () => run(seed));
+for (let seed = 1; seed <= 6; seed++)
+  it(`of one moment, while rows come, die and are rewritten: seed ${seed}`, () => run(seed));
 
 it('are of no use when the store was closed', async () => {
   const clock = new FakeClock();

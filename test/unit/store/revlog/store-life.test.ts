@@ -42,7 +42,14 @@ async function write(backend: LogBackend, clock: FakeClock, from: number, to: nu
   for (let main = from; main < to; main++) {
     const key = Buffer.from(`key${main % 5}`);
     const former = backend.latest(key);
-    backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(300, main), 0n), lease: 0n });
+    backend.append({
+      main,
+      sub: 0,
+      tombstone: false,
+      key,
+      kv: kvBytes(key, main, Buffer.alloc(300, main), 0n),
+      lease: 0n,
+    });
     if (former !== undefined) backend.kill(key, former);
     backend.setConsistentIndex(main, 1);
     if (main % 20 === 0) await turns(clock, 15);
@@ -55,7 +62,14 @@ it('no more segments are open than the caller allows', async () => {
   const backend = open(disk, clock, { openSegmentsMax: 2 });
   const keys = Array.from({ length: 400 }, (_, i) => Buffer.from(`key${i}`));
   for (const [i, key] of keys.entries()) {
-    backend.append({ main: i + 2, sub: 0, tombstone: false, key, kv: kvBytes(key, i + 2, Buffer.alloc(300), 0n), lease: 0n });
+    backend.append({
+      main: i + 2,
+      sub: 0,
+      tombstone: false,
+      key,
+      kv: kvBytes(key, i + 2, Buffer.alloc(300), 0n),
+      lease: 0n,
+    });
     if (i % 20 === 0) await turns(clock, 15);
   }
   await settle(clock, backend.close());
@@ -114,26 +128,30 @@ describe('nothing is left open', () => {
     expect(disk.held).toEqual([]);
   });
 
-  it.each(['a segment is missing', 'a segment is cut short', 'the log is gone'])('when it cannot be opened: %s', async (what) => {
-    const clock = new FakeClock();
-    const disk = makeDisk(clock);
-    const backend = open(disk, clock);
-    await write(backend, clock, 2, 400);
-    await settle(clock, backend.close());
-    await turns(clock, 100);
-    const segments = disk.list(dir).filter((n) => n.endsWith('.seg'));
-    expect(segments.length).toBeGreaterThan(1);
-    if (what === 'a segment is missing') disk.unlink(`${dir}/${segments[0]}`);
-    else if (what === 'the log is gone') for (const name of segments) disk.unlink(`${dir}/${name}`);
-    else {
-      const file = disk.open(`${dir}/${segments[0]}`, { write: true });
-      file.truncate(200);
-      file.close();
-    }
-    const names = disk.list(dir);
-    for (let i = 0; i < 2; i++) expect(() => open(disk, clock)).toThrow(/missing|cut short|without a trailer|no revision log/);
-    expect([disk.held, disk.list(dir)]).toEqual([[], names]);
-  });
+  it.each(['a segment is missing', 'a segment is cut short', 'the log is gone'])(
+    'when it cannot be opened: %s',
+    async (what) => {
+      const clock = new FakeClock();
+      const disk = makeDisk(clock);
+      const backend = open(disk, clock);
+      await write(backend, clock, 2, 400);
+      await settle(clock, backend.close());
+      await turns(clock, 100);
+      const segments = disk.list(dir).filter((n) => n.endsWith('.seg'));
+      expect(segments.length).toBeGreaterThan(1);
+      if (what === 'a segment is missing') disk.unlink(`${dir}/${segments[0]}`);
+      else if (what === 'the log is gone') for (const name of segments) disk.unlink(`${dir}/${name}`);
+      else {
+        const file = disk.open(`${dir}/${segments[0]}`, { write: true });
+        file.truncate(200);
+        file.close();
+      }
+      const names = disk.list(dir);
+      for (let i = 0; i < 2; i++)
+        expect(() => open(disk, clock)).toThrow(/missing|cut short|without a trailer|no revision log/);
+      expect([disk.held, disk.list(dir)]).toEqual([[], names]);
+    },
+  );
 });
 
 it('says what its files take, and what is open', async () => {

@@ -41,7 +41,8 @@ it.each([1, 2, 3, 4])('unknown times are filled from another member: seed %i', (
     for (let n = pick(300); n >= 0; n--) write(knows);
   }
   const otherKnows = table.last - 200;
-  for (let revision = 1; revision <= otherKnows; revision++) other.add(revision, truth(revision).time, truth(revision).user);
+  for (let revision = 1; revision <= otherKnows; revision++)
+    other.add(revision, truth(revision).time, truth(revision).user);
   // As it comes from there: from some revision on.
   const from = isKnown.indexOf(false);
   const received = new RevisionTimesTable();
@@ -73,7 +74,9 @@ it.each([5, 6, 7])('what a compaction removed is forgotten, what is left stays k
   const write = (): void => table.add(table.last + 1, truth(table.last + 1).time, truth(table.last + 1).user);
   while (table.last < 20_000) write();
   const compacted = 15_000;
-  const alive = Array.from({ length: compacted }, (_, revision) => revision).filter((revision) => revision > 0 && pick(100) === 0);
+  const alive = Array.from({ length: compacted }, (_, revision) => revision).filter(
+    (revision) => revision > 0 && pick(100) === 0,
+  );
   let closed = 0;
   const scan = (): RowScan => {
     const rows = alive.map((main): RevisionRow => ({ main, sub: 0, tombstone: false, value: new Uint8Array(0) }));

@@ -48,7 +48,8 @@ class Place {
 }
 
 /** What a table says of each revision. */
-const told = (table: RevisionTimesTable): string[] => Array.from({ length: table.last + 1 }, (_, revision) => JSON.stringify(table.find(revision)));
+const told = (table: RevisionTimesTable): string[] =>
+  Array.from({ length: table.last + 1 }, (_, revision) => JSON.stringify(table.find(revision)));
 
 it.each([1, 2, 3])('a start reads what was written, however often the file was opened and written: seed %i', (seed) => {
   const next = random(seed);
@@ -58,7 +59,8 @@ it.each([1, 2, 3])('a start reads what was written, however often the file was o
   let table = file.read();
   let time = 1_700_000_000;
   for (let i = 0; i < 400; i++) {
-    for (let n = pick(20); n >= 0; n--) table.add(table.last + 1 + pick(3), (time += pick(2)), ['a', 'b', undefined][pick(3)]);
+    for (let n = pick(20); n >= 0; n--)
+      table.add(table.last + 1 + pick(3), (time += pick(2)), ['a', 'b', undefined][pick(3)]);
     place.save(file, table);
     if (pick(30) !== 0) continue;
     file.close();
@@ -131,7 +133,10 @@ it('a file that cannot be read, or makes no sense, costs the times and not the s
   place.bytes = bytes;
   place.disk.fault = (op) => (op === 'read' ? 'EIO' : undefined);
   expect(place.open().read().last).toBe(0);
-  expect(place.warnings).toEqual([expect.stringContaining('cannot be read'), expect.stringContaining('cannot be read')]);
+  expect(place.warnings).toEqual([
+    expect.stringContaining('cannot be read'),
+    expect.stringContaining('cannot be read'),
+  ]);
 });
 
 it('a full disk costs the times of that period only', () => {

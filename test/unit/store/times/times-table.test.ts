@@ -17,7 +17,8 @@ function filled(seed: number): { readonly table: RevisionTimesTable; readonly mo
   for (let i = 0; i < 3000; i++) {
     // The clock may be set back, and some times are unknown.
     time += pick(20) === 0 ? -pick(100) : pick(3);
-    const known: Known = pick(15) === 0 ? { time: 0, user: users[pick(users.length)] } : { time, user: users[pick(users.length)] };
+    const known: Known =
+      pick(15) === 0 ? { time: 0, user: users[pick(users.length)] } : { time, user: users[pick(users.length)] };
     const last = table.last + 1 + pick(4);
     while (model.length <= last) model.push(known);
     table.add(last, known.time, known.user);
@@ -25,7 +26,8 @@ function filled(seed: number): { readonly table: RevisionTimesTable; readonly mo
   return { table, model };
 }
 
-const cut = (user: string | undefined): string | undefined => (user !== undefined && user.length > 80 ? `${user.slice(0, 80)}…` : user);
+const cut = (user: string | undefined): string | undefined =>
+  user !== undefined && user.length > 80 ? `${user.slice(0, 80)}…` : user;
 
 it.each([1, 2, 3])('knows what it was told of each revision: seed %i', (seed) => {
   const { table, model } = filled(seed);

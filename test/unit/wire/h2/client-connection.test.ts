@@ -1,6 +1,10 @@
 // The client's side of a connection against frames made by hand, on a socket that exists in memory only.
 import { beforeEach, describe, expect, it } from 'vitest';
-import { Http2ClientConnection, type Http2ClientStream, type Http2HeaderFields } from '../../../../src/wire/h2/client-connection.ts';
+import {
+  Http2ClientConnection,
+  type Http2ClientStream,
+  type Http2HeaderFields,
+} from '../../../../src/wire/h2/client-connection.ts';
 import { Http2ErrorCode, Http2Flag, Http2FrameType, Http2Setting } from '../../../../src/wire/h2/frames.ts';
 import { HpackDecoder, type HpackEntry } from '../../../../src/wire/h2/hpack-decoder.ts';
 import { block, FakeSocket, frame, type Frame, preface, u32 } from '../../../conformance/wire/raw.ts';
@@ -45,7 +49,12 @@ async function sent(): Promise<Frame[]> {
   return socket.take();
 }
 const setting = (...values: readonly (readonly [number, number])[]): Buffer =>
-  frame(Http2FrameType.settings, 0, 0, Buffer.concat(values.map(([id, value]) => Buffer.concat([Buffer.of(0, id), u32(value)]))));
+  frame(
+    Http2FrameType.settings,
+    0,
+    0,
+    Buffer.concat(values.map(([id, value]) => Buffer.concat([Buffer.of(0, id), u32(value)]))),
+  );
 const receive = (...frames: Buffer[]): void => void socket.emit('data', Buffer.concat(frames));
 /** Behind the server's settings, with nothing left to look at. */
 async function ready(...values: readonly (readonly [number, number])[]): Promise<void> {
@@ -61,7 +70,12 @@ interface Answer {
   end: string | undefined;
 }
 function ask(headers: Readonly<Record<string, string>> = { ':method': 'POST' }): Answer {
-  const answer: { -readonly [K in keyof Answer]: Answer[K] } = { stream: undefined as never, fields: [], body: '', end: undefined };
+  const answer: { -readonly [K in keyof Answer]: Answer[K] } = {
+    stream: undefined as never,
+    fields: [],
+    body: '',
+    end: undefined,
+  };
   answer.stream = connection.request(headers, {
     onFields: (fields) => answer.fields.push(fields),
     onData: (chunk) => (answer.body += Buffer.from(chunk).toString()),
@@ -72,11 +86,15 @@ function ask(headers: Readonly<Record<string, string>> = { ':method': 'POST' }):
   });
   return answer;
 }
-const headers = (id: number, flags: number, ...fields: [string, string][]): Buffer => frame(Http2FrameType.headers, flags, id, block(fields));
+const headers = (id: number, flags: number, ...fields: [string, string][]): Buffer =>
+  frame(Http2FrameType.headers, flags, id, block(fields));
 const ok = (id: number, flags: number = Http2Flag.endHeaders): Buffer => headers(id, flags, [':status', '200']);
 const data = (id: number, text: string, flags = 0): Buffer => frame(Http2FrameType.data, flags, id, Buffer.from(text));
 const short = (frames: readonly Frame[]): string[] =>
-  frames.map(({ type, flags, id, payload }) => `${type}/${flags} ${id} ${payload.length > 8 ? payload.length : payload.toString('hex')}`);
+  frames.map(
+    ({ type, flags, id, payload }) =>
+      `${type}/${flags} ${id} ${payload.length > 8 ? payload.length : payload.toString('hex')}`,
+  );
 
 it('begins with what the server may send', async () => {
   expect(short(await sent())).toEqual(['4/0 0 12', `8/0 0 ${u32(connectionWindowBytes - 65_535).toString('hex')}`]);
@@ -116,22 +134,29 @@ describe('a request', () => {
     expect([a.stream.sentAll, b.stream.sentAll]).toEqual([true, false]);
   });
 
-  it.each([frameBytesMax - 100, frameBytesMax, 3 * frameBytesMax])('with a header of %i bytes goes on in other frames', async (n) => {
-    await ready();
-    ask({ ':method': 'POST', x: 'y'.repeat(n) });
-    const frames = await sent();
-    expect(decoded(frames)).toEqual([':method=POST', `x=${n}`]);
-    const last = frames.length - 1;
-    expect(last).toBe(Math.ceil((n + 20) / frameBytesMax) - 1);
-    expect(frames.map((f) => [f.type, f.flags])).toEqual(
-      frames.map((_, i) => [i === 0 ? Http2FrameType.headers : Http2FrameType.continuation, i === last ? Http2Flag.endHeaders : 0]),
-    );
-    expect(frames.slice(0, -1).every((f) => f.payload.length === frameBytesMax)).toBe(true);
-  });
+  it.each([frameBytesMax - 100, frameBytesMax, 3 * frameBytesMax])(
+    'with a header of %i bytes goes on in other frames',
+    async (n) => {
+      await ready();
+      ask({ ':method': 'POST', x: 'y'.repeat(n) });
+      const frames = await sent();
+      expect(decoded(frames)).toEqual([':method=POST', `x=${n}`]);
+      const last = frames.length - 1;
+      expect(last).toBe(Math.ceil((n + 20) / frameBytesMax) - 1);
+      expect(frames.map((f) => [f.type, f.flags])).toEqual(
+        frames.map((_, i) => [
+          i === 0 ? Http2FrameType.headers : Http2FrameType.continuation,
+          i === last ? Http2Flag.endHeaders : 0,
+        ]),
+      );
+      expect(frames.slice(0, -1).every((f) => f.payload.length === frameBytesMax)).toBe(true);
+    },
+  );
 
   it('cannot hold what HTTP does not allow', async () => {
     await ready();
-    for (const value of ['a\nb', '\0', '\x7f', '€']) expect(() => ask({ x: value })).toThrow('invalid character in header x');
+    for (const value of ['a\nb', '\0', '\x7f', '€'])
+      expect(() => ask({ x: value })).toThrow('invalid character in header x');
     ask({ x: '\t ~\x80\xff' });
     expect(await sent()).toHaveLength(1);
   });
@@ -186,7 +211,8 @@ describe('a request', () => {
     await ready([Http2Setting.initialWindowSize, 1_000_000]);
     const { stream } = ask();
     stream.write(Buffer.alloc(65_540));
-    const bodies = async (): Promise<number[]> => (await sent()).filter((f) => f.type === Http2FrameType.data).map((f) => f.payload.length);
+    const bodies = async (): Promise<number[]> =>
+      (await sent()).filter((f) => f.type === Http2FrameType.data).map((f) => f.payload.length);
     expect(await bodies()).toEqual([frameBytesMax, frameBytesMax, frameBytesMax, frameBytesMax - 1]);
     receive(frame(Http2FrameType.windowUpdate, 0, 0, u32(3)));
     expect(await bodies()).toEqual([3]);
@@ -248,7 +274,11 @@ describe('an answer', () => {
       ),
     ]);
     for (const byte of all) socket.emit('data', Buffer.of(byte));
-    expect(answer).toMatchObject({ fields: [{ ':status': '200', a: '1', b: '3' }, { 'grpc-status': '0' }], body: 'hi there', end: '0' });
+    expect(answer).toMatchObject({
+      fields: [{ ':status': '200', a: '1', b: '3' }, { 'grpc-status': '0' }],
+      body: 'hi there',
+      end: '0',
+    });
     expect(await sent()).toEqual([]);
   });
 
@@ -262,7 +292,10 @@ describe('an answer', () => {
 
   it('may be a reset', () => {
     const [a, b] = [ask(), ask()];
-    receive(frame(Http2FrameType.rstStream, 0, 1, u32(Http2ErrorCode.refusedStream)), frame(Http2FrameType.rstStream, 0, 99, u32(1)));
+    receive(
+      frame(Http2FrameType.rstStream, 0, 1, u32(Http2ErrorCode.refusedStream)),
+      frame(Http2FrameType.rstStream, 0, 99, u32(1)),
+    );
     expect([a.end, b.end]).toEqual(['7', undefined]);
   });
 
@@ -302,7 +335,10 @@ describe('a ping', () => {
     expect(short(await sent())).toEqual(['6/0 0 0000000000000000', '6/0 0 0000000000000000']);
     receive(frame(Http2FrameType.ping, Http2Flag.ack, 0, Buffer.alloc(8)));
     expect(answers).toEqual([1]);
-    receive(frame(Http2FrameType.ping, Http2Flag.ack, 0, Buffer.alloc(8)), frame(Http2FrameType.ping, Http2Flag.ack, 0, Buffer.alloc(8)));
+    receive(
+      frame(Http2FrameType.ping, Http2Flag.ack, 0, Buffer.alloc(8)),
+      frame(Http2FrameType.ping, Http2Flag.ack, 0, Buffer.alloc(8)),
+    );
     expect(answers).toEqual([1, 2]);
     receive(frame(Http2FrameType.ping, 0, 0, Buffer.from('12345678')));
     expect(short(await sent())).toEqual(['6/1 0 3132333435363738']);
@@ -357,7 +393,11 @@ describe('the end', () => {
     await ready([Http2Setting.maxConcurrentStreams, 1]);
     const [a, b] = [ask(), ask()];
     socket.emit(event, new Error('ECONNRESET'));
-    expect([a.end, b.end, told]).toEqual(['8 lost', '8 lost', [`closed ${event === 'error' ? 'ECONNRESET' : 'in order'}`]]);
+    expect([a.end, b.end, told]).toEqual([
+      '8 lost',
+      '8 lost',
+      [`closed ${event === 'error' ? 'ECONNRESET' : 'in order'}`],
+    ]);
     expect([socket.ended, socket.destroyed]).toEqual(event === 'error' ? [false, true] : [true, false]);
     receive(ok(1));
     expect(a.fields).toEqual([]);
@@ -373,25 +413,49 @@ describe('a server that breaks the rules is left', () => {
   });
 
   it.each<[string, Buffer, Http2ErrorCode]>([
-    ['a frame above the size', frame(Http2FrameType.data, 0, 1, Buffer.alloc(frameBytesMax + 1)), Http2ErrorCode.frameSizeError],
+    [
+      'a frame above the size',
+      frame(Http2FrameType.data, 0, 1, Buffer.alloc(frameBytesMax + 1)),
+      Http2ErrorCode.frameSizeError,
+    ],
     ['headers that are broken off', Buffer.concat([ok(1, 0), data(1, 'x')]), Http2ErrorCode.protocolError],
-    ['headers that go on elsewhere', Buffer.concat([ok(1, 0), frame(Http2FrameType.continuation, 4, 3)]), Http2ErrorCode.protocolError],
+    [
+      'headers that go on elsewhere',
+      Buffer.concat([ok(1, 0), frame(Http2FrameType.continuation, 4, 3)]),
+      Http2ErrorCode.protocolError,
+    ],
     ['a continuation of nothing', frame(Http2FrameType.continuation, 4, 1), Http2ErrorCode.protocolError],
     ['a push', frame(Http2FrameType.pushPromise, 4, 1, u32(2)), Http2ErrorCode.protocolError],
     ['a short ping', frame(Http2FrameType.ping, 0, 0, Buffer.alloc(7)), Http2ErrorCode.frameSizeError],
     ['a short reset', frame(Http2FrameType.rstStream, 0, 1, Buffer.alloc(3)), Http2ErrorCode.frameSizeError],
     ['a short goaway', frame(Http2FrameType.goaway, 0, 0, Buffer.alloc(7)), Http2ErrorCode.frameSizeError],
     ['settings that are cut', frame(Http2FrameType.settings, 0, 0, Buffer.alloc(7)), Http2ErrorCode.frameSizeError],
-    ['a window beyond all bounds', frame(Http2FrameType.windowUpdate, 0, 0, u32(2 ** 31 - 1)), Http2ErrorCode.flowControlError],
+    [
+      'a window beyond all bounds',
+      frame(Http2FrameType.windowUpdate, 0, 0, u32(2 ** 31 - 1)),
+      Http2ErrorCode.flowControlError,
+    ],
     ['a first window beyond them', setting([Http2Setting.initialWindowSize, 2 ** 31]), Http2ErrorCode.flowControlError],
-    ['padding without end', frame(Http2FrameType.data, Http2Flag.padded, 1, Buffer.of(1)), Http2ErrorCode.protocolError],
-    ['headers that nobody can read', frame(Http2FrameType.headers, Http2Flag.endHeaders, 1, Buffer.of(0xff)), Http2ErrorCode.compressionError],
+    [
+      'padding without end',
+      frame(Http2FrameType.data, Http2Flag.padded, 1, Buffer.of(1)),
+      Http2ErrorCode.protocolError,
+    ],
+    [
+      'headers that nobody can read',
+      frame(Http2FrameType.headers, Http2Flag.endHeaders, 1, Buffer.of(0xff)),
+      Http2ErrorCode.compressionError,
+    ],
   ])('for %s', async (_, bytes, code) => {
     await ready();
     const answer = ask();
     await sent();
     receive(bytes);
-    expect([answer.end, told, socket.destroyed]).toEqual(['8 lost', [expect.stringMatching(/^closed protocol error: /)], true]);
+    expect([answer.end, told, socket.destroyed]).toEqual([
+      '8 lost',
+      [expect.stringMatching(/^closed protocol error: /)],
+      true,
+    ]);
     expect(short(await sent())).toEqual([`7/0 0 ${u32(0, code).toString('hex')}`]);
   });
 

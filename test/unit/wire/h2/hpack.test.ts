@@ -8,7 +8,8 @@ import { hpackHuffmanCode } from '../../../../src/wire/h2/hpack-tables.ts';
 import { huffmanDecode } from '../../../../src/wire/h2/huffman.ts';
 import { huffmanEncode } from '../../../conformance/wire/raw.ts';
 
-const decoder = (tableBytes = 4_096): HpackDecoder => new HpackDecoder({ tableBytes, listBytesMax: 65_536, countMax: 1_000 });
+const decoder = (tableBytes = 4_096): HpackDecoder =>
+  new HpackDecoder({ tableBytes, listBytesMax: 65_536, countMax: 1_000 });
 const hex = (text: string): Buffer => Buffer.from(text.replace(/\s/g, ''), 'hex');
 
 function decode(d: HpackDecoder, bytes: Buffer): string[] {
@@ -20,7 +21,9 @@ function decode(d: HpackDecoder, bytes: Buffer): string[] {
 describe('Huffman code', () => {
   it('has the codes of the RFC', () => {
     const of = (c: string): string =>
-      (hpackHuffmanCode.codes[c.charCodeAt(0)] as number).toString(2).padStart(hpackHuffmanCode.lengths[c.charCodeAt(0)] as number, '0');
+      (hpackHuffmanCode.codes[c.charCodeAt(0)] as number)
+        .toString(2)
+        .padStart(hpackHuffmanCode.lengths[c.charCodeAt(0)] as number, '0');
     expect([of('0'), of('a'), of(' '), of('&'), of('~'), of('\x0a'), of('\xff')]).toEqual([
       '00000',
       '00011',
@@ -64,12 +67,22 @@ describe('decoder', () => {
         '828684be58086e6f2d6361636865',
         '828785bf400a637573746f6d2d6b65790c637573746f6d2d76616c7565',
       ],
-      ['828684418cf1e3c2e5f23a6ba0ab90f4ff', '828684be5886a8eb10649cbf', '828785bf408825a849e95ba97d7f8925a849e95bb8e8b4bf'],
+      [
+        '828684418cf1e3c2e5f23a6ba0ab90f4ff',
+        '828684be5886a8eb10649cbf',
+        '828785bf408825a849e95ba97d7f8925a849e95bb8e8b4bf',
+      ],
     ]) {
       const d = decoder();
       const all = blocks.map((b) => decode(d, hex(b)));
       expect(all[0]).toEqual([':method: GET', ':scheme: http', ':path: /', ':authority: www.example.com']);
-      expect(all[1]).toEqual([':method: GET', ':scheme: http', ':path: /', ':authority: www.example.com', 'cache-control: no-cache']);
+      expect(all[1]).toEqual([
+        ':method: GET',
+        ':scheme: http',
+        ':path: /',
+        ':authority: www.example.com',
+        'cache-control: no-cache',
+      ]);
       expect(all[2]).toEqual([
         ':method: GET',
         ':scheme: https',

@@ -6,7 +6,16 @@ import { Http2Binding } from '../../../../src/wire/http2.ts';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
 import { GrpcServer } from '../../../../src/wire/server-call.ts';
 import { handlers, newSeen, type Seen } from '../../../conformance/wire/fixture.ts';
-import { block, FakeSocket, type Frame, frame, grpcFields, message, preface, u32 } from '../../../conformance/wire/raw.ts';
+import {
+  block,
+  FakeSocket,
+  type Frame,
+  frame,
+  grpcFields,
+  message,
+  preface,
+  u32,
+} from '../../../conformance/wire/raw.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 const [data, headers, settings, windowUpdate] = [0, 1, 4, 8];
@@ -18,13 +27,20 @@ let socket: FakeSocket;
 
 beforeEach(() => {
   seen = newSeen();
-  grpc = new GrpcServer({ table: handlers(seen), limits: defaultWireLimits, clock: new FakeClock({ startMs: 1000, defer: setImmediate }) });
+  grpc = new GrpcServer({
+    table: handlers(seen),
+    limits: defaultWireLimits,
+    clock: new FakeClock({ startMs: 1000, defer: setImmediate }),
+  });
   binding = new Http2Binding({ grpc, http: (_request, response) => response.end() });
   socket = new FakeSocket();
   binding.accept(socket.duplex, undefined, { address: 'x', commonName: undefined, viaGateway: false }, false);
   const open = (id: number): Buffer => frame(headers, 4, id, block(grpcFields(Watch.watch.path)));
   const room = [1, 3].map((id) => frame(windowUpdate, 0, id, u32(1 << 24)));
-  socket.emit('data', Buffer.concat([preface, frame(settings, 0, 0), frame(windowUpdate, 0, 0, u32(1 << 24)), open(1), open(3), ...room]));
+  socket.emit(
+    'data',
+    Buffer.concat([preface, frame(settings, 0, 0), frame(windowUpdate, 0, 0, u32(1 << 24)), open(1), open(3), ...room]),
+  );
   socket.drop();
 });
 afterEach(() => {
@@ -37,7 +53,8 @@ const sent = async (): Promise<Frame[]> => {
   return socket.take().filter((f) => f.type === data);
 };
 const send = (stream: number, ...parts: Buffer[]): unknown => seen.streams[stream]?.sendEncoded(parts);
-const bodies = (frames: readonly Frame[], id: number): Buffer => Buffer.concat(frames.filter((f) => f.id === id).map((f) => f.payload));
+const bodies = (frames: readonly Frame[], id: number): Buffer =>
+  Buffer.concat(frames.filter((f) => f.id === id).map((f) => f.payload));
 
 it('messages in sequence need one frame, and another stream or turn begins a new one', async () => {
   for (const text of ['a', 'b', 'c']) send(0, Buffer.from(text), Buffer.from('!'));
@@ -64,7 +81,8 @@ it('messages of any sizes on two streams', async () => {
       send(stream, body);
     }
     const frames = await sent();
-    for (const [i, id] of [1, 3].entries()) expect(bodies(frames, id).equals(Buffer.concat(wanted[i]!)), `turn ${turn}`).toBe(true);
+    for (const [i, id] of [1, 3].entries())
+      expect(bodies(frames, id).equals(Buffer.concat(wanted[i]!)), `turn ${turn}`).toBe(true);
     for (const f of frames) expect(f.payload.length).toBeLessThanOrEqual(frameBytesMax);
   }
 });

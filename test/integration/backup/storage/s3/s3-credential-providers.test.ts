@@ -24,7 +24,11 @@ let answer: { status: number; body: string };
 let requests: Record<string, unknown>[];
 const issuer = createServer((request, response) => {
   void text(request).then((body) => {
-    requests.push({ path: request.url, authorization: request.headers.authorization, ...Object.fromEntries(new URLSearchParams(body)) });
+    requests.push({
+      path: request.url,
+      authorization: request.headers.authorization,
+      ...Object.fromEntries(new URLSearchParams(body)),
+    });
     response.writeHead(answer.status, { connection: 'close' }).end(answer.body);
   });
 });
@@ -41,8 +45,12 @@ beforeEach(() => {
 });
 
 const loader = (env: Record<string, string>): (() => Promise<S3Credentials>) =>
-  resolveS3Settings('s3://bkt', url, { AWS_CONFIG_FILE: config, AWS_SHARED_CREDENTIALS_FILE: config, AWS_ENDPOINT_URL_STS: url, ...env })
-    .loadCredentials;
+  resolveS3Settings('s3://bkt', url, {
+    AWS_CONFIG_FILE: config,
+    AWS_SHARED_CREDENTIALS_FILE: config,
+    AWS_ENDPOINT_URL_STS: url,
+    ...env,
+  }).loadCredentials;
 const webIdentity = { AWS_WEB_IDENTITY_TOKEN_FILE: tokenFile, AWS_ROLE_ARN: 'arn:role' };
 
 it('exchanges the current web identity token for credentials', async () => {
@@ -58,7 +66,10 @@ it('exchanges the current web identity token for credentials', async () => {
 });
 
 it('takes role and token from the profile', async () => {
-  writeFileSync(config, `[default]\nrole_arn = arn:other\nweb_identity_token_file = ${tokenFile}\nrole_session_name = mine\n`);
+  writeFileSync(
+    config,
+    `[default]\nrole_arn = arn:other\nweb_identity_token_file = ${tokenFile}\nrole_session_name = mine\n`,
+  );
   expect(await loader({})()).toEqual(issued);
   expect(requests).toMatchObject([{ RoleArn: 'arn:other', RoleSessionName: 'mine' }]);
 });
@@ -76,7 +87,10 @@ it.each([
 
 it("asks a container's agent, preferring the token file", async () => {
   answer.body = JSON.stringify({ AccessKeyId: 'id', SecretAccessKey: 'secret', Token: 'session', Expiration: expiry });
-  const env = { AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/v1/credentials`, AWS_CONTAINER_AUTHORIZATION_TOKEN: 'fixed' };
+  const env = {
+    AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/v1/credentials`,
+    AWS_CONTAINER_AUTHORIZATION_TOKEN: 'fixed',
+  };
   expect(await loader(env)()).toEqual(issued);
   await loader({ ...env, AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: tokenFile })();
   expect(requests).toEqual(['fixed', 'one+/='].map((authorization) => ({ path: '/v1/credentials', authorization })));

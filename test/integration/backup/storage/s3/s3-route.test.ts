@@ -41,7 +41,11 @@ beforeAll(async () => {
     for (const one of [to, socket]) one.on('error', () => undefined);
     to.pipe(socket).pipe(to);
   });
-  await Promise.all([secure.listen(), plain.listen(), new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve))]);
+  await Promise.all([
+    secure.listen(),
+    plain.listen(),
+    new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve)),
+  ]);
 });
 afterAll(async () => {
   proxy.closeAllConnections();
@@ -62,7 +66,9 @@ it('a connection that is not used any more is closed, also where the service kee
     // Waiting for an answer is no idleness.
     asked.resume().on('end', () => setTimeout(() => answer.end(), 100));
   });
-  const closed = new Promise<void>((resolve) => server.on('connection', (socket) => socket.on('close', () => resolve())));
+  const closed = new Promise<void>((resolve) =>
+    server.on('connection', (socket) => socket.on('close', () => resolve())),
+  );
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const http = new S3HttpClient({ ca: undefined, proxy: undefined }, 20);
   expect(await status(http, `http://127.0.0.1:${(server.address() as AddressInfo).port}`)).toBe(200);
@@ -83,11 +89,14 @@ describe('a proxy', () => {
     expect(await status(new S3HttpClient({ ca, proxy: at() }), secure.endpoint)).toMatch(
       /^the proxy .* refuses a connection to .* \(status 407\)$/,
     );
-    expect(await status(new S3HttpClient({ ca: undefined, proxy: at('a:b@') }), secure.endpoint)).toMatch(/certificate/);
+    expect(await status(new S3HttpClient({ ca: undefined, proxy: at('a:b@') }), secure.endpoint)).toMatch(
+      /certificate/,
+    );
   });
 
   it('is the one that the variables name for the URL', () => {
-    const of = (url: string, env: Readonly<Record<string, string>>): string | undefined => httpProxyForUrl(new URL(url), env)?.href;
+    const of = (url: string, env: Readonly<Record<string, string>>): string | undefined =>
+      httpProxyForUrl(new URL(url), env)?.href;
     const env = { HTTPS_PROXY: 'http://s:1', HTTP_PROXY: 'p:2' };
     expect([of('https://x.example', env), of('http://x.example', env), of('https://x.example', {})]).toEqual([
       'http://s:1/',
@@ -95,8 +104,11 @@ describe('a proxy', () => {
       undefined,
     ]);
     expect(of('https://x.example', { ...env, https_proxy: 'http://small:3' })).toBe('http://small:3/');
-    for (const own of ['https://localhost:9', 'https://127.0.0.2', 'https://[::1]:9']) expect(of(own, env), own).toBeUndefined();
-    expect(() => of('https://x.example', { HTTPS_PROXY: 'socks5://s:1' })).toThrow('https_proxy is no URL of an HTTP proxy');
+    for (const own of ['https://localhost:9', 'https://127.0.0.2', 'https://[::1]:9'])
+      expect(of(own, env), own).toBeUndefined();
+    expect(() => of('https://x.example', { HTTPS_PROXY: 'socks5://s:1' })).toThrow(
+      'https_proxy is no URL of an HTTP proxy',
+    );
   });
 
   it.each([

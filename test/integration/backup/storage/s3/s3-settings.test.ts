@@ -9,12 +9,15 @@ const files = { AWS_CONFIG_FILE: join(tmp.dir, 'config'), AWS_SHARED_CREDENTIALS
 const keys = { ...files, AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'secret' };
 
 describe('where a bucket is', () => {
-  const urlOf = (place: string, endpoint = '', env = {}): string => resolveS3Settings(place, endpoint, { ...keys, ...env }).bucketUrl;
+  const urlOf = (place: string, endpoint = '', env = {}): string =>
+    resolveS3Settings(place, endpoint, { ...keys, ...env }).bucketUrl;
 
   it('at Amazon, in the region that is set', () => {
     expect(urlOf('s3://bkt/x')).toBe('https://bkt.s3.us-east-1.amazonaws.com');
     expect(urlOf('s3://bkt', '', { AWS_REGION: 'eu-west-1' })).toBe('https://bkt.s3.eu-west-1.amazonaws.com');
-    expect(urlOf('s3://bkt', '', { AWS_DEFAULT_REGION: 'cn-north-1' })).toBe('https://bkt.s3.cn-north-1.amazonaws.com.cn');
+    expect(urlOf('s3://bkt', '', { AWS_DEFAULT_REGION: 'cn-north-1' })).toBe(
+      'https://bkt.s3.cn-north-1.amazonaws.com.cn',
+    );
     expect(urlOf('s3://b.1')).toBe('https://s3.us-east-1.amazonaws.com/b.1');
     expect(urlOf('s3://Old_1/x')).toBe('https://s3.us-east-1.amazonaws.com/Old_1');
   });
@@ -44,9 +47,13 @@ describe('where a bucket is', () => {
     expect(url(`[default]\n${general}`, '', { AWS_ENDPOINT_URL: 'http://variable:1' })).toBe('http://variable:1/bkt');
     const ignored = { AWS_IGNORE_CONFIGURED_ENDPOINT_URLS: 'true', AWS_ENDPOINT_URL: 'http://variable:1' };
     expect(url(`[default]\n${general}`, '', ignored)).toBe('https://bkt.s3.us-east-1.amazonaws.com');
-    expect(url(`[default]\n${general}ignore_configured_endpoint_urls = true`)).toBe('https://bkt.s3.us-east-1.amazonaws.com');
+    expect(url(`[default]\n${general}ignore_configured_endpoint_urls = true`)).toBe(
+      'https://bkt.s3.us-east-1.amazonaws.com',
+    );
     expect(url(`[default]\n${general}s3 =\n  addressing_style = virtual\n`)).toBe('http://bkt.general:1');
-    expect(url('[default]\nregion = eu-west-1\ns3 =\n  addressing_style = path\n')).toBe('https://s3.eu-west-1.amazonaws.com/bkt');
+    expect(url('[default]\nregion = eu-west-1\ns3 =\n  addressing_style = path\n')).toBe(
+      'https://s3.eu-west-1.amazonaws.com/bkt',
+    );
     expect(url('[default]\nuse_fips_endpoint = true\nuse_dualstack_endpoint = true\n')).toBe(
       'https://bkt.s3-fips.dualstack.us-east-1.amazonaws.com',
     );
@@ -128,7 +135,11 @@ describe('who asks', () => {
     ])
       expect(await loaded(from('', file))).toMatchObject(read);
     expect(
-      await loaded(from('[profile "x y"]\nregion = there', '[x y]\naws_access_key_id=a\naws_secret_access_key=b', { AWS_PROFILE: 'x y' })),
+      await loaded(
+        from('[profile "x y"]\nregion = there', '[x y]\naws_access_key_id=a\naws_secret_access_key=b', {
+          AWS_PROFILE: 'x y',
+        }),
+      ),
     ).toMatchObject({
       accessKeyId: 'a',
       region: 'there',
@@ -138,8 +149,14 @@ describe('who asks', () => {
   it('is what the command of the profile prints, each time anew', async () => {
     const count = join(tmp.dir, 'count');
     writeFileSync(count, '');
-    const json = '{"Version":1,"AccessKeyId":"p\'"$(wc -c <"$F")"\'","SecretAccessKey":"q","SessionToken":"r"}'.replaceAll('$F', count);
-    const settings = from(`[default]\ncredential_process = printf x >>"${count}"; printf '%s' '${json}'\n`.replace('; ', ' && '));
+    const json =
+      '{"Version":1,"AccessKeyId":"p\'"$(wc -c <"$F")"\'","SecretAccessKey":"q","SessionToken":"r"}'.replaceAll(
+        '$F',
+        count,
+      );
+    const settings = from(
+      `[default]\ncredential_process = printf x >>"${count}"; printf '%s' '${json}'\n`.replace('; ', ' && '),
+    );
     expect(await loaded(settings)).toMatchObject({ accessKeyId: 'p1', secretAccessKey: 'q', sessionToken: 'r' });
     expect(await loaded(settings)).toMatchObject({ accessKeyId: 'p2' });
     for (const [command, text] of [
@@ -152,10 +169,16 @@ describe('who asks', () => {
 
   it('is not guessed where another service would have to be asked', async () => {
     const static_ = 'aws_access_key_id=a\naws_secret_access_key=b\n';
-    expect(() => from(`[default]\nrole_arn = arn:x\nsource_profile = default\n${static_}`)).toThrow('credential_process');
+    expect(() => from(`[default]\nrole_arn = arn:x\nsource_profile = default\n${static_}`)).toThrow(
+      'credential_process',
+    );
     expect(() => from('[default]\nsso_session = s\n')).toThrow('credential_process');
     expect(() => from('', '', { AWS_WEB_IDENTITY_TOKEN_FILE: '/t' })).toThrow('AWS_ROLE_ARN');
-    expect(() => from('', `[default]\n${static_}`, { AWS_ACCESS_KEY_ID: 'x' })).toThrow('set without AWS_SECRET_ACCESS_KEY');
-    expect(await loaded(from('[default]\nsso_session = s\n', `[default]\n${static_}`))).toMatchObject({ accessKeyId: 'a' });
+    expect(() => from('', `[default]\n${static_}`, { AWS_ACCESS_KEY_ID: 'x' })).toThrow(
+      'set without AWS_SECRET_ACCESS_KEY',
+    );
+    expect(await loaded(from('[default]\nsso_session = s\n', `[default]\n${static_}`))).toMatchObject({
+      accessKeyId: 'a',
+    });
   });
 });

@@ -47,7 +47,12 @@ describe('small files', () => {
   it('are written, looked at, listed and removed below the prefix', async () => {
     const b = bucket();
     for (const name of ['etcd-1', 'etcd-2', 'etcd-ü 3', 'other']) await b.write(name, Buffer.from(`of ${name}`));
-    expect([...service.files.keys()]).toEqual(['deep er/etcd-1', 'deep er/etcd-2', 'deep er/etcd-ü 3', 'deep er/other']);
+    expect([...service.files.keys()]).toEqual([
+      'deep er/etcd-1',
+      'deep er/etcd-2',
+      'deep er/etcd-ü 3',
+      'deep er/other',
+    ]);
     expect(await b.list()).toEqual([
       { name: 'etcd-1', bytes: 9, changedMs: writtenMs },
       { name: 'etcd-2', bytes: 9, changedMs: writtenMs },
@@ -134,7 +139,9 @@ describe('a backup', () => {
       ],
     ]);
     expect((await readBack(b)).equals(bytes)).toBe(true);
-    expect(told).toEqual(['upload', 'download'].flatMap((what) => [piece, piece + 5].map((at) => [what, at, piece + 5])));
+    expect(told).toEqual(
+      ['upload', 'download'].flatMap((what) => [piece, piece + 5].map((at) => [what, at, piece + 5])),
+    );
   });
 
   it('that was broken off leaves nothing, and one that somebody else left can be cleared', async () => {
@@ -146,7 +153,8 @@ describe('a backup', () => {
     expect((await b.list()).map((f) => [f.name, f.bytes, f.changedMs])).toEqual([['etcd-x.db.part', 0, writtenMs]]);
     await staged.abandon();
     expect([service.uploads.size, service.files.size]).toEqual([0, 0]);
-    for (const [id, name] of ['etcd-x.db', 'etcd-x.db2'].entries()) service.uploads.set(String(id), { key: `deep er/${name}`, parts: [] });
+    for (const [id, name] of ['etcd-x.db', 'etcd-x.db2'].entries())
+      service.uploads.set(String(id), { key: `deep er/${name}`, parts: [] });
     await b.remove('etcd-x.db.part');
     expect([...service.uploads.keys()]).toEqual(['1']);
   });
@@ -164,7 +172,10 @@ describe('what the service says', () => {
   it.each<readonly [string, Answer, string]>([
     [
       'a refusal',
-      { status: 403, body: '<Error><Code>AccessDenied</Code><Message>not &lt;you&gt; &amp; &#252;&#xfc;</Message></Error>' },
+      {
+        status: 403,
+        body: '<Error><Code>AccessDenied</Code><Message>not &lt;you&gt; &amp; &#252;&#xfc;</Message></Error>',
+      },
       `${place}, a: AccessDenied (not <you> & üü)`,
     ],
     ['a bare status', { status: 418 }, `${place}, a: status 418`],
@@ -183,7 +194,11 @@ describe('what the service says', () => {
       { status: 413 },
       `${place}, a: status 413; the service, or a proxy before it, has to take requests of 16 MiB`,
     ],
-    ['the same region', { status: 400, body: '<Error><Code>Bad</Code><Region>here</Region></Error>' }, `${place}, a: Bad`],
+    [
+      'the same region',
+      { status: 400, body: '<Error><Code>Bad</Code><Region>here</Region></Error>' },
+      `${place}, a: Bad`,
+    ],
   ])('%s is told', async (_what, answer, text) => {
     service.instead = () => answer;
     expect(await failure(bucket().write('a', Buffer.alloc(1)))).toBe(text);
@@ -192,7 +207,9 @@ describe('what the service says', () => {
 
   it('an error behind an answer that began well is one', async () => {
     service.instead = ({ method, query }) =>
-      method === 'POST' && query.has('uploadId') ? { status: 200, body: '<Error><Code>InternalError</Code></Error>' } : undefined;
+      method === 'POST' && query.has('uploadId')
+        ? { status: 200, body: '<Error><Code>InternalError</Code></Error>' }
+        : undefined;
     const staged = await bucket().stage('etcd-x.db');
     staged.file.write(Buffer.alloc(piece + 1), 0);
     expect(await failure(staged.keep())).toBe(`${place}, etcd-x.db: InternalError`);
@@ -207,7 +224,21 @@ describe('what the service says', () => {
 });
 
 describe('names', () => {
-  const prefixes = ['r&d', "o'b", '"q"', '<x>', 'a%25b', '100%', 'a b+c', 'é', '(1)*!~', '#?=;:@$,', 'x//y', '\\', '%2e%2e'];
+  const prefixes = [
+    'r&d',
+    "o'b",
+    '"q"',
+    '<x>',
+    'a%25b',
+    '100%',
+    'a b+c',
+    'é',
+    '(1)*!~',
+    '#?=;:@$,',
+    'x//y',
+    '\\',
+    '%2e%2e',
+  ];
 
   it.each([true, false])('of any characters are found again, where a listing encodes them: %s', async (encodes) => {
     service.encodes = encodes;
@@ -260,7 +291,10 @@ describe('names', () => {
   it('have a time, or nothing is told of them: by it others are taken for dead', async () => {
     service.instead = ({ query }) =>
       query.has('list-type')
-        ? { status: 200, body: '<ListBucketResult><Contents><Key>deep er/etcd-1.run</Key><Size>1</Size></Contents></ListBucketResult>' }
+        ? {
+            status: 200,
+            body: '<ListBucketResult><Contents><Key>deep er/etcd-1.run</Key><Size>1</Size></Contents></ListBucketResult>',
+          }
         : undefined;
     expect(await failure(bucket().list())).toContain('does not say when a file was written');
   });
@@ -291,7 +325,11 @@ describe('errors that pass', () => {
   ])('%s: the request is made again', async (_what, fits, answer) => {
     service.instead = once(fits, answer);
     expect(await upload()).toBe('none');
-    expect([service.files.get('deep er/etcd-x.db')?.length, service.uploads.size, pauses]).toEqual([piece + 1, 0, [500]]);
+    expect([service.files.get('deep er/etcd-x.db')?.length, service.uploads.size, pauses]).toEqual([
+      piece + 1,
+      0,
+      [500],
+    ]);
   });
 
   it('a completion whose answer is lost is looked for when there is no upload any more', async () => {
@@ -318,8 +356,17 @@ describe('errors that pass', () => {
 
   /** Each load issues the next token. */
   const withSessions = (token: () => string): S3Storage => {
-    const loadCredentials = async (): Promise<S3Credentials> => ({ accessKeyId: 'id', secretAccessKey: 'secret', sessionToken: token() });
-    return new S3Storage(place, { ...resolveS3Settings(place, service.endpoint, env), loadCredentials }, new RealDisk(), { time });
+    const loadCredentials = async (): Promise<S3Credentials> => ({
+      accessKeyId: 'id',
+      secretAccessKey: 'secret',
+      sessionToken: token(),
+    });
+    return new S3Storage(
+      place,
+      { ...resolveS3Settings(place, service.endpoint, env), loadCredentials },
+      new RealDisk(),
+      { time },
+    );
   };
 
   it.each([
@@ -330,7 +377,8 @@ describe('errors that pass', () => {
   ])('credentials that are refused with %d %s are reloaded once', async (status, code) => {
     let loads = 0;
     const b = withSessions(() => `t${++loads}`);
-    service.instead = ({ headers }) => (headers['x-amz-security-token'] === 't3' ? undefined : { status, body: code && errorOf(code) });
+    service.instead = ({ headers }) =>
+      headers['x-amz-security-token'] === 't3' ? undefined : { status, body: code && errorOf(code) };
     expect(await failure(b.write('a', Buffer.alloc(1)))).not.toBe('none');
     expect(loads).toBe(2);
     await b.write('a', Buffer.alloc(1));

@@ -50,7 +50,9 @@ function send(more: Partial<Message> = {}): void {
   } as unknown as BoltSnapshot;
   const own = { memberId: 1n, clusterId: 9n, serverVersion: '3.7.1', peerUrls: () => [] };
   const message = { ...newRaftMessage(MessageType.MsgSnap, 2n), from: 1n, ...more };
-  sendSnapshot({ own, client, clock, message, snapshot }, (error, _bytes, answered) => mine.push(error?.message ?? answered));
+  sendSnapshot({ own, client, clock, message, snapshot }, (error, _bytes, answered) =>
+    mine.push(error?.message ?? answered),
+  );
 }
 /** Looks are fifteen seconds apart. */
 const looks = (count: number): void => {

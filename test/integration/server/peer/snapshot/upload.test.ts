@@ -24,8 +24,9 @@ it('a body that waits for the peer goes on when the upload ends, and can close i
   };
   const own = { memberId: 1n, clusterId: 9n, serverVersion: '3.7.4', peerUrls: () => [] };
   const outcomes: (string | undefined)[] = [];
-  const sending = uploadToPeer({ own, client, clock: new FakeClock(), path: '/', body, close: () => undefined }, (error) =>
-    outcomes.push(error?.message),
+  const sending = uploadToPeer(
+    { own, client, clock: new FakeClock(), path: '/', body, close: () => undefined },
+    (error) => outcomes.push(error?.message),
   );
   await until('the wait', () => isWaiting);
   expect(isClosed).toBe(false);

@@ -99,7 +99,9 @@ describe('answers in parts', { timeout: 60_000 }, () => {
     const call = ask(everything);
     await until(() => call.over);
     const { answer } = call;
-    expect(answer.kvs.map((kv) => utf8Text(kv.key))).toEqual(Array.from({ length: rows }, (_, i) => `k${String(i).padStart(5, '0')}`));
+    expect(answer.kvs.map((kv) => utf8Text(kv.key))).toEqual(
+      Array.from({ length: rows }, (_, i) => `k${String(i).padStart(5, '0')}`),
+    );
     expect(answer.kvs.every((kv, i) => utf8Text(kv.value).startsWith(`${i} `))).toBe(true);
     expect([answer.count, answer.more, answer.header?.revision]).toEqual([rows, false, rows + 1]);
     expect(call.connectionLoad.largeReads).toBe(0);
@@ -112,7 +114,9 @@ describe('answers in parts', { timeout: 60_000 }, () => {
     await until(() => call.over);
     const { answer } = call;
     expect(answer.kvs.length).toBe(Math.min(limit, rows));
-    expect(utf8Text(answer.kvs.at(-1)?.key ?? utf8Bytes(''))).toBe(`k${String(Math.min(limit, rows) - 1).padStart(5, '0')}`);
+    expect(utf8Text(answer.kvs.at(-1)?.key ?? utf8Bytes(''))).toBe(
+      `k${String(Math.min(limit, rows) - 1).padStart(5, '0')}`,
+    );
     expect([answer.count, answer.more]).toEqual([rows, limit < rows]);
   });
 

@@ -38,7 +38,8 @@ const shapes = {
   'any bytes': (n, _i, random) => Buffer.from(random.bytes(n % 4)),
   ascending: (_n, i) => Buffer.from(String(i >> 1).padStart(8, '0')),
   'one key': () => Buffer.from('k'.repeat(5000)),
-  long: (n) => Buffer.concat([Buffer.alloc([0, 1, 399, 400, 401, 3000][n % 6] as number, 'x'), Buffer.from([n >>> 28, n >>> 24])]),
+  long: (n) =>
+    Buffer.concat([Buffer.alloc([0, 1, 399, 400, 401, 3000][n % 6] as number, 'x'), Buffer.from([n >>> 28, n >>> 24])]),
 } satisfies Record<string, (n: number, i: number, random: SeededRandom) => Buffer>;
 
 /** 1,500 rows in the order of revisions. */
@@ -55,7 +56,18 @@ function makeRows(shape: keyof typeof shapes, seed: number): KeyIndexEntry[] {
     const lease = n % 5 === 0 && !tombstone ? BigInt(1 + (n % 7)) : 0n;
     const version = tombstone ? 0 : 1 + (n % 3);
     const createRevision = version === 1 ? main : 1 + (n % main);
-    rows.push({ key, main, sub, tombstone, segment: 1 + (i >> 8), offset: i * 40, size: 40 + (n % 99), lease, version, createRevision });
+    rows.push({
+      key,
+      main,
+      sub,
+      tombstone,
+      segment: 1 + (i >> 8),
+      offset: i * 40,
+      size: 40 + (n % 99),
+      lease,
+      version,
+      createRevision,
+    });
   }
   return rows;
 }
@@ -84,20 +96,27 @@ describe('index load', () => {
         expect(contentOf(many, 7)).toEqual(contentOf(one, 7));
       });
 
-  it.each([500, undefined])('leaves out dead rows, and the newest one that is left takes their place (parts of %s bytes)', (batchBytes) => {
-    const [some, all] = [makeIndex(), makeIndex()];
-    const rows = makeRows('any bytes', 5);
-    const isDead = (main: number): boolean => main % 3 !== 0;
-    const load = new IndexBulkLoader(some, { disk: new MemoryDisk(clock), dir: '', ...(batchBytes === undefined ? {} : { batchBytes }) });
-    const left: number[] = [];
-    for (const row of rows) {
-      load.add(row);
-      if (!isDead(row.main)) append(all, row);
-    }
-    load.finish({ isDead, leftOut: (_segment, offset) => left.push(offset) });
-    expect(contentOf(some, 7)).toEqual(contentOf(all, 7));
-    expect(left.sort((a, b) => a - b)).toEqual(rows.filter((row) => isDead(row.main)).map((row) => row.offset));
-  });
+  it.each([500, undefined])(
+    'leaves out dead rows, and the newest one that is left takes their place (parts of %s bytes)',
+    (batchBytes) => {
+      const [some, all] = [makeIndex(), makeIndex()];
+      const rows = makeRows('any bytes', 5);
+      const isDead = (main: number): boolean => main % 3 !== 0;
+      const load = new IndexBulkLoader(some, {
+        disk: new MemoryDisk(clock),
+        dir: '',
+        ...(batchBytes === undefined ? {} : { batchBytes }),
+      });
+      const left: number[] = [];
+      for (const row of rows) {
+        load.add(row);
+        if (!isDead(row.main)) append(all, row);
+      }
+      load.finish({ isDead, leftOut: (_segment, offset) => left.push(offset) });
+      expect(contentOf(some, 7)).toEqual(contentOf(all, 7));
+      expect(left.sort((a, b) => a - b)).toEqual(rows.filter((row) => isDead(row.main)).map((row) => row.offset));
+    },
+  );
 
   it('goes on in memory when the disk is full', () => {
     const disk = new FaultyDisk(clock);

@@ -15,5 +15,6 @@ it('closes the files that it hands over, and leaves them on the disk', () => {
   const files = sort.toFiles();
   expect(files.length).toBeGreaterThan(1);
   for (const { path } of files) expect(disk.stat(path)).toBeDefined();
-  for (const result of open.mock.results) if (result.type === 'return') expect(() => result.value.size()).toThrow('EBADF');
+  for (const result of open.mock.results)
+    if (result.type === 'return') expect(() => result.value.size()).toThrow('EBADF');
 });

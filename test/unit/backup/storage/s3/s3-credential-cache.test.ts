@@ -4,7 +4,10 @@ import { S3CredentialCache } from '../../../../../src/backup/storage/s3/s3-crede
 
 const minute = 60_000;
 
-function issuer(lifetimeMs?: number): { state: { nowMs: number; loads: number; isDown: boolean }; cache: S3CredentialCache } {
+function issuer(lifetimeMs?: number): {
+  state: { nowMs: number; loads: number; isDown: boolean };
+  cache: S3CredentialCache;
+} {
   const state = { nowMs: 0, loads: 0, isDown: false };
   const cache = new S3CredentialCache(
     async () => {

@@ -1,7 +1,14 @@
 // The tree against answers and changes that arrive in any order: it ends up showing what the store has.
 import fc from 'fast-check';
 import { beforeEach, expect, it } from 'vitest';
-import type { ConsoleResponse, FeedKeyChange, FeedMessage, PrefixListPage, JsonKeyRange, CurrentUserInfo } from '../../../../../src/console/protocol.ts';
+import type {
+  ConsoleResponse,
+  FeedKeyChange,
+  FeedMessage,
+  PrefixListPage,
+  JsonKeyRange,
+  CurrentUserInfo,
+} from '../../../../../src/console/protocol.ts';
 import { KeyTreeModel, type KeyTreeDataSource } from '../../../../../src/console/page/tree/tree-model.ts';
 import { nextTurn } from '../../../../support/wait.mjs';
 
@@ -57,7 +64,10 @@ const source: KeyTreeDataSource = {
       const cut = key.indexOf('/', (prefix as string).length);
       return cut < 0 ? key : key.slice(0, cut + 1);
     });
-    return later({ revision, entries: [...new Set(names)].map((key) => (key.endsWith('/') ? { key, folder: true } : { key })) });
+    return later({
+      revision,
+      entries: [...new Set(names)].map((key) => (key.endsWith('/') ? { key, folder: true } : { key })),
+    });
   },
   counts({ ranges }): Promise<ConsoleResponse<'counts'>> {
     const { revision } = past;
@@ -95,7 +105,9 @@ function look(model: KeyTreeModel): void {
   model.refresh(model.rows);
 }
 const shown = (model: KeyTreeModel): unknown[] =>
-  model.rows.flatMap(({ kind, node }) => (kind === 'node' && node.parent !== undefined ? [[node.key, node.count]] : []));
+  model.rows.flatMap(({ kind, node }) =>
+    kind === 'node' && node.parent !== undefined ? [[node.key, node.count]] : [],
+  );
 
 it('a change that is older than the answer changes nothing', async () => {
   past.toggle('team/keep');
@@ -150,7 +162,8 @@ it('shows what there is, whatever comes first', async () => {
       const keys = past.keysAt(past.revision, { start: '' });
       const leaves = model.rows.flatMap(({ kind, node }) => (kind === 'node' && !node.folder ? [node.key] : []));
       expect(leaves).toEqual(keys);
-      for (const { node } of model.rows) if (node.folder) expect(node.count).toBe(past.keysAt(past.revision, node.within).length);
+      for (const { node } of model.rows)
+        if (node.folder) expect(node.count).toBe(past.keysAt(past.revision, node.within).length);
     }),
     { seed: 38, numRuns: 200 },
   );

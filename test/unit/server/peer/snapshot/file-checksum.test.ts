@@ -15,7 +15,8 @@ function record(crc: number, length: number): Buffer {
 function sumOf(records: readonly Buffer[], nextChunk: () => number = () => Infinity, name = segment): number {
   const bytes = Buffer.concat(records);
   const checksum = createFileChecksum(name);
-  for (let at = 0, n = nextChunk(); at < bytes.length; at += n, n = nextChunk()) checksum.push(bytes.subarray(at, at + n));
+  for (let at = 0, n = nextChunk(); at < bytes.length; at += n, n = nextChunk())
+    checksum.push(bytes.subarray(at, at + n));
   return checksum.value;
 }
 

@@ -2,7 +2,10 @@
 import { describe, expect, it } from 'vitest';
 import { MessageCodec } from '../../../../../src/api/gen/raftpb.ts';
 import { type Message, MessageType } from '../../../../../src/raft/types.ts';
-import { type SnapshotReceiveError, receiveSnapshot } from '../../../../../src/server/peer/snapshot/snapshot-receiver.ts';
+import {
+  type SnapshotReceiveError,
+  receiveSnapshot,
+} from '../../../../../src/server/peer/snapshot/snapshot-receiver.ts';
 import type { HttpRequest } from '../../../../../src/wire/http.ts';
 import { FaultyDisk } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
@@ -130,7 +133,11 @@ describe('a received database', () => {
       (t) => ((t.disk.fault = (op) => (op === 'write' ? 'ENOSPC' : undefined)), t.send(database)),
       { kind: 'save' },
     ],
-    ['cannot be synced', (t) => ((t.disk.fault = (op) => (op === 'sync' ? 'EIO' : undefined)), t.request.onEnd?.()), { kind: 'save' }],
+    [
+      'cannot be synced',
+      (t) => ((t.disk.fault = (op) => (op === 'sync' ? 'EIO' : undefined)), t.request.onEnd?.()),
+      { kind: 'save' },
+    ],
     [
       'cannot have its name',
       (t) => ((t.disk.fault = (op) => (op === 'rename' ? 'EIO' : undefined)), t.request.onEnd?.()),
@@ -165,7 +172,11 @@ describe('what is no snapshot', () => {
 
   it.each<[string, Buffer, SnapshotReceiveError]>([
     ['a message longer than any', sized(limit + 1), { kind: 'decode', text: 'error limit exceeded' }],
-    ['a message that is none', Buffer.concat([sized(2), Buffer.from([0xff, 0xff])]), { kind: 'decode', text: 'unexpected EOF' }],
+    [
+      'a message that is none',
+      Buffer.concat([sized(2), Buffer.from([0xff, 0xff])]),
+      { kind: 'decode', text: 'unexpected EOF' },
+    ],
     ['a message of another type', framed({ ...snapshot(42), type: MessageType.MsgApp }), { kind: 'type' }],
     ['a message without its snapshot', framed({ ...snapshot(42), snapshot: undefined }), { kind: 'type' }],
     ['a snapshot of nothing', framed(snapshot(0)), { kind: 'type' }],

@@ -37,7 +37,10 @@ describe('a store', () => {
     leader.change(300);
     const second = await leader.body(parsePeerStoreInventory(JSON.stringify(r.inbox.held))?.files);
     const whole = await leader.body();
-    const bytes = Object.entries(r.inbox.held.files).reduce((sum, [name, file]) => sum + (name.endsWith('.seg') ? file.bytes : 0), 0);
+    const bytes = Object.entries(r.inbox.held.files).reduce(
+      (sum, [name, file]) => sum + (name.endsWith('.seg') ? file.bytes : 0),
+      0,
+    );
     expect(bytes).toBeGreaterThan(50_000);
     expect(second.length).toBeLessThan(whole.length - bytes / 2);
     const next = r.begin().send(second);
@@ -201,7 +204,11 @@ describe('a delivery', () => {
     const d = beginSegment(r);
     d.send(Buffer.alloc(20 * mebibyte), mebibyte);
     await r.settle();
-    expect([d.outcomes, held(r), r.disk.list('snap/tmp-store')]).toMatchObject([[{ refusal: { kind: 'save' } }], [], []]);
+    expect([d.outcomes, held(r), r.disk.list('snap/tmp-store')]).toMatchObject([
+      [{ refusal: { kind: 'save' } }],
+      [],
+      [],
+    ]);
   });
 
   it('is refused before its files when the disk has no room for them', async () => {
@@ -230,7 +237,11 @@ describe('a delivery', () => {
 
   it.each<[string, (body: Buffer) => Buffer, string]>([
     ['a flipped bit', (b) => ((b[b.length - 2000] = (b[b.length - 2000] as number) ^ 1), b), 'save'],
-    ['a flipped bit in the checksum of a file', (b) => ((b[b.length - 5] = (b[b.length - 5] as number) ^ 1), b), 'decode'],
+    [
+      'a flipped bit in the checksum of a file',
+      (b) => ((b[b.length - 5] = (b[b.length - 5] as number) ^ 1), b),
+      'decode',
+    ],
     ['no end', (b) => b.subarray(0, b.length - 1), 'decode'],
     ['no message', (b) => b.fill(0xff, 0, 8), 'decode'],
     ['a name that leads elsewhere', (b) => (b.write('../../', b.indexOf('"name":"') + 8), b), 'decode'],
@@ -251,7 +262,8 @@ describe('a delivery', () => {
       const body = await leader.body();
       const r = new Receiver();
       let struck = 0;
-      r.disk.fault = (what, path) => (what === op && path.startsWith('snap/tmp-store') && struck++ === 0 ? 'EIO' : undefined);
+      r.disk.fault = (what, path) =>
+        what === op && path.startsWith('snap/tmp-store') && struck++ === 0 ? 'EIO' : undefined;
       const d = r.begin().send(body);
       await r.settle();
       expect([struck > 0, d.outcomes]).toMatchObject([true, [{ refusal: { kind: 'save' } }]]);
@@ -306,7 +318,10 @@ describe('the index', () => {
 
   it('comes with the store, for members that read its layout', async () => {
     const leader = new Leader();
-    expect((await received(leader)).filter((name) => name.startsWith('index'))).toEqual(['index.ckpt', 'index-00000001.pages']);
+    expect((await received(leader)).filter((name) => name.startsWith('index'))).toEqual([
+      'index.ckpt',
+      'index-00000001.pages',
+    ]);
     expect((await received(leader, 0)).filter((name) => name.startsWith('index'))).toEqual([]);
   });
 

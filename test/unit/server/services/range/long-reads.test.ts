@@ -41,7 +41,8 @@ beforeEach(() => {
   clock = new SlowClock();
   services = new Services({ clock });
   const txn = services.member.kv.write();
-  for (let i = 0; i < rows; i++) txn.put(utf8Bytes(keyOf(i)), utf8Bytes(String((i * 7919) % rows).padStart(4, '0')), 0n);
+  for (let i = 0; i < rows; i++)
+    txn.put(utf8Bytes(keyOf(i)), utf8Bytes(String((i * 7919) % rows).padStart(4, '0')), 0n);
   txn.end();
 });
 
@@ -74,9 +75,13 @@ class Call {
   }
 }
 
-const range = (request: Partial<RangeRequest>): Call => new Call(KV.range, { ...RangeRequest.create(), ...everything, ...request });
+const range = (request: Partial<RangeRequest>): Call =>
+  new Call(KV.range, { ...RangeRequest.create(), ...everything, ...request });
 const txn = (...requests: Partial<RangeRequest>[]): Call =>
-  new Call(KV.txn, TxnRequest.decode(TxnRequest.encode({ success: requests.map((r) => ({ requestRange: { ...everything, ...r } })) })));
+  new Call(
+    KV.txn,
+    TxnRequest.decode(TxnRequest.encode({ success: requests.map((r) => ({ requestRange: { ...everything, ...r } })) })),
+  );
 
 describe('a range', () => {
   it.each([

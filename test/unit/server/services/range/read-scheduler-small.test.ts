@@ -35,7 +35,12 @@ it('a range of up to five hundred keys passes larger ones', async () => {
   const services = new Services();
   const busy = { largeReads: 2, congested: false };
   const range = (limit: number): { answered: boolean } =>
-    ask(services, KV.range.path, { ...RangeRequest.create(), key: utf8Bytes('a'), rangeEnd: utf8Bytes('b'), serializable: true, limit }, busy);
+    ask(
+      services,
+      KV.range.path,
+      { ...RangeRequest.create(), key: utf8Bytes('a'), rangeEnd: utf8Bytes('b'), serializable: true, limit },
+      busy,
+    );
   const [large, small] = [range(501), range(500)];
   await until(() => small.answered);
   await new Promise((resolve) => setImmediate(resolve));

@@ -1,6 +1,12 @@
 // Ranges of unknown size take turns: by connection, behind connections that do not read, and never in the way of small ones.
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse } from '../../../../../src/api/gen/etcdserverpb.ts';
+import {
+  RangeRequest,
+  RangeResponse,
+  RequestOp,
+  TxnRequest,
+  TxnResponse,
+} from '../../../../../src/api/gen/etcdserverpb.ts';
 import { KV } from '../../../../../src/api/gen/methods.ts';
 import type { Status } from '../../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../../src/base/bytes.ts';

@@ -1,7 +1,14 @@
 import { expect, it } from 'vitest';
-import { sharedChunkBytesMax, type SharedRangeChunk, RangeChunkCache } from '../../../../../src/server/services/range/shared-chunks.ts';
+import {
+  sharedChunkBytesMax,
+  type SharedRangeChunk,
+  RangeChunkCache,
+} from '../../../../../src/server/services/range/shared-chunks.ts';
 
-const chunkOf = (bytes: number): SharedRangeChunk => ({ chunk: { parts: [], rows: 1, bytes, isLast: false }, nextKey: new Uint8Array(1) });
+const chunkOf = (bytes: number): SharedRangeChunk => ({
+  chunk: { parts: [], rows: 1, bytes, isLast: false },
+  nextKey: new Uint8Array(1),
+});
 
 it('keeps chunks only for streams of the same list, and only while there are several', () => {
   const shared = new RangeChunkCache();

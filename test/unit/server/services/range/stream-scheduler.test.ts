@@ -1,5 +1,9 @@
 import { beforeEach, expect, it } from 'vitest';
-import { streamStarvationMs, type ScheduledRangeStream, RangeStreamScheduler } from '../../../../../src/server/services/range/stream-scheduler.ts';
+import {
+  streamStarvationMs,
+  type ScheduledRangeStream,
+  RangeStreamScheduler,
+} from '../../../../../src/server/services/range/stream-scheduler.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 
 let clock: FakeClock;

@@ -94,8 +94,14 @@ describe('in key order', () => {
   });
 
   it('gives one key, or none', async () => {
-    expect(await read({ key: utf8Bytes('k03'), rangeEnd: new Uint8Array(0) })).toMatchObject({ keys: ['k03'], tail: [3, false, 1] });
-    expect(await read({ key: utf8Bytes('a'), rangeEnd: utf8Bytes('b') })).toMatchObject({ sizes: [0], tail: [3, false, 0] });
+    expect(await read({ key: utf8Bytes('k03'), rangeEnd: new Uint8Array(0) })).toMatchObject({
+      keys: ['k03'],
+      tail: [3, false, 1],
+    });
+    expect(await read({ key: utf8Bytes('a'), rangeEnd: utf8Bytes('b') })).toMatchObject({
+      sizes: [0],
+      tail: [3, false, 0],
+    });
   });
 });
 
@@ -109,7 +115,11 @@ it.each([
   start(1000, limited(maxRequestBytes));
   expect((await read({})).sizes).toEqual(sizes);
   // Values go up with keys here.
-  expect(await read({ sortTarget: Target.VALUE, revision: 2 })).toMatchObject({ sizes, keys: all, tail: [3, false, keys] });
+  expect(await read({ sortTarget: Target.VALUE, revision: 2 })).toMatchObject({
+    sizes,
+    keys: all,
+    tail: [3, false, keys],
+  });
 });
 
 describe('sorted by something else', () => {
@@ -137,14 +147,21 @@ describe('sorted by something else', () => {
     const answer = await read({ rangeEnd: utf8Bytes('k05'), sortTarget: Target.MOD });
     expect(answer.keys).toEqual(['k01', 'k02', 'k03', 'k04', 'k00']);
     expect(answer.tail).toEqual([3, false, 5]);
-    expect(await read({ sortTarget: Target.MOD, countOnly: true })).toMatchObject({ sizes: [0], tail: [3, false, keys] });
+    expect(await read({ sortTarget: Target.MOD, countOnly: true })).toMatchObject({
+      sizes: [0],
+      tail: [3, false, keys],
+    });
   });
 });
 
 it.each([
   ['no key', { key: new Uint8Array(0) }, errors.emptyKey],
   ['descending order', { sortOrder: Order.DESCEND }, errors.rangeStreamSort],
-  ['an order by something else than the key', { sortOrder: Order.ASCEND, sortTarget: Target.MOD }, errors.rangeStreamSort],
+  [
+    'an order by something else than the key',
+    { sortOrder: Order.ASCEND, sortTarget: Target.MOD },
+    errors.rangeStreamSort,
+  ],
   ['a least revision', { minModRevision: 1 }, errors.rangeStreamFilter],
   ['a greatest revision', { maxModRevision: 1 }, errors.rangeStreamFilter],
   ['a least create revision', { minCreateRevision: 1 }, errors.rangeStreamFilter],
@@ -187,7 +204,8 @@ it.each([Target.KEY, Target.VALUE])('ends when roles changed on the way, sorted 
 });
 
 describe('many at once', () => {
-  const brief = (kvs: readonly KeyValue[]): string[] => kvs.map(({ key, value }) => `${bytesToLatin1(key)} ${bytesToLatin1(value)}`);
+  const brief = (kvs: readonly KeyValue[]): string[] =>
+    kvs.map(({ key, value }) => `${bytesToLatin1(key)} ${bytesToLatin1(value)}`);
 
   /** Opens streams whose clients begin to read when all are open. */
   async function together(requests: readonly Partial<RangeRequest>[], meanwhile = (): unknown => undefined) {
@@ -217,7 +235,15 @@ describe('many at once', () => {
 
   it('get what each has asked for', async () => {
     start(10_000);
-    const kinds = [{}, { revision: 2 }, { keysOnly: true }, { limit: 12 }, { limit: -1 }, { countOnly: true }, { key: utf8Bytes('k02') }];
+    const kinds = [
+      {},
+      { revision: 2 },
+      { keysOnly: true },
+      { limit: 12 },
+      { limit: -1 },
+      { countOnly: true },
+      { key: utf8Bytes('k02') },
+    ];
     const requests = [...kinds, { rangeEnd: utf8Bytes('k23') }].flatMap((request) => [request, request, request]);
     const alone = [];
     for (const request of requests) alone.push(brief((await read(request)).kvs));
@@ -258,11 +284,13 @@ describe('when a snapshot replaces the store on the way', () => {
     stream.stream.resume();
     await until(() => stream.end !== undefined);
     expect(stream.end?.code).toBe(0);
-    const chunks = (stream.got as unknown as { rangeResponse: { kvs: { key: Uint8Array; value: Uint8Array }[] } }[]).map(
-      (m) => m.rangeResponse.kvs,
-    );
+    const chunks = (
+      stream.got as unknown as { rangeResponse: { kvs: { key: Uint8Array; value: Uint8Array }[] } }[]
+    ).map((m) => m.rangeResponse.kvs);
     expect(chunks.length).toBeGreaterThan(sent + 1);
-    expect(chunks.flat().map((kv) => `${bytesToLatin1(kv.key)} ${Number(bytesToLatin1(kv.value))}`)).toEqual(all.map((key, i) => `${key} ${i}`));
+    expect(chunks.flat().map((kv) => `${bytesToLatin1(kv.key)} ${Number(bytesToLatin1(kv.value))}`)).toEqual(
+      all.map((key, i) => `${key} ${i}`),
+    );
   });
 
   it('it ends when its revision is compacted there', async () => {

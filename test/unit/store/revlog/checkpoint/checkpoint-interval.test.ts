@@ -44,7 +44,12 @@ it('the index is written once the log hardly grows, so that a start after a cras
   const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
-  const backend = open(disk, clock, { verify: false, segmentBytes: 64 << 20, cacheBytes: 16 << 20, checkpointBytes: 24 << 20 });
+  const backend = open(disk, clock, {
+    verify: false,
+    segmentBytes: 64 << 20,
+    cacheBytes: 16 << 20,
+    checkpointBytes: 24 << 20,
+  });
   const written: number[] = [];
   disk.fault = (op, path) => {
     if (op === 'rename' && path.endsWith('.ckpt.tmp')) written.push(Math.floor(clock.now / 60_000));
@@ -55,7 +60,14 @@ it('the index is written once the log hardly grows, so that a start after a cras
     for (let i = 0; i < (second < 180 ? 34 : 1); i++) {
       const main = backend.lastMain + 1;
       const key = Buffer.from(`key ${String(main % 100)}`);
-      backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(1000), 0n), lease: 0n });
+      backend.append({
+        main,
+        sub: 0,
+        tombstone: false,
+        key,
+        kv: kvBytes(key, main, Buffer.alloc(1000), 0n),
+        lease: 0n,
+      });
       backend.setConsistentIndex(main, 1);
     }
     while (clock.now < second * 1000) if (!clock.step(second * 1000 - clock.now)) clock.now = second * 1000;

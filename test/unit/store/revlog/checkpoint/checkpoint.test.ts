@@ -78,7 +78,12 @@ class Fixture {
   onDisk(): { readonly shows: number; readonly versions: number } | undefined {
     const { loaded } = loadCheckpoint(this.disk, dir);
     if (loaded === undefined) return undefined;
-    const pages = IndexPageStore.open({ disk: this.disk, path: `${dir}/${pagesName}`, cacheBytes: 1 << 20, table: loaded.table });
+    const pages = IndexPageStore.open({
+      disk: this.disk,
+      path: `${dir}/${pagesName}`,
+      cacheBytes: 1 << 20,
+      table: loaded.table,
+    });
     let versions = 0;
     new KeyIndex(pages, loaded.state.roots).verify(() => versions++);
     pages.close();
@@ -131,7 +136,8 @@ describe('a checkpoint that fails', () => {
     for (let round = 0; round < 60; round++) {
       for (let i = random.u32() % 400; i > 0; i--) f.put(`key/${random.u32() % 4000}`);
       let left = random.u32() % 40;
-      f.disk.fault = (o) => ((o === 'write' || o === 'sync' || o === 'rename' || o === 'syncDir') && left-- === 0 ? 'EIO' : undefined);
+      f.disk.fault = (o) =>
+        (o === 'write' || o === 'sync' || o === 'rename' || o === 'syncDir') && left-- === 0 ? 'EIO' : undefined;
       const { error, shows } = await f.checkpoint(() => {
         for (let i = random.u32() % 200; i > 0; i--) f.put(`key/${random.u32() % 4000}`);
       });

@@ -11,7 +11,14 @@ const dir = '/data/snap/db';
 const key = (i: number): Buffer => Buffer.from(`key/${String(i).padStart(6, '0')}`);
 
 function put(backend: LogBackend, i: number, main: number): void {
-  backend.append({ main, sub: 0, tombstone: false, key: key(i), kv: kvBytes(key(i), main, Buffer.from('v'), 0n), lease: 0n });
+  backend.append({
+    main,
+    sub: 0,
+    tombstone: false,
+    key: key(i),
+    kv: kvBytes(key(i), main, Buffer.from('v'), 0n),
+    lease: 0n,
+  });
 }
 
 /** A closed store of so many keys, opened again with a cache that holds few of its index pages. */
@@ -100,7 +107,14 @@ describe('an index that cannot be read any more', () => {
       for (let i = 0; i < keys; i += 50) {
         main++;
         for (const [sub, name] of [Buffer.from(`new/${i}`), key(i)].entries())
-          backend.append({ main, sub, tombstone: false, key: name, kv: kvBytes(name, main, Buffer.from('v'), 0n), lease: 0n });
+          backend.append({
+            main,
+            sub,
+            tombstone: false,
+            key: name,
+            kv: kvBytes(name, main, Buffer.from('v'), 0n),
+            lease: 0n,
+          });
         backend.setConsistentIndex(main, 1);
       }
     };
@@ -111,7 +125,9 @@ describe('an index that cannot be read any more', () => {
     await settle(clock, closed);
     clock.clear();
     const again = open(disk, clock, { verify: true });
-    expect(again.lastMain, 'all of an entry, or nothing').toBe(again.consistentIndex === keys ? keys + 1 : again.consistentIndex);
+    expect(again.lastMain, 'all of an entry, or nothing').toBe(
+      again.consistentIndex === keys ? keys + 1 : again.consistentIndex,
+    );
     expect(again.consistentIndex).toBeLessThan(main);
     await settle(clock, again.close());
   });

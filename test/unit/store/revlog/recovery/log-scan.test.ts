@@ -30,39 +30,45 @@ function expectRows(scan: LogScan, expected: readonly Row[]): void {
 }
 
 describe('a scan', () => {
-  it.each([0, Infinity])('gives the rows between two revisions that lived when it began, with %d bytes in memory', (keepBytes) => {
-    const made = makeLog(keepBytes);
-    const random = new SeededRandom(4);
-    for (const r of made.rows) if (random.u32() % 3 === 0) kill(made, r);
-    const alive = made.rows.filter((r) => !made.store.isDead(made.store.fileOf(r.segment) as LogSegmentFile, r.offset));
-    const last = (made.rows.at(-1) as Row).main;
-    const borders = made.store.files.flatMap((f) => [f.firstMain, f.lastMain, f.lastMain + 1]);
-    const ranges = [
-      [0, Infinity],
-      [0, last],
-      [0, last + 1],
-      [last, last + 1],
-      [last + 1, Infinity],
-      [5, 5],
-    ] as [number, number][];
-    for (const border of borders) ranges.push([border, Infinity], [0, border], [border, border + 1]);
-    for (let i = 0; i < 20; i++) ranges.push([random.u32() % last, random.u32() % last]);
-    for (const [i, [from, to]] of ranges.entries()) {
-      const expected = alive.filter((r) => r.main >= from && r.main < to);
-      expectRows(scanOf(made, from, to, { lent: i % 2 === 0 }), expected);
-      const measured = scanOf(made, from, to);
-      const size = { tombstone: true, bytes: 0 };
-      for (const e of expected) expect([measured.measure(size), size]).toEqual([true, { tombstone: false, bytes: e.kv.length }]);
-      expect(measured.measure(size)).toBe(false);
-      measured.close();
-    }
-    const before = scanOf(made);
-    for (const r of alive.slice(0, 500)) kill(made, r);
-    made.add(last + 1, 0, 10);
-    expectRows(before, alive);
-    expectRows(scanOf(made), [...alive.slice(500), made.rows.at(-1) as Row]);
-    expect(made.store.snapshots.size).toBe(0);
-  });
+  it.each([0, Infinity])(
+    'gives the rows between two revisions that lived when it began, with %d bytes in memory',
+    (keepBytes) => {
+      const made = makeLog(keepBytes);
+      const random = new SeededRandom(4);
+      for (const r of made.rows) if (random.u32() % 3 === 0) kill(made, r);
+      const alive = made.rows.filter(
+        (r) => !made.store.isDead(made.store.fileOf(r.segment) as LogSegmentFile, r.offset),
+      );
+      const last = (made.rows.at(-1) as Row).main;
+      const borders = made.store.files.flatMap((f) => [f.firstMain, f.lastMain, f.lastMain + 1]);
+      const ranges = [
+        [0, Infinity],
+        [0, last],
+        [0, last + 1],
+        [last, last + 1],
+        [last + 1, Infinity],
+        [5, 5],
+      ] as [number, number][];
+      for (const border of borders) ranges.push([border, Infinity], [0, border], [border, border + 1]);
+      for (let i = 0; i < 20; i++) ranges.push([random.u32() % last, random.u32() % last]);
+      for (const [i, [from, to]] of ranges.entries()) {
+        const expected = alive.filter((r) => r.main >= from && r.main < to);
+        expectRows(scanOf(made, from, to, { lent: i % 2 === 0 }), expected);
+        const measured = scanOf(made, from, to);
+        const size = { tombstone: true, bytes: 0 };
+        for (const e of expected)
+          expect([measured.measure(size), size]).toEqual([true, { tombstone: false, bytes: e.kv.length }]);
+        expect(measured.measure(size)).toBe(false);
+        measured.close();
+      }
+      const before = scanOf(made);
+      for (const r of alive.slice(0, 500)) kill(made, r);
+      made.add(last + 1, 0, 10);
+      expectRows(before, alive);
+      expectRows(scanOf(made), [...alive.slice(500), made.rows.at(-1) as Row]);
+      expect(made.store.snapshots.size).toBe(0);
+    },
+  );
 
   it('keeps rows that are not lent as they are', () => {
     const made = makeLog(0);
@@ -150,7 +156,8 @@ it('takes pauses between very many removed rows, if it is told to, and misses no
   for (let main = 3; main < last; main++) backend.kill(key, { main, sub: 0 });
   const rows = backend.scan(0, Infinity, { pauses: true });
   const seen: (number | 'pause')[] = [];
-  for (let row = rows.next(); row !== undefined || rows.isPaused === true; row = rows.next()) seen.push(row?.main ?? 'pause');
+  for (let row = rows.next(); row !== undefined || rows.isPaused === true; row = rows.next())
+    seen.push(row?.main ?? 'pause');
   rows.close();
   expect(seen).toEqual([2, 'pause', 'pause', 'pause', 'pause', last]);
   const whole = backend.scan(0, Infinity);
@@ -178,7 +185,8 @@ it.each([
   for (const main of mains) if (!kept.includes(main)) backend.kill(key, { main, sub: 0 });
   const rows = backend.scan(0, Infinity, { pauses: true });
   const seen: (number | 'pause')[] = [];
-  for (let row = rows.next(); row !== undefined || rows.isPaused === true; row = rows.next()) seen.push(row?.main ?? 'pause');
+  for (let row = rows.next(); row !== undefined || rows.isPaused === true; row = rows.next())
+    seen.push(row?.main ?? 'pause');
   rows.close();
   expect(seen.filter((main) => main !== 'pause')).toEqual(kept);
   expect(seen.length - kept.length).toBe(Math.floor((mains.length - kept.length) / 3));

@@ -6,7 +6,13 @@ import { SeededRandom } from '../../../../../src/base/random.ts';
 import { StoreCorruptError } from '../../../../../src/store/backend.ts';
 import { buildBackend } from '../../../../../src/store/revlog/build-backend.ts';
 import { BackendFormatError, NewerFormatError } from '../../../../../src/store/revlog/format-error.ts';
-import { revlogFormatVersion, headerRecordBytes, recordHeaderBytes, revlogRecordType, writeRecordHeader } from '../../../../../src/store/revlog/format.ts';
+import {
+  revlogFormatVersion,
+  headerRecordBytes,
+  recordHeaderBytes,
+  revlogRecordType,
+  writeRecordHeader,
+} from '../../../../../src/store/revlog/format.ts';
 import { defaultBackendOptions } from '../../../../../src/store/revlog/log-backend.ts';
 import { silentLog } from '../../../../../src/base/log.ts';
 import { SimDisk } from '../../../../simulation/sim-disk.ts';
@@ -31,7 +37,9 @@ function filesOf(disk: MemoryDisk): Files {
 
 /** What the files hold, in short; an index that was begun does not count. */
 function contentOf(disk: MemoryDisk): string[] {
-  return [...filesOf(disk)].map(([name, b]) => `${name} ${b.length} ${crc32(b)}`).filter((line) => !/pages 0 /.test(line));
+  return [...filesOf(disk)]
+    .map(([name, b]) => `${name} ${b.length} ${crc32(b)}`)
+    .filter((line) => !/pages 0 /.test(line));
 }
 
 function put(disk: MemoryDisk, name: string, b: Buffer): void {
@@ -104,7 +112,9 @@ describe('a store of a later format', () => {
       }
       expect(refused).toBeInstanceOf(NewerFormatError);
       expect(refused).toBeInstanceOf(BackendFormatError);
-      expect((refused as Error).message).toMatch(/written by a newer tsetcd, in format 2 of the store .*start the version that wrote it/);
+      expect((refused as Error).message).toMatch(
+        /written by a newer tsetcd, in format 2 of the store .*start the version that wrote it/,
+      );
       expect(contentOf(disk)).toEqual(before);
     }
   });

@@ -1,5 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { encodeRowRecord, revlogRecordType, rowRecordBytes, writeRecordHeader } from '../../../../../src/store/revlog/format.ts';
+import {
+  encodeRowRecord,
+  revlogRecordType,
+  rowRecordBytes,
+  writeRecordHeader,
+} from '../../../../../src/store/revlog/format.ts';
 import { SegmentRecordVerifier } from '../../../../../src/store/revlog/recovery/record-verifier.ts';
 
 /** Two rows and the shortest record there is. */

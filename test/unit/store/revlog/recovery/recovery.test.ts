@@ -3,7 +3,11 @@ import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../../src/base/memory-disk.ts';
 import { type CommitRecord, encodeCommitRecord } from '../../../../../src/store/revlog/format.ts';
 import { LogSegmentFile, logStartPosition } from '../../../../../src/store/revlog/log-file.ts';
-import { isDurableBeyond, findFirstCommitRecord, readCommitRecord } from '../../../../../src/store/revlog/recovery/recovery.ts';
+import {
+  isDurableBeyond,
+  findFirstCommitRecord,
+  readCommitRecord,
+} from '../../../../../src/store/revlog/recovery/recovery.ts';
 import { headerOf } from '../made-log.ts';
 
 const megabyte = 1 << 20;

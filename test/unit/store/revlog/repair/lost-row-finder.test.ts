@@ -26,14 +26,28 @@ async function fill(at: FaultyDisk): Promise<void> {
   const backend = open(at, clock, sizes);
   for (let main = 2; main <= last; main++) {
     const key = Buffer.from(`key/${main}`);
-    backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(90, main), 0n), lease: 0n });
+    backend.append({
+      main,
+      sub: 0,
+      tombstone: false,
+      key,
+      kv: kvBytes(key, main, Buffer.alloc(90, main), 0n),
+      lease: 0n,
+    });
     backend.setConsistentIndex(main, 1);
     if (main % 100 === 0) await turns(clock, 20);
   }
   for (let main = 2; main <= last; main++) {
     if (!isDead(main)) continue;
     const key = Buffer.from(`key/${main}`);
-    backend.append({ main: last + main, sub: 0, tombstone: false, key, kv: kvBytes(key, last + main, Buffer.of(1), 0n), lease: 0n });
+    backend.append({
+      main: last + main,
+      sub: 0,
+      tombstone: false,
+      key,
+      kv: kvBytes(key, last + main, Buffer.of(1), 0n),
+      lease: 0n,
+    });
     backend.kill(key, { main, sub: 0 });
     backend.setConsistentIndex(last + main, 1);
   }
@@ -54,7 +68,12 @@ function records(): Place[] {
   file.close();
   const list: Place[] = [];
   for (let at = 0; at < b.length; at += b.readUInt32LE(at + 4))
-    list.push({ type: b[at + 8] as number, main: b.readUInt32BE(at + recordHeaderBytes + 4), at, end: at + b.readUInt32LE(at + 4) });
+    list.push({
+      type: b[at + 8] as number,
+      main: b.readUInt32BE(at + recordHeaderBytes + 4),
+      at,
+      end: at + b.readUInt32LE(at + 4),
+    });
   return list;
 }
 
@@ -80,7 +99,11 @@ function repairAll(backend: LogBackend): number[] {
     for (const met of errors)
       for (const error of met.revision === undefined ? (backend.lostRows(met) ?? []) : [met]) {
         const { main = 0 } = error.revision ?? {};
-        backend.repairRow(error, other.rowCopy({ main, sub: 0 }) as Uint8Array, (result) => result === 'repaired' && repaired.add(main));
+        backend.repairRow(
+          error,
+          other.rowCopy({ main, sub: 0 }) as Uint8Array,
+          (result) => result === 'repaired' && repaired.add(main),
+        );
         while (clock.step(0));
       }
     while (clock.step(0));

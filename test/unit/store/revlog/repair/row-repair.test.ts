@@ -24,7 +24,14 @@ async function fill(at: FaultyDisk, defragmented: boolean, segmentBytes = 60_000
   const backend = open(at, clock, { segmentBytes });
   for (let main = 2; main <= last; main++) {
     const key = keyOf(main);
-    backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc((main * 37) % 900, main), 0n), lease: 0n });
+    backend.append({
+      main,
+      sub: 0,
+      tombstone: false,
+      key,
+      kv: kvBytes(key, main, Buffer.alloc((main * 37) % 900, main), 0n),
+      lease: 0n,
+    });
     backend.setConsistentIndex(main, 1);
     if (main % 40 === 0) await turns(clock, 20);
   }
@@ -32,7 +39,14 @@ async function fill(at: FaultyDisk, defragmented: boolean, segmentBytes = 60_000
     // Something has to be dead in each segment.
     for (let main = 2; main <= last; main += 20) {
       const key = keyOf(main);
-      backend.append({ main: last + main, sub: 0, tombstone: false, key, kv: kvBytes(key, last + main, Buffer.of(1), 0n), lease: 0n });
+      backend.append({
+        main: last + main,
+        sub: 0,
+        tombstone: false,
+        key,
+        kv: kvBytes(key, last + main, Buffer.of(1), 0n),
+        lease: 0n,
+      });
       backend.kill(key, { main, sub: 0 });
     }
     backend.setConsistentIndex(last + 1, 1);
@@ -61,7 +75,8 @@ function placeOf(main: number): { path: string; offset: number; size: number } {
     const path = `${dir}/${name}`;
     const b = contentOf(path);
     for (let at = 0; at < b.length; at += b.readUInt32LE(at + 4))
-      if (b[at + 8] === 1 && b.readUInt32BE(at + recordHeaderBytes + 4) === main) return { path, offset: at, size: b.readUInt32LE(at + 4) };
+      if (b[at + 8] === 1 && b.readUInt32BE(at + recordHeaderBytes + 4) === main)
+        return { path, offset: at, size: b.readUInt32LE(at + 4) };
   }
   throw new Error(`no row ${main}`);
 }
@@ -111,7 +126,9 @@ describe.each([false, true])('with segments written anew: %s', (defragmented) =>
         change(path, at, before.subarray(at, at + 1));
         continue;
       }
-      expect(repair(backend, error, other.rowCopy({ main: main === 4 ? 5 : 4, sub: 0 }) as Uint8Array), what).toBe('unfit');
+      expect(repair(backend, error, other.rowCopy({ main: main === 4 ? 5 : 4, sub: 0 }) as Uint8Array), what).toBe(
+        'unfit',
+      );
       expect(repair(backend, error, other.rowCopy({ main, sub: 0 }) as Uint8Array), what).toBe('repaired');
       expect(contentOf(path).equals(before), what).toBe(true);
       expect(readError(backend, main)).toBeUndefined();
@@ -139,7 +156,8 @@ it.each([
     let isBad = true;
     const backend = open(disk, clock);
     disk.fault = (op, where, from, to) => {
-      if (!isBad || where !== path || from >= bad + page || to <= bad || (op !== 'read' && op !== 'write')) return undefined;
+      if (!isBad || where !== path || from >= bad + page || to <= bad || (op !== 'read' && op !== 'write'))
+        return undefined;
       // The system cannot fill up the rest of a page that it cannot read.
       if (op === 'read' || from > bad || to < bad + page) return 'EIO';
       isBad = false;

@@ -3,9 +3,19 @@ import { describe, expect, it } from 'vitest';
 import { KeyValue } from '../../../../../src/api/gen/mvccpb.ts';
 import { encodeRowRecord, rowRecordBytes } from '../../../../../src/store/revlog/format.ts';
 import { RowDirectory } from '../../../../../src/store/revlog/log-file.ts';
-import { identifyCorruptRow, findNextIntactRecord, findIntactRow } from '../../../../../src/store/revlog/repair/salvage.ts';
+import {
+  identifyCorruptRow,
+  findNextIntactRecord,
+  findIntactRow,
+} from '../../../../../src/store/revlog/repair/salvage.ts';
 
-function recordOf(main: number, sub: number, key: string, value: Uint8Array = Buffer.alloc(0), tombstone = false): Buffer {
+function recordOf(
+  main: number,
+  sub: number,
+  key: string,
+  value: Uint8Array = Buffer.alloc(0),
+  tombstone = false,
+): Buffer {
   const kv = KeyValue.encode({ ...KeyValue.create(), key: Buffer.from(key), value });
   const b = Buffer.alloc(rowRecordBytes(tombstone, kv.length));
   encodeRowRecord(b, 0, b.length, main, sub, tombstone, kv);
@@ -14,13 +24,19 @@ function recordOf(main: number, sub: number, key: string, value: Uint8Array = Bu
 const all = { from: 0, to: Infinity };
 
 describe('a damaged row', () => {
-  it.each(['k', 'k'.repeat(127), 'k'.repeat(128), 'k'.repeat(20_000)])('tells its revision and its key of %s', (key) => {
-    for (const tombstone of [false, true]) {
-      const b = Buffer.concat([Buffer.alloc(3), recordOf(2 ** 33, 4, key, Buffer.alloc(50), tombstone)]);
-      b[b.length - 1] = 0xff;
-      expect(identifyCorruptRow(b, 3, all)).toEqual({ revision: { main: 2 ** 33, sub: 4 }, key: new Uint8Array(Buffer.from(key)) });
-    }
-  });
+  it.each(['k', 'k'.repeat(127), 'k'.repeat(128), 'k'.repeat(20_000)])(
+    'tells its revision and its key of %s',
+    (key) => {
+      for (const tombstone of [false, true]) {
+        const b = Buffer.concat([Buffer.alloc(3), recordOf(2 ** 33, 4, key, Buffer.alloc(50), tombstone)]);
+        b[b.length - 1] = 0xff;
+        expect(identifyCorruptRow(b, 3, all)).toEqual({
+          revision: { main: 2 ** 33, sub: 4 },
+          key: new Uint8Array(Buffer.from(key)),
+        });
+      }
+    },
+  );
 
   it('is not believed beyond its neighbours, nor what is no row', () => {
     const b = recordOf(10, 4, 'key');
@@ -37,7 +53,10 @@ describe('a damaged row', () => {
     ] as const) {
       const bad = Buffer.from(b);
       bad[at] = byte;
-      expect(identifyCorruptRow(bad, 0, all).revision, 'the checksum tells one wrong byte').toEqual({ main: 10, sub: 4 });
+      expect(identifyCorruptRow(bad, 0, all).revision, 'the checksum tells one wrong byte').toEqual({
+        main: 10,
+        sub: 4,
+      });
       bad.writeUInt32LE(0, 0);
       expect(identifyCorruptRow(bad, 0, all)).toEqual(unknown);
     }
@@ -62,7 +81,11 @@ it('a whole row is found in a stretch by its revision, also behind damage', () =
   const quoted = recordOf(7, 0, 'd', Buffer.concat([Buffer.alloc(20), (rows[2] as Buffer).subarray(12, 29)]));
   const b = Buffer.concat([Buffer.alloc(7, 1), quoted, ...rows]);
   const at = 7 + quoted.length;
-  expect([findIntactRow(b, 7, 0), findIntactRow(b, 5, 0), findIntactRow(b, 6, 0)]).toEqual([7, at, b.length - (rows[2] as Buffer).length]);
+  expect([findIntactRow(b, 7, 0), findIntactRow(b, 5, 0), findIntactRow(b, 6, 0)]).toEqual([
+    7,
+    at,
+    b.length - (rows[2] as Buffer).length,
+  ]);
   expect([findIntactRow(b, 6, 1), findIntactRow(b, 8, 0)]).toEqual([-1, -1]);
   b[b.length - 1] = 9;
   expect(findIntactRow(b, 6, 0)).toBe(-1);

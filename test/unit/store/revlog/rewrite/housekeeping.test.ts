@@ -15,7 +15,11 @@ interface Run {
 }
 
 /** Random changes with commits, compactions and a defragmentation, while the disk fails where `fault` says, and after it has come round. */
-async function run(seed: number, code: string, hits: (op: FaultyOp, path: string, isNew: () => boolean) => boolean): Promise<Run> {
+async function run(
+  seed: number,
+  code: string,
+  hits: (op: FaultyOp, path: string, isNew: () => boolean) => boolean,
+): Promise<Run> {
   const random = new SeededRandom(seed);
   const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
@@ -99,8 +103,18 @@ describe('the member goes on', () => {
       'segments of the log are not rewritten for now',
       (op, path) => op === 'rename' && path.endsWith('.seg.tmp'),
     ],
-    ['no room for the index', 'ENOSPC', 'the index is not written for now', (op, path) => op === 'write' && path.includes('/index')],
-    ['an index that cannot be synced', 'EIO', 'the index is not written for now', (op, path) => op === 'sync' && path.includes('/index')],
+    [
+      'no room for the index',
+      'ENOSPC',
+      'the index is not written for now',
+      (op, path) => op === 'write' && path.includes('/index'),
+    ],
+    [
+      'an index that cannot be synced',
+      'EIO',
+      'the index is not written for now',
+      (op, path) => op === 'sync' && path.includes('/index'),
+    ],
     [
       'no descriptor for a checkpoint',
       'EMFILE',
@@ -184,7 +198,8 @@ it('a disk that is nearly full gets its space back, a segment at a time, the emp
     await turns(clock, 3);
   };
   // Of each segment less stays than of the one before.
-  for (let part = 0; part < 8; part++) for (let i = 0; i < 40; i++) await write(i % 20 < 8 - part ? `stays ${part} ${i}` : 'busy', 400);
+  for (let part = 0; part < 8; part++)
+    for (let i = 0; i < 40; i++) await write(i % 20 < 8 - part ? `stays ${part} ${i}` : 'busy', 400);
   for (let i = 0; i < 40; i++) await write(`end ${i}`, 400);
   const size = used() + segmentBytes / 4 + 6000;
   const asked: number[] = [];

@@ -1,6 +1,10 @@
 // Which segments are rewritten, at the borders of each rule.
 import { expect, it } from 'vitest';
-import { chooseNextRewrite, type RewriteCandidate, planRewriteGroups } from '../../../../../src/store/revlog/rewrite/rewrite-groups.ts';
+import {
+  chooseNextRewrite,
+  type RewriteCandidate,
+  planRewriteGroups,
+} from '../../../../../src/store/revlog/rewrite/rewrite-groups.ts';
 
 const segmentBytes = 6400;
 /** Files with these numbers of bytes in all, and dead. */

@@ -1,5 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { rewriteDeadShareThreshold, chooseNextRewrite, type RewriteCandidate, planRewriteGroups } from '../../../../../src/store/revlog/rewrite/rewrite-groups.ts';
+import {
+  rewriteDeadShareThreshold,
+  chooseNextRewrite,
+  type RewriteCandidate,
+  planRewriteGroups,
+} from '../../../../../src/store/revlog/rewrite/rewrite-groups.ts';
 
 const segmentBytes = 6400;
 let next = 1;
@@ -36,7 +41,8 @@ describe('what is rewritten', () => {
 
 describe('when a segment is worth it', () => {
   const dead = (...of: readonly number[]): RewriteCandidate[] => of.map((bytes) => file(6400, bytes));
-  const equally = (count: number, bytes: number): RewriteCandidate[] => dead(...Array.from({ length: count }, () => bytes));
+  const equally = (count: number, bytes: number): RewriteCandidate[] =>
+    dead(...Array.from({ length: count }, () => bytes));
 
   it('half of it is dead, as long as dead rows take up to 16 segments or a tenth of the log', () => {
     expect(rewriteDeadShareThreshold(equally(32, 3200), segmentBytes, none)).toBe(0.5);
