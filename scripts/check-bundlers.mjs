@@ -1,4 +1,4 @@
-// Tries the packed library with bundlers, runtimes and test runners from the npm registry, and prints the table of docs/installing.md:
+// Tries the packed library with bundlers, runtimes and test runners from the npm registry, and prints the table of docs/guides/installing.md:
 // `node scripts/check-bundlers.mjs`, or with names of some: `… webpack vite`. Takes some minutes, most of them npm's.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 // Installs the package as its users do, into empty projects and without this project's lock file, and runs a member with files from each: what a
 // newer version of a dependency breaks shows here alone. Needs the package registry. `--matrix` does it under every supported Node, with and without install
-// scripts, also by npx, and then compiles, bundles and tests projects that use the package; prints what docs/installing.md says.
+// scripts, also by npx, and then compiles, bundles and tests projects that use the package; prints what docs/guides/installing.md says.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';

@@ -1,5 +1,5 @@
 // `npm run mutants -- --room NAME [--room NAME] [--count N] [--seed S] [--waves near,wide,built] [--list]`: makes small mistakes in the sources of a
-// room, one at a time, and tells which of them no test notices. Works in a copy. See docs/testing.md. The room `all` stands for all of them.
+// room, one at a time, and tells which of them no test notices. Works in a copy. See docs/internals/testing.md. The room `all` stands for all of them.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {

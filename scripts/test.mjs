@@ -1,5 +1,5 @@
 // Runs a tier of the tests, or the files that the arguments select. Prints failures in full, then the ten slowest files, then the line
-// "N passed, N failed". See docs/testing.md.
+// "N passed, N failed". See docs/internals/testing.md.
 import { relative } from 'node:path';
 import { startVitest } from 'vitest/node';
 

@@ -270,10 +270,10 @@ describe('tidy', () => {
     expect([...text].flatMap(([f, t]) => (t.match(riddle) ?? []).map((line) => `${f}: ${line.trim()}`))).toEqual([]);
   });
 
-  it('every rule that is cited stands in docs/rules.md', () => {
+  it('every rule that is cited stands in docs/internals/rules.md', () => {
     const code = /\b(?:G-[A-Z]+|[DF])-\d+\b/g;
     const rules = new Set(
-      readFileSync(join(top, 'docs/rules.md'), 'utf8')
+      readFileSync(join(top, 'docs/internals/rules.md'), 'utf8')
         .match(/^- \*\*[GDF]-[^*]+/gm)
         ?.map((row) => row.slice('- **'.length)),
     );

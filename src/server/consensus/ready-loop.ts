@@ -1,6 +1,6 @@
 /**
  * Decides the order in which raft's outputs are processed; no other code does. A Ready passes these
- * steps, under the rules D-1 … D-9 of docs/rules.md:
+ * steps, under the rules D-1 … D-9 of docs/internals/rules.md:
  *
  *   propose, step, tick ─▶ raft ─▶ Ready
  *     1. Messages leave at once: the leader sends its MsgApp before its own sync (D-2).

@@ -1,5 +1,5 @@
 // Every row of etcd's flag table: known here with the same default, variable and key in the config file, and built, or refused for a reason
-// that docs/configuration.md gives.
+// that docs/reference/configuration.md gives.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -9,7 +9,7 @@ import { run, program, top } from '../../support/member.ts';
 import { surfaceTable } from './surface-table.ts';
 
 const rows = surfaceTable('etcd-flags');
-const reasons = readFileSync(join(top, 'docs/configuration.md'), 'utf8');
+const reasons = readFileSync(join(top, 'docs/reference/configuration.md'), 'utf8');
 
 /** What the table calls a default, as the flag would be given. */
 function asGiven(row: Readonly<Record<string, string>>): string {

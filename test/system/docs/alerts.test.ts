@@ -1,4 +1,4 @@
-// The rules of docs/alerts.md are quiet for a member that is well, and each sees its trouble.
+// The rules of docs/guides/alerts.md are quiet for a member that is well, and each sees its trouble.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -13,7 +13,7 @@ import { memberForAll } from '../../support/own-member.ts';
 interface Rules {
   readonly groups: readonly { readonly rules: readonly { readonly alert: string; readonly expr: string }[] }[];
 }
-const blocks = [...readFileSync(join(top, 'docs/alerts.md'), 'utf8').matchAll(/```yaml\n([\s\S]*?)```/g)];
+const blocks = [...readFileSync(join(top, 'docs/guides/alerts.md'), 'utf8').matchAll(/```yaml\n([\s\S]*?)```/g)];
 const rules = blocks.flatMap(([, block = '']) => (parse(block) as Rules).groups.flatMap((g) => g.rules));
 
 /** Which series shows each trouble, and the last value that it has then. */
@@ -54,7 +54,7 @@ it.each(rules)('$alert', ({ alert, expr }) => {
 });
 
 it('has a line for each rule', () => {
-  const page = readFileSync(join(top, 'docs/alerts.md'), 'utf8');
+  const page = readFileSync(join(top, 'docs/guides/alerts.md'), 'utf8');
   expect([...page.matchAll(/^\| ([A-Z]\w+) \|/gm)].map(([, name]) => name)).toEqual(rules.map((r) => r.alert));
   expect(Object.keys(troubles)).toEqual(rules.map((r) => r.alert));
 });

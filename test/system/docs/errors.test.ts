@@ -1,4 +1,4 @@
-// docs/errors.md has each exit code and each finding of `doctor`, and no others. Reasons are in the reference, which is made from their table.
+// docs/reference/errors.md has each exit code and each finding of `doctor`, and no others. Reasons are in the reference, which is made from their table.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -7,7 +7,7 @@ import { ExitCode as MemberExit } from '../../../src/host/process.ts';
 import { top } from '../../support/member.ts';
 
 const sections = new Map(
-  readFileSync(join(top, 'docs/errors.md'), 'utf8')
+  readFileSync(join(top, 'docs/reference/errors.md'), 'utf8')
     .split(/^## /m)
     .map((text) => [text.split('\n', 1)[0] ?? '', text]),
 );

@@ -22,13 +22,13 @@ export const settings: Readonly<Record<string, Setting>> = {
       'npm test': ['.ci/run', 'npm test'],
     },
   },
-  'docs/backup-reference.md': {
+  'docs/reference/backup-reference.md': {
     elsewhere: {
       '[profile backup]': ['test/integration/backup/storage/s3/s3-settings.test.ts', '[profile '],
       credential_process: ['test/integration/backup/storage/s3/s3-settings.test.ts', 'credential_process = '],
     },
   },
-  'docs/backups.md': {
+  'docs/guides/backups.md': {
     here: {
       '/mnt/backups': 'backups',
       '2026-01-31 08:03:20': '0s',
@@ -43,15 +43,15 @@ export const settings: Readonly<Record<string, Setting>> = {
       'rm -rf restored; tsetcd backup restore --from=backups --identity-file': [backups, '--identity-file='],
     },
   },
-  'docs/command-line.md': { here: { 'https://10.1.0.1:2379': 'http://127.0.0.1:2379' } },
-  'docs/configuration.md': {
+  'docs/guides/command-line.md': { here: { 'https://10.1.0.1:2379': 'http://127.0.0.1:2379' } },
+  'docs/reference/configuration.md': {
     elsewhere: {
       'tsetcd server --name m1 --discovery': [discovery, "'--discovery-srv'"],
       'tsetcd --discovery-srv': [discovery, "program, '--discovery-srv'"],
       'tsetcd --endpoints REGISTRY': [discovery, '/_config/size'],
     },
   },
-  'docs/console.md': {
+  'docs/guides/console.md': {
     here: {
       'ui --open': 'ui',
       '10.0.0.1:2379 --cacert ca.crt': '127.0.0.1:2379',
@@ -71,7 +71,7 @@ export const settings: Readonly<Record<string, Setting>> = {
       ...['tsetcd user add root:secret', 'tsetcd user grant-role root root', 'tsetcd auth enable'],
     ],
   },
-  'docs/installing.md': {
+  'docs/guides/installing.md': {
     elsewhere: {
       'npm run package': ['scripts/check-package.mjs', 'package.mjs'],
       'npm pack': [packages, "'pack'"],

@@ -88,7 +88,7 @@ it.each([
   ['lease timetolive zz', 'missing or malformed argument'],
 ])('the exit status of `%s` is the one in the manual', async (line, words) => {
   const { code } = await desk.run(line.split(' '));
-  const rows = readFileSync(join(top, 'docs/errors.md'), 'utf8').split('\n');
+  const rows = readFileSync(join(top, 'docs/reference/errors.md'), 'utf8').split('\n');
   expect(rows.find((row) => row.startsWith(`| ${code} |`))).toContain(words);
 });
 
