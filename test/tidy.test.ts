@@ -123,11 +123,9 @@ const commandFolders: Readonly<Record<string, readonly string[]>> = (() => {
     printers: ['text', 'process'],
     cli: ['text', 'process', 'printers'],
     ...Object.fromEntries(
-      ['access', 'cert', 'cluster', 'concurrency', 'dev', 'kv', 'lease', 'proxy', 'server', 'ui', 'util'].map((f) => [
-        f,
-        frame,
-      ]),
+      ['access', 'cert', 'concurrency', 'dev', 'kv', 'lease', 'proxy', 'server', 'ui', 'util'].map((f) => [f, frame]),
     ),
+    cluster: [...frame, 'util'],
     backup: [...frame, 'cluster', 'util'],
     data: [...frame, 'kv', 'backup'],
     tools: [...frame, 'kv', 'cluster'],

@@ -5,7 +5,18 @@ import { expect, test } from 'vitest';
 import { RaftStateError } from '../../src/raft/recovery.ts';
 import { Stage } from './stage.ts';
 import { playTranscript, type Command } from './transcript.ts';
-import { campaign, conf, forget, jitter, propose, read, reportSnapshot, reportUnreachable, tick, transfer } from './verbs/ask.ts';
+import {
+  campaign,
+  conf,
+  forget,
+  jitter,
+  propose,
+  read,
+  reportSnapshot,
+  reportUnreachable,
+  tick,
+  transfer,
+} from './verbs/ask.ts';
 import { deliver, drop, network } from './verbs/deliver.ts';
 import { members } from './verbs/members.ts';
 import { message } from './verbs/message.ts';

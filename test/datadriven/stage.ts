@@ -133,7 +133,8 @@ export class Stage {
     this.network.push(...ready.messages);
     actor.writes.push(ready);
     actor.toApply.push(...ready.committedEntries);
-    for (const read of ready.readStates) this.say(`${actor.id} may read at ${read.index}: ${Buffer.from(read.context).toString()}`);
+    for (const read of ready.readStates)
+      this.say(`${actor.id} may read at ${read.index}: ${Buffer.from(read.context).toString()}`);
     return ready;
   }
 
@@ -152,7 +153,8 @@ export class Stage {
       actor.toApply.push(ready.snapshot);
     }
     const first = ready.entries[0];
-    if (first !== undefined) disk.entries = [...disk.entries.slice(0, first.Index - disk.snapshotIndex - 1), ...ready.entries];
+    if (first !== undefined)
+      disk.entries = [...disk.entries.slice(0, first.Index - disk.snapshotIndex - 1), ...ready.entries];
     if (ready.hardState !== undefined) disk.hardState = ready.hardState;
     this.node(actor.id).appendDone(ready.token);
     this.network.push(...ready.messagesAfterAppend);
@@ -169,7 +171,8 @@ export class Stage {
       actor.confState = copyConfState(next.metadata?.confState ?? emptyConfState());
       this.say(`${actor.id} installs the snapshot at ${actor.applied}: ${textOfConfState(actor.confState)}`);
     } else {
-      if (next.Index !== actor.applied + 1) throw new RangeError(`${actor.id} applies ${next.Index} after ${actor.applied}`);
+      if (next.Index !== actor.applied + 1)
+        throw new RangeError(`${actor.id} applies ${next.Index} after ${actor.applied}`);
       this.say(`${actor.id} applies ${textOfEntry(next)}`);
       actor.applied = next.Index;
       const change = isConfChangeEntry(next) ? decodeConfChangeEntry(next) : undefined;
@@ -190,11 +193,15 @@ function jitterOf(actor: Actor): Random {
 function snapshotOf(actor: Actor): Snapshot | undefined {
   const term = actor.node?.termAt(actor.applied);
   if (term === undefined || actor.applied === 0) return undefined;
-  return { data: new Uint8Array(0), metadata: { index: actor.applied, term, confState: copyConfState(actor.confState) } };
+  return {
+    data: new Uint8Array(0),
+    metadata: { index: actor.applied, term, confState: copyConfState(actor.confState) },
+  };
 }
 
 function isRepeated(lines: readonly string[], first: number, second: number, size: number): boolean {
-  for (let i = 0; i < size; i++) if (lines[first + i] === undefined || lines[first + i] !== lines[second + i]) return false;
+  for (let i = 0; i < size; i++)
+    if (lines[first + i] === undefined || lines[first + i] !== lines[second + i]) return false;
   return true;
 }
 

@@ -35,7 +35,10 @@ export function textOfMessage(m: Message): string {
 export function textOfEntry(e: Entry): string {
   const place = e.Index === 0 ? '' : `${e.Index}@${e.Term}`;
   const change = isConfChangeEntry(e) ? decodeConfChangeEntry(e) : undefined;
-  let data = change === undefined ? textOfData(e.Data) : `${e.Type === EntryType.EntryConfChange ? 'v1' : 'v2'}(${textOfChange(change)})`;
+  let data =
+    change === undefined
+      ? textOfData(e.Data)
+      : `${e.Type === EntryType.EntryConfChange ? 'v1' : 'v2'}(${textOfChange(change)})`;
   if (change === undefined && e.Type !== EntryType.EntryNormal) data = `type ${e.Type} ${data}`;
   return [place, data].filter((part) => part !== '').join(' ');
 }
@@ -49,7 +52,8 @@ export function textOfChange(change: ConfChangeV2): string {
 
 export function textOfConfState(state: ConfState | undefined): string {
   if (state === undefined) return 'no configuration';
-  const list = (name: string, members: readonly MemberId[]): string => (members.length === 0 ? '' : ` ${name}=(${members.join(' ')})`);
+  const list = (name: string, members: readonly MemberId[]): string =>
+    members.length === 0 ? '' : ` ${name}=(${members.join(' ')})`;
   const text = `voters=(${state.voters.join(' ')})${list('outgoing', state.votersOutgoing)}${list('learners', state.learners)}`;
   return `${text}${list('learners_next', state.learnersNext)}${state.autoLeave ? ' autoleave' : ''}`;
 }
@@ -58,7 +62,10 @@ export function textOfStatus(s: RaftStatus): string[] {
   const role = Object.entries(StateType).find(([, value]) => value === s.state)?.[0] ?? '?';
   const head = `${s.id}: ${role} term=${s.term} vote=${s.vote} lead=${s.lead} commit=${s.commit} applied=${s.applied} last=${s.lastIndex}`;
   const transfer = s.leadTransferee === 0n ? '' : ` transfer to ${s.leadTransferee}`;
-  return [`${head}${transfer} ${textOfConfState(s.confState)}`, ...[...s.progress].filter(([id]) => id !== s.id).map(textOfProgress)];
+  return [
+    `${head}${transfer} ${textOfConfState(s.confState)}`,
+    ...[...s.progress].filter(([id]) => id !== s.id).map(textOfProgress),
+  ];
 }
 
 function textOfProgress([id, p]: [MemberId, ProgressStatus]): string {

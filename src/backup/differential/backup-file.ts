@@ -204,7 +204,7 @@ async function withFullBackupErrors<T>(
   }
 }
 
-/** Reads a whole backup. @returns its rows, packed. @throws TooManyRetainedRowsError, OfflineError */
+/** Reads a whole backup. @returns its rows, packed. @throws TooManyRetainedRowsError, OfflineToolError */
 async function readPackedRows({ offline, tool }: Tools, whole: DiskFile): Promise<Uint8Array> {
   const rows = new RetainedRowSet();
   await offline.checkSnapshotRestorable(tool, whole, {

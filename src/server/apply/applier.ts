@@ -131,7 +131,7 @@ export class Applier implements TxnCheckContext {
 
   /**
    * Continues the paused request. @returns undefined when it has paused again. @throws
-   * AwaitedRowError as `begin` does
+   * RowRepairPendingError as `begin` does
    */
   goOn(): ApplyResult | undefined {
     const step = mustExist(this.#work, 'there is a request that paused').next();

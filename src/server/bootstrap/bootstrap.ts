@@ -21,7 +21,7 @@ export function isDataDirInitialized(disk: Disk, paths: DataDirPaths): boolean {
   return WAL.exists(disk, paths.walDir);
 }
 
-/** @throws BootstrapError, DataRefused, WalError, SnapshotError, DiskError */
+/** @throws BootstrapError, DataRefused, WalError, SnapshotFileError, DiskError */
 export async function bootstrap(options: BootstrapOptions): Promise<BootstrapResult> {
   const { disk, paths, log } = options;
   const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log, encoding: options.snapshotEncoding });

@@ -145,7 +145,7 @@ export async function closeAndExportStore(options: CloseStoreOptions): Promise<v
 /**
  * Exports the store, which must not change any more, to a bbolt file beside it. @returns false if
  * the store is too large for that or for the disk
- * @throws DiskError, CorruptError
+ * @throws DiskError, StoreCorruptError
  */
 export async function exportStoreToBbolt({ disk, clock, log, snapDir, backend }: CloseStoreOptions): Promise<boolean> {
   const { export_, exported } = databasePathsIn(snapDir);

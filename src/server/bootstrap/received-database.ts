@@ -47,7 +47,7 @@ export interface ReceivedDatabaseOptions {
 
 /**
  * Replaces the store. Calls `swapped` in the turn of the replacement, and resolves when the new store
- * is durable; never if the current one is closed first. @throws BoltError, DiskError
+ * is durable; never if the current one is closed first. @throws BoltFormatError, DiskError
  */
 export async function installReceivedDatabase(
   options: ReceivedDatabaseOptions,

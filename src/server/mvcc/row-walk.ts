@@ -38,7 +38,7 @@ export class ResumableRangeWalk {
 
   /**
    * The `mvccpb.KeyValue` bytes of the next row; undefined at the end, or when the walk pauses after
-   * many keys that are not visible: see `isPaused`. @throws CompactedError, DamagedRowError
+   * many keys that are not visible: see `isPaused`. @throws CompactedError, CorruptRowError
    */
   next(): Uint8Array | undefined {
     const cursor = this.#checkedCursor();

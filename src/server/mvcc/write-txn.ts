@@ -81,8 +81,8 @@ export class WriteTxn {
   /**
    * Reads a range, including the writes of this transaction.
    *
-   * @throws CompactedError, FutureRevisionError; before the first write also DamagedRowError, or
-   * AwaitedRowError while the row is being fetched
+   * @throws CompactedError, FutureRevisionError; before the first write also CorruptRowError, or
+   * RowRepairPendingError while the row is being fetched
    */
   range(query: RangeQuery): RangeResult {
     const changed = this.#sub !== 0;

@@ -108,7 +108,7 @@ function refuseOldCluster(tool: OfflineToolContext, database: string): void {
   );
 }
 
-/** Builds a store in `dir` from etcd's database in `old`. @throws OfflineToolError, BoltError */
+/** Builds a store in `dir` from etcd's database in `old`. @throws OfflineToolError, BoltFormatError */
 export async function buildStoreFromEtcdDb(
   tool: OfflineToolContext,
   old: DataDirPaths,

@@ -31,7 +31,7 @@ const lockRetryMs = 50;
  * @param path  a bbolt file, with or without digest; a revision log (`member/snap/db`); or a data
  * directory of either program
  * @param options  `locked`: the caller already has the member's lock
- * @throws OfflineToolError, BoltError, CorruptError, DiskError
+ * @throws OfflineToolError, BoltFormatError, StoreCorruptError, DiskError
  */
 export async function openReadOnlyStore(
   tool: OfflineToolContext,

@@ -4,7 +4,7 @@ import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { parentDirPath } from '../../store/files.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 
-/** @throws DiskError, CorruptError, BoltError. An existing file under `path` is then unchanged. */
+/** @throws DiskError, StoreCorruptError, BoltFormatError. An existing file under `path` is then unchanged. */
 export async function writeStoreAsBoltFile(
   tool: OfflineToolContext,
   content: Pick<StoreContent, 'rows' | 'entries'>,

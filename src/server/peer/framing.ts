@@ -55,7 +55,7 @@ export interface PeerStreamEncoder {
  * changed afterwards.
  */
 export interface PeerStreamDecoder {
-  /** @throws PeerStreamFrameError, DecodeError */
+  /** @throws PeerStreamFrameError, ProtoDecodeError */
   push(piece: Uint8Array, each: (m: Message) => void): void;
 }
 

@@ -62,7 +62,7 @@ export class CurrentStore {
   #isClosing = false;
 
   /**
-   * @throws StoreCorruptError when indispensable data is damaged; NeededRowsError when other members
+   * @throws StoreCorruptError when indispensable data is damaged; StartupRepairError when other members
    * have it
    */
   constructor(options: CurrentStoreOptions) {

@@ -55,7 +55,7 @@ export class WalHistoryReader {
    * The next entries, some 256 KiB or a single larger one. Undefined when the log has no further
    * ones, or none that continue from the last.
    *
-   * @throws WalError, DecodeError, DiskError
+   * @throws WalError, ProtoDecodeError, DiskError
    */
   async next(): Promise<readonly Entry[] | undefined> {
     while (this.#commit < this.#first || this.#entries.length === 0) {

@@ -122,7 +122,7 @@ export class BoltSnapshot {
 
   /**
    * Length of the file. The first call reads all rows, in slices. @throws SnapshotClosedError,
-   * CorruptError
+   * StoreCorruptError
    */
   async totalBytes(): Promise<number> {
     this.#layout ??= this.#plan();
@@ -131,7 +131,7 @@ export class BoltSnapshot {
 
   /**
    * The next piece, which consists of whole pages; undefined at the end. The caller owns it, and
-   * may give it back. @throws SnapshotClosedError, CorruptError, RowCountError
+   * may give it back. @throws SnapshotClosedError, StoreCorruptError, RowCountMismatchError
    */
   async next(): Promise<Uint8Array | undefined> {
     this.#layout ??= this.#plan();

@@ -41,7 +41,7 @@ export class ImportCancelledError extends Error {
 
 /**
  * Copies everything, but does not call the builder's `finish`: the caller may add more. @throws
- * BoltError, ImportCancelled, DiskError
+ * BoltFormatError, ImportCancelled, DiskError
  */
 export async function importBolt(
   store: StoreContent,

@@ -24,7 +24,9 @@ function pick(stage: Stage, { options }: Command) {
   const type = options.get('type');
   const wanted = type === undefined ? undefined : MessageType[type as keyof typeof MessageType];
   const of = (key: string, id: bigint): boolean => !options.has(key) || BigInt(options.get(key) ?? 0) === id;
-  let chosen = stage.network.filter((m) => of('to', m.to) && of('from', m.from) && (wanted === undefined || m.type === wanted));
+  let chosen = stage.network.filter(
+    (m) => of('to', m.to) && of('from', m.from) && (wanted === undefined || m.type === wanted),
+  );
   if (options.has('last')) chosen = chosen.slice(-1);
   if (options.has('count')) chosen = chosen.slice(0, Number(options.get('count')));
   if (!options.has('keep')) stage.network = stage.network.filter((m) => !chosen.includes(m));

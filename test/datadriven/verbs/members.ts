@@ -16,7 +16,9 @@ export function members(stage: Stage, { options }: Command): void {
     learnersNext: ids(options.get('learners-next')),
     autoLeave: options.has('autoleave'),
   };
-  const all = new Set([...confState.voters, ...confState.learners, ...confState.votersOutgoing, ...confState.learnersNext].map(Number));
+  const all = new Set(
+    [...confState.voters, ...confState.learners, ...confState.votersOutgoing, ...confState.learnersNext].map(Number),
+  );
   const chosen = options.has('only') ? numbers(options.get('only')) : [...all].sort((a, b) => a - b);
   const [snapshotIndex = 0, snapshotTerm = 0] = numbers(options.get('snapshot')?.replace('@', ' '));
   const terms = numbers(options.get('log'));

@@ -8,7 +8,10 @@ import type { Command } from '../transcript.ts';
 export function message(stage: Stage, { words, options }: Command): void {
   const type = options.get('type') ?? '';
   const number = (key: string): number => Number(options.get(key) ?? 0);
-  const m = newRaftMessage(MessageType[type as keyof typeof MessageType] ?? Number(type), BigInt(options.get('to') ?? words[0] ?? 0));
+  const m = newRaftMessage(
+    MessageType[type as keyof typeof MessageType] ?? Number(type),
+    BigInt(options.get('to') ?? words[0] ?? 0),
+  );
   m.from = BigInt(options.get('from') ?? 0);
   m.term = number('term');
   m.index = number('index');
@@ -23,7 +26,13 @@ export function message(stage: Stage, { words, options }: Command): void {
   }
   if (options.has('snapshot')) {
     const [index = 0, term = 0] = numbers(options.get('snapshot')?.replace('@', ' '));
-    const confState = { voters: ids(options.get('voters')), learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
+    const confState = {
+      voters: ids(options.get('voters')),
+      learners: [],
+      votersOutgoing: [],
+      learnersNext: [],
+      autoLeave: false,
+    };
     m.snapshot = { data: new Uint8Array(0), metadata: { index, term, confState } };
   }
   stage.say(stage.node(words[0]).step(m));

@@ -12,6 +12,7 @@ export function commit(stage: Stage, { words }: Command): void {
 
 export function vote(stage: Stage, { words }: Command): void {
   const [incoming, outgoing] = [0, 1].map((i) => (words[i] ?? '').split(/\s+/).filter((w) => w !== ''));
-  const votesIn = (list: readonly string[] = []): (boolean | undefined)[] => list.map((w) => (w === '_' ? undefined : w === 'y'));
+  const votesIn = (list: readonly string[] = []): (boolean | undefined)[] =>
+    list.map((w) => (w === '_' ? undefined : w === 'y'));
   stage.say(jointVoteResult(votesIn(incoming), votesIn(outgoing)));
 }

@@ -15,7 +15,8 @@ export function ready(stage: Stage, { words }: Command): void {
   }
   const rd = stage.ready(actor);
   const { hardState, snapshot } = rd;
-  if (hardState !== undefined) stage.say(`hard state: term=${hardState.term} vote=${hardState.vote} commit=${hardState.commit}`);
+  if (hardState !== undefined)
+    stage.say(`hard state: term=${hardState.term} vote=${hardState.vote} commit=${hardState.commit}`);
   if (snapshot !== undefined) stage.say(`snapshot: ${snapshot.metadata?.index}@${snapshot.metadata?.term}`);
   if (rd.entries.length > 0) stage.say(`entries: ${rd.entries.map(textOfEntry).join(', ')}`);
   if (rd.committedEntries.length > 0) stage.say(`to apply: ${rd.committedEntries.map(textOfEntry).join(', ')}`);

@@ -140,7 +140,7 @@ describe('generated codecs', () => {
     expect(etcdserverpb.CompactionRequest.decode(min).revision).toBe(-Number.MAX_SAFE_INTEGER);
   });
 
-  it('refuse malformed bodies with DecodeError and nothing else', () => {
+  it('refuse malformed bodies with ProtoDecodeError and nothing else', () => {
     const random = new SeededRandom(11);
     let refused = 0;
     for (let i = 0; i < 20_000; i++) {

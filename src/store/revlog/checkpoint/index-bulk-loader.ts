@@ -62,7 +62,7 @@ export class IndexBulkLoader {
 
   /**
    * Adds all rows to the index, without the dead ones.
-   * @returns their number. @throws IndexPageError, CorruptError
+   * @returns their number. @throws IndexPageError, StoreCorruptError
    */
   finish(dead?: DeadRowFilter): number {
     let count = 0;

@@ -106,7 +106,7 @@ export class LogReplay {
 
   /**
    * Continues from the last checkpoint of the index. @throws IndexPageError if the index is
-   * unusable, CorruptError
+   * unusable, StoreCorruptError
    */
   fromCheckpoint(checkpoint: CheckpointState, directory: RowDirectory): void {
     const { log, state, pages, dir, options } = this.#parts;

@@ -56,7 +56,7 @@ export interface SegmentRewriteJob {
 
 /**
  * Runs one rewrite. A failure leaves the store unchanged, and removes the new file. @throws
- * DiskError, CorruptError, SnapshotExpiredError
+ * DiskError, StoreCorruptError, SnapshotExpiredError
  */
 export function rewriteSegments(parts: StoreComponents, job: SegmentRewriteJob): Promise<LogSegmentFile> {
   return new Promise((resolve, reject) => new SegmentRewrite(parts, job, resolve, reject));

@@ -56,7 +56,7 @@ describe('levels', () => {
     log.error('m');
     expect([last()['stacktrace'], flushes]).toEqual([expect.stringMatching(/^at .*log-lines\.test\.ts/), 0]);
     log.fatal('m');
-    expect([last()['caller'], flushes]).toEqual([expect.stringMatching(/^host\/log-lines\.test\.ts:\d+$/), 1]);
+    expect([last()['caller'], flushes]).toEqual([expect.stringMatching(/^log\/log-lines\.test\.ts:\d+$/), 1]);
     log.flush();
     log.close();
     expect([flushes, lines.at(-1)]).toEqual([2, 'closed']);
@@ -75,7 +75,7 @@ it('people have the way to an error on lines of its own, and braces only around 
   const log = make('info', 'console');
   log.info('m');
   log.named('a').error('e', { x: 1, y: 'z' });
-  expect(lines[0]).toMatch(/^\S+\tinfo\thost\/log-lines\.test\.ts:\d+\tm\n$/);
+  expect(lines[0]).toMatch(/^\S+\tinfo\tlog\/log-lines\.test\.ts:\d+\tm\n$/);
   expect(lines[1]).toMatch(/^\S+\terror\ta\thost\/\S+\te\t\{"x": 1, "y": "z"\}\nat .*\n/);
   expect(lines[1]?.endsWith('\n')).toBe(true);
 });

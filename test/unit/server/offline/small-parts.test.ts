@@ -95,7 +95,7 @@ it('errors of the disk and of stores end a tool with words; mistakes of the prog
   expect(toOfflineToolError(mistake)).toBe(mistake);
   const known = new OfflineToolError('y', { exitCode: 128 });
   expect(toOfflineToolError(known)).toBe(known);
-  expect(BoltFormatError.name).toBe('BoltError');
+  expect(BoltFormatError.name).toBe('BoltFormatError');
 });
 
 /** Knows which files are open, and which locks are held. */
