@@ -160,7 +160,7 @@ function parseProof(text: string): Proof {
   } catch {
     // It was not made here.
   }
-  throw new BadRequest('the proof of the store is none');
+  throw new BadRequest('the store proof is not valid');
 }
 
 /** The error for a change that was meant for another cluster than the console reaches. */

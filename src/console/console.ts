@@ -247,7 +247,7 @@ export class WebConsole {
     }
     const writer = path.startsWith('/download/') ? this.#downloads.take(path) : undefined;
     if (writer === undefined) {
-      fail(response, 404, { error: 'there is nothing here; a download can be taken once, within a minute' });
+      fail(response, 404, { error: 'not found; a download link works once, within a minute' });
       return;
     }
     const signal = signalOf(request);
@@ -282,14 +282,14 @@ export class WebConsole {
     signal: AbortSignal,
   ): Promise<void> {
     if (!/^application\/json\b/.test(request.headers.get('content-type') ?? ''))
-      throw new BadRequest('the question is no JSON');
+      throw new BadRequest('the request is not valid JSON');
     let ask: unknown;
     try {
       ask = JSON.parse(utf8Text(body));
     } catch {
-      throw new BadRequest('the question is no JSON');
+      throw new BadRequest('the request is not valid JSON');
     }
-    if (typeof ask !== 'object' || ask === null) throw new BadRequest('the question is no object');
+    if (typeof ask !== 'object' || ask === null) throw new BadRequest('the request is not a JSON object');
     const token = tokenFromHeaders(request);
     if (name === 'login') return this.#login(ask as Partial<LoginCredentials>, request, response);
     if (name === 'enter') return this.#redeemInvitation(ask as { readonly once?: unknown }, response);
@@ -311,7 +311,7 @@ export class WebConsole {
       : undefined;
     if (method === undefined) return fail(response, 404, { error: `there is no method ${JSON.stringify(name)}` });
     if (this.#options.readOnly && mutatingMethods.has(name))
-      return fail(response, 403, { error: 'this console only reads', reason: 'read-only' });
+      return fail(response, 403, { error: 'this console is read-only', reason: 'read-only' });
     const send = async (line: unknown): Promise<void> => {
       if (!response.headSent) response.head(200, { ...commonHeaders, ...streamHeaders });
       if (!response.write(`${JSON.stringify(line)}\n`)) await waitForResponseDrain(response, signal);
@@ -401,7 +401,7 @@ export class WebConsole {
     const told = errorToFailure(error, isWrite);
     if (told === undefined) {
       this.#options.log.error('the console failed to answer', { error: (error as Error).stack ?? String(error) });
-      sendFailure(response, 500, { error: 'the console failed: its log says how' });
+      sendFailure(response, 500, { error: 'internal error in the console: see its log' });
       return;
     }
     sendFailure(response, told.status, told.failure);

@@ -27,7 +27,7 @@ export async function decodeValueToJson(
       return stringifyDecodedJson(mapDecodeErrors(() => decodeProto(value, proto.schema, proto.type)));
     }
     default:
-      throw new BadRequest('there is no such form');
+      throw new BadRequest('unknown value format');
   }
 }
 

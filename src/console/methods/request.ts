@@ -32,14 +32,15 @@ export function requireStringField(value: unknown, what: string): string {
 
 /** A whole number from 0 on. @throws BadRequest */
 export function requireUintField(value: unknown, what: string): number {
-  if (!Number.isSafeInteger(value) || (value as number) < 0) throw new BadRequest(`${what} is no whole number`);
+  if (!Number.isSafeInteger(value) || (value as number) < 0)
+    throw new BadRequest(`${what} is not a non-negative integer`);
   return value as number;
 }
 
 /** @throws BadRequest */
 export function requireArrayField(value: unknown, what: string, max: number): readonly unknown[] {
   if (!Array.isArray(value)) throw new BadRequest(`${what} are missing`);
-  if (value.length > max) throw new BadRequest(`too many ${what}: ${value.length}, the most is ${max}`);
+  if (value.length > max) throw new BadRequest(`too many ${what}: ${value.length}, the maximum is ${max}`);
   return value;
 }
 

@@ -12,8 +12,7 @@ export const englishTexts = {
   title: 'etcd console',
   views: { keys: 'Keys', live: 'Live', leases: 'Leases & locks', cluster: 'Cluster', users: 'Users' },
   readOnly: 'read-only',
-  noRights: (user: string) =>
-    `No role of ${user} lets it read keys. An administrator can grant one, in the view Users.`,
+  noRights: (user: string) => `No role of ${user} lets it read keys. An administrator can grant one under Users.`,
   skip: 'Skip to the content',
   logout: 'Log out',
   theme: 'Switch between light and dark',
@@ -23,29 +22,29 @@ export const englishTexts = {
   copy: 'Copy name',
   copied: 'Copied',
   loading: 'Loading…',
-  failed: 'That did not work',
-  gone: 'The console is not reachable. It is tried again.',
+  failed: 'The request failed',
+  gone: 'The console is not reachable. Retrying…',
 
   /** The reason for an unreachable console that sends no error. */
-  cutOff: 'nothing came from it any more',
+  cutOff: 'the connection timed out',
 
   /** Shown above every view, until the page is loaded again. */
   replaced:
-    'This is another cluster, or one that was restored from a backup or set up anew: what you see is from before.',
-  reload: 'Load the page again',
+    'This is another cluster, or one that was restored from a backup or recreated: this page shows outdated data.',
+  reload: 'Reload the page',
   otherCluster: 'This is the console of another cluster now.',
 
   /** Shown above every view. */
   trouble: {
-    away: 'The console is not reachable. It is tried again.',
-    refused: 'Changes cannot be followed: what you see may be old. It is tried again.',
-    silent: 'No member of the cluster answers: what you see may be old, and nothing can be changed.',
-    'no-leader': 'The cluster has no leader: what you see may be old, and nothing can be changed.',
+    away: 'The console is not reachable. Retrying…',
+    refused: 'The watch failed: this page may be stale. Retrying…',
+    silent: 'No member of the cluster answers: this page may be stale, and nothing can be changed.',
+    'no-leader': 'The cluster has no leader: this page may be stale, and nothing can be changed.',
     'cut-off':
-      'The member that serves this page has lost the others: what you see may be old. Use the console of another member.',
-    'no-space': 'The database has reached its quota: the cluster takes no writes.',
-    corrupt: 'The members’ data differ: the cluster takes no writes.',
-    look: 'See what helps',
+      'The member that serves this page is cut off from its peers: this page may be stale. Use the console of another member.',
+    'no-space': 'The database has reached its quota: the cluster rejects writes.',
+    corrupt: 'The members’ data differ: the cluster rejects writes.',
+    look: 'Show details',
   },
 
   login: {
@@ -54,12 +53,12 @@ export const englishTexts = {
     name: 'User',
     password: 'Password',
     button: 'Log in',
-    ended: 'You are logged out: the session has ended. What is on the page stays.',
+    ended: 'You are logged out: the session has expired. Your work on this page is kept.',
   },
 
   tree: {
     label: 'Keys',
-    separator: 'Folders end at',
+    separator: 'Separator',
     root: 'All keys',
     empty: 'There are no keys here.',
     ownKey: '(key of this name)',
@@ -79,31 +78,33 @@ export const englishTexts = {
     jump: 'Go to…',
     jumpTo: 'The first key from',
     go: 'Go',
-    reload: 'Read again',
+    reload: 'Refresh',
+    missingSeparator: (separator: string, from: string, to: string) =>
+      `The new prefix does not end with ${separator}, so ${from}name becomes ${to}name.`,
   },
 
   search: {
     label: 'Search',
     placeholder: 'Search keys',
-    kinds: { contains: 'contains', prefix: 'begins with', glob: 'pattern (* ** ?)' },
+    kinds: { contains: 'contains', prefix: 'starts with', glob: 'glob (* ** ?)' },
     kind: 'How to compare',
     values: 'in values too',
     ignoreCase: 'ignore case',
     go: 'Search',
     stop: 'Stop',
-    all: 'Select all finds',
-    none: 'Nothing was found.',
+    all: 'Select all matches',
+    none: 'No matches.',
     anyCase: 'Search again, ignoring case',
-    back: 'Back to the folders',
+    back: 'Back to the tree',
     progress: (found: number, scanned: number, total: number) =>
-      `${plural(found, 'find')}, ${formatThousands(scanned)} of ${plural(total, 'key')} looked at`,
-    full: 'There is more than is shown: search for something narrower.',
+      `${plural(found, 'match', 'matches')}, ${formatThousands(scanned)} of ${plural(total, 'key')} scanned`,
+    full: 'There are more matches than shown: narrow the search.',
   },
 
   key: {
     none: 'Choose a key to see its value.',
-    missing: 'This key is not there. It may have been deleted.',
-    past: 'See what it was',
+    missing: 'This key does not exist. It may have been deleted.',
+    past: 'Show its history',
     tabs: { value: 'Value', history: 'History' },
     forms: {
       text: 'Text',
@@ -112,21 +113,21 @@ export const englishTexts = {
       hex: 'Hex',
       base64: 'Base64',
       kubernetes: 'Kubernetes',
-      proto: 'by a .proto file',
+      proto: 'Protobuf (.proto file)',
     },
     form: 'Show as',
     schema: 'The .proto file of the program',
     type: 'Message',
     version: (n: number) => `version ${n}`,
     modified: (rev: number) => `revision ${rev}`,
-    created: (rev: number) => `created at ${rev}`,
+    created: (rev: number) => `created at revision ${rev}`,
     lease: 'lease',
     expires: (text: string) => `expires in ${text}`,
     expired: 'expired',
-    unknownTime: 'of which the cluster does not tell the time left',
+    unknownTime: 'with unknown TTL',
     edit: 'Edit',
     download: 'Download',
-    upload: 'Replace by a file',
+    upload: 'Replace from a file',
     tooLarge: (sent: string, most: string) =>
       `This file is too large: sending it takes ${sent}, and the console accepts at most ${most}. Nothing was written.`,
     more: 'More',
@@ -134,9 +135,9 @@ export const englishTexts = {
     changed: (rev: number) => `Changed meanwhile, at revision ${rev}.`,
     deleted: (rev: number) => `Deleted meanwhile, at revision ${rev}. Its history has the last value.`,
     show: 'Show it',
-    long: 'This value is long. Here is its beginning; download it to see all.',
-    binary: 'These bytes are no text. Replace them by a file.',
-    lineEnds: 'This value mixes kinds of line ends, which an editor would change. Replace it by a file.',
+    long: 'This value is truncated. Download it to see all of it.',
+    binary: 'This value is binary. Replace it from a file.',
+    lineEnds: 'This value has mixed line endings, which the editor would change. Replace it from a file.',
   },
 
   edit: {
@@ -157,13 +158,13 @@ export const englishTexts = {
     save: 'Save',
     saved: 'Saved',
     same: 'Nothing was changed.',
-    noName: 'A key has at least one character.',
-    exists: 'This key is there already. Nothing was written.',
+    noName: 'The key must not be empty.',
+    exists: 'This key already exists. Nothing was written.',
     conflict: (rev: number) =>
       `Somebody changed this key at revision ${rev}, after you had begun. Nothing was written. What saving changes now:`,
     deleted: 'Somebody deleted this key after you had begun. Nothing was written.',
     expired:
-      'This key is gone: its lease ended, or somebody deleted it. Nothing was written. If you create it again, it stays until it is deleted.',
+      'This key no longer exists: its lease expired, or somebody deleted it. Nothing was written. If you create it again, it stays until it is deleted.',
     takeTheirs: 'Discard mine',
     overwrite: 'Write mine over it',
     create: 'Create it again',
@@ -173,13 +174,13 @@ export const englishTexts = {
     label: 'Keep',
     kinds: { ever: 'until it is deleted', time: 'for a time', lease: 'as long as a lease' },
     fields: { ever: '', time: 'Seconds', lease: 'Lease' },
-    noTime: 'The time is a number of seconds, from 1 on.',
+    noTime: 'The TTL must be at least 1 second.',
     noLease: 'A lease is a hexadecimal number: see Leases & locks.',
   },
 
   history: {
     about: 'Choose a revision to see what it changed.',
-    seenTimes: 'An etcd stores neither the time of a change nor its user: times are those that this page saw.',
+    seenTimes: 'etcd stores neither the time of a change nor its user: times are those that this page saw.',
     revision: 'Revision',
     change: 'Change',
     put: 'written',
@@ -194,27 +195,27 @@ export const englishTexts = {
     restore: 'Restore',
     restoreAbout: (rev: number) =>
       `Writes the value of revision ${rev} again, as a new version. What is there now stays in the history.`,
-    unleased: 'This version went with its lease. Once restored, the key stays until it is deleted.',
+    unleased: 'This version was deleted with its lease. Once restored, the key stays until it is deleted.',
     current: 'now',
   },
 
   diff: {
     label: 'Difference',
     same: 'No difference.',
-    blanks: 'Only blanks and line ends differ.',
-    binary: 'The bytes differ; they are no text.',
-    all: (n: string) => `Show ${n} lines more`,
+    blanks: 'Only whitespace differs.',
+    binary: 'The bytes differ; the values are binary.',
+    all: (n: string) => `Show ${n} more lines`,
   },
 
   live: {
     prefix: 'Under prefix',
     filter: 'Key or value contains',
     pause: 'Pause',
-    resume: 'Go on',
+    resume: 'Resume',
     empty: 'Changes appear here as they happen.',
-    rate: (n: number) => `${formatThousands(n)} a second`,
+    rate: (n: number) => `${formatThousands(n)} per second`,
     missed: (n: number) =>
-      `Up to ${formatThousands(n)} more, not shown: they came too fast, or while the page was cut off.`,
+      `Up to ${formatThousands(n)} more, not shown: they came too fast, or while the page was disconnected.`,
     label: 'Changes',
   },
 
@@ -222,48 +223,49 @@ export const englishTexts = {
     title: 'Leases',
     locks: 'Locks and elections',
     id: 'Lease',
-    left: 'Time left',
-    unknown: 'not known',
+    left: 'TTL',
+    unknown: 'unknown',
     of: (granted: string) => `of ${granted}`,
     keys: 'Keys',
     moreKeys: (n: number) => `and ${formatThousands(n)} more`,
     none: 'There are no leases.',
     denied: 'The cluster lists leases only to users who may read all keys that are attached to them.',
-    noLocks: 'Nobody holds a lock or stands for election.',
+    noLocks: 'There are no locks or elections.',
     total: (n: number) => plural(n, 'lease'),
     first: 'First leases',
     next: 'More leases',
     holder: 'Holder',
     waiting: (n: number) => `${formatThousands(n)} waiting`,
     revoke: 'Revoke',
-    every: (seconds: number) => `There are many leases: they are looked at every ${formatThousands(seconds)} seconds.`,
+    every: (seconds: number) => `There are many leases: they are refreshed every ${formatThousands(seconds)} seconds.`,
     looked: (n: number, all: number) =>
-      `The first ${formatThousands(n)} of ${formatThousands(all)} leases were looked at.`,
+      `The first ${formatThousands(n)} of ${formatThousands(all)} leases were scanned.`,
   },
 
   cluster: {
-    healthy: 'Everything is well.',
+    membersUp: (up: number, all: number) => `${up} of ${all} members ${up === 1 ? 'is' : 'are'} up.`,
+    healthy: 'The cluster is healthy.',
     slowDisk: (ms: number) => `Writes wait for this member’s disk: a sync took ${ms} ms on average in the last minute.`,
-    slowDiskRemedy: 'Give it a disk of its own, an SSD. Up to 10 ms is good.',
+    slowDiskRemedy: 'Give it a dedicated SSD. Up to 10 ms is good.',
     members: 'Members',
     leader: 'leader',
     follower: 'follower',
     learner: 'learner',
-    away: 'not reachable',
+    away: 'unreachable',
     unstarted: 'not started yet',
     columns: {
       name: 'Name',
       role: 'Role',
       version: 'Version',
       size: 'Size',
-      lag: 'Behind',
+      lag: 'Lag',
       address: 'Address',
       actions: 'Actions',
     },
     inUse: (text: string) => `${text} in use`,
     entries: (n: number) => (n === 0 ? '–' : plural(n, 'entry', 'entries')),
     revision: (n: number) => `revision ${formatThousands(n)}`,
-    plots: 'The last minutes',
+    plots: 'Metrics',
     plotAbout: 'Read from the members’ metrics every two seconds, while this page is open.',
     noFigures: 'No member’s metrics can be read from here.',
     add: 'Add a member',
@@ -272,12 +274,12 @@ export const englishTexts = {
   },
 
   plots: {
-    puts: 'Writes a second',
-    ranges: 'Reads a second',
-    txns: 'Transactions a second',
-    watchEvents: 'Events to watchers a second',
+    puts: 'Writes per second',
+    ranges: 'Reads per second',
+    txns: 'Transactions per second',
+    watchEvents: 'Watch events per second',
     sync: 'Disk sync, ms',
-    apply: 'Applying a request, ms',
+    apply: 'Apply latency, ms',
     size: 'Database, MB',
     memory: 'Memory, MB',
   },
@@ -285,12 +287,12 @@ export const englishTexts = {
   operations: {
     'move-leader': {
       label: 'Make leader',
-      about: 'Hands the lead to this member. Writes pause for a moment.',
+      about: 'Transfers leadership to this member. Writes pause for a moment.',
     },
     defragment: {
       label: 'Defragment',
       about:
-        'Gives free space in the member’s database back to the disk. An etcd member answers nothing meanwhile: do one after the other, the leader last.',
+        'Returns the free space in the member’s database to the file system. An etcd member is blocked meanwhile: defragment one member at a time, the leader last.',
     },
     snapshot: {
       label: 'Download snapshot',
@@ -299,11 +301,11 @@ export const englishTexts = {
     compact: {
       label: 'Compact',
       about:
-        'Forgets the history up to the revision below. Keys stay as they are; their old versions cannot be read any more. The newest 1,000 changes are left unless you say otherwise.',
+        'Discards the history before the revision below. Current values are kept; older versions can no longer be read. By default, the newest 1,000 revisions are kept.',
     },
     disarm: {
       label: 'Clear the alarm',
-      about: 'Lets the cluster take writes again. Free space first, or the alarm comes back.',
+      about: 'Lets the cluster accept writes again. Free space first, or the alarm comes back.',
     },
     'disarm-corrupt': {
       label: 'Clear the alarm',
@@ -313,14 +315,17 @@ export const englishTexts = {
     'add-member': {
       label: 'Add',
       about:
-        'Makes a new member known to the cluster. Start it afterwards with the flags that are shown then. As a learner it first copies the data and has no vote.',
+        'Adds a member to the cluster, and shows the flags to start it with. As a learner it first copies the data and has no vote.',
     },
-    'promote-member': { label: 'Promote', about: 'Gives this learner a vote. It must have caught up with the leader.' },
+    'promote-member': {
+      label: 'Promote',
+      about: 'Makes this learner a voting member. It must have caught up with the leader.',
+    },
     'remove-member': {
       label: 'Remove',
-      about: 'Takes this member out of the cluster for good. Its data directory cannot be used again.',
+      about: 'Removes this member from the cluster permanently. Its data directory cannot be used again.',
     },
-    'revoke-lease': { label: 'Revoke', about: 'Ends this lease at once and deletes every key that is attached to it.' },
+    'revoke-lease': { label: 'Revoke', about: 'Revokes this lease and deletes every key that is attached to it.' },
   },
 
   batch: {
@@ -391,13 +396,13 @@ export const englishTexts = {
         `Not finished. Renamed so far: ${formatThousands(done)} of ${plural(total, 'key')}, perhaps more. The others have their old names.`,
     },
     newName: 'New name',
-    newPrefix: 'New beginning of the names',
+    newPrefix: 'New prefix',
     nothing: 'There is nothing to do: the keys are there already, or gone.',
     conflicts: (n: number) =>
       `${plural(n, 'key')} of that name ${n === 1 ? 'is' : 'are'} there with another value. Nothing was written.`,
-    overwrite: 'Write over them',
+    overwrite: 'Overwrite',
     left: (n: number) => `Somebody changed ${plural(n, 'key')} meanwhile: left alone. Do it again to include them.`,
-    goOn: 'Go on',
+    goOn: 'Resume',
     goBack: 'Take it back',
     returned: (n: number) => `Not finished. Taken back so far: ${plural(n, 'key')}, perhaps more.`,
     notBack: (n: number) =>
@@ -407,32 +412,32 @@ export const englishTexts = {
   findings: {
     'no-leader': {
       text: 'The cluster has no leader: nothing can be written.',
-      remedy: 'Start the members that are away. More than half of them must run.',
+      remedy: 'Start the members that are down. A quorum needs more than half of the voting members.',
     },
     'quorum-at-risk': {
-      text: 'One more member lost, and nothing can be written.',
-      remedy: 'Bring the member back, or remove it and add another.',
+      text: 'If one more fails, writes stop.',
+      remedy: 'Writes still work. Restart the members that are down, or replace them.',
     },
     unreachable: {
       text: 'This member does not answer.',
-      remedy: 'See whether its process runs, and whether its client URL can be reached from here.',
+      remedy: 'Check whether its process runs, and whether its client URL can be reached from here.',
     },
     'cut-off': {
-      text: 'This member has lost the others: it takes no writes, and its data may be old.',
+      text: 'This member is cut off from its peers: it rejects writes, and its data may be stale.',
       remedy:
-        'See whether the members reach each other at their peer URLs, and whether their certificates are valid. Its log names the reason.',
+        'Check whether the members reach each other at their peer URLs, and whether their certificates are valid. Its log names the reason.',
     },
     'two-clusters': {
-      text: 'This member leads a cluster of its own, since it was rescued or forced to go on alone: each of both takes writes that the other never gets.',
-      remedy: 'Take a snapshot of both, and go on with one. `tsetcd doctor` says how.',
+      text: 'This member leads a cluster of its own, since it was rescued or started with --force-new-cluster: each cluster accepts writes that the other never receives.',
+      remedy: 'Take a snapshot of both, and continue with one. `tsetcd doctor` says how.',
     },
     apart: {
-      text: 'This member and another one have no connection with each other: the cluster may need a third one to go on.',
+      text: 'This member and another one have no connection with each other: the cluster may depend on a third one for its quorum.',
       remedy:
-        'See whether both reach each other at their peer URLs: firewalls, routes, names. `tsetcd doctor` names both.',
+        'Check whether both reach each other at their peer URLs: firewalls, routes, names. `tsetcd doctor` names both.',
     },
     'no-space': {
-      text: 'The database has reached its quota: the cluster takes no writes.',
+      text: 'The database has reached its quota: the cluster rejects writes.',
       remedy: 'Delete keys or compact, defragment each member, then clear the alarm.',
     },
     corrupt: {
@@ -440,7 +445,7 @@ export const englishTexts = {
       remedy: 'Remove the member, empty its data directory, and add it again. Then clear the alarm.',
     },
     'quota-near': {
-      text: 'The database comes near its quota.',
+      text: 'The database is close to its quota.',
       remedy: 'Compact and defragment, or raise --quota-backend-bytes.',
     },
     fragmented: { text: 'Much of the database file is free space.', remedy: 'Defragment this member.' },
@@ -448,7 +453,7 @@ export const englishTexts = {
     versions: { text: 'The members run different versions.', remedy: 'Finish the upgrade soon.' },
     lagging: {
       text: 'This member is behind the others.',
-      remedy: 'Look at its disk and at the network between the members.',
+      remedy: 'Check its disk and the network between the members.',
     },
     unstarted: {
       text: 'This member was added and has not started yet.',
@@ -460,8 +465,8 @@ export const englishTexts = {
   presence: {
     'cut-off': {
       label: 'cut off',
-      text: 'This member has lost the others: it takes no writes, and its data may be old.',
-      remedy: 'See whether the members reach each other at their peer URLs. Its log names the reason.',
+      text: 'This member is cut off from its peers: it rejects writes, and its data may be stale.',
+      remedy: 'Check whether the members reach each other at their peer URLs. Its log names the reason.',
     },
     refuses: {
       label: 'refuses the console',
@@ -470,20 +475,20 @@ export const englishTexts = {
         'Nothing is wrong with its data: leave it in the cluster. Start the console with the user or certificate that it asks for.',
     },
     unreachable: {
-      label: 'not reachable from here',
+      label: 'unreachable from here',
       text: 'This member runs, but the console cannot reach it.',
       remedy:
-        'Leave it in the cluster. See whether its client URL is right, and whether a firewall or a name without address stands between.',
+        'Leave it in the cluster. Check whether its client URL is right, and whether a firewall or DNS blocks it.',
     },
     unknown: {
       label: 'no answer',
-      text: 'This member does not answer, and nobody can tell whether it runs.',
-      remedy: 'Look on its machine whether the process runs, before you remove it.',
+      text: 'This member does not answer, and it is unknown whether it runs.',
+      remedy: 'Check on its machine whether the process runs, before you remove it.',
     },
     unstarted: { label: 'not started yet', text: 'This member has never started.', remedy: 'Start it, or remove it.' },
     gone: {
-      label: 'gone',
-      text: 'This member is gone: nobody answers at its addresses, and no other member is connected with it.',
+      label: 'down',
+      text: 'This member is down: it answers at none of its URLs, and no peer is connected to it.',
       remedy: 'Start it again. If its data are lost, replace it: "tsetcd cluster replace" says how.',
     },
   } satisfies Record<
@@ -501,26 +506,26 @@ export const englishTexts = {
     between: (from: string, to: string) => `${from} … ${to}`,
     below: (prefix: string) => `${prefix}…`,
     types: { read: 'read', write: 'write', readwrite: 'read and write' },
-    question: 'May this user…?',
+    question: 'Check a permission',
     user: 'User',
     read: 'read',
     write: 'write',
-    what: 'What',
+    what: 'Access',
     key: 'Key, or a prefix with * at its end',
-    ask: 'Ask',
+    ask: 'Check',
     yes: (roles: string) => (roles === '' ? 'Yes, by several roles together.' : `Yes, by ${roles}.`),
     no: 'No.',
     denied: 'Only users with the role root see this.',
     role: 'Role',
-    may: 'May',
+    may: 'Permission',
     noKey: 'Name a key, or a prefix with * at its end.',
-    giveRole: 'Give a role',
-    allow: 'Allow more',
+    giveRole: 'Grant role',
+    allow: 'Grant permission',
     changes: {
       'add-user': {
         title: 'New user',
         about:
-          'What is named below may be done by this user alone, by a role of the same name. Leave the key empty to give roles later.',
+          'The user gets the permission below through a role of the same name. Leave the key empty to grant roles later.',
         button: 'Add',
       },
       'add-role': { title: 'New role', about: 'Users who get this role may do what it allows.', button: 'Add' },
@@ -535,14 +540,14 @@ export const englishTexts = {
         button: 'Delete',
       }),
       'give-role': (name: string) => ({
-        title: `Give ${name} a role`,
+        title: `Grant a role to ${name}`,
         about: `${name} may then do what the role allows.`,
-        button: 'Give',
+        button: 'Grant',
       }),
       'take-role': (name: string, role: string) => ({
-        title: `Take ${role} from ${name}`,
+        title: `Revoke ${role} from ${name}`,
         about: `${name} loses what only this role allows, at once.`,
-        button: 'Take away',
+        button: 'Revoke',
       }),
       'delete-role': (role: string) => ({
         title: `Delete the role ${role}`,
@@ -550,25 +555,25 @@ export const englishTexts = {
         button: 'Delete',
       }),
       grant: (role: string) => ({
-        title: `Allow more: ${role}`,
-        about: 'Holds for all users who have this role.',
-        button: 'Allow',
+        title: `Grant a permission to ${role}`,
+        about: 'Applies to all users who have this role.',
+        button: 'Grant',
       }),
       revoke: (role: string, keys: string) => ({
-        title: `Take ${keys} from ${role}`,
-        about: 'All users who have this role lose the right, at once.',
-        button: 'Take away',
+        title: `Revoke ${keys} from ${role}`,
+        about: 'All users who have this role lose the permission, at once.',
+        button: 'Revoke',
       }),
       on: {
-        title: 'Switch authentication on',
+        title: 'Enable authentication',
         about:
           'From then on everybody has to log in, programs too. There must be a user root, who may do everything: know its password.',
-        button: 'Switch on',
+        button: 'Enable',
       },
       off: {
-        title: 'Switch authentication off',
+        title: 'Disable authentication',
         about: 'From then on everybody who reaches the cluster may do everything, without a login.',
-        button: 'Switch off',
+        button: 'Disable',
       },
     },
   },
@@ -578,10 +583,10 @@ export const englishTexts = {
     rows: [
       ['/', 'search'],
       ['↑ ↓', 'move'],
-      ['→ ←', 'open and close a folder'],
+      ['→ ←', 'expand and collapse a prefix'],
       ['Enter', 'show a key'],
       ['Space', 'select'],
-      ['m', 'actions for a folder or key'],
+      ['m', 'actions for a prefix or key'],
       ['e', 'edit the key'],
       ['n', 'new key'],
       ['1 – 5', 'change the view'],

@@ -98,9 +98,9 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await page.getByLabel('Search', { exact: true }).fill('obsolete');
     await page.getByLabel('in values too').check();
     await page.getByRole('button', { name: 'Search' }).click();
-    await page.getByText('2 finds').waitFor();
+    await page.getByText('2 matches').waitFor();
     await put({ 'job/2': 'in use again' });
-    await page.getByLabel('Select all finds').check();
+    await page.getByLabel('Select all matches').check();
     await page.locator('.finds').getByRole('button', { name: 'Delete' }).click();
     await remove();
     expect(await all()).toEqual({ one: 'unseen', 'job/2': 'in use again' });
@@ -131,7 +131,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await page.getByRole('dialog').getByRole('button', { name: 'Rename', exact: true }).click();
     await page.getByText('is there with another value').waitFor();
     await put({ to: 'unseen' });
-    await page.getByRole('button', { name: 'Write over them' }).click();
+    await page.getByRole('button', { name: 'Overwrite' }).click();
     await page.getByRole('dialog').getByText('left alone').waitFor();
     expect(await all()).toEqual({ from: '1', to: 'unseen' });
     await at.done(opened);
@@ -147,17 +147,17 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await page.getByRole('dialog').getByRole('button', { name: 'Copy', exact: true }).click();
     await page.getByRole('heading', { name: 'live/copy' }).waitFor();
     await choose(page, 'live/', 'Copy…');
-    await page.getByLabel('New beginning').fill('test/');
+    await page.getByLabel('New prefix').fill('test/');
     const copy = page.getByRole('dialog').getByRole('button', { name: 'Copy', exact: true });
     await copy.click();
     await page.getByText('there with another value').waitFor();
     await expect.poll(() => page.getByRole('dialog').locator('.names li').allTextContents()).toEqual(['test/a']);
-    await page.getByRole('button', { name: 'Write over them' }).click();
+    await page.getByRole('button', { name: 'Overwrite' }).click();
     await page.getByText('3 keys will be written').waitFor();
     await copy.click();
     await page.getByRole('dialog').waitFor({ state: 'detached' });
     await choose(page, 'live/', 'Rename…');
-    await page.getByLabel('New beginning').fill('old/');
+    await page.getByLabel('New prefix').fill('old/');
     const rename = page.getByRole('dialog').getByRole('button', { name: 'Rename', exact: true });
     await rename.click();
     await page.getByText('3 keys will be renamed').waitFor();
@@ -177,7 +177,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     const { page } = opened;
     await choose(page, 'live/', 'Rename…');
     // The `/` at the end is missing.
-    await page.getByLabel('New beginning').fill('old');
+    await page.getByLabel('New prefix').fill('old');
     await page.keyboard.down('Enter');
     const names = page.getByRole('dialog').locator('.names li');
     await expect.poll(() => names.allTextContents()).toEqual(['olda', 'oldb']);
@@ -187,7 +187,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await page.getByRole('dialog').getByRole('button', { name: 'Rename', exact: true }).hover();
     await page.mouse.down({ clickCount: 2 });
     await page.mouse.up({ clickCount: 2 });
-    await page.getByLabel('New beginning').fill('old/');
+    await page.getByLabel('New prefix').fill('old/');
     await names.first().waitFor({ state: 'detached' });
     expect(await all()).toEqual(pairs);
     await at.done(opened);
@@ -211,12 +211,12 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
       await press(button);
     };
     await choose(page, 'from/', 'Rename…');
-    await page.getByLabel('New beginning').fill('to/');
+    await page.getByLabel('New prefix').fill('to/');
     await press('Rename');
     await dialog.getByText('10,000 keys will be renamed').waitFor();
     await stopSoon('Rename');
     await dialog.getByText('Not finished. Renamed so far').waitFor();
-    await stopSoon('Go on');
+    await stopSoon('Resume');
     await dialog.getByText('Not finished. Renamed so far').waitFor();
     const { count } = await at.client.get('to/', { prefix: true, countOnly: true });
     expect(count).toBeGreaterThan(0);
@@ -269,7 +269,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await page.getByLabel('Search', { exact: true }).fill('02500');
     await page.keyboard.press('Enter');
     await page.getByRole('button', { name: 'long/02500', exact: true }).click();
-    await page.getByRole('button', { name: 'Back to the folders' }).click();
+    await page.getByRole('button', { name: 'Back to the tree' }).click();
     await expect.poll(() => chosen.textContent()).toContain('02500');
     expect(await chosen.isVisible()).toBe(true);
     await row(page, '02501').waitFor();
@@ -290,7 +290,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     const { page } = opened;
     await page.getByLabel('Search', { exact: true }).fill('old');
     await page.keyboard.press('Enter');
-    await page.getByLabel('Select all finds').check();
+    await page.getByLabel('Select all matches').check();
     await page.getByLabel('Select b/old-2').uncheck();
     await page.locator('.finds').getByRole('button', { name: 'Delete' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();

@@ -325,7 +325,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     const memberID = header?.memberId ?? 0n;
     const opened = await open('#cluster');
     const { page } = opened;
-    await page.getByText('Everything is well.').waitFor();
+    await page.getByText('The cluster is healthy.').waitFor();
     for (const [alarm, name] of [
       [1, 'no-space'],
       [2, 'corrupt'],
@@ -390,9 +390,9 @@ describe.skipIf(browserPath === undefined)('a cluster that loses a member', () =
     try {
       const { page, problems } = await openPage(browser, ui.url);
       await page.getByRole('link', { name: 'Cluster' }).click();
-      await page.getByText('Everything is well.').waitFor();
+      await page.getByText('The cluster is healthy.').waitFor();
       await cluster.member(2).stop('SIGKILL');
-      await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is gone' }).waitFor();
+      await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is down' }).waitFor();
       await page.locator('[data-kind="quorum-at-risk"]').waitFor();
       await cluster.member(1).stop('SIGKILL');
       await page.locator('[data-kind="no-leader"]').waitFor();
@@ -427,9 +427,9 @@ describe.skipIf(browserPath === undefined)(
         ui = await startUi(cluster.members.map((m) => m.endpoint).join(','));
         const { page } = await openPage(browser, ui.url);
         await page.getByRole('link', { name: 'Cluster' }).click();
-        await page.getByText('Everything is well.').waitFor();
+        await page.getByText('The cluster is healthy.').waitFor();
         await joined.stop('SIGKILL');
-        await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is gone' }).waitFor();
+        await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is down' }).waitFor();
         await page.getByLabel('Actions: m2').selectOption('Remove');
         await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
         expect(await page.getByLabel('Actions: m2').getByText('Defragment').count()).toBe(0);
@@ -454,7 +454,7 @@ describe.skipIf(browserPath === undefined)('a proxy of etcd’s protocol', () =>
       ui = await startUi(address);
       const { page } = await openPage(browser, ui.url);
       await page.getByRole('link', { name: 'Cluster' }).click();
-      await page.getByText('Everything is well.').waitFor();
+      await page.getByText('The cluster is healthy.').waitFor();
     } finally {
       await ui?.stop();
       proxy.kill();
@@ -488,7 +488,7 @@ describe.skipIf(browserPath === undefined)('the console of a member itself', () 
         .first()
         .waitFor();
       await page.getByRole('link', { name: 'Cluster' }).click();
-      await page.getByText('Everything is well.').waitFor();
+      await page.getByText('The cluster is healthy.').waitFor();
       await page.getByRole('button', { name: 'Log out' }).click();
       await page.getByLabel('Password').waitFor();
       expect(problems).toEqual([]);
@@ -604,8 +604,8 @@ describe.skipIf(browserPath === undefined)('for everybody', () => {
         for (const [view, ready] of [
           ['Live', 'Changes appear here'],
           ['Leases', '1 lease'],
-          ['Cluster', 'Everything is well.'],
-          ['Users', 'May this user'],
+          ['Cluster', 'The cluster is healthy.'],
+          ['Users', 'Check a permission'],
         ] as const) {
           await page.getByRole('link', { name: view }).click();
           await page.getByText(ready).first().waitFor();

@@ -37,12 +37,12 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await edit(page, 'new');
     await at.client.revokeLease(ID);
     await press(page, 'Save');
-    await page.getByText('its lease ended, or somebody deleted it').waitFor();
+    await page.getByText('its lease expired, or somebody deleted it').waitFor();
     expect(await at.client.getOne('service')).toBeUndefined();
     await press(page, 'Discard mine');
     await page.getByRole('tab', { name: 'History' }).click();
     await press(page, 'Restore');
-    await page.getByText('This version went with its lease').waitFor();
+    await page.getByText('This version was deleted with its lease').waitFor();
     await at.done(opened);
   });
 
@@ -239,7 +239,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await page.getByLabel('Select a/old').check();
     await page.locator('.finds').getByRole('button', { name: 'Delete' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
-    await page.getByText('1 find,').waitFor();
+    await page.getByText('1 match,').waitFor();
     await at.done(opened);
   });
 
@@ -304,10 +304,10 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.client.put('web/2', '');
     await at.client.put('other', '');
     await expect
-      .poll(async () => (await page.locator('.live').textContent())?.includes('0 a second'), patient)
+      .poll(async () => (await page.locator('.live').textContent())?.includes('0 per second'), patient)
       .toBe(false);
     expect(await lines.count()).toBe(1);
-    await press(page, 'Go on');
+    await press(page, 'Resume');
     await told('web/2');
     await press(page, 'web/2');
     await page.getByRole('heading', { name: 'web/2' }).waitFor();
@@ -368,7 +368,7 @@ describe.skipIf(browserPath === undefined)('when the member dies that the consol
       const { page } = await openPage(browser, ui.url);
       await row(page, 'before').waitFor();
       await page.getByRole('link', { name: 'Cluster' }).click();
-      await page.getByText('Everything is well.').waitFor();
+      await page.getByText('The cluster is healthy.').waitFor();
       await cluster.member(0).stop('SIGKILL');
       await page.locator('[data-kind="unreachable"]', { hasText: 'm0' }).waitFor();
       await page.getByRole('link', { name: 'Keys' }).click();

@@ -133,7 +133,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
     const dialog = page.getByRole('dialog');
     await dialog.getByLabel('User').fill('ann');
     await dialog.getByLabel('Password').fill('secret');
-    await dialog.getByLabel('May').selectOption('write');
+    await dialog.getByLabel('Permission').selectOption('write');
     await dialog.getByLabel('Key').fill('config/*');
     await press('Add', dialog);
     await dialog.waitFor({ state: 'detached' });

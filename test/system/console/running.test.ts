@@ -175,7 +175,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
     inner.delayMs = slowMs;
     await choose(first.page, 'Rename…');
     const rename = first.page.getByRole('dialog').getByRole('button', { name: 'Rename', exact: true });
-    await first.page.getByLabel('New beginning').fill('moved/');
+    await first.page.getByLabel('New prefix').fill('moved/');
     await rename.click();
     await first.page.getByText('6,000 keys will be renamed').waitFor(patient);
     await rename.click();

@@ -52,7 +52,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
       await client.put('team/tmp', '1');
       await expect.poll(() => row(page, 'team/').locator('.count').textContent(), patient).toBe('2');
       await client.delete('team/tmp');
-      await page.getByRole('button', { name: 'Read again' }).click();
+      await page.getByRole('button', { name: 'Refresh' }).click();
       // What is told of this key is told behind the deletion.
       await client.put(`later-${i}`, '');
       await row(page, `later-${i}`).waitFor();
@@ -148,7 +148,7 @@ describe.skipIf(browserPath === undefined)('a cluster that was set up anew', () 
       rmSync(member.options.dataDir, { recursive: true });
       await member.start();
       await page.getByRole('alert').filter({ hasText: 'restored from a backup or set up anew' }).waitFor();
-      await page.getByRole('button', { name: 'Load the page again' }).click();
+      await page.getByRole('button', { name: 'Reload the page' }).click();
       await page.getByText('There are no keys here.').waitFor();
       await client.put('fresh', '');
       await row(page, 'fresh').waitFor();
@@ -231,7 +231,7 @@ describe.skipIf(browserPath === undefined)('a cluster that cannot serve', () => 
       await page.getByRole('button', { name: 'Compact' }).waitFor();
       for (const m of cluster.members) await m.stop('SIGKILL');
       await page.getByRole('alert').filter({ hasText: 'No member of the cluster answers' }).waitFor();
-      await page.getByText('Everything is well.').waitFor({ state: 'detached' });
+      await page.getByText('The cluster is healthy.').waitFor({ state: 'detached' });
       await page.getByRole('link', { name: 'Keys' }).click();
       for (const m of cluster.members) m.spawn();
       for (const m of cluster.members) await m.ready();

@@ -111,13 +111,13 @@ describe.skipIf(browserPath === undefined)('the time of a lease', () => {
       await row(page, 'leased').click();
       await page.getByText(/expires in/).waitFor();
       await member.stop('SIGKILL');
-      await page.locator('.lease', { hasText: 'does not tell the time left' }).waitFor();
+      await page.locator('.lease', { hasText: 'with unknown TTL' }).waitFor();
       await member.start();
       await page.getByText(/expires in/).waitFor();
       await page.getByRole('link', { name: 'Leases' }).click();
       await page.getByRole('cell', { name: /min/ }).waitFor();
       await member.stop('SIGKILL');
-      await page.getByRole('cell', { name: 'not known' }).waitFor();
+      await page.getByRole('cell', { name: 'unknown' }).waitFor();
     } finally {
       await ui.stop();
       client.close();

@@ -68,7 +68,7 @@ describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
         page.context().waitForEvent('page'),
         page.getByRole('link', { name: 'Cluster' }).click({ modifiers: ['Control'] }),
       ]);
-      await tab.getByText('Everything is well.').waitFor();
+      await tab.getByText('The cluster is healthy.').waitFor();
       const stranger = await openPage(browser, site);
       await stranger.page.getByText('Open the address that the program has printed').waitFor();
       expect(await stranger.page.getByLabel('Password').count()).toBe(0);
@@ -331,8 +331,8 @@ describe.skipIf(browserPath === undefined)('a user', () => {
       await dialog.getByLabel('User').fill('root');
       await dialog.getByLabel('Password').fill('secret');
       await dialog.getByRole('button', { name: 'Add' }).click();
-      await page.getByRole('button', { name: 'Switch authentication on' }).click();
-      await dialog.getByRole('button', { name: 'Switch on' }).click();
+      await page.getByRole('button', { name: 'Enable authentication' }).click();
+      await dialog.getByRole('button', { name: 'Enable' }).click();
       for (const one of [page, other]) {
         const form = one.getByRole('dialog', { name: 'Log in' });
         await form.getByLabel('User').fill('root');
@@ -341,11 +341,11 @@ describe.skipIf(browserPath === undefined)('a user', () => {
         await one.getByText('Authentication is off').waitFor({ state: 'detached' });
       }
       // The address that the program has printed lets its tabs in again.
-      await page.getByRole('button', { name: 'Switch authentication off' }).click();
-      await dialog.getByRole('button', { name: 'Switch off' }).click();
+      await page.getByRole('button', { name: 'Disable authentication' }).click();
+      await dialog.getByRole('button', { name: 'Disable' }).click();
       await page.getByText('Authentication is off').waitFor();
       await other.getByRole('link', { name: 'Cluster' }).click();
-      await other.getByText('Everything is well.').waitFor();
+      await other.getByText('The cluster is healthy.').waitFor();
     } finally {
       const admin = connect({ endpoints: [member.endpoint], username: 'root', password: 'secret' });
       await admin.call(rpc.Auth.authDisable, {}).catch(() => undefined);
@@ -616,19 +616,19 @@ describe.skipIf(browserPath === undefined)('an administrator', () => {
       await dialog.waitFor({ state: 'detached' });
       const may = async (key: string): Promise<void> => {
         await page.getByLabel('Key, or a prefix').fill(key);
-        await page.getByRole('button', { name: 'Ask' }).click();
+        await page.getByRole('button', { name: 'Check' }).click();
       };
       await may('config/app');
       const yes = page.getByText('Yes, by ann.');
       await yes.waitFor();
       // An answer does not stand beside another question.
-      await page.getByLabel('What').selectOption('write');
+      await page.getByLabel('Access').selectOption('write');
       expect(await yes.count()).toBe(0);
-      await page.getByLabel('What').selectOption('read');
-      await page.getByRole('button', { name: 'Ask' }).click();
+      await page.getByLabel('Access').selectOption('read');
+      await page.getByRole('button', { name: 'Check' }).click();
       await yes.waitFor();
-      await page.getByRole('button', { name: 'Take config/… from ann' }).click();
-      await dialog.getByRole('button', { name: 'Take away' }).click();
+      await page.getByRole('button', { name: 'Revoke config/… from ann' }).click();
+      await dialog.getByRole('button', { name: 'Revoke' }).click();
       await dialog.waitFor({ state: 'detached' });
       expect(await yes.count()).toBe(0);
       await may('config/app');
@@ -636,7 +636,7 @@ describe.skipIf(browserPath === undefined)('an administrator', () => {
       await page.getByRole('button', { name: 'Delete' }).last().click();
       await dialog.getByText('All users who have this role lose').waitFor();
       await dialog.getByRole('button', { name: 'Delete' }).click();
-      await page.getByRole('button', { name: 'Allow more' }).waitFor({ state: 'detached' });
+      await page.getByRole('button', { name: 'Grant permission' }).waitFor({ state: 'detached' });
       await page.getByRole('button', { name: 'Delete' }).click();
       await dialog.getByRole('button', { name: 'Delete' }).click();
       await page.getByText('There are no users.').waitFor();

@@ -5,6 +5,7 @@ import type { BatchPlan, JsonBytes, CopyMoveBatch } from '../../protocol.ts';
 import { markBatchDialogClosed, formatBatchProgress, useBatchRunner } from './batch.ts';
 import { toDisplayString } from '../bytes.ts';
 import { KeyNameList } from './key-name-list.tsx';
+import { MissingSeparatorWarning } from '../tree/missing-separator.tsx';
 import { Dialog, Notice } from '../components.tsx';
 import { useNavigationGuard } from '../route.ts';
 import { callConsoleApi } from '../api-client.ts';
@@ -90,6 +91,7 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
             }}
           />
         </label>
+        {!one && !begun && <MissingSeparatorWarning from={from} to={to} />}
         {ready && !one && !begun && (
           <>
             <p>{planned(plan.total)}</p>
@@ -108,7 +110,7 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
             {returning ? t.transfer.returned(state?.done ?? 0) : halfway(state?.done ?? 0, plan?.total ?? 0)}
           </Notice>
         )}
-        {isOver && (
+        {isOver && state.lost > 0 && (
           <>
             <Notice kind="bad">{returning ? t.transfer.notBack(state.lost) : t.transfer.left(state.lost)}</Notice>
             <KeyNameList keys={state.lostKeys.slice(0, shownMax)} total={state.lost} />

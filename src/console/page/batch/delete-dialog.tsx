@@ -86,7 +86,7 @@ export function DeleteKeysDialog({ ranges, seen, onClose }: DeleteKeysDialogProp
         )}
         {error !== undefined && <Notice kind="bad">{error.message}</Notice>}
         {failure !== '' && <Notice kind="bad">{failure.includes('compacted') ? t.batch.compacted : failure}</Notice>}
-        {isOver && (
+        {isOver && state.lost > 0 && (
           <>
             <Notice kind="bad">{t.remove.left(state.lost)}</Notice>
             <KeyNameList keys={state.lostKeys.slice(0, quickMax)} total={state.lost} />

@@ -94,6 +94,13 @@ function describeFinding(
     : t.presence[presence];
 }
 
+/** Returns how many voting members take part in the quorum, and how many there are. */
+function countVotersUp(members: readonly MemberOverview[]): readonly [number, number] {
+  const voters = members.filter((m) => !m.learner);
+  const up = voters.filter((m) => (m.presence === undefined ? m.status !== undefined : m.takesPart !== false));
+  return [up.length, voters.length];
+}
+
 interface FindingLineProps {
   readonly finding: HealthFinding;
   readonly member: MemberOverview | undefined;
@@ -109,6 +116,7 @@ function FindingLine({ finding, member, members, onAct }: FindingLineProps): JSX
     <li class={finding.severe ? 'severe' : ''} data-kind={finding.kind}>
       <strong>
         {name !== '' && <bdi>{name}: </bdi>}
+        {finding.kind === 'quorum-at-risk' && `${t.cluster.membersUp(...countVotersUp(members))} `}
         {text}
       </strong>{' '}
       {finding.detail !== undefined && <bdi class="quiet">({finding.detail})</bdi>}
