@@ -14,6 +14,7 @@ import { writeStderr } from '../commands/process/output.ts';
 import type { Manifest } from './catalog.ts';
 import type { SnapshotInfo } from './take-backup.ts';
 import { hasQuotaForMarkerLease, grantMarker } from './lineage/marker-leases.ts';
+import { OperationError } from '../base/operation-error.ts';
 
 interface Member {
   readonly endpoint: string;
@@ -205,7 +206,7 @@ export async function fetchSnapshotFromBestMember(
           ...(isContinued ? { since: whole } : {}),
         };
       } catch (error) {
-        const another = error instanceof RpcError || error instanceof CommandError;
+        const another = error instanceof RpcError || error instanceof OperationError;
         if (!another || left === 0) throw error;
         writeStderr(`${endpoint}: ${formatRpcError(error)}; asking another member\n`);
         restart();

@@ -16,6 +16,7 @@ import { CommandError, ExitCode } from '../../src/commands/process/exit.ts';
 import type { MemoryPlace } from './backup-place.ts';
 import { FakeClock } from './fake-clock.ts';
 import { keyLease, type ModelStore } from './model-store.ts';
+import { OperationError } from '../../src/base/operation-error.ts';
 
 /** Failed bases are retried after up to ten minutes, and some fail by chance. */
 const recoverySecondsMax = 7200;
@@ -60,7 +61,7 @@ export class ModelRecorder {
     const session = this.#session();
     const tell = (error: unknown): void =>
       options.log(
-        error instanceof CommandError || error instanceof RpcError
+        error instanceof OperationError || error instanceof RpcError
           ? error.message
           : backups.describeStorageError(error),
       );

@@ -20,7 +20,6 @@ import { planRestore, RestoreGraph, type RestorePlan } from '../../src/backup/re
 import { RealDisk } from '../../src/host/disk/real-disk.ts';
 import { pruneBackups } from '../../src/commands/backup/prune.ts';
 import type { Fingerprinter } from '../../src/backup/lineage/fingerprint.ts';
-import { CommandError } from '../../src/commands/process/exit.ts';
 import type { DiskFile } from '../../src/base/disk.ts';
 import { Killed, MemoryPlace } from './backup-place.ts';
 import { ModelRecorder } from './backup-recorder.ts';
@@ -28,6 +27,7 @@ import { fileOf } from './bytes-file.ts';
 import { ModelStore } from './model-store.ts';
 import { random } from './random.ts';
 import { startAndWrite } from './restored-member.ts';
+import { OperationError } from '../../src/base/operation-error.ts';
 
 const hourMs = 3_600_000;
 const silenceMs = 600_000;
@@ -429,7 +429,9 @@ export class BackupWorld {
       if (error instanceof Lost) throw error;
       if (error instanceof backups.BaseMismatch) return this.#run(place, cluster, line, 0);
       how =
-        error instanceof Killed || error instanceof CommandError ? error.message : backups.describeStorageError(error);
+        error instanceof Killed || error instanceof OperationError
+          ? error.message
+          : backups.describeStorageError(error);
     }
     place.changesLeft = Infinity;
     this.log.push(

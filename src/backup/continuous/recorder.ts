@@ -14,7 +14,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Client } from '../../client/client.ts';
 import { rpcErrorToCommandError, formatRpcError, waitErrorToCommandError } from '../../commands/cli/rpc-failure.ts';
-import { CommandError, ExitCode } from '../../commands/process/exit.ts';
+import { CommandError, ExitCode, exitCodeFor } from '../../commands/process/exit.ts';
 import type { Manifest } from '../catalog.ts';
 import type { BackupEncryption, BackupEncryptor } from '../crypto/encryption.ts';
 import type { ChainBaseOptions } from '../take-backup.ts';
@@ -38,6 +38,7 @@ import { classifyWatchProgress, nextRecorderState, type RecorderState, type Watc
 import { SegmentRecordType } from './segment-records.ts';
 import { type RecorderFaultSource, ReplicationLag } from './replication-lag.ts';
 import { ChainTailChecksums } from './tail-checksums.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** How often the state is decided, and how soon a failure is retried at first, ms. */
 const tickMs = 1000;
@@ -579,12 +580,12 @@ class ChainRecorder {
         this.#reportError(known);
       return;
     }
-    if (!(known instanceof CommandError)) throw known;
+    if (!(known instanceof OperationError)) throw known;
     const fault = `changes behind revision ${this.#tail.last} do not arrive: ${known.message}`;
     if (!this.#lag.fails(failing, fault)) return;
     const remedy =
       'other calls are answered, so look for what stops this connection, such as a certificate, a proxy or a firewall; the run keeps trying';
-    this.#reportError(new CommandError(known.exit, `${fault}; ${remedy}`, { cause: known.cause }));
+    this.#reportError(new CommandError(exitCodeFor(known), `${fault}; ${remedy}`, { cause: known.cause }));
   }
 
   #reportError(error: unknown): void {
@@ -621,6 +622,6 @@ const authErrorCodes: readonly Code[] = [Code.InvalidArgument, Code.PermissionDe
 
 /** Whether the cluster requires another user. */
 function isAuthError(error: unknown): boolean {
-  const cause = error instanceof CommandError ? error.cause : undefined;
+  const cause = error instanceof OperationError ? error.cause : undefined;
   return cause instanceof RpcError && authErrorCodes.includes(cause.code);
 }

@@ -1,8 +1,8 @@
 /** Reads tables of keys and values, as written by spreadsheets and `-w csv`. */
-import { CommandError } from '../../commands/process/exit.ts';
 import { CsvRowReader } from './csv-rows.ts';
 import { quoteExcerpt, invalidInputError, isCommentLine, type InputLine } from './input-text.ts';
 import { tryDecodeBase64, type FileKeyValue, parseHexLeaseId, type PositionedKeyValue } from './records.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /**
  * Possible separators: a comma, a semicolon (used by spreadsheets in many countries) or a tab. A
@@ -38,7 +38,7 @@ function parseHeaderCells({ text }: InputLine, separator: string): string[] {
   try {
     return new CsvRowReader(separator).read(text.trimEnd(), '')?.map((title) => title.trim()) ?? [];
   } catch (error) {
-    if (error instanceof CommandError) return [];
+    if (error instanceof OperationError) return [];
     throw error;
   }
 }
@@ -82,7 +82,7 @@ const isKeyValueLine = (line: InputLine): boolean =>
 
 /**
  * Recognises the layout of a table by its first lines. A table with two columns needs no titles.
- * @throws CommandError
+ * @throws OperationError
  */
 export function detectCsvLayout(name: string, lines: readonly InputLine[]): CsvLayout {
   // Some spreadsheets write this line to name the separator.
@@ -123,7 +123,7 @@ interface Row extends InputLine {
 
 /**
  * Whether the first line of a row is a comment that cannot be a pair.
- * @throws CommandError for a comment or a heading that could be one
+ * @throws OperationError for a comment or a heading that could be one
  */
 function isSkipped(line: InputLine, name: string, shape: CsvLayout): boolean {
   const isMarked = isCommentLine(line.text) || /^\s*\/\*\s/.test(line.text);
@@ -146,7 +146,7 @@ function isSkipped(line: InputLine, name: string, shape: CsvLayout): boolean {
 
 /**
  * The rows below the titles, without comments and empty ones. `text` is the first line of a row.
- * @throws CommandError
+ * @throws OperationError
  */
 async function* readRows(lines: AsyncIterable<InputLine>, name: string, shape: CsvLayout): AsyncGenerator<Row, void> {
   const reader = new CsvRowReader(shape.separator);
@@ -169,7 +169,7 @@ async function* readRows(lines: AsyncIterable<InputLine>, name: string, shape: C
   if (first !== undefined) throw invalidInputError(`${name}:${first.number}: the quote of a cell is not closed`);
 }
 
-/** @throws CommandError */
+/** @throws OperationError */
 function parseRow(cells: readonly string[], shape: CsvLayout, where: string): FileKeyValue {
   const [key, value] = [cells[shape.key], cells[shape.value]];
   if (key === undefined || value === undefined)
@@ -188,7 +188,7 @@ function parseRow(cells: readonly string[], shape: CsvLayout, where: string): Fi
   };
 }
 
-/** The pairs of a table. @throws CommandError */
+/** The pairs of a table. @throws OperationError */
 export async function* readCsvKeyValues(
   lines: AsyncIterable<InputLine>,
   name: string,

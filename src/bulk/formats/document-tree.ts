@@ -25,7 +25,7 @@ export class DocumentMap {
     this.line = line;
   }
 
-  /** @throws CommandError for a repeated name, since one of the values would be lost */
+  /** @throws OperationError for a repeated name, since one of the values would be lost */
   add(field: DocumentField, file: string): void {
     const before = this.#fields.get(field.name);
     if (before !== undefined)

@@ -34,7 +34,7 @@ function closingQuote(text: string): number {
 
 /**
  * The content of double quotes, with the escapes `\n`, `\r`, `\t`, `\"`, `\\` and `\$`.
- * @throws CommandError
+ * @throws OperationError
  */
 function quotedValue(text: string, end: number, where: string): string {
   if (!rest.test(text.slice(end + 1)))
@@ -53,7 +53,7 @@ function quotedValue(text: string, end: number, where: string): string {
   });
 }
 
-/** @throws CommandError */
+/** @throws OperationError */
 function plainValue(text: string, where: string): string {
   let end = text.length;
   while (end > 0 && ' \t\r'.includes(text.charAt(end - 1))) end--;
@@ -63,7 +63,7 @@ function plainValue(text: string, where: string): string {
   throw invalidInputError(`${where}: programs do not agree on what this value is: put it in ${how}`);
 }
 
-/** The pairs of a file. A quoted value may span several lines. @throws CommandError */
+/** The pairs of a file. A quoted value may span several lines. @throws OperationError */
 export async function* readDotenvKeyValues(
   lines: AsyncIterable<InputLine>,
   name: string,

@@ -2,9 +2,14 @@
  * Reads YAML files of any size that `export` wrote, a few pairs at a time. Each pair begins with a
  * dash in the third column, where no line of a value can have one.
  */
-import type { KeyValueFileContent } from './key-value-file.ts';
 import { invalidInputError, readInputLines, yamlBytesMax } from './input-text.ts';
-import { parseKeyValueRecord, isExportHeader, type PositionedKeyValue, parseExportPrefix } from './records.ts';
+import {
+  parseKeyValueRecord,
+  isExportHeader,
+  type PositionedKeyValue,
+  parseExportPrefix,
+  type KeyValueFileContent,
+} from './records.ts';
 import { DocumentMap, isDocumentList, type DocumentTree } from './document-tree.ts';
 
 /** Characters that are parsed at a time, unless a single pair is longer. */

@@ -4,7 +4,6 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { editDistance } from '../../base/text/edit-distance.ts';
-import type { CommandError } from '../../commands/process/exit.ts';
 import { quoteExcerpt, invalidInputError } from './input-text.ts';
 import {
   tryDecodeBase64,
@@ -15,6 +14,7 @@ import {
   keyValueFromStrings,
 } from './records.ts';
 import { type DocumentField, DocumentMap, isDocumentList, type DocumentTree } from './document-tree.ts';
+import type { OperationError } from '../../base/operation-error.ts';
 
 export interface KeyValueWithLine {
   readonly entry: FileKeyValue;
@@ -23,7 +23,7 @@ export interface KeyValueWithLine {
 
 const withLine = (line: number, entry: FileKeyValue): KeyValueWithLine => ({ line, entry });
 
-/** A pair from a map like `{"config/a": "1"}`. @throws CommandError for a nested map */
+/** A pair from a map like `{"config/a": "1"}`. @throws OperationError for a nested map */
 function parseMapKeyValue({ name, value, line }: DocumentField, file: string): KeyValueWithLine {
   const where = `${file}:${line}`;
   if (name === '') throw invalidInputError(`${where}: no key`);
@@ -56,7 +56,7 @@ const isMisspelt = (name: string): boolean => {
  * names of a pair's fields, such as `version`, or one of `key` and `value`.
  * @param alone  the file contains nothing else; among others, an object with such a field is always
  * a pair
- * @throws CommandError when both are possible
+ * @throws OperationError when both are possible
  */
 function isKeyValueRecord(o: DocumentMap, file: string, alone: boolean): boolean {
   const { names, line } = o;
@@ -76,7 +76,7 @@ function isKeyValueRecord(o: DocumentMap, file: string, alone: boolean): boolean
 
 /**
  * The pairs in the output of `etcdctl get -w json`; undefined for anything else.
- * @throws CommandError
+ * @throws OperationError
  */
 function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | undefined {
   const kvs = o.get('kvs');
@@ -95,7 +95,7 @@ function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | 
     throw invalidInputError(`${file}:${o.line}: an item of kvs is not a key-value pair`);
   if (found.length > 0 && !found.some((kv) => kv.has('value')))
     throw invalidInputError(`${file}:${o.line}: there are no values: this is what \`get --keys-only\` prints`);
-  const refused = (line: number): CommandError =>
+  const refused = (line: number): OperationError =>
     invalidInputError(
       `${file}:${line}: keys and values are awaited in base64, as \`get -w json\` prints them without --utf8: use \`export\``,
     );
@@ -138,7 +138,7 @@ function parseConsulKeyValue(o: DocumentMap, file: string): KeyValueWithLine | u
 
 /**
  * The data of a ConfigMap, a Secret, or a list of them; undefined for anything else.
- * @throws CommandError
+ * @throws OperationError
  */
 function parseKubernetesObjects(o: DocumentMap, file: string): KeyValueWithLine[] | undefined {
   const [kind, items] = [o.get('kind'), o.get('items')];
@@ -160,7 +160,7 @@ function parseKubernetesObjects(o: DocumentMap, file: string): KeyValueWithLine[
   });
 }
 
-/** The data of a ConfigMap or a Secret. @throws CommandError */
+/** The data of a ConfigMap or a Secret. @throws OperationError */
 function objectData(o: DocumentMap, kind: string, file: string): KeyValueWithLine[] {
   const where = `${file}:${o.line}`;
   if (kind !== 'ConfigMap' && kind !== 'Secret')
@@ -189,7 +189,7 @@ function parseKeyValue(tree: DocumentTree, file: string, line: number): KeyValue
 /**
  * All pairs of a text, in order.
  * @param alone  the file contains nothing else
- * @throws CommandError
+ * @throws OperationError
  */
 export function extractKeyValuesFromTree(
   tree: DocumentTree,

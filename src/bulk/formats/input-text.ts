@@ -5,11 +5,11 @@
 import { isUtf8 } from 'node:buffer';
 import { closeSync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
 import { findInvalidUtf8Line, detectUtf16Bom } from '../../base/text/file-text.ts';
-import { CommandError, ExitCode } from '../../commands/process/exit.ts';
 import { openAnonymousTempFile } from '../../host/disk/anonymous-file.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
-export const invalidInputError = (text: string): CommandError => new CommandError(ExitCode.InvalidInput, text);
+export const invalidInputError = (text: string): OperationError => new OperationError('invalidInput', text);
 
 /**
  * Longest text that is parsed in one piece, in bytes: a line, a quoted value, or a JSON file with
@@ -132,7 +132,7 @@ export interface InputLine {
 
 /**
  * The lines without line ends; empty ones only with `wanted`.
- * @throws CommandError for invalid UTF-8, and for a line above the limit
+ * @throws OperationError for invalid UTF-8, and for a line above the limit
  */
 export async function* readInputLines(fd: number, name: string, wanted?: 'blank too'): AsyncGenerator<InputLine, void> {
   let number = 0;
@@ -159,10 +159,10 @@ export async function* readInputLines(fd: number, name: string, wanted?: 'blank 
   }
 }
 
-const invalidUtf8Error = (where: string): CommandError =>
+const invalidUtf8Error = (where: string): OperationError =>
   invalidInputError(`${where}: invalid UTF-8: save the file as UTF-8, and write binary data as base64 (value_base64)`);
 
-/** @throws CommandError with `advice` when the file is longer than `bytesMax`; for invalid UTF-8 */
+/** @throws OperationError with `advice` when the file is longer than `bytesMax`; for invalid UTF-8 */
 export function readInputText(
   fd: number,
   name: string,

@@ -3,9 +3,9 @@
  * names, and names the cause of an error. As in editors' settings files, comments and trailing
  * commas are allowed: they have only one possible meaning.
  */
-import { CommandError, ExitCode } from '../../commands/process/exit.ts';
 import { quoteExcerpt, invalidInputError } from './input-text.ts';
 import { documentDepthMax, DocumentMap, type DocumentTree } from './document-tree.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Maximum number of values in one text, since all are in memory; below the limit of a Map. */
 const valuesMax = 16_000_000;
@@ -17,7 +17,7 @@ const plain = /[^"\\\0-\x1f]*/y;
 const escape = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
 
 /** The text breaks JSON's grammar, as opposed to a limit or a rule about its content. */
-export class JsonSyntaxError extends CommandError {}
+export class JsonSyntaxError extends OperationError {}
 
 export interface JsonTreeWithLine {
   readonly tree: DocumentTree;
@@ -47,7 +47,7 @@ class JsonReader {
   }
 
   #invalid(cause: string): JsonSyntaxError {
-    return new JsonSyntaxError(ExitCode.InvalidInput, `${this.#file}:${this.#line}: invalid JSON: ${cause}`);
+    return new JsonSyntaxError('invalidInput', `${this.#file}:${this.#line}: invalid JSON: ${cause}`);
   }
 
   #unexpected(expected: string): JsonSyntaxError {
@@ -157,7 +157,7 @@ class JsonReader {
 /**
  * The values of a text, in order. There may be several, as `jq` prints them, or none.
  * @param line  the line number at which the text begins.
- * @throws CommandError
+ * @throws OperationError
  */
 export function parseJsonTrees(text: string, file: string, line = 1): JsonTreeWithLine[] {
   return new JsonReader(text, file, line).all();

@@ -4,7 +4,6 @@
  * never guessed.
  */
 import { closeSync, fstatSync } from 'node:fs';
-import { CommandError, ExitCode } from '../../commands/process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { readCsvKeyValues, detectCsvLayout } from './csv-file.ts';
 import { readDotenvKeyValues } from './env-file.ts';
@@ -21,29 +20,23 @@ import {
   yamlBytesMax,
 } from './input-text.ts';
 import { JsonSyntaxError, type JsonTreeWithLine, parseJsonTrees } from './json-tree.ts';
-import { isExportHeader, type PositionedKeyValue, parseExportPrefix } from './records.ts';
+import { isExportHeader, parseExportPrefix, type KeyValueFileContent } from './records.ts';
 import { type KeyValueWithLine, extractKeyValuesFromTree } from './extract-key-values.ts';
 import { DocumentMap, type DocumentTree } from './document-tree.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Lines that are read to recognise the format. Spreadsheets may have some above the titles. */
 const firstLinesMax = 10;
 /** Characters after which no more lines are read for that, once there are two. */
 const firstCharsMax = 1024 * 1024;
 
-export interface KeyValueFile {
+export interface KeyValueFile extends KeyValueFileContent {
   readonly name: string;
-  /** The exported prefix, if the file contains it. */
-  readonly prefix: Uint8Array | undefined;
   readonly bytes: number;
-  /** All pairs, in the file's order. @throws CommandError */
-  read(): AsyncGenerator<PositionedKeyValue, void>;
   close(): void;
 }
 
-/** What a reader makes of a file. */
-export type KeyValueFileContent = Pick<KeyValueFile, 'prefix' | 'read'>;
-
-const truncatedFileError = (name: string): CommandError =>
+const truncatedFileError = (name: string): OperationError =>
   invalidInputError(`${name}: the end mark is missing: the file was cut off`);
 
 type PositionedJsonValue = JsonTreeWithLine & { readonly at: number };
@@ -152,7 +145,7 @@ async function yaml(fd: number, name: string, lines: readonly InputLine[]): Prom
   return readDocuments(name, parseYamlTrees(text, name), { bytes: fstatSync(fd).size, line: lines[0]?.number ?? 1 });
 }
 
-const noKeysError = (name: string): CommandError => invalidInputError(`${name}: no keys: the file is empty`);
+const noKeysError = (name: string): OperationError => invalidInputError(`${name}: no keys: the file is empty`);
 
 /** The first lines that are neither empty nor comments. */
 async function firstLines(fd: number, name: string): Promise<InputLine[]> {
@@ -183,7 +176,7 @@ async function readContent(fd: number, name: string): Promise<KeyValueFileConten
   }
 }
 
-/** @param name  a file, or `-` for standard input. @throws CommandError */
+/** @param name  a file, or `-` for standard input. @throws OperationError */
 export async function openKeyValueFile(name: string): Promise<KeyValueFile> {
   const shown = name === '-' ? 'standard input' : name;
   let opened: number | undefined;
@@ -192,7 +185,7 @@ export async function openKeyValueFile(name: string): Promise<KeyValueFile> {
     return { ...(await readContent(fd, shown)), name: shown, bytes: fstatSync(fd).size, close: () => closeSync(fd) };
   } catch (error) {
     if (opened !== undefined) closeSync(opened);
-    if (error instanceof CommandError) throw error;
-    throw new CommandError(ExitCode.IO, formatIoError(error));
+    if (error instanceof OperationError) throw error;
+    throw new OperationError('io', formatIoError(error));
   }
 }

@@ -42,14 +42,14 @@ export function tryDecodeBase64(text: DocumentTree | undefined): Uint8Array | un
 /** Whether a text has an unpaired surrogate, which UTF-8 cannot encode. */
 export const hasLoneSurrogate = (text: string): boolean => /[\ud800-\udfff]/u.test(text);
 
-/** Parses a lease ID in hexadecimal. @throws CommandError */
+/** Parses a lease ID in hexadecimal. @throws OperationError */
 export function parseHexLeaseId(text: DocumentTree, where: string): bigint {
   if (typeof text !== 'string' || !/^[0-9a-fA-F]{1,16}$/.test(text))
     throw invalidInputError(`${where}: lease is not a hexadecimal ID`);
   return BigInt(`0x${text}`);
 }
 
-/** Undefined when the object has no such field. @throws CommandError */
+/** Undefined when the object has no such field. @throws OperationError */
 function parseBytesField(o: DocumentMap, name: string, where: string): Uint8Array | undefined {
   const text = o.get(name);
   const coded = o.get(`${name}_base64`);
@@ -75,7 +75,7 @@ export const keyValueFieldNames: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * @throws CommandError for an unknown field, such as a misspelt `value`, and for lines of
+ * @throws OperationError for an unknown field, such as a misspelt `value`, and for lines of
  * `get -w jsonl`, whose keys are base64
  */
 function checkFields({ names }: DocumentMap, where: string): void {
@@ -90,7 +90,7 @@ function checkFields({ names }: DocumentMap, where: string): void {
     );
 }
 
-/** @param where  the position for messages. @throws CommandError */
+/** @param where  the position for messages. @throws OperationError */
 export function parseKeyValueRecord(o: DocumentMap, where: string): FileKeyValue {
   checkFields(o, where);
   const key = parseBytesField(o, 'key', where);
@@ -111,9 +111,17 @@ export function parseKeyValueRecord(o: DocumentMap, where: string): FileKeyValue
 /** Whether the object is the head of an export. */
 export const isExportHeader = (o: DocumentMap): boolean => /^\d+$/.test(String(o.get('export'))) && o.has('revision');
 
-/** The exported prefix. @throws CommandError for a file from a later version */
+/** The exported prefix. @throws OperationError for a file from a later version */
 export function parseExportPrefix(head: DocumentMap, where: string): Uint8Array {
   if (head.get('export') !== String(exportFormatVersion))
     throw invalidInputError(`${where}: made by another version: export ${String(head.get('export'))}`);
   return parseBytesField(head, 'prefix', where) ?? new Uint8Array(0);
+}
+
+/** What a reader makes of a file. */
+export interface KeyValueFileContent {
+  /** The exported prefix, if the file contains it. */
+  readonly prefix: Uint8Array | undefined;
+  /** All pairs, in the file's order. @throws OperationError */
+  read(): AsyncGenerator<PositionedKeyValue, void>;
 }

@@ -123,7 +123,7 @@ class YamlReader {
 /**
  * All documents of the text.
  * @param line  the line number at which the text begins.
- * @throws CommandError
+ * @throws OperationError
  */
 export function parseYamlTrees(text: string, file: string, line = 1): DocumentTree[] {
   const lines = new LineCounter();

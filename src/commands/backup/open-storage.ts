@@ -9,6 +9,7 @@ import type * as offlineTools from '../util/offline.ts';
 import { dataDirFromFlags } from '../util/run-tool.ts';
 import type * as backupTools from '../../backup/backups.ts';
 import type { BackupStorage } from '../../backup/storage/storage.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 export type BackupToolsModule = typeof backupTools;
 type OfflineToolsModule = typeof offlineTools;
@@ -115,7 +116,7 @@ export function toBackupCommandError(
   // An error of the file system.
   if (
     error instanceof Error &&
-    !(error instanceof CommandError) &&
+    !(error instanceof OperationError) &&
     typeof code === 'string' &&
     (op ?? syscall) !== undefined
   )

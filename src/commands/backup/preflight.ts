@@ -7,9 +7,10 @@ import { statSync } from 'node:fs';
 import { parseEndpoint } from '../../client/options.ts';
 import { clientOptionsFromFlags } from '../cli/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { badArgsError, ExitCode, exitCodeFor } from '../process/exit.ts';
 import { toBackupCommandError, withStorage } from './open-storage.ts';
 import { parseBackupOutputFormat } from './print.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** @throws CommandError, the same as a single run would */
 export async function checkBackupServiceSettings(inv: CommandInvocation): Promise<void> {
@@ -25,7 +26,8 @@ export async function checkBackupServiceSettings(inv: CommandInvocation): Promis
   } catch (error) {
     const [backups, offline] = await Promise.all([import('../../backup/backups.ts'), import('../util/offline.ts')]);
     const isLookup =
-      inv.flags.string('discovery-srv') !== '' && !(error instanceof CommandError && error.exit === ExitCode.BadArgs);
+      inv.flags.string('discovery-srv') !== '' &&
+      !(error instanceof OperationError && exitCodeFor(error) === ExitCode.BadArgs);
     if (!isLookup) throw toBackupCommandError(error, backups, offline);
   }
 }

@@ -1,7 +1,7 @@
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
-import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { badArgsError, CommandError, ExitCode, exitCodeFor } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { createStopSignal } from '../process/signals.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
@@ -15,6 +15,7 @@ import type { ChainBaseOptions, BackupResult } from '../../backup/take-backup.ts
 import { toBackupCommandError, type BackupContext, backupDestinationFlags, withStorage } from './open-storage.ts';
 import { formatManifests, manifestToJsonObject, parseBackupOutputFormat } from './print.ts';
 import { isOutOfSpaceError, backupStillExists, pruneBackups } from './prune.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Pause after the first failure, ms. It doubles after each failure, up to `--every`. */
 const retryMs = 60_000;
@@ -130,9 +131,9 @@ async function backUpOnce(
             ExitCode.Interrupted,
             `interrupted: ${entry.name} was made, and old backups may be left`,
           );
-        if (!(told instanceof CommandError)) throw told;
+        if (!(told instanceof OperationError)) throw told;
         throw new PruneFailedError(
-          told.exit,
+          exitCodeFor(told),
           `${entry.name} was made, but old backups could not be removed: ${told.message}`,
           { cause: told },
         );
@@ -166,7 +167,7 @@ async function backUpPeriodically(
       make = false;
     } catch (error) {
       if (stop.aborted) return;
-      if (!(error instanceof CommandError)) throw error;
+      if (!(error instanceof OperationError)) throw error;
       const isMade = error instanceof PruneFailedError;
       status.failed({ isBackupMade: isMade });
       if (!isMade) writeStderr(`${new Date().toISOString()} no backup was made\n`);
@@ -197,7 +198,7 @@ async function backUpContinuously(
     import('../../host/real-clock.ts'),
   ]);
   const tell = (error: unknown): void => {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof OperationError)) throw error;
     status.failed();
     writeStderr(`${new Date().toISOString()} `);
     reportCommandError(error, inv);

@@ -6,6 +6,7 @@ import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from './flags.ts';
 import type { PasswordSource } from './password-cache.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Some members may be down when a command sends its first request: skip those at once. */
 const requestBytesMax = 2 * 1024 * 1024;
@@ -94,7 +95,7 @@ export function loadClientTls(files: ClientTlsFiles): ChannelTls | undefined {
   try {
     return { ...loadTlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }, checkTlsMaterial), insecureSkipVerify };
   } catch (error) {
-    throw error instanceof CommandError ? error : badArgsError(formatIoError(error));
+    throw error instanceof OperationError ? error : badArgsError(formatIoError(error));
   }
 }
 

@@ -11,6 +11,7 @@ import { formatIoError } from '../../base/text/io-error.ts';
 import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
 import { FlagError, ParsedFlags } from './flags.ts';
 import type { FlagSpec } from './spec.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Largest file, in bytes; enough for thousands of contexts. */
 const fileBytesMax = 1024 * 1024;
@@ -98,7 +99,7 @@ export function readContexts(env: NodeJS.ProcessEnv): CliContextsConfig {
     if ((stat.mode & 0o022) !== 0) throw wrong('others may write to it: chmod 600 mends that');
     bytes = readFileSync(file);
   } catch (error) {
-    if (error instanceof CommandError) throw error;
+    if (error instanceof OperationError) throw error;
     throw new CommandError(ExitCode.IO, `contexts: ${formatIoError(error)}`);
   }
   let whole: unknown;
@@ -188,7 +189,7 @@ export async function updateContextsFile(
     writeContexts(env, change(before));
     return before;
   } catch (error) {
-    throw error instanceof CommandError ? error : new CommandError(ExitCode.IO, `contexts: ${formatIoError(error)}`);
+    throw error instanceof OperationError ? error : new CommandError(ExitCode.IO, `contexts: ${formatIoError(error)}`);
   } finally {
     release?.();
   }

@@ -1,12 +1,13 @@
 /** Explains an error in one line, with something to try. */
 import { Code, RpcError } from '../../api/status.ts';
 import { etcdErrorName } from '../../client/errors.ts';
-import { type CommandError, ExitCode } from '../process/exit.ts';
+import { ExitCode, exitCodeFor } from '../process/exit.ts';
 import { unresolvableEndpoint } from './client-options.ts';
 import type { CommandInvocation } from './invocation.ts';
 import { formatToolLogLine } from '../process/log-line.ts';
 import { writeStderr } from '../process/output.ts';
 import { usageHint } from './usage-hints.ts';
+import type { OperationError } from '../../base/operation-error.ts';
 
 const hintsByReason: Readonly<Record<string, string>> = {
   noSpace: 'the database is at its quota: compact, defrag, then `alarm disarm`, or raise --quota-backend-bytes',
@@ -33,11 +34,12 @@ function formatCauseChain(error: unknown): string {
 }
 
 /** Undefined when there is nothing to add. */
-export function explainError(error: CommandError, inv: CommandInvocation): string | undefined {
+export function explainError(error: OperationError, inv: CommandInvocation): string | undefined {
   const cause = error.cause;
   // Errors of the offline tools have their own hints.
   if (cause instanceof Error && 'hint' in cause) return typeof cause.hint === 'string' ? cause.hint : undefined;
-  if (error.exit === ExitCode.BadArgs) return usageHint(error.message, { command: inv.path.spec.name, args: inv.args });
+  if (exitCodeFor(error) === ExitCode.BadArgs)
+    return usageHint(error.message, { command: inv.path.spec.name, args: inv.args });
   if (!(cause instanceof RpcError)) return undefined;
   const reason = hintsByReason[etcdErrorName(cause.status)];
   if (reason !== undefined) return reason;

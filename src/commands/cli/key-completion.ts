@@ -1,9 +1,9 @@
 /** Looks up keys for completion and hints, which are not worth a wait or an error. */
 import { KV } from '../../api/gen/methods.ts';
 import { prefixEnd, utf8Text } from '../../base/bytes.ts';
-import { CommandError } from '../process/exit.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import type { CommandInvocation } from './invocation.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Maximum number of keys that are offered. */
 const keysMax = 100;
@@ -21,7 +21,7 @@ export async function fetchKeyCompletions(inv: CommandInvocation, prefix: string
     // A shell would print control characters, or insert them into the command line.
     return kvs.map((kv) => utf8Text(kv.key)).filter((name) => !/\p{Cc}/u.test(name));
   } catch (error) {
-    if (error instanceof CommandError) return [];
+    if (error instanceof OperationError) return [];
     throw error;
   }
 }

@@ -8,13 +8,14 @@ import { Chalk } from 'chalk';
 import { grpcCodeName, RpcError } from '../../api/status.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import { shouldUseColor } from './colors.ts';
-import { type CommandError, ErrorHint } from '../process/exit.ts';
+import { ErrorHint, exitCodeFor } from '../process/exit.ts';
 import { explainError, reportUnreachableEndpoint } from './explain-error.ts';
 import type { CommandInvocation } from './invocation.ts';
 import { escapesControlChars, writeStderr, writeControlSequences } from '../process/output.ts';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
+import type { OperationError } from '../../base/operation-error.ts';
 
-export function reportCommandError(error: CommandError, inv: CommandInvocation): void {
+export function reportCommandError(error: OperationError, inv: CommandInvocation): void {
   const { isTsetcd: own } = inv;
   const json = own && inv.flags.has('error-format') && inv.flags.string('error-format') === 'json';
   const hint = own && (json || isatty(2) || error.cause instanceof ErrorHint) ? explainError(error, inv) : undefined;
@@ -23,7 +24,7 @@ export function reportCommandError(error: CommandError, inv: CommandInvocation):
     writeStderr(
       `${JSON.stringify({
         error: error.message,
-        exit: error.exit,
+        exit: exitCodeFor(error),
         ...(cause === undefined
           ? {}
           : { code: grpcCodeName(cause.code), reason: etcdErrorName(cause.status), detail: cause.message }),

@@ -2,6 +2,7 @@
 import { Code, RpcError, formatGrpcStatus } from '../../api/status.ts';
 import { LeaseExpiredError, etcdErrorName, WatchCanceledError } from '../../client/errors.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /**
  * Errors that etcd's own client does not recognise by their text, so that etcdctl prints the whole
@@ -37,7 +38,7 @@ export function formatRawRpcError(error: RpcError): string {
  * watch.
  */
 export function waitErrorToCommandError(error: unknown, stop: AbortSignal | undefined): Error {
-  if (stop?.aborted === true && !(error instanceof CommandError))
+  if (stop?.aborted === true && !(error instanceof OperationError))
     return new CommandError(ExitCode.Error, 'context canceled');
   if (error instanceof LeaseExpiredError || error instanceof WatchCanceledError)
     return new CommandError(ExitCode.Error, error.message, { cause: error });
@@ -49,7 +50,7 @@ export function waitErrorToCommandError(error: unknown, stop: AbortSignal | unde
  * they are bugs.
  */
 export function rpcErrorToCommandError(error: unknown, exit: number = ExitCode.Error): Error {
-  if (error instanceof CommandError) return error;
+  if (error instanceof OperationError) return error;
   if (error instanceof RpcError) return new CommandError(exit, formatRpcError(error), { cause: error });
   return error instanceof Error ? error : new Error(String(error));
 }

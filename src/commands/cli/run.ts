@@ -3,7 +3,7 @@
  * etcd's tools.
  */
 import { isatty } from 'node:tty';
-import { CommandError, ExitCode } from '../process/exit.ts';
+import { ExitCode, exitCodeFor } from '../process/exit.ts';
 import { editDistance } from '../../base/text/edit-distance.ts';
 import { findCommand, flagsForCommand, suggestCommandNames, UnknownCommand } from './find-command.ts';
 import { FlagError, ParsedFlags, HelpRequested } from './flags.ts';
@@ -11,6 +11,7 @@ import { CommandInvocation, type CliProgram } from './invocation.ts';
 import { drainStdout, setControlEscaping, writeStderr, writeStdout } from '../process/output.ts';
 import { rpcErrorToCommandError } from './rpc-failure.ts';
 import { formatCommandPath, type CommandPath, type FlagSpec } from './spec.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Names of commands in similar programs, with the name here. */
 const foreignCommandAliases: Readonly<Partial<Record<string, string>>> = {
@@ -96,7 +97,7 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
     return code;
   } catch (thrown) {
     const error = rpcErrorToCommandError(thrown);
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof OperationError)) throw error;
     // Print all pending output before the error. If that fails, either it is the error itself, or
     // it matters less.
     await drainStdout().catch(() => undefined);
@@ -104,7 +105,7 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
       const { reportCommandError } = await import('./report-error.ts');
       reportCommandError(error, inv);
     }
-    return error.exit;
+    return exitCodeFor(error);
   } finally {
     if (program.shell !== undefined) inv.close();
   }

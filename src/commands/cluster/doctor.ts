@@ -8,6 +8,7 @@ import { writeStdout } from '../process/output.ts';
 import type { DoctorFinding, FindingSeverity } from '../../ops/doctor/rule-context.ts';
 import type { DoctorReport } from '../../ops/doctor/diagnose.ts';
 import { captureConnectionArgs } from './remedy-command.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Exit codes as in Nagios plugins. */
 const exitCodes: Readonly<Record<DoctorReport['verdict'], number>> = {
@@ -74,7 +75,7 @@ async function examine(inv: CommandInvocation, typed: ReturnType<typeof captureC
     client = { ...options, endpoints: options.endpoints.filter((e) => e !== unresolvableEndpoint) };
   } catch (error) {
     // Unusable certificates are reported as a finding, and prevent all other checks.
-    if (!(error instanceof CommandError) || (await resolveEndpoints(inv.flags)).every((e) => e === '')) throw error;
+    if (!(error instanceof OperationError) || (await resolveEndpoints(inv.flags)).every((e) => e === '')) throw error;
     const remedy = 'see to --cert, --key and --cacert: `cert check` says what a file holds';
     const finding: DoctorFinding = { id: 'settings', severity: 'critical', what: error.message, remedy };
     return { verdict: 'critical', members: 0, spare: 0, findings: [finding], unseen: [] };

@@ -10,6 +10,7 @@ import { reportUnreachableEndpoint } from '../cli/explain-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { formatRpcError } from '../cli/rpc-failure.ts';
 import { writeStderr } from '../process/output.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /**
  * The given endpoints, or with `--cluster` the client URLs of all members.
@@ -21,7 +22,7 @@ export async function resolveTargetEndpoints(inv: CommandInvocation): Promise<re
   try {
     await inv.client();
   } catch (error) {
-    throw error instanceof CommandError && error.cause instanceof RpcError
+    throw error instanceof OperationError && error.cause instanceof RpcError
       ? new CommandError(ExitCode.Error, error.message, { cause: error.cause })
       : error;
   }
@@ -33,7 +34,7 @@ export async function resolveTargetEndpoints(inv: CommandInvocation): Promise<re
       );
     return members.flatMap((m) => m.clientURLs);
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof OperationError)) throw error;
     throw new CommandError(
       ExitCode.Error,
       `failed to fetch endpoints from etcd cluster member list: ${error.message}`,

@@ -8,6 +8,7 @@ import { formatRawRpcError } from '../cli/rpc-failure.ts';
 import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { downloadVerifiedSnapshot } from '../../ops/snapshot-stream.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 const interruptedError = (text: string, cause?: unknown): CommandError =>
   new CommandError(ExitCode.Interrupted, text, { cause });
@@ -23,7 +24,7 @@ async function saveSnapshot(inv: CommandInvocation, file: string): Promise<strin
     throw interruptedError(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
   const client = await inv.client().catch((error: unknown) => {
     // In etcdctl, the login is part of the download, so a refused login has the same exit code.
-    throw error instanceof CommandError && error.cause instanceof RpcError
+    throw error instanceof OperationError && error.cause instanceof RpcError
       ? interruptedError(error.message, error.cause)
       : error;
   });
@@ -39,7 +40,7 @@ async function saveSnapshot(inv: CommandInvocation, file: string): Promise<strin
   } catch (error) {
     part.abandon();
     if (error instanceof RpcError) throw interruptedError(formatRawRpcError(error), error);
-    if (error instanceof CommandError) throw error;
+    if (error instanceof OperationError) throw error;
     throw interruptedError(formatIoError(error));
   }
   try {

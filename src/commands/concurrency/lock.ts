@@ -10,6 +10,7 @@ import { exitOnHangup, createStopSignal, timerMsMax } from '../process/signals.t
 import type { CommandSpec } from '../cli/spec.ts';
 import { bytesToArgument, quote, argumentToBytes } from '../../base/text/quote.ts';
 import { holdLockUntilStopped } from './hold.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /**
  * Waits for the lock within the time that the flags allow. @throws CommandError when it stays taken
@@ -86,7 +87,7 @@ export const lockCommand: CommandSpec = {
       try {
         await acquireLock(inv, mutex, stop);
       } catch (error) {
-        if (error instanceof CommandError) await session.close().catch(() => undefined);
+        if (error instanceof OperationError) await session.close().catch(() => undefined);
         throw error;
       }
       if (words.length > 0) {

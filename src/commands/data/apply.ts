@@ -13,6 +13,7 @@ import { formatIoError } from '../../base/text/io-error.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { openKeyValueFile } from '../../bulk/formats/key-value-file.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Keys that are read at a time while the changes are planned; their values are in memory. */
 const lookupBatchKeys = 100;
@@ -55,7 +56,7 @@ function listInputFiles(name: string, wanted = fileExtensions, depth = 0): strin
           : [];
     });
   } catch (error) {
-    if (error instanceof CommandError) throw error;
+    if (error instanceof OperationError) throw error;
     throw new CommandError(ExitCode.IO, formatIoError(error));
   }
 }
@@ -130,7 +131,7 @@ async function findKey(
     for await (const { entry, line } of file?.read() ?? [])
       if (test(entry.key)) return { key: entry.key, place: `${name}:${line}` };
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof OperationError)) throw error;
   } finally {
     file?.close();
   }

@@ -14,6 +14,7 @@ import { formatIoError } from '../../base/text/io-error.ts';
 import { writeStderr } from '../process/output.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Longest name of the temporary file; with its extension, it must fit in 255 bytes. */
 const fileNameMax = 100;
@@ -124,7 +125,7 @@ export const editCommand: CommandSpec = {
         throw problem;
       }
     } catch (problem) {
-      if (problem instanceof CommandError) throw problem;
+      if (problem instanceof OperationError) throw problem;
       throw new CommandError(ExitCode.IO, formatIoError(problem));
     } finally {
       if (!keep) rmSync(dir, { recursive: true, force: true });

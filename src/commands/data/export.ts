@@ -12,6 +12,7 @@ import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Reads the granted TTL of each lease once. */
 class LeaseTtlCache {
@@ -79,10 +80,10 @@ interface ExportTarget {
 }
 
 function fileTarget(given: string): ExportTarget {
-  const failed = (error: unknown): CommandError => {
+  const failed = (error: unknown): OperationError => {
     if (error instanceof ConcurrentFileWriteError)
       return new CommandError(ExitCode.IO, `${given} was not written: another process is writing it too`);
-    return error instanceof CommandError ? error : new CommandError(ExitCode.IO, formatIoError(error));
+    return error instanceof OperationError ? error : new CommandError(ExitCode.IO, formatIoError(error));
   };
   const tried = <T>(act: () => T): T => {
     try {

@@ -7,9 +7,9 @@ import type { MessageInit } from '../../api/proto-io.ts';
 import { findCommand } from '../cli/find-command.ts';
 import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
 import { splitLineIntoWords, unclosedQuoteAt, wordStartOffsets } from '../cli/words.ts';
-import { CommandError } from '../process/exit.ts';
 import { quote } from '../../base/text/quote.ts';
 import { compareTargets, parseCompare, parseTxnRequestOp, txnCommands } from './txn-syntax.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** A mistake in a line. */
 export class TxnLineError extends Error {
@@ -62,7 +62,7 @@ function withErrorPosition<T>(at: number, parse: () => T): T {
   try {
     return parse();
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof OperationError)) throw error;
     throw new TxnLineError(
       at,
       error.message === 'invalid syntax' ? 'unknown escape in double quotes: write a backslash as \\\\' : error.message,
@@ -97,7 +97,7 @@ export function parseInteractiveCompare(line: string): MessageInit<Compare> {
   try {
     return parseCompare(`${target}(${quote(key)}) ${operator} ${quote(value)}`);
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof OperationError)) throw error;
     throw new TxnLineError(valueAt, target === 'lease' ? 'expected a lease ID in hexadecimal' : 'expected an integer');
   }
 }

@@ -3,7 +3,7 @@ import type { WatchResponse } from '../../api/gen/etcdserverpb.ts';
 import { EtcdError, WatchCanceledError } from '../../client/errors.ts';
 import { WatchClient, type WatchBatch, type Watcher } from '../../client/watch.ts';
 import { runChildCommand } from '../process/child.ts';
-import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { badArgsError, CommandError, ExitCode, exitCodeFor } from '../process/exit.ts';
 import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
@@ -17,6 +17,7 @@ import type { Printer } from '../printers/printer.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import { formatIsoTime, RevisionInfoFetcher } from './revision-info.ts';
 import { parseInteractiveWatchArgs, parseWatchArgs, parseWatchRange, type WatchArgs } from './watch-request.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Runs the command for one event; returns etcdctl's exit code when it fails. */
 async function execForEvent(
@@ -217,12 +218,12 @@ async function runInteractiveWatch(inv: CommandInvocation, env: NodeJS.ProcessEn
     try {
       watcher = openWatcher(watches, flags, line);
     } catch (error) {
-      if (!(error instanceof CommandError)) throw error;
+      if (!(error instanceof OperationError)) throw error;
       writeStderr(`Invalid command ${text} (${error.message})\n`);
       return;
     }
     followWatch(inv, watcher, { printer, exec: line.exec, env }).catch((error: unknown) => {
-      if (!(error instanceof CommandError && error.exit === ExitCode.Interrupted)) failed?.(error);
+      if (!(error instanceof OperationError && exitCodeFor(error) === ExitCode.Interrupted)) failed?.(error);
     });
   };
   const read = (async (): Promise<never> => {

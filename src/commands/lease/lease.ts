@@ -11,6 +11,7 @@ import type { CommandSpec } from '../cli/spec.ts';
 import { formatPaddedHexId } from '../printers/simple.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { counter, mapNumberParseError, parseInt64, parseSeconds } from '../text/go-numbers.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Maximum number of keys that are named before they are deleted. */
 const shownMax = 20;
@@ -32,7 +33,7 @@ async function callWithErrorContext<T>(inv: CommandInvocation, what: string, cal
   try {
     return await call();
   } catch (error) {
-    if (error instanceof CommandError && error.cause instanceof RpcError)
+    if (error instanceof OperationError && error.cause instanceof RpcError)
       throw new CommandError(ExitCode.Error, `failed to ${what} lease (${error.message})`, { cause: error.cause });
     throw error;
   }

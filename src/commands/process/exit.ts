@@ -1,4 +1,5 @@
 /** etcdctl's exit codes, and an error that contains one. */
+import { OperationError, type FailureKind } from '../../base/operation-error.ts';
 
 export const ExitCode = {
   Success: 0,
@@ -16,11 +17,11 @@ export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
  * Ends the command with `Error: text` on standard error and the exit code. An empty text prints
  * nothing.
  */
-export class CommandError extends Error {
+export class CommandError extends OperationError {
   readonly exit: number;
 
   constructor(exit: number, text: string, options?: ErrorOptions) {
-    super(text, options);
+    super('failed', text, options);
     this.name = 'CommandError';
     this.exit = exit;
   }
@@ -37,6 +38,18 @@ export class ErrorHint extends Error {
     super(hint);
     this.hint = hint;
   }
+}
+
+const exitCodeByKind: Readonly<Record<FailureKind, ExitCode>> = {
+  failed: ExitCode.Error,
+  usage: ExitCode.BadArgs,
+  invalidInput: ExitCode.InvalidInput,
+  interrupted: ExitCode.Interrupted,
+  io: ExitCode.IO,
+};
+
+export function exitCodeFor(error: OperationError): number {
+  return error instanceof CommandError ? error.exit : exitCodeByKind[error.kind];
 }
 
 export function badArgsError(text: string): CommandError {

@@ -4,7 +4,7 @@ import { BootstrapError } from '../../server/bootstrap/bootstrap.ts';
 import type { TokenDiscoveryConfig } from '../../server/config/config.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
 import { loadClientTls, resolveUserAndPassword } from '../cli/client-options.ts';
-import { CommandError } from '../process/exit.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** @throws BootstrapError for files that cannot be used */
 export async function discoveryClientOptions(discovery: TokenDiscoveryConfig): Promise<ClientOptions> {
@@ -31,7 +31,7 @@ export async function discoveryClientOptions(discovery: TokenDiscoveryConfig): P
       keepaliveTimeoutMs: discovery.keepaliveTimeoutMs,
     };
   } catch (error) {
-    if (error instanceof CommandError) throw new BootstrapError(error.message);
+    if (error instanceof OperationError) throw new BootstrapError(error.message);
     throw error;
   }
 }

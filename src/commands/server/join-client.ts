@@ -7,8 +7,8 @@ import type { JoinConfig } from '../../server/config/join.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
 import { loadClientTls } from '../cli/client-options.ts';
 import { readPasswordFile } from '../cli/login.ts';
-import { CommandError } from '../process/exit.ts';
 import { JoinError } from '../../ops/join/join-error.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 const connectMs = 3000;
 
@@ -52,7 +52,7 @@ export async function joinClientOptions(
       failFast: true,
     };
   } catch (error) {
-    if (error instanceof CommandError) throw new JoinError(error.message);
+    if (error instanceof OperationError) throw new JoinError(error.message);
     throw error;
   }
 }

@@ -1,6 +1,5 @@
 /** Finds completions for the last word of a command line. */
 import { Auth, Cluster, Lease } from '../../api/gen/methods.ts';
-import { CommandError } from '../process/exit.ts';
 import { readContexts } from '../cli/contexts.ts';
 import { findCommand, flagsForCommand, UnknownCommand } from '../cli/find-command.ts';
 import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
@@ -8,6 +7,7 @@ import { CommandInvocation, type CliProgram } from '../cli/invocation.ts';
 import { fetchKeyCompletions } from '../cli/key-completion.ts';
 import type { CommandPath, CommandSpec, FlagSpec, ServerCompletionKind } from '../cli/spec.ts';
 import { formatPaddedHexId, formatUnpaddedHexId } from '../printers/simple.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 export interface CompletionCandidate {
   readonly value: string;
@@ -138,7 +138,7 @@ async function completeFromServer(
         }
       }
     } catch (error) {
-      if (error instanceof CommandError) return [];
+      if (error instanceof OperationError) return [];
       throw error;
     }
   };

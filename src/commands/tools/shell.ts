@@ -1,4 +1,4 @@
-import { CommandError, ExitCode } from '../process/exit.ts';
+import { CommandError, ExitCode, exitCodeFor } from '../process/exit.ts';
 import type { CommandInvocation, CliProgram } from '../cli/invocation.ts';
 import type { LineCompleter } from '../cli/line-editor.ts';
 import { writeStderr, stdin, writeStdout } from '../process/output.ts';
@@ -7,6 +7,7 @@ import { removeSignalHandlers } from '../process/signals.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { splitLineIntoWords, trimGoWhitespace, unclosedQuoteAt } from '../cli/words.ts';
 import { findCompletions } from './completion-candidates.ts';
+import { OperationError } from '../../base/operation-error.ts';
 
 /** Removes the program's name from a command that was pasted from a manual or a script. */
 const withoutProgram = (words: readonly string[]): readonly string[] =>
@@ -23,9 +24,9 @@ async function runLine(program: CliProgram, line: string): Promise<number | unde
     if (unclosed >= 0 && !/\s#/.test(text.slice(0, unclosed)))
       throw new CommandError(ExitCode.InvalidInput, `the quote in column ${unclosed + 1} is not closed`);
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof OperationError)) throw error;
     writeStderr(`Error: ${error.message}\n`);
-    return error.exit;
+    return exitCodeFor(error);
   }
   const [first] = words;
   if (first === undefined) return ExitCode.Success;

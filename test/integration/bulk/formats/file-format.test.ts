@@ -26,7 +26,7 @@ function read(name: string, content: string | Uint8Array): Promise<string[]> {
 }
 
 const refusedAt = (name: string, line: number): object => ({
-  exit: 3,
+  kind: 'invalidInput',
   message: expect.stringContaining(`${name}:${line}: `) as string,
 });
 const commented = '/* top\n*/ { // first\n  "a": "1", // the new server\n  # other\n  "b": 2, /* "c": 3 */\n}\n';

@@ -173,7 +173,7 @@ describe('what is read', () => {
   it('a table whose columns nobody can tell is refused', async () => {
     for (const content of ['a\nb\n', 'a,b,c\n', 'a;b,c\n', 'a, b\n'])
       await expect(read(content, table)).rejects.toMatchObject({
-        exit: 3,
+        kind: 'invalidInput',
         message: expect.stringContaining('which columns are meant?') as string,
       });
   });
@@ -351,12 +351,15 @@ describe('what is refused', () => {
     ['a value behind a blank', 'A= 1\n', `${name}:1: programs do not agree`],
     ['an unknown escape', 'A="\\q"\n', 'unknown escape \\q'],
   ])('%s', async (_what, content, why) => {
-    await expect(read(content)).rejects.toMatchObject({ exit: 3, message: expect.stringContaining(why) as string });
+    await expect(read(content)).rejects.toMatchObject({
+      kind: 'invalidInput',
+      message: expect.stringContaining(why) as string,
+    });
   });
 
   it('a file that is not there', async () => {
     await expect(openKeyValueFile(join(dir, 'none'))).rejects.toMatchObject({
-      exit: 6,
+      kind: 'io',
       message: `open ${join(dir, 'none')}: no such file or directory`,
     });
   });
