@@ -12,8 +12,8 @@ const operationsMax = 100;
  */
 const batchBytesMax = 768 * 1024;
 
-export class TxnChangeBatcher {
-  #batch: PlannedChange[] = [];
+export class TxnChangeBatcher<T extends PlannedChange = PlannedChange> {
+  #batch: T[] = [];
   #bytes = 0;
   #operations = 0;
 
@@ -21,7 +21,7 @@ export class TxnChangeBatcher {
    * Adds a change. If it does not fit into the current batch, returns that batch and begins a new
    * one.
    */
-  add(change: PlannedChange): readonly PlannedChange[] | undefined {
+  add(change: T): readonly T[] | undefined {
     const operations = Math.max(change.operations.length, change.compare.length);
     const isFull =
       this.#batch.length > 0 &&
@@ -35,7 +35,19 @@ export class TxnChangeBatcher {
   }
 
   /** The changes of the last, incomplete batch; may be empty. */
-  get rest(): readonly PlannedChange[] {
+  get rest(): readonly T[] {
     return this.#batch;
   }
+}
+
+/** Groups a whole plan. The last batch may be empty. */
+export async function* batchChanges<T extends PlannedChange>(
+  changes: AsyncIterable<T> | Iterable<T>,
+): AsyncGenerator<{ readonly batch: readonly T[]; readonly isLast: boolean }, void> {
+  const batcher = new TxnChangeBatcher<T>();
+  for await (const change of changes) {
+    const batch = batcher.add(change);
+    if (batch !== undefined) yield { batch, isLast: false };
+  }
+  yield { batch: batcher.rest, isLast: true };
 }

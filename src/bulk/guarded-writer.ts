@@ -33,6 +33,7 @@ const hasLease = ({ requestPut: put }: MessageInit<RequestOp>): boolean => (put?
 
 export class GuardedChangeWriter {
   readonly #caller: RpcCaller;
+  readonly #revisions: Set<number> | undefined;
   readonly #splitter = new TxnSplitter();
   readonly done: Partial<Record<PlannedChange['sign'], number>> = {};
   /**
@@ -50,7 +51,9 @@ export class GuardedChangeWriter {
   /** The header of the newest answer. */
   header: ResponseHeader | undefined;
 
-  constructor(caller: RpcCaller) {
+  /** @param revisions  receives the revision of each transaction that is written */
+  constructor(caller: RpcCaller, revisions?: Set<number>) {
+    this.#revisions = revisions;
     this.#caller = caller;
   }
 
@@ -77,7 +80,7 @@ export class GuardedChangeWriter {
       written = false;
     }
     if (written) this.#count(changes);
-    else if (changes.length === 1 && first !== undefined) await this.#diagnoseConflict(first);
+    else if (changes.length === 1) this.lost.push(...(await this.#filterUnapplied(changes)));
     // One transaction for each key, so that changed keys do not block the others.
     else for (const one of await this.#filterUnapplied(changes)) await this.#writeSome([one]);
   }
@@ -96,7 +99,7 @@ export class GuardedChangeWriter {
     }
   }
 
-  /** Counts the changes that are made already, as after an interruption, and returns the others. */
+  /** Counts the changes that are made already, as after a lost answer, and returns the others. */
   async #filterUnapplied(changes: readonly PlannedChange[]): Promise<readonly PlannedChange[]> {
     const found = await new BatchedKeyReader(this.#caller).find(changes.flatMap((c) => c.operations.map(requestOpKey)));
     let at = 0;
@@ -108,16 +111,6 @@ export class GuardedChangeWriter {
     for (const change of changes) (isMade(change) ? made : others).push(change);
     this.#count(made);
     return others;
-  }
-
-  /**
-   * Finds out why a change's condition failed: somebody else changed its keys, or the change was
-   * written and its answer was lost.
-   */
-  async #diagnoseConflict(change: PlannedChange): Promise<void> {
-    const found = await new BatchedKeyReader(this.#caller).find(change.operations.map(requestOpKey));
-    if (change.operations.every((o, i) => isOpAlreadyApplied(o, found[i]))) this.#count([change]);
-    else this.lost.push(change);
   }
 
   #count(changes: readonly PlannedChange[]): void {
@@ -132,6 +125,7 @@ export class GuardedChangeWriter {
       try {
         const { succeeded, header } = await this.#caller.call(KV.txn, txn);
         this.header = header;
+        if (succeeded && header !== undefined) this.#revisions?.add(header.revision);
         return succeeded;
       } catch (error) {
         // The copy needs the lease of its original. That lease has ended, and deleted the original

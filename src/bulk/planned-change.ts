@@ -1,5 +1,6 @@
 /** One planned change of a key: what is written, and under which condition. */
-import type { Compare, RequestOp } from '../api/gen/etcdserverpb.ts';
+import type { Compare, PutRequest, RequestOp } from '../api/gen/etcdserverpb.ts';
+import type { KeyValue } from '../api/gen/mvccpb.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { compare } from '../client/client.ts';
 
@@ -15,6 +16,12 @@ export interface PlannedChange {
   readonly bytes: number;
 }
 
+/** A change that can be inverted. */
+export interface ReversibleChange extends PlannedChange {
+  /** For each operation, its key when the plan was made; undefined if it did not exist. */
+  readonly before: readonly (KeyValue | undefined)[];
+}
+
 /** A key that exists with a different value, and may not be overwritten. */
 export interface KeyConflict {
   readonly sign: '!';
@@ -27,5 +34,18 @@ export interface KeyConflict {
 export const modRevisionGuard = (key: Uint8Array, modRevision: number): MessageInit<Compare> =>
   compare.modRevision(key, '=', modRevision);
 
-/** A condition that always fails, since no revision is negative: its change is counted as lost. */
-export const alwaysFalseCompare = (key: Uint8Array): ReturnType<typeof modRevisionGuard> => modRevisionGuard(key, -1);
+/** Plans to write a key that is `before` now; without `put`, to delete it. */
+export function planWrite(
+  key: Uint8Array,
+  before: KeyValue | undefined,
+  put?: MessageInit<PutRequest>,
+): ReversibleChange {
+  return {
+    sign: put === undefined ? '-' : before === undefined ? '+' : '~',
+    key,
+    compare: [modRevisionGuard(key, before?.modRevision ?? 0)],
+    operations: [put === undefined ? { requestDeleteRange: { key } } : { requestPut: { key, ...put } }],
+    before: [before],
+    bytes: key.length + (put?.value?.length ?? 0),
+  };
+}

@@ -1,6 +1,5 @@
 /** Copies or moves keys from one prefix to another. */
-import type { KeyValue } from '../api/gen/mvccpb.ts';
-import { type KeyConflict, type PlannedChange, modRevisionGuard } from './planned-change.ts';
+import { type KeyConflict, modRevisionGuard, planWrite, type ReversibleChange } from './planned-change.ts';
 import { diffKeyValues, type SortedKeyValues } from './key-value-diff.ts';
 
 export interface CopyOrMoveOptions {
@@ -10,8 +9,6 @@ export interface CopyOrMoveOptions {
   readonly overwrite: boolean;
 }
 
-const keyValueBytes = (kv: KeyValue): number => kv.key.length + kv.value.length;
-
 /**
  * The changes that copy or move each key below `from` to `to`. A copy keeps the lease of its
  * original.
@@ -20,7 +17,7 @@ export async function* planCopyOrMove(
   from: SortedKeyValues,
   to: SortedKeyValues,
   { move, overwrite }: CopyOrMoveOptions,
-): AsyncGenerator<PlannedChange | KeyConflict, void> {
+): AsyncGenerator<ReversibleChange | KeyConflict, void> {
   for await (const d of diffKeyValues(to, from, { same: true })) {
     if (d?.new === undefined) continue;
     const { old, new: source } = d;
@@ -35,17 +32,16 @@ export async function* planCopyOrMove(
       continue;
     }
     if (!overwrite && goes) continue;
-    const put = { requestPut: { key, value: source.value, lease: source.lease } };
-    const remove = { requestDeleteRange: { key: source.key } };
-    yield {
-      sign: move ? '>' : d.change === 'added' ? '+' : '~',
-      key: move ? source.key : key,
-      compare: [
-        modRevisionGuard(key, old?.modRevision ?? 0),
-        ...(move ? [modRevisionGuard(source.key, source.modRevision)] : []),
-      ],
-      operations: [...(isThere ? [] : [put]), ...(move ? [remove] : [])],
-      bytes: keyValueBytes(source),
-    };
+    const copy = planWrite(key, old, { value: source.value, lease: source.lease });
+    yield !move
+      ? copy
+      : {
+          sign: '>',
+          key: source.key,
+          compare: [...copy.compare, modRevisionGuard(source.key, source.modRevision)],
+          operations: [...(isThere ? [] : copy.operations), { requestDeleteRange: { key: source.key } }],
+          before: isThere ? [source] : [old, source],
+          bytes: copy.bytes,
+        };
   }
 }

@@ -74,7 +74,8 @@ export function toAccessRange({ key, rangeEnd }: WireRange): AccessRange {
 }
 
 /** Returns the end of a range, even for a single key. */
-const endOf = ({ key, rangeEnd }: WireRange): Uint8Array => (rangeEnd.length === 0 ? keyAfter(key) : rangeEnd);
+export const exclusiveEnd = ({ key, rangeEnd }: WireRange): Uint8Array =>
+  rangeEnd.length === 0 ? keyAfter(key) : rangeEnd;
 
 /**
  * Returns the same keys as sorted ranges that do not overlap. Users select a folder and a key in
@@ -84,11 +85,11 @@ export function mergeOverlappingRanges(given: readonly WireRange[]): readonly Wi
   const ranges: WireRange[] = [];
   for (const range of [...given].sort((a, b) => compareBytes(a.key, b.key))) {
     const before = ranges.at(-1);
-    const end = before === undefined ? emptyBytes : endOf(before);
+    const end = before === undefined ? emptyBytes : exclusiveEnd(before);
     if (before !== undefined && isUnboundedRangeEnd(end)) break;
     if (before === undefined || compareBytes(range.key, end) >= 0) ranges.push(range);
-    else if (isUnboundedRangeEnd(endOf(range)) || compareBytes(endOf(range), end) > 0)
-      ranges.push({ key: end, rangeEnd: endOf(range) });
+    else if (isUnboundedRangeEnd(exclusiveEnd(range)) || compareBytes(exclusiveEnd(range), end) > 0)
+      ranges.push({ key: end, rangeEnd: exclusiveEnd(range) });
   }
   return ranges;
 }

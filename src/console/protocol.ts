@@ -286,17 +286,15 @@ export interface CopyMoveBatch {
   readonly overwrite: boolean;
 }
 
+export interface DeleteBatch {
+  readonly what: 'delete';
+  readonly ranges: readonly AccessRange[];
+  /** Keys in these ranges whose values the page showed. */
+  readonly seen?: readonly DisplayedKeyRevision[] | undefined;
+}
+
 /** A change of many keys. */
-export type KeyBatchOperation =
-  | {
-      readonly what: 'delete';
-      readonly ranges: readonly AccessRange[];
-      /** Keys in these ranges whose values the page showed. */
-      readonly seen?: readonly DisplayedKeyRevision[] | undefined;
-    }
-  | CopyMoveBatch
-  /** Undoes a deletion: missing keys get their former values. */
-  | { readonly what: 'restore'; readonly ranges: readonly AccessRange[]; readonly except: readonly JsonBytes[] };
+export type KeyBatchOperation = DeleteBatch | CopyMoveBatch;
 
 export interface BatchPlan {
   /** The plan describes the keys at this revision. Keys that are written later are not changed. */
@@ -324,7 +322,7 @@ export interface BatchProgressMessage {
 /** A change of many keys that a page of this user has begun, and that has not ended. */
 export interface RunningBatch {
   readonly id: string;
-  /** `back`: a copy or a move is taken back. */
+  /** `back`: an undo. */
   readonly what: KeyBatchOperation['what'] | 'back';
   /** The first key or folder, and the number of all. */
   readonly key: JsonBytes;
@@ -332,20 +330,18 @@ export interface RunningBatch {
   readonly done: number;
 }
 
-/** A change of many keys that did not come to its end, or whose page was gone when it did. */
-export interface InterruptedBatch {
+/** `jobs.ts` shows the transitions. */
+export type JobState = 'planned' | 'running' | 'interrupted' | 'done' | 'undoing' | 'undo-interrupted' | 'undone';
+
+/** A change that was made from the console. */
+export interface JobSummary {
   readonly id: string;
-  readonly batch: Exclude<KeyBatchOperation, { readonly what: 'restore' }>;
+  readonly batch: KeyBatchOperation;
   /** The revision of its plan. */
   readonly revision: number;
-  /** The number of changed keys. A few more may be changed. */
+  readonly state: JobState;
+  /** The number of changed keys. If it was interrupted, a few more may be changed. */
   readonly done: number;
-  /** Whether it came to its end, so that it can only be undone. */
-  readonly end: boolean;
-  /** Whether its undo has begun, and did not come to its end. */
-  readonly returning: boolean;
-  /** Keys that were left alone. An undo leaves them alone, too. */
-  readonly lostKeys: readonly JsonBytes[];
 }
 
 /** A change of users, roles or permissions. */
@@ -439,9 +435,9 @@ export interface ConsoleMethods {
    * Changes of this user that can be finished or undone: interrupted ones, and the ended deletions
    * with these ids.
    */
-  interrupted: { ask: { readonly own: readonly string[] }; answer: { readonly changes: readonly InterruptedBatch[] } };
+  interrupted: { ask: { readonly own: readonly string[] }; answer: { readonly changes: readonly JobSummary[] } };
   /** The user does not want to finish or undo this change. */
-  forget: { ask: Pick<InterruptedBatch, 'batch' | 'revision'>; answer: object };
+  forget: { ask: Pick<JobSummary, 'batch' | 'revision'>; answer: object };
   history: {
     ask: { readonly key: JsonBytes };
     answer: { readonly versions: readonly KeyHistoryVersion[]; readonly compacted: number; readonly more: boolean };

@@ -22,17 +22,13 @@ const actionVerbs: Readonly<Record<PlannedChange['sign'], string>> = {
   '>': 'move',
 };
 
-function countsText(changes: Readonly<Partial<Record<string, number>>>): string {
-  const parts = Object.entries(actionVerbs).flatMap(([sign, deed]) =>
-    changes[sign] === undefined ? [] : [`${deed} ${changes[sign]}`],
-  );
-  return parts.length === 0 ? 'change nothing' : parts.join(', ');
-}
+const pastVerbs: typeof actionVerbs = { '+': 'created', '-': 'deleted', '~': 'changed', '>': 'moved' };
 
-const doneText = (changes: RevisionGuardedWriter['done']): string =>
-  countsText(changes)
-    .replace(/\b(create|delete|change|move)\b/g, '$1d')
-    .replace('changed nothing', 'nothing to do');
+/** Returns a text such as `create 2, delete 1`; an empty one if there are no changes. */
+const describeCounts = (counts: Readonly<Partial<Record<string, number>>>, verbs: typeof actionVerbs): string =>
+  Object.entries(verbs)
+    .flatMap(([sign, verb]) => (counts[sign] === undefined ? [] : [`${verb} ${counts[sign]}`]))
+    .join(', ');
 
 /** Keys that prevent the plan; the first ones by name. */
 export class ConflictingKeys {
@@ -97,7 +93,7 @@ export async function confirmAndApplyPlan(
   try {
     const look = async () => {
       await make();
-      return { deed: countsText(plan.counts), items, more: total - items.length };
+      return { deed: describeCounts(plan.counts, actionVerbs) || 'change nothing', items, more: total - items.length };
     };
     if (!(await confirmWithPreview(inv, look, { weight }))) return;
     if (!made) await make();
@@ -106,10 +102,10 @@ export async function confirmAndApplyPlan(
       for (const batch of plan.batches()) await writes.write(batch);
     } catch (error) {
       if (Object.keys(writes.done).length > 0)
-        writeStdout(`${doneText(writes.done)}, of ${pluralizeCount(total, 'key')}\n`);
+        writeStdout(`${describeCounts(writes.done, pastVerbs)}, of ${pluralizeCount(total, 'key')}\n`);
       throw error;
     }
-    writeStdout(`${doneText(writes.done)}\n`);
+    writeStdout(`${describeCounts(writes.done, pastVerbs) || 'nothing to do'}\n`);
     writes.reportSkippedKeys('meanwhile', 'command');
   } finally {
     plan.close();

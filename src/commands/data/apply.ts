@@ -1,7 +1,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { asBuffer, compareBytes, equalBytes, hasPrefix } from '../../base/bytes.ts';
-import { type PlannedChange, modRevisionGuard } from '../../bulk/planned-change.ts';
+import { type PlannedChange, planWrite } from '../../bulk/planned-change.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
@@ -150,13 +150,7 @@ async function* planWrites(
       const now = found[i];
       // A key with a lease would be deleted some day, although the files contain it.
       if (now !== undefined && now.lease === 0n && equalBytes(now.value, value)) continue;
-      yield {
-        sign: now === undefined ? '+' : '~',
-        key,
-        compare: [modRevisionGuard(key, now?.modRevision ?? 0)],
-        operations: [{ requestPut: { key, value } }],
-        bytes: key.length + value.length,
-      };
+      yield planWrite(key, now, { value });
     }
   }
 }
@@ -171,15 +165,7 @@ async function* planDeletes(
   const client = await inv.client();
   const request = { ...prefixRange(prefix), keysOnly: true };
   for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, request))
-    for (const { key, modRevision } of kvs)
-      if (!kept.has(asBuffer(key).toString('latin1')))
-        yield {
-          sign: '-',
-          key,
-          compare: [modRevisionGuard(key, modRevision)],
-          operations: [{ requestDeleteRange: { key } }],
-          bytes: key.length,
-        };
+    for (const kv of kvs) if (!kept.has(asBuffer(kv.key).toString('latin1'))) yield planWrite(kv.key, kv);
 }
 
 async function* planChanges(

@@ -2,7 +2,7 @@ import { Lease } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { asBuffer, compareBytes, equalBytes, hasPrefix } from '../../base/bytes.ts';
 import type { KeptLease } from '../../client/lease.ts';
-import { type PlannedChange, modRevisionGuard } from '../../bulk/planned-change.ts';
+import { type PlannedChange, planWrite } from '../../bulk/planned-change.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
 import { promptYesNo, confirmationFlags, requiredConfirmationPrompt } from '../cli/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -87,7 +87,7 @@ class ImportPlan {
       this.#counts[fate]++;
       see(fate, key);
       if (fate === 'in the way') this.inTheWay.add(key);
-      else if (fate !== 'unchanged') this.#plan(fate, key, entry, found[i]?.modRevision ?? 0);
+      else if (fate !== 'unchanged') this.#plan(key, entry, found[i]);
     }
   }
 
@@ -100,12 +100,7 @@ class ImportPlan {
     return overwrite ? 'change' : 'in the way';
   }
 
-  #plan(
-    fate: 'create' | 'change',
-    key: Uint8Array,
-    { value, lease: named, ttlSeconds }: FileKeyValue,
-    modRevision: number,
-  ): void {
+  #plan(key: Uint8Array, { value, lease: named, ttlSeconds }: FileKeyValue, now: KeyValue | undefined): void {
     const lease = this.#settings.leases === 'new' ? named : 0n;
     if (lease !== 0n && ttlSeconds === undefined)
       throw new CommandError(
@@ -113,13 +108,7 @@ class ImportPlan {
         `${quoteIfUnprintable(key)} had a lease, and the file does not say for how long: --leases=none writes such keys without one, --leases=skip leaves them out`,
       );
     if (lease !== 0n && !this.leases.has(lease)) this.leases.set(lease, ttlSeconds ?? 0);
-    this.plan.add({
-      sign: fate === 'create' ? '+' : '~',
-      key,
-      compare: [modRevisionGuard(key, modRevision)],
-      operations: [{ requestPut: { key, value, lease } }],
-      bytes: key.length + value.length,
-    });
+    this.plan.add(planWrite(key, now, { value, lease }));
   }
 
   get text(): string {

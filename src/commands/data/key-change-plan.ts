@@ -30,7 +30,9 @@ export class KeyChangePlan {
   }
 
   /** @throws CommandError when there is no room for a temporary file */
-  add(change: PlannedChange): void {
+  add({ sign, key, compare, operations, bytes }: PlannedChange): void {
+    // The earlier values of a reversible change are not kept.
+    const change = { sign, key, compare, operations, bytes };
     const full = this.#batches.add(change);
     if (full !== undefined && this.#heldBytes <= inMemoryBytesMax) this.#held.push(full);
     else if (full !== undefined) this.#write(serialize(full));

@@ -1,10 +1,7 @@
-import { Lease } from '../../api/gen/methods.ts';
-import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { equalBytes } from '../../base/bytes.ts';
 import { readKeyHistory } from '../../bulk/key-history.ts';
 import { isLockKey } from '../../bulk/lock-key.ts';
-import { type PlannedChange, modRevisionGuard } from '../../bulk/planned-change.ts';
-import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
+import type { PlannedChange } from '../../bulk/planned-change.ts';
+import { LeaseReuseChecker, planRollback, type RestoreNote } from '../../bulk/undo.ts';
 import { confirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
@@ -13,100 +10,30 @@ import { resolveRevisionOrTime } from '../kv/revision-at-time.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
-import { diffKeyRanges, type DiffSide } from './diff.ts';
+import { readDiffSideKeyValues } from './diff.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 
-/**
- * What keeps a key from its old lease: it has ended, or it has keys that the user may not read.
- * Members refuse to attach a key to a lease whose other keys the user may not write.
- */
-type LeaseBlocker = 'ended' | 'foreign' | undefined;
-
-/** Finds out which leases can be used again; asks for each one once. */
-class LeaseReuseChecker {
-  readonly #inv: CommandInvocation;
-  readonly #known = new Map<bigint, LeaseBlocker>();
-
-  constructor(inv: CommandInvocation) {
-    this.#inv = inv;
-  }
-
-  async findBlocker(id: bigint): Promise<LeaseBlocker> {
-    if (id === 0n) return undefined;
-    if (!this.#known.has(id)) this.#known.set(id, await this.#queryLease(id));
-    return this.#known.get(id);
-  }
-
-  async #queryLease(id: bigint): Promise<LeaseBlocker> {
-    try {
-      return (await this.#inv.call(Lease.leaseTimeToLive, { ID: id, keys: true })).TTL > 0 ? undefined : 'ended';
-    } catch (error) {
-      if (findEtcdErrorName(error) === 'permissionDenied') return 'foreign';
-      throw error;
-    }
-  }
-}
-
 /** What a rollback reports about keys, after their number. */
-const notes = {
+const notes: Readonly<Record<RestoreNote, string>> = {
   ended: 'left out, whose lease has ended since',
   foreign: 'left out, whose lease also has keys that you may not read',
   lock: 'of locks or elections left as they are',
   keepsLease: 'kept on the current lease, since the earlier lease cannot be used',
   leased: 'to delete with a live lease: a running program may depend on them',
-} as const;
+};
 
-interface RollbackStep {
-  /** Undefined leaves the key alone. */
-  readonly write?: 'put' | 'put-value' | 'delete' | undefined;
-  readonly note?: keyof typeof notes | undefined;
-}
-
-/**
- * Decides what becomes of one key that differs in its value or its lease.
- * @param hindrance  what prevents using the lease of `then`
- */
-function planKeyRollback(now: KeyValue | undefined, then: KeyValue | undefined, hindrance: LeaseBlocker): RollbackStep {
-  if (now !== undefined && isLockKey(now)) return { note: 'lock' };
-  if (then === undefined) return { write: 'delete', note: now?.lease === 0n ? undefined : 'leased' };
-  // Without its lease, the key of a program that has exited would stay forever.
-  if (now === undefined && hindrance !== undefined) return { note: hindrance };
-  if (isLockKey(then)) return { note: 'lock' };
-  if (now === undefined) return { write: 'put' };
-  if (now.lease === then.lease) return { write: 'put-value' };
-  if (hindrance === undefined) return { write: 'put' };
-  return {
-    write: equalBytes(now.value, then.value) ? undefined : 'put-value',
-    note: now.lease === 0n ? undefined : 'keepsLease',
-  };
-}
-
-async function* planRollback(
+/** Plans a rollback, and then prints its notes. */
+async function* planWithNotes(
   inv: CommandInvocation,
-  present: DiffSide,
-  past: DiffSide,
+  prefix: Uint8Array,
+  revision: number,
 ): AsyncGenerator<PlannedChange, void> {
-  const leases = new LeaseReuseChecker(inv);
-  const counts = new Map<keyof typeof notes, number>();
-  for await (const d of diffKeyRanges(inv, present, past, { same: true })) {
-    if (d === undefined || (d.change === 'same' && d.old?.lease === d.new?.lease)) continue;
-    const { old: now, new: then } = d;
-    const key = (now ?? then)?.key ?? d.key;
-    const hindrance =
-      then === undefined || then.lease === now?.lease ? undefined : await leases.findBlocker(then.lease);
-    const { write, note } = planKeyRollback(now, then, hindrance);
-    if (note !== undefined) counts.set(note, (counts.get(note) ?? 0) + 1);
-    if (write === undefined) continue;
-    const put = { key, value: then?.value, ...(write === 'put' ? { lease: then?.lease } : { ignoreLease: true }) };
-    yield {
-      sign: write === 'delete' ? '-' : now === undefined ? '+' : '~',
-      key,
-      compare: [modRevisionGuard(key, now?.modRevision ?? 0)],
-      operations: [write === 'delete' ? { requestDeleteRange: { key } } : { requestPut: put }],
-      bytes: key.length + (then?.value.length ?? 0),
-    };
-  }
+  const client = await inv.client();
+  const present = readDiffSideKeyValues(inv, { client, prefix, revision: 0 });
+  const past = readDiffSideKeyValues(inv, { client, prefix, revision });
+  const counts = new Map<RestoreNote, number>();
+  yield* planRollback(inv, { present, past }, (note) => counts.set(note, (counts.get(note) ?? 0) + 1));
   for (const [note, count] of counts) writeStderr(`${pluralizeCount(count, 'key')} ${notes[note]}\n`);
 }
 
@@ -138,9 +65,8 @@ export const rollbackCommand: CommandSpec = {
   async run(inv) {
     const prefix = inv.onlyArg('rollback command needs one prefix; "" stands for all keys');
     const revision = await resolveRevisionOrTime(inv, inv.flags.string('to'));
-    const client = await inv.client();
-    const side = (at: number): DiffSide => ({ client, prefix: argumentToBytes(prefix), revision: at });
-    await confirmAndApplyPlan(inv, planRollback(inv, side(0), side(revision)), 'large');
+    await inv.client();
+    await confirmAndApplyPlan(inv, planWithNotes(inv, argumentToBytes(prefix), revision), 'large');
   },
 };
 

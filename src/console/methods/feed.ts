@@ -98,7 +98,7 @@ class FeedSession {
     const user = effectiveUserName(access);
     const look = (): void => {
       this.#running = question.runs.of(user);
-      this.#interrupted = question.runs.interrupted.of(user).map(({ id }) => id);
+      this.#interrupted = question.runs.jobs.of(user).flatMap((job) => (job.isOffered ? [job.spec.id] : []));
       this.#wake?.();
     };
     look();

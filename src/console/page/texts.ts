@@ -358,7 +358,6 @@ export const englishTexts = {
     /** Changes that another page has begun. */
     elsewhere: {
       delete: (n: number) => `Another page deletes keys: ${formatThousands(n)} so far.`,
-      restore: (n: number) => `Another page brings keys back: ${formatThousands(n)} so far.`,
       copy: (n: number) => `Another page copies keys: ${formatThousands(n)} so far.`,
       move: (n: number) => `Another page renames keys: ${formatThousands(n)} so far.`,
       back: (n: number) => `Another page takes a change back: ${plural(n, 'key')} so far.`,
@@ -369,7 +368,6 @@ export const englishTexts = {
     title: 'Delete',
     about: (n: number) => `Deletes ${plural(n, 'key')}. This can be undone until the cluster compacts its history.`,
     type: (word: string) => `Type ${word} to delete them all`,
-    done: (n: number) => `${plural(n, 'key')} deleted`,
     left: (n: number) => `Somebody changed ${plural(n, 'key')} meanwhile: left alone.`,
     undo: 'Undo',
     first: 'Not all deleted keys are back: finish the undo, or close it',

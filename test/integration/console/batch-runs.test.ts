@@ -3,14 +3,12 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { KV, type MethodDef } from '../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { type Client, op } from '../../../src/client/client.ts';
-import { type BatchRun, BatchRunScheduler } from '../../../src/console/batch-runs.ts';
 import type {
   ConsoleParams,
   KeyBatchOperation,
   BatchProgressMessage,
   BatchPlan,
 } from '../../../src/console/protocol.ts';
-import { RealClock } from '../../../src/host/real-clock.ts';
 import type { CallOptions } from '../../../src/wire/channel.ts';
 import { visit, type Visitor } from './visitor.ts';
 
@@ -85,7 +83,7 @@ describe('a deletion', () => {
     const cluster = new SlowCluster(first);
     const deleted = cluster.carryOut({ batch: deletion, revision });
     await cluster.isReached;
-    const undone = cluster.carryOut({ batch: { what: 'restore', ranges, except: [] }, revision });
+    const undone = cluster.carryOut({ batch: deletion, revision, back: true });
     cluster.goOn();
     expect((await deleted).at(-1)?.error).toContain('stopped');
     expect((await undone).at(-1)).toMatchObject({ end: true, lost: 0 });
@@ -131,8 +129,10 @@ describe('a deletion', () => {
     expect(done).toBeGreaterThan(0);
     const [found] = (await visitor.ask('interrupted', { own: [] })).changes;
     expect(found).toMatchObject({ id: 'mine', batch: deletion, revision, done });
-    const restored: KeyBatchOperation = { what: 'restore', ranges, except: found?.lostKeys ?? [] };
-    expect((await visitor.lines('carryOut', { batch: restored, revision })).at(-1)).toMatchObject({ done, end: true });
+    expect((await visitor.lines('carryOut', { batch: deletion, revision, back: true })).at(-1)).toMatchObject({
+      done,
+      end: true,
+    });
     expect(await left()).toBe(keys);
   });
 
@@ -141,7 +141,7 @@ describe('a deletion', () => {
     const cluster = new SlowCluster(3);
     const first = cluster.carryOut({ batch: deletion, revision });
     await cluster.isReached;
-    const undone = cluster.carryOut({ batch: { what: 'restore', ranges, except: [] }, revision });
+    const undone = cluster.carryOut({ batch: deletion, revision, back: true });
     const second = cluster.carryOut({ batch: deletion, revision });
     cluster.goOn();
     await Promise.all([first, undone]);
@@ -178,25 +178,4 @@ describe('a deletion', () => {
     cluster.goOn();
     await slow;
   });
-});
-
-it('an undo in another cluster, which was reached before, keeps nobody from deleting keys', async () => {
-  const runs = new BatchRunScheduler();
-  const page = new AbortController().signal;
-  const range = { key: new Uint8Array([97]), rangeEnd: new Uint8Array() };
-  const options = {
-    user: '',
-    ranges: [range],
-    plan: '',
-    except: [],
-    page,
-    clock: new RealClock(),
-    send: () => Promise.resolve(),
-  };
-  const work = (run: BatchRun): Promise<void> => Promise.resolve(void (run.written = 1_000));
-  await runs.run({ ...options, id: '1', what: 'restore', revision: 900 }, work);
-  const later = { ...options, id: '2', what: 'delete', revision: 10 } as const;
-  await expect(runs.run(later, work)).rejects.toThrow('brought back');
-  runs.notePlan(10);
-  await runs.run(later, work);
 });

@@ -60,11 +60,26 @@ describe('a deletion', () => {
     const ranges = [below('d/')];
     const { revision } = await plan({ what: 'delete', ranges });
     await carryOut({ what: 'delete', ranges }, revision);
-    expect(await carryOut({ what: 'restore', ranges, except: [] }, revision)).toMatchObject({
+    expect(await carryOut({ what: 'delete', ranges }, revision, true)).toMatchObject({
       done: 1,
       lostKeys: [lockKey],
     });
     expect(await all()).toEqual({ 'd/leased': '' });
+  });
+
+  it('is undone without keys whose lease has expired, and without keys that it skipped', async () => {
+    const { client } = visitor.member;
+    const { ID: lease } = await client.grantLease(600);
+    await client.put('d/leased', '', { lease });
+    await put({ 'd/plain': '1', 'd/skipped': '2' });
+    const batch: KeyBatchOperation = { what: 'delete', ranges: [below('d/')] };
+    const { revision } = await plan(batch);
+    await put({ 'd/skipped': 'theirs' });
+    await carryOut(batch, revision);
+    await client.revokeLease(lease);
+    await client.delete('d/skipped');
+    expect(await carryOut(batch, revision, true)).toEqual({ done: 1, lost: 1, lostKeys: ['d/leased'], end: true });
+    expect(await all()).toEqual({ 'd/plain': '1' });
   });
 
   it('of more keys than a transaction takes is divided, and can be taken back', async () => {
@@ -77,7 +92,7 @@ describe('a deletion', () => {
     await put({ 'd/007': 'theirs' });
     expect(await carryOut({ what: 'delete', ranges }, revision)).toMatchObject({ lost: 1, lostKeys: ['d/007'] });
     await put({ 'd/009': 'new' });
-    const undone = await carryOut({ what: 'restore', ranges, except: ['d/007'] }, revision);
+    const undone = await carryOut({ what: 'delete', ranges }, revision, true);
     expect(undone).toMatchObject({ lost: 1, lostKeys: ['d/009'] });
     expect(await all()).toEqual({ ...pairs, 'd/007': 'theirs', 'd/009': 'new' });
   });
@@ -219,7 +234,7 @@ it('a user deletes, brings back, copies and renames the keys that its role allow
     const removal: KeyBatchOperation = { what: 'delete', ranges: [own] };
     const revision = (await asAnn('plan', removal))?.revision;
     expect(await asAnn('carryOut', { batch: removal, revision })).toMatchObject({ done: 1, end: true });
-    expect(await asAnn('carryOut', { batch: { what: 'restore', ranges: [own], except: [] }, revision })).toMatchObject({
+    expect(await asAnn('carryOut', { batch: removal, revision, back: true })).toMatchObject({
       done: 1,
     });
     for (const what of ['copy', 'move'] as const) {

@@ -3,11 +3,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Auth, KV } from '../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
-import type { Timer } from '../../../src/base/clock.ts';
 import { Client, op } from '../../../src/client/client.ts';
 import type { ClusterAccess } from '../../../src/console/access.ts';
 import { BatchRunScheduler } from '../../../src/console/batch-runs.ts';
-import { InterruptedBatchStore, type RetainedBatch } from '../../../src/console/interrupted-batches.ts';
 import {
   handleApplyBatch,
   handleForgetBatch,
@@ -19,7 +17,7 @@ import type {
   ConsoleParams,
   KeyBatchOperation,
   BatchProgressMessage,
-  InterruptedBatch,
+  JobSummary,
   ConsoleMethodName,
 } from '../../../src/console/protocol.ts';
 import { createStoreIdentityProof } from '../../../src/console/cluster-identity.ts';
@@ -38,13 +36,6 @@ beforeAll(async () => {
 afterEach(() => visitor.member.client.delete('', { prefix: true }));
 afterAll(() => visitor.close());
 
-/** Short pauses take no time. */
-class HastyClock extends RealClock {
-  override after(ms: number, fn: () => void): Timer {
-    return super.after(ms < 10_000 ? 0 : ms, fn);
-  }
-}
-
 /** One console, and the pages before it. */
 class Served {
   readonly runs = new BatchRunScheduler();
@@ -53,13 +44,6 @@ class Served {
 
   constructor(access = visitor.access) {
     this.access = access;
-  }
-
-  /** Resolves when the deleted values of an interrupted deletion are kept. */
-  get copied(): Promise<void> {
-    const { interrupted: kept } = this.runs;
-    const copy = kept.copy.bind(kept);
-    return new Promise((resolve) => (kept.copy = (change, copies) => resolve(copy(change, copies))));
   }
 
   question<M extends ConsoleMethodName>(ask: ConsoleParams<M>, access: ClusterAccess): ConsoleRequest<M> {
@@ -84,7 +68,7 @@ class Served {
     return last;
   }
 
-  async interrupted(access = this.access, own: readonly string[] = []): Promise<readonly InterruptedBatch[]> {
+  async interrupted(access = this.access, own: readonly string[] = []): Promise<readonly JobSummary[]> {
     return (await handleListInterrupted(this.question<'interrupted'>({ own }, access))).changes;
   }
 
@@ -93,7 +77,7 @@ class Served {
   }
 
   /** Deletes a part of the keys, and returns what the next page is offered. */
-  async deleteHalf(): Promise<InterruptedBatch> {
+  async deleteHalf(): Promise<JobSummary> {
     const revision = await this.plan(deletion);
     await this.carryOut({ batch: deletion, revision, id: 'mine' }, 300);
     const [change] = await this.interrupted();
@@ -102,19 +86,14 @@ class Served {
       batch: deletion,
       revision,
       done: 300,
-      end: false,
-      returning: false,
-      lostKeys: [],
+      state: 'interrupted',
     });
     if (change === undefined) throw new Error('unreachable');
     return change;
   }
 }
 
-const undoOf = ({ revision, lostKeys }: InterruptedBatch): ConsoleParams<'carryOut'> => ({
-  batch: { what: 'restore', ranges, except: lostKeys },
-  revision,
-});
+const undoOf = ({ batch, revision }: JobSummary): ConsoleParams<'carryOut'> => ({ batch, revision, back: true });
 const fill = async (prefix = 'd/'): Promise<void> => {
   for (let i = 0; i < keys; i += 100)
     await visitor.member.client
@@ -151,13 +130,10 @@ describe('a deletion whose page is gone', () => {
       const lease = (await client.grantLease(600)).ID;
       await client.put(nameOf(7), 'leased', { lease });
       const served = new Served();
-      const { room } = served.runs.interrupted;
-      const { copied } = served;
       const change = await served.deleteHalf();
       await client.put(nameOf(5), 'new');
       await client.put(nameOf(900), 'newer');
       const { header } = await client.delete(nameOf(901));
-      await copied;
       if (history === 'compacted') await client.compact(header?.revision ?? 0);
       expect(await served.carryOut(undoOf(change))).toMatchObject({ done: 299, lost: 1, end: true });
       expect(await client.getText(nameOf(5))).toBe('new');
@@ -165,7 +141,7 @@ describe('a deletion whose page is gone', () => {
       expect((await client.getOne(nameOf(7)))?.lease).toBe(lease);
       expect(await count()).toBe(keys - 1);
       expect(await served.interrupted()).toEqual([]);
-      expect(served.runs.interrupted.room).toBe(room);
+      expect(served.runs.jobs.all).toMatchObject([{ state: 'undone', recordedBytes: 0 }]);
     },
   );
 
@@ -174,7 +150,7 @@ describe('a deletion whose page is gone', () => {
     const served = new Served();
     const change = await served.deleteHalf();
     await served.carryOut(undoOf(change), 100);
-    expect(await served.interrupted()).toMatchObject([{ id: 'mine', returning: true }]);
+    expect(await served.interrupted()).toMatchObject([{ id: 'mine', state: 'undo-interrupted' }]);
     expect(await count()).toBeLessThan(keys);
     await served.carryOut(undoOf(change));
     expect(await count()).toBe(keys);
@@ -229,7 +205,7 @@ it('a deletion whose page goes during the last transaction can be undone', async
   });
   expect(page.signal.aborted).toBe(true);
   const [change] = await served.interrupted(visitor.access);
-  expect(change).toMatchObject({ done: keys, end: true });
+  expect(change).toMatchObject({ done: keys, state: 'done' });
   expect(served.runs.unfinished).toEqual([{ keys: ['d/'], revision }]);
 });
 
@@ -239,7 +215,7 @@ it('a deletion that has ended is offered to the tab that began it', async () => 
   await served.carryOut({ batch: deletion, revision: await served.plan(deletion), id: 'mine' });
   expect(await served.interrupted()).toEqual([]);
   const [change] = await served.interrupted(visitor.access, ['mine']);
-  expect(change).toMatchObject({ id: 'mine', done: keys, end: true });
+  expect(change).toMatchObject({ id: 'mine', done: keys, state: 'done' });
 });
 
 it.each(['copy', 'move'] as const)('a %s whose page is gone is finished, or undone', async (what) => {
@@ -249,9 +225,9 @@ it.each(['copy', 'move'] as const)('a %s whose page is gone is finished, or undo
   const revision = await served.plan(batch);
   const afterwards = async (): Promise<readonly number[]> => [await count('a/'), await count('b/')];
   await served.carryOut({ batch, revision }, 300);
-  expect(await served.interrupted()).toMatchObject([{ batch, revision, end: false }]);
+  expect(await served.interrupted()).toMatchObject([{ batch, revision, state: 'interrupted' }]);
   await served.carryOut({ batch, revision, back: true }, 100);
-  expect(await served.interrupted()).toMatchObject([{ batch, revision, returning: true }]);
+  expect(await served.interrupted()).toMatchObject([{ batch, revision, state: 'undo-interrupted' }]);
   await served.carryOut({ batch, revision, back: true });
   expect(await afterwards()).toEqual([keys, 0]);
   const again = await served.plan(batch);
@@ -292,29 +268,37 @@ it('the undo of a deletion brings back no key that somebody else has deleted aft
   expect(await count()).toBe(keys - 1);
 });
 
-it('the deleted values are kept also when the cluster does not answer at first', async () => {
+it('the deleted values are kept also when the cluster answers no more', async () => {
   await fill();
   const { client } = visitor.member;
-  let failures = 0;
-  let isGone = false;
+  let transactions = 0;
+  let isDown = false;
   const call: Client['call'] = (method, request, options) => {
-    if (!isGone || method.path !== KV.range.path || ++failures > 3) return client.call(method, request, options);
-    return Promise.reject(new RpcError(errors.noLeader));
+    if (method.path === KV.txn.path && ++transactions === 4) isDown = true;
+    return isDown ? Promise.reject(new RpcError(errors.noSpace)) : client.call(method, request, options);
   };
   const served = new Served({ ...visitor.access, client: { endpoints: client.endpoints, call } as unknown as Client });
-  const { copied } = served;
   const revision = await served.plan(deletion);
-  const page = new AbortController();
-  const send = ({ done }: BatchProgressMessage): Promise<void> => {
-    if (done >= 300) page.abort((isGone = true));
-    return Promise.resolve();
-  };
-  const question = served.question<'carryOut'>({ batch: deletion, revision }, served.access);
-  await expect(handleApplyBatch({ ...question, clock: new HastyClock(), signal: page.signal, send })).rejects.toThrow(
-    'stopped',
-  );
-  await copied;
-  expect(failures).toBeGreaterThan(3);
+  await expect(served.carryOut({ batch: deletion, revision })).rejects.toThrow(errors.noSpace.message);
+  await client.compact((await client.put('other', '')).header?.revision ?? 0);
+  isDown = false;
+  expect(await served.carryOut({ batch: deletion, revision, back: true })).toMatchObject({ done: 300, end: true });
+  expect(await count()).toBe(keys);
+});
+
+it('an undo in another cluster, which was reached before, keeps nobody from deleting keys', async () => {
+  await fill();
+  const served = new Served();
+  await served.carryOut(undoOf(await served.deleteHalf()));
+  const other = await visit();
+  try {
+    await other.member.client.put(nameOf(1), 'x');
+    const { revision } = await handlePlanBatch(served.question<'plan'>(deletion, other.access));
+    await handleApplyBatch(served.question<'carryOut'>({ batch: deletion, revision }, other.access));
+    expect(await other.member.client.getText(nameOf(1))).toBeUndefined();
+  } finally {
+    await other.close();
+  }
 });
 
 it('names no keys that their user may not read any more', async () => {
@@ -344,46 +328,4 @@ it('names no keys that their user may not read any more', async () => {
   } finally {
     await guarded.close();
   }
-});
-
-describe('what is kept', () => {
-  const change = (id: string, user = '', settled = false): RetainedBatch => ({
-    ...{
-      id,
-      user,
-      plan: id,
-      cluster: '',
-      batch: deletion as RetainedBatch['batch'],
-      revision: 1,
-      done: 1,
-      lostKeys: [],
-    },
-    ...{ end: settled, returning: false, reached: undefined, settled },
-  });
-
-  it('of one user leaves room for others, and what has ended goes first', () => {
-    const kept = new InterruptedBatchStore(() => undefined);
-    kept.add(change('theirs', 'ann'));
-    kept.add(change('first'));
-    kept.add(change('ended', '', true));
-    for (let i = 0; i < 4; i++) kept.add(change(String(i)));
-    expect(kept.all.map(({ id }) => id)).toEqual(['theirs', 'first', '0', '1', '2', '3']);
-    kept.add(change('4'));
-    expect(kept.all.map(({ id }) => id)).toEqual(['theirs', '0', '1', '2', '3', '4']);
-  });
-
-  it('takes a limited amount of memory', () => {
-    const kept = new InterruptedBatchStore(() => undefined);
-    const [one, two] = [change('one'), change('two')];
-    for (const each of [one, two]) kept.add(each);
-    const { room } = kept;
-    kept.copy(one, { pages: [], bytes: room - 1 });
-    kept.copy(two, { pages: [], bytes: 2 });
-    expect(kept.room).toBe(1);
-    expect([kept.reserve(two, 1), kept.reserve(two, 2), kept.room]).toEqual([true, false, 0]);
-    kept.take('', 'two');
-    expect([kept.reserve(two, 1), kept.room]).toEqual([false, 1]);
-    kept.take('', 'one');
-    expect(kept.room).toBe(room);
-  });
 });

@@ -161,7 +161,7 @@ it('an undo does not ask a member that may be behind for what is there', async (
   const lines: object[] = [];
   const question = {
     access,
-    ask: { batch: { what: 'restore', ranges: [{ start: '' }], except: [] }, revision: 5 },
+    ask: { batch: { what: 'delete', ranges: [{ start: '' }] }, revision: 5, back: true },
     signal: new AbortController().signal,
     clock: new RealClock(),
     runs: new BatchRunScheduler(),

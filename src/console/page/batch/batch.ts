@@ -1,6 +1,6 @@
 /** Runs a planned change of many keys on the server, and follows its progress. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { ConsoleParams, BatchProgressMessage, InterruptedBatch, RunningBatch } from '../../protocol.ts';
+import type { ConsoleParams, BatchProgressMessage, JobSummary, RunningBatch } from '../../protocol.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { useUnloadWarning } from '../route.ts';
 import { callConsoleApi, streamConsoleApi, ConsoleRequestError } from '../api-client.ts';
@@ -52,12 +52,20 @@ const deletionsMax = 3;
 /** Pause before the server is asked again after a failure, ms. */
 const retryMs = 5_000;
 
-const ownDeletions = (): readonly string[] => sessionStorage.getItem(deletionsStorageKey)?.split(' ') ?? [];
+const ownDeletions = (): readonly string[] => sessionStorage.getItem(deletionsStorageKey)?.match(/\S+/g) ?? [];
 
 /** Notes a deletion that begins, so that this tab can undo it even when it is loaded again. */
 export function rememberDeletionForUndo(id: string): void {
   const others = ownDeletions().filter((one) => one !== id);
   sessionStorage.setItem(deletionsStorageKey, [...others, id].slice(-deletionsMax).join(' '));
+}
+
+/** The user has closed the bar of a change. */
+export function dismissJob({ id, batch, revision }: JobSummary): void {
+  const others = ownDeletions().filter((one) => one !== id);
+  sessionStorage.setItem(deletionsStorageKey, others.join(' '));
+  // Without an answer, another page offers it again.
+  callConsoleApi('forget', { batch, revision }).catch(() => undefined);
 }
 
 /** The dialog of a change has closed: if it is interrupted, it gets a bar. */
@@ -71,7 +79,7 @@ export function markBatchDialogClosed(id: string): void {
  */
 export function useInterruptedBatches(
   feed: ChangeFeedClient,
-  onChanges: (changes: readonly InterruptedBatch[]) => void,
+  onChanges: (changes: readonly JobSummary[]) => void,
 ): void {
   const latest = useRef(onChanges);
   latest.current = onChanges;

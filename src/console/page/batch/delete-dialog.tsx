@@ -1,7 +1,13 @@
 /** Deletes keys: lists them first, and deletes only those that have not changed since. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { KeyBatchOperation, JsonBytes, AccessRange, DisplayedKeyRevision } from '../../protocol.ts';
+import type {
+  AccessRange,
+  BatchProgressMessage,
+  DeleteBatch,
+  JobSummary,
+  DisplayedKeyRevision,
+} from '../../protocol.ts';
 import { rememberDeletionForUndo, formatBatchProgress, useBatchRunner } from './batch.ts';
 import { toDisplayString } from '../bytes.ts';
 import { KeyNameList } from './key-name-list.tsx';
@@ -13,22 +19,7 @@ import { t } from '../texts.ts';
 /** To delete a folder with more keys, the user has to type its name. */
 const quickMax = 20;
 
-/** A deletion, with everything that is needed to undo it. */
-export interface UndoableDeletion {
-  readonly id: string;
-  /** The values that the page showed of these keys. */
-  readonly seen?: readonly DisplayedKeyRevision[] | undefined;
-  readonly ranges: readonly AccessRange[];
-  readonly revision: number;
-  readonly done: number;
-  /**
-   * Not true if the deletion was interrupted, or its answer was lost. Then more keys may be gone
-   * than `done` says.
-   */
-  readonly end?: boolean | undefined;
-  /** Keys that were not deleted, since somebody else had changed them. */
-  readonly lostKeys: readonly JsonBytes[];
-}
+export type UndoableDeletion = JobSummary & { readonly batch: DeleteBatch };
 
 export interface DeleteKeysDialogProps {
   readonly ranges: readonly AccessRange[];
@@ -38,7 +29,7 @@ export interface DeleteKeysDialogProps {
 }
 
 export function DeleteKeysDialog({ ranges, seen, onClose }: DeleteKeysDialogProps): JSX.Element {
-  const batch: KeyBatchOperation = { what: 'delete', ranges, seen };
+  const batch: DeleteBatch = { what: 'delete', ranges, seen };
   const { value: plan, error } = usePolling((signal) => callConsoleApi('plan', batch, signal), 0);
   const { id, state, error: failure, busy, begun, run } = useBatchRunner();
   // Without its dialog, a deletion would stop halfway, and nobody could undo it.
@@ -47,16 +38,19 @@ export function DeleteKeysDialog({ ranges, seen, onClose }: DeleteKeysDialogProp
   const total = plan?.total ?? 0;
   const word = total > quickMax ? (ranges.length === 1 ? toDisplayString(ranges[0]?.start ?? '') : String(total)) : '';
   const isOver = state?.end === true;
-  const close = (): void =>
-    onClose(
-      plan === undefined || !begun || (isOver && state.done === 0)
-        ? undefined
-        : { done: 0, lostKeys: [], ...state, id, seen, ranges, revision: plan.revision },
-    );
+  const revision = plan?.revision ?? 0;
+  const summarize = (last: BatchProgressMessage | undefined): UndoableDeletion => ({
+    id,
+    batch,
+    revision,
+    done: last?.done ?? 0,
+    state: last?.end === true ? 'done' : 'interrupted',
+  });
+  const close = (): void => onClose(!begun || (isOver && state.done === 0) ? undefined : summarize(state));
   const remove = async (): Promise<void> => {
     rememberDeletionForUndo(id);
-    const end = await run({ batch, revision: plan?.revision ?? 0 });
-    if (end?.lost === 0) onClose({ ...end, id, seen, ranges, revision: plan?.revision ?? 0 });
+    const last = await run({ batch, revision });
+    if (last?.lost === 0) onClose(summarize(last));
   };
   return (
     <Dialog title={t.remove.title} onClose={close}>

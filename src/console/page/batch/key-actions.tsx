@@ -1,7 +1,7 @@
 /** Runs actions on keys and folders from all views, with one dialog at a time. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { JsonBytes } from '../../protocol.ts';
+import type { AccessRange, JsonBytes } from '../../protocol.ts';
 import { jsonPrefixRange, jsonBytesEqual } from '../bytes.ts';
 import { type UndoableDeletion, DeleteKeysDialog, type DeleteKeysDialogProps } from './delete-dialog.tsx';
 import { EditDialog } from '../value/edit-dialog.tsx';
@@ -38,10 +38,10 @@ export function useKeyActions({ chosen, onChoose, onDone, onDeleted }: KeyAction
     if (done === undefined) return;
     onDeleted(done);
     onDone();
-    const isGone = ({ start: from, end, single }: UndoableDeletion['ranges'][number]): boolean =>
+    const isGone = ({ start: from, end, single }: AccessRange): boolean =>
       chosen !== undefined &&
       (single === true ? jsonBytesEqual(from, chosen) : isKeyInJsonRange(chosen, { start: from, end }));
-    if (done.ranges.some(isGone)) onChoose(undefined);
+    if (done.batch.ranges.some(isGone)) onChoose(undefined);
   };
   return {
     start,

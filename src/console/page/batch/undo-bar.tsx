@@ -4,8 +4,9 @@
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ConsoleParams, InterruptedBatch, RunningBatch } from '../../protocol.ts';
+import type { JobSummary, RunningBatch } from '../../protocol.ts';
 import {
+  dismissJob,
   rememberDeletionForUndo,
   formatBatchProgress,
   useBatchRunner,
@@ -14,7 +15,6 @@ import {
 } from './batch.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { EscapedBytes } from '../components.tsx';
-import type { UndoableDeletion } from './delete-dialog.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import { formatThousands, t } from '../texts.ts';
 
@@ -22,7 +22,7 @@ import { formatThousands, t } from '../texts.ts';
 const offeredMax = 3;
 
 interface UndoOffer {
-  readonly change: InterruptedBatch;
+  readonly change: JobSummary;
   /** Whether a dialog of this page has begun the change; otherwise the server has named it. */
   readonly isOwn: boolean;
   /** `begun`: the user undoes or finishes it, and that has not ended. */
@@ -32,7 +32,7 @@ interface UndoOffer {
 export interface UndoBars {
   readonly bars: JSX.Element;
   /** Adds the bar of a deletion. */
-  readonly add: (deletion: UndoableDeletion) => void;
+  readonly add: (deletion: JobSummary) => void;
   /** An undo has begun, and not all its keys are back. */
   readonly begun: boolean;
 }
@@ -53,10 +53,8 @@ export function useUndoBars(feed: ChangeFeedClient): UndoBars {
       return [...kept, ...fresh.map((change) => ({ change, isOwn: false, state: 'offered' as const }))];
     }),
   );
-  const add = ({ id, ranges, seen, revision, done, end, lostKeys }: UndoableDeletion): void =>
+  const add = (change: JobSummary): void =>
     setOffers((before) => {
-      const batch = { what: 'delete' as const, ranges, seen };
-      const change = { id, batch, revision, done, end: end === true, returning: false, lostKeys };
       const own = before.filter(({ isOwn, state }) => isOwn && state === 'offered').slice(1 - offeredMax);
       return [
         ...before.filter(
@@ -67,10 +65,9 @@ export function useUndoBars(feed: ChangeFeedClient): UndoBars {
     });
   const note = (id: string, state: UndoOffer['state']): void =>
     setOffers((before) => before.map((one) => (one.change.id === id ? { ...one, state } : one)));
-  const close = ({ id, batch, revision }: InterruptedBatch): void => {
-    setOffers((before) => before.filter(({ change }) => change.id !== id));
-    // Without an answer, another page offers it again.
-    callConsoleApi('forget', { batch, revision }).catch(() => undefined);
+  const close = (job: JobSummary): void => {
+    setOffers((before) => before.filter(({ change }) => change.id !== job.id));
+    dismissJob(job);
   };
   return {
     add,
@@ -117,56 +114,47 @@ function RunningBar({ running }: { running: RunningBatch }): JSX.Element {
 }
 
 interface OfferBarProps {
-  readonly change: InterruptedBatch;
+  readonly change: JobSummary;
   /** Called with true when the user undoes or finishes the change, and with false when that has ended. */
   readonly onBegun: (begun: boolean) => void;
   readonly onClose: () => void;
 }
 
 function OfferBar({ change, onBegun, onClose }: OfferBarProps): JSX.Element {
-  const { batch, revision, returning } = change;
+  const { batch, revision } = change;
   const { state, error, busy, run } = useBatchRunner();
   /** Whether the user undoes the change, or finishes it. */
-  const [undoing, setUndoing] = useState(returning);
-  const [lostKeys, setLostKeys] = useState(change.lostKeys);
+  const [undoing, setUndoing] = useState(change.state === 'undo-interrupted');
   const isOver = !busy && state?.end === true;
   const isBack = isOver && undoing;
-  const isWhole = change.end || (isOver && !undoing);
-  const carryOut = async (wanted: ConsoleParams<'carryOut'>, isUndo: boolean): Promise<void> => {
-    setUndoing(isUndo);
+  const isWhole = change.state === 'done' || (isOver && !undoing);
+  const carryOut = async (back: boolean): Promise<void> => {
+    setUndoing(back);
     onBegun(true);
     if (batch.what === 'delete') rememberDeletionForUndo(change.id);
-    const last = await run(wanted);
-    if (last?.end !== true) return;
-    if (!isUndo) setLostKeys(last.lostKeys);
-    onBegun(false);
+    if ((await run({ batch, revision, back }))?.end === true) onBegun(false);
   };
-  const undo = (): Promise<void> =>
-    carryOut(
-      batch.what === 'delete'
-        ? { batch: { what: 'restore', ranges: batch.ranges, except: lostKeys }, revision }
-        : { batch, revision, back: true },
-      true,
-    );
   const textOf = (): string => {
     const { done, lost } = state ?? { done: 0, lost: 0 };
     if (busy) return formatBatchProgress(state, undoing ? t.remove.undoing(done) : t.batch.soFar(done));
     if (isBack) return t.remove.back(done) + (lost > 0 ? ` ${t.remove.notBack(lost)}` : '');
     if (isOver) return t.batch.finished[batch.what](done) + (lost > 0 ? ` ${t.remove.left(lost)}` : '');
     if (undoing) return t.batch.notBack;
-    return change.end ? t.remove.done(change.done) : t.batch.interrupted[batch.what](change.done);
+    return change.state === 'done'
+      ? t.batch.finished[batch.what](change.done)
+      : t.batch.interrupted[batch.what](change.done);
   };
   return (
     <div class="undo bar" role="status">
       {error === '' ? textOf() : errorText(error, change, undoing, state?.done ?? 0)}
       <BatchKeyNames batch={batch} />
-      {!isBack && (!isWhole || batch.what === 'delete') && (
-        <button type="button" disabled={busy} onClick={() => void undo()}>
+      {!isBack && (
+        <button type="button" disabled={busy} onClick={() => void carryOut(true)}>
           {t.remove.undo}
         </button>
       )}
       {!isWhole && !undoing && (
-        <button type="button" disabled={busy} onClick={() => void carryOut({ batch, revision }, false)}>
+        <button type="button" disabled={busy} onClick={() => void carryOut(false)}>
           {t.batch.finish}
         </button>
       )}
@@ -177,28 +165,20 @@ function OfferBar({ change, onBegun, onClose }: OfferBarProps): JSX.Element {
   );
 }
 
-function errorText(error: string, { batch }: InterruptedBatch, undoing: boolean, done: number): string {
+function errorText(error: string, { batch }: JobSummary, undoing: boolean, done: number): string {
   if (!error.includes('compacted')) return `${error} ${undoing ? t.remove.undoing(done) : t.batch.soFar(done)}`;
   if (batch.what === 'delete' && undoing) return t.remove.compacted;
   return undoing ? t.batch.notUndone : t.batch.notFinished;
 }
 
 /** The keys or folders of a change. */
-function BatchKeyNames({ batch }: Pick<InterruptedBatch, 'batch'>): JSX.Element {
-  const names = batch.what === 'delete' ? batch.ranges.map(({ start }) => start) : [batch.from, batch.to];
-  const [first = '', second = ''] = names;
+function BatchKeyNames({ batch }: Pick<JobSummary, 'batch'>): JSX.Element {
+  const names = batch.what === 'delete' ? batch.ranges.slice(0, 1).map(({ start }) => start) : [batch.from, batch.to];
+  const more = batch.what === 'delete' ? batch.ranges.length - 1 : 0;
   return (
     <>
-      <span class="mono">
-        <EscapedBytes value={first} />
-        {batch.what !== 'delete' && (
-          <>
-            {' → '}
-            <EscapedBytes value={second} />
-          </>
-        )}
-      </span>
-      {batch.what === 'delete' && names.length > 1 && t.batch.more(formatThousands(names.length - 1))}
+      <span class="mono">{names.map((name, i) => [i > 0 && ' → ', <EscapedBytes key={i} value={name} />])}</span>
+      {more > 0 && t.batch.more(formatThousands(more))}
     </>
   );
 }

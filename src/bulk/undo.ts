@@ -1,0 +1,134 @@
+/**
+ * Gives keys their earlier values: to undo a plan, or to roll a prefix back. Both ask `restoreKey`
+ * what becomes of a key, so both treat leases and locks alike.
+ */
+import { Lease } from '../api/gen/methods.ts';
+import type { KeyValue } from '../api/gen/mvccpb.ts';
+import { equalBytes } from '../base/bytes.ts';
+import { batchChanges } from './change-batcher.ts';
+import { isOpAlreadyApplied, requestOpKey } from './guarded-writer.ts';
+import { diffKeyValues, type SortedKeyValues } from './key-value-diff.ts';
+import { isLockKey } from './lock-key.ts';
+import { type KeyConflict, planWrite, type ReversibleChange } from './planned-change.ts';
+import { BatchedKeyReader, findEtcdErrorName, type RpcCaller } from './txn-splitter.ts';
+
+/**
+ * What keeps a key from its old lease: it has expired, or it has keys that the user may not read.
+ * Members refuse to attach a key to a lease whose other keys the user may not write.
+ */
+type LeaseBlocker = 'ended' | 'foreign';
+
+/** Why a key is skipped; or that it keeps its current lease, or is deleted though its lease is live. */
+export type RestoreNote = LeaseBlocker | 'lock' | 'keepsLease' | 'leased';
+
+/** Finds out which leases can be used again; asks for each one once. */
+export class LeaseReuseChecker {
+  readonly #caller: RpcCaller;
+  readonly #known = new Map<bigint, LeaseBlocker | undefined>([[0n, undefined]]);
+
+  constructor(caller: RpcCaller) {
+    this.#caller = caller;
+  }
+
+  async findBlocker(id: bigint): Promise<LeaseBlocker | undefined> {
+    if (this.#known.has(id)) return this.#known.get(id);
+    try {
+      const { TTL } = await this.#caller.call(Lease.leaseTimeToLive, { ID: id, keys: true });
+      this.#known.set(id, TTL > 0 ? undefined : 'ended');
+    } catch (error) {
+      if (findEtcdErrorName(error) !== 'permissionDenied') throw error;
+      this.#known.set(id, 'foreign');
+    }
+    return this.#known.get(id);
+  }
+}
+
+/** A key in the present and in the past; undefined where it does not exist. */
+interface KeyVersions {
+  readonly key: Uint8Array;
+  readonly now: KeyValue | undefined;
+  readonly then: KeyValue | undefined;
+}
+
+const isUnchanged = ({ now, then }: KeyVersions): boolean =>
+  now === undefined || then === undefined
+    ? now === then
+    : now.lease === then.lease && equalBytes(now.value, then.value);
+
+/** Decides what becomes of one key that differs in its value or its lease. Without a change, it is skipped. */
+async function restoreKey(
+  { key, now, then }: KeyVersions,
+  leases: LeaseReuseChecker,
+): Promise<{ readonly change?: ReversibleChange | undefined; readonly note?: RestoreNote | undefined }> {
+  if (then === undefined) return { change: planWrite(key, now), note: now?.lease === 0n ? undefined : 'leased' };
+  const { value, lease } = then;
+  const blocker = lease === now?.lease ? undefined : await leases.findBlocker(lease);
+  // Without its lease, the key of a program that has exited would stay forever.
+  if (now === undefined && blocker !== undefined) return { note: blocker };
+  if (isLockKey(then)) return { note: 'lock' };
+  if (blocker === undefined && lease !== now?.lease) return { change: planWrite(key, now, { value, lease }) };
+  const isSameValue = now !== undefined && equalBytes(now.value, value);
+  return {
+    change: isSameValue ? undefined : planWrite(key, now, { value, ignoreLease: true }),
+    note: blocker === undefined || now?.lease === 0n ? undefined : 'keepsLease',
+  };
+}
+
+/** Plans the changes that make the keys of `present` what they are in `past`, whoever has written them since. */
+export async function* planRollback(
+  caller: RpcCaller,
+  { present, past }: { readonly present: SortedKeyValues; readonly past: SortedKeyValues },
+  report: (note: RestoreNote) => void,
+): AsyncGenerator<ReversibleChange, void> {
+  const leases = new LeaseReuseChecker(caller);
+  for await (const diff of diffKeyValues(present, past, { same: true })) {
+    if (diff === undefined) continue;
+    const versions = { key: Buffer.concat([present.prefix, diff.key]), now: diff.old, then: diff.new };
+    if (isUnchanged(versions)) continue;
+    const isLock = diff.old !== undefined && isLockKey(diff.old);
+    const { change, note } = isLock ? { note: 'lock' as const } : await restoreKey(versions, leases);
+    if (note !== undefined) report(note);
+    if (change !== undefined) yield change;
+  }
+}
+
+/**
+ * Inverts a plan that was applied, perhaps in part. A change that was not made yields nothing. One
+ * whose keys somebody else has written since, even with the same value, or that cannot be restored,
+ * yields a conflict.
+ * @param isUndoRevision  whether an undo wrote this revision: such a write does not count as somebody else's
+ */
+export async function* invertPlan(
+  caller: RpcCaller,
+  plan: AsyncIterable<ReversibleChange> | Iterable<ReversibleChange>,
+  isUndoRevision: (revision: number) => boolean,
+): AsyncGenerator<ReversibleChange | KeyConflict, void> {
+  const leases = new LeaseReuseChecker(caller);
+  const isOwnWrite = ({ now, then }: KeyVersions): boolean =>
+    now === undefined ||
+    (now.version === (then?.version ?? 0) + 1 && now.createRevision === (then?.createRevision ?? now.modRevision)) ||
+    isUndoRevision(now.modRevision);
+  for await (const { batch } of batchChanges(plan)) {
+    const found = await new BatchedKeyReader(caller).find(batch.flatMap((c) => c.operations.map(requestOpKey)));
+    for (const { key, operations, before } of batch) {
+      const touched = operations.map((op, i) => ({ op, key: requestOpKey(op), now: found.shift(), then: before[i] }));
+      if (touched.every(isUnchanged)) continue;
+      const inverses: ReversibleChange[] = [];
+      for (const one of touched.filter((one) => isOpAlreadyApplied(one.op, one.now) && isOwnWrite(one))) {
+        const { change } = await restoreKey(one, leases);
+        if (change !== undefined) inverses.push(change);
+      }
+      // Both keys of a move are restored, or neither.
+      if (inverses.length < touched.length) yield { sign: '!', key };
+      else
+        yield {
+          sign: '~',
+          key,
+          compare: inverses.flatMap((one) => one.compare),
+          operations: inverses.flatMap((one) => one.operations),
+          before: inverses.flatMap((one) => one.before),
+          bytes: inverses.reduce((sum, one) => sum + one.bytes, 0),
+        };
+    }
+  }
+}
