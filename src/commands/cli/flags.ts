@@ -9,7 +9,7 @@ import {
   parseInt64,
   parseSeconds,
   parseUint64,
-} from '../text/go-numbers.ts';
+} from '../../base/text/go-numbers.ts';
 import { quote } from '../../base/text/quote.ts';
 import type { FlagSpec, FlagType } from './spec.ts';
 

@@ -1,6 +1,6 @@
 /** Reads a point in the past from the command line. Every flag that takes a time uses this. */
 import { badArgsError } from '../process/exit.ts';
-import { parseTime, type PointInTime, TimeParseError } from '../text/time.ts';
+import { parseTime, type PointInTime, TimeParseError } from '../../base/text/time.ts';
 
 /** Clock differences up to this are considered normal, ms. */
 export const clockSkewToleranceMs = 5000;

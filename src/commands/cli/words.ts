@@ -4,7 +4,7 @@
  * no-break or ideographic space must stay in the value.
  */
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { NumberParseError, mapNumberParseError } from '../text/go-numbers.ts';
+import { NumberParseError, mapNumberParseError } from '../../base/text/go-numbers.ts';
 import { bytesToArgument } from '../../base/text/quote.ts';
 
 /**

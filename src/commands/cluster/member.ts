@@ -16,10 +16,10 @@ import { writeStderr, writeStdout } from '../process/output.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
 import { type ResponseWithMessage, responseWithMessage } from '../printers/response-kinds.ts';
 import { formatUnpaddedHexId } from '../printers/simple.ts';
-import { mapNumberParseError, parseUint64 } from '../text/go-numbers.ts';
+import { mapNumberParseError, parseUint64 } from '../../base/text/go-numbers.ts';
 import { quote } from '../../base/text/quote.ts';
 import { createEndpointClient } from './each-endpoint.ts';
-import { isMemberUnreachableError, listMembers, listMembersRejectingProxy } from './list-members.ts';
+import { isMemberUnreachableError, listMembers, listMembersRejectingProxy } from '../../ops/list-members.ts';
 import { promoteLearner } from '../../ops/promote.ts';
 import {
   electionGraceMs,

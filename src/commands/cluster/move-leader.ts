@@ -7,7 +7,7 @@ import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
 import { formatUnpaddedHexId } from '../printers/simple.ts';
-import { mapNumberParseError, parseUint64 } from '../text/go-numbers.ts';
+import { mapNumberParseError, parseUint64 } from '../../base/text/go-numbers.ts';
 import { createEndpointClient } from './each-endpoint.ts';
 
 export const moveLeaderCommand: CommandSpec = {

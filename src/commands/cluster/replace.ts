@@ -11,8 +11,8 @@ import { formatUnpaddedHexId } from '../printers/simple.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { createEndpointClient } from './each-endpoint.ts';
-import { isMemberUnreachableError } from './list-members.ts';
-import { completeMemberRemovalRecord, saveMemberRemovalRecord } from './removal-record.ts';
+import { isMemberUnreachableError } from '../../ops/list-members.ts';
+import { completeMemberRemovalRecord, saveMemberRemovalRecord } from '../../ops/replace/removal-record.ts';
 import {
   mustRemoveOldMemberFirst,
   isTransientMembershipError,
@@ -20,10 +20,10 @@ import {
   ReplacementPlanner,
   toPrintableText,
   describeStrayMember,
-} from '../../ops/replace-plan.ts';
+} from '../../ops/replace/replace-plan.ts';
 import { promoteLearner } from '../../ops/promote.ts';
 import { peersMissingFromSuccessor, probeMemberPresence } from '../../ops/fault-tolerance-change.ts';
-import { formatMemberStartCommands } from '../text/start-commands.ts';
+import { formatMemberStartCommands } from '../../ops/start-commands.ts';
 import { checkPeerUrls } from './peer-urls.ts';
 
 /**

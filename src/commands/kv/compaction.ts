@@ -3,7 +3,7 @@ import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cl
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { counter, mapNumberParseError, parseInt64 } from '../text/go-numbers.ts';
+import { counter, mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
 
 export const compactionCommand: CommandSpec = {
   name: 'compaction',

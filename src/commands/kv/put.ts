@@ -13,7 +13,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, stdin } from '../process/output.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import { mapNumberParseError, parseInt64 } from '../text/go-numbers.ts';
+import { mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { reportExtraArgs } from './key-range.ts';
 

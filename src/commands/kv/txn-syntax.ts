@@ -12,7 +12,7 @@ import { findCommand, UnknownCommand } from '../cli/find-command.ts';
 import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
 import { stdin } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { counter, NumberParseError, mapNumberParseError, parseInt64 } from '../text/go-numbers.ts';
+import { counter, NumberParseError, mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
 import { goWhitespaceChars, splitLineIntoWords, trimGoWhitespace, unquoteWord } from '../cli/words.ts';
 import { delCommand, parseDelRequest } from './del.ts';

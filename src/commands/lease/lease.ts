@@ -10,7 +10,7 @@ import { rpcErrorToCommandError, formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { formatPaddedHexId } from '../printers/simple.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
-import { counter, mapNumberParseError, parseInt64, parseSeconds } from '../text/go-numbers.ts';
+import { counter, mapNumberParseError, parseInt64, parseSeconds } from '../../base/text/go-numbers.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
 /** Maximum number of keys that are named before they are deleted. */

@@ -86,8 +86,8 @@ async function loadFormat(format: string, { pairColumns }: PrintOptions, own: bo
     const { templateOutputFormat } = await import('./template-format.ts');
     const rendering =
       kind === 'jsonpath'
-        ? (await import('./jsonpath.ts')).compileJsonPath(expression)
-        : (await import('./template.ts')).compileGoTemplate(expression);
+        ? (await import('../../template/jsonpath.ts')).compileJsonPath(expression)
+        : (await import('../../template/go-template.ts')).compileGoTemplate(expression);
     return (its) => templateOutputFormat(its, rendering);
   }
   const load = Object.hasOwn(formats, format)

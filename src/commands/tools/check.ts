@@ -9,7 +9,7 @@ import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
 import { createEndpointClient } from '../cluster/each-endpoint.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
-import { runWriteLoad, type WriteLoadResult } from './write-load.ts';
+import { runWriteLoad, type WriteLoadResult } from '../../ops/write-load.ts';
 
 type Size = 's' | 'm' | 'l' | 'xl';
 const sizes: Readonly<Record<string, Size>> = {

@@ -8,8 +8,8 @@ import {
   readRemovalRecordEndpoints,
   saveMemberRemovalRecord,
   readMemberRemovalRecord,
-} from '../../../../src/commands/cluster/removal-record.ts';
-import { formatMemberStartCommands } from '../../../../src/commands/text/start-commands.ts';
+} from '../../../../src/ops/replace/removal-record.ts';
+import { formatMemberStartCommands } from '../../../../src/ops/start-commands.ts';
 import { renderTopLines } from '../../../../src/commands/cluster/top/view.ts';
 import { commandLine, Desk } from '../../../support/command-line.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';

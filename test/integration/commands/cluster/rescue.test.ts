@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
-import { otherSettingsHint } from '../../../../src/commands/text/start-commands.ts';
+import { otherSettingsHint } from '../../../../src/ops/start-commands.ts';
 import * as offline from '../../../../src/commands/util/offline.ts';
 import type { SurvivingMember } from '../../../../src/commands/util/offline.ts';
 import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';

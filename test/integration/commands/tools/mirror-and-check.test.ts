@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatPerfVerdicts } from '../../../../src/commands/tools/check.ts';
-import { runWriteLoad } from '../../../../src/commands/tools/write-load.ts';
+import { runWriteLoad } from '../../../../src/ops/write-load.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { Desk, type RunningLine } from '../../../support/command-line.ts';
 

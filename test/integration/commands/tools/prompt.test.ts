@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream';
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 // Loaded now, and not while a test waits for the prompt.
 import '../../../../src/commands/cli/line-editor.ts';
-import * as load from '../../../../src/commands/tools/write-load.ts';
+import * as load from '../../../../src/ops/write-load.ts';
 import { Desk, type RunningLine } from '../../../support/command-line.ts';
 
 let desk: Desk;

@@ -36,7 +36,7 @@ export const faults = [
     shows: /replace takes the url/,
     changes: [
       [
-        'src/ops/replace-plan.ts',
+        'src/ops/replace/replace-plan.ts',
         "if (next !== undefined && next.name !== '' && next.name !== this.name)",
         "if (next !== undefined && next.name === '' && next.name !== '')",
       ],
@@ -48,7 +48,7 @@ export const faults = [
     commands: 'replaceMember',
     shows: /replace takes the name/,
     changes: [
-      ['src/ops/replace-plan.ts', 'if (namesake !== undefined)', 'if (namesake !== undefined && namesake === old)'],
+      ['src/ops/replace/replace-plan.ts', 'if (namesake !== undefined)', 'if (namesake !== undefined && namesake === old)'],
     ],
   },
   {
@@ -58,7 +58,7 @@ export const faults = [
     shows: /before its successor was there/,
     changes: [
       [
-        'src/ops/replace-plan.ts',
+        'src/ops/replace/replace-plan.ts',
         'old !== undefined && (old.takesPart === false || old.learner)',
         "old !== undefined && old.presence !== 'serves'",
       ],
@@ -201,7 +201,7 @@ export const faults = [
     shows: /does not put a new disk/,
     changes: [
       [
-        'src/ops/replace-plan.ts',
+        'src/ops/replace/replace-plan.ts',
         'if (old === undefined || was?.mayLive !== true) return;',
         'if (old === undefined) return;',
       ],

@@ -8,7 +8,7 @@ import {
   parseInt64,
   parseSeconds,
   parseUint64,
-} from '../../../../src/commands/text/go-numbers.ts';
+} from '../../../../src/base/text/go-numbers.ts';
 
 const tried = (read: () => unknown): unknown => {
   try {

@@ -1,7 +1,7 @@
 // Durations as etcd's tools print them.
 import { expect, it } from 'vitest';
 import { formatDuration } from '../../../../src/base/duration.ts';
-import { parseDuration, parseSeconds } from '../../../../src/commands/text/go-numbers.ts';
+import { parseDuration, parseSeconds } from '../../../../src/base/text/go-numbers.ts';
 
 it.each([
   [0, '0s'],

@@ -1,5 +1,5 @@
 /** A scanner for expressions given by a flag. */
-import { badArgsError } from '../process/exit.ts';
+import { badArgsError } from '../commands/process/exit.ts';
 
 export class ExpressionScanner {
   protected readonly text: string;

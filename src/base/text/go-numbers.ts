@@ -2,8 +2,8 @@
  * Parses and prints numbers, booleans and durations like the flags of etcd's tools. Scripts may
  * depend on the error texts.
  */
-import { parseDurationOrError } from '../../base/duration.ts';
-import { parseGoBool, parseGoInt, parseGoUint, clampToSafeInteger } from '../../base/text/strconv.ts';
+import { parseDurationOrError } from '../duration.ts';
+import { parseGoBool, parseGoInt, parseGoUint, clampToSafeInteger } from './strconv.ts';
 
 const int64Min = -(2n ** 63n);
 const int64Max = 2n ** 63n - 1n;

@@ -1,8 +1,8 @@
 // Templates as Go's text/template runs them, over a JSON answer.
 import { expect, it } from 'vitest';
-import { compileGoTemplate } from '../../../../src/commands/printers/template.ts';
-import { CommandError } from '../../../../src/commands/process/exit.ts';
-import { parseJsonTree, type JsonTree } from '../../../../src/decode/json-text.ts';
+import { compileGoTemplate } from '../../../src/template/go-template.ts';
+import { CommandError } from '../../../src/commands/process/exit.ts';
+import { parseJsonTree, type JsonTree } from '../../../src/decode/json-text.ts';
 
 const answer = parseJsonTree(
   '{"header":{"revision":7},"kvs":[{"key":"a","version":1,"value":{"port":80}},{"key":"b","version":2,"value":"x"}],"count":2,"id":12345678901234567890,"none":[],"no":false}',

@@ -1,12 +1,12 @@
-import type { MemberListResponse } from '../../api/gen/etcdserverpb.ts';
-import { Cluster } from '../../api/gen/methods.ts';
-import { Code, RpcError } from '../../api/status.ts';
-import type { CommandInvocation } from '../cli/invocation.ts';
-import { CommandError, ExitCode } from '../process/exit.ts';
-import { etcdErrorName } from '../../client/errors.ts';
-import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
-import { findRpcErrorCause } from '../../bulk/txn-splitter.ts';
-import { createEndpointClient } from './each-endpoint.ts';
+import type { MemberListResponse } from '../api/gen/etcdserverpb.ts';
+import { Cluster } from '../api/gen/methods.ts';
+import { Code, RpcError } from '../api/status.ts';
+import type { CommandInvocation } from '../commands/cli/invocation.ts';
+import { CommandError, ExitCode } from '../commands/process/exit.ts';
+import { etcdErrorName } from '../client/errors.ts';
+import { isGrpcProxyMemberList } from '../client/health/member-list.ts';
+import { findRpcErrorCause } from '../bulk/txn-splitter.ts';
+import { createEndpointClient } from '../commands/cluster/each-endpoint.ts';
 
 /**
  * Lists the members that a majority agrees on. A member without a connection to the others answers

@@ -1,8 +1,8 @@
 // Expressions as kubectl's users write them; the first are those of its documentation, over its example.
 import { describe, expect, it } from 'vitest';
-import { compileJsonPath } from '../../../../src/commands/printers/jsonpath.ts';
-import { CommandError } from '../../../../src/commands/process/exit.ts';
-import { parseJsonTree, type JsonTree } from '../../../../src/decode/json-text.ts';
+import { compileJsonPath } from '../../../src/template/jsonpath.ts';
+import { CommandError } from '../../../src/commands/process/exit.ts';
+import { parseJsonTree, type JsonTree } from '../../../src/decode/json-text.ts';
 
 const list = parseJsonTree(`{
   "kind": "List",

@@ -7,7 +7,7 @@
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { xdgUserDirectory } from '../cli/contexts.ts';
+import { xdgUserDirectory } from '../../commands/cli/contexts.ts';
 
 export interface MemberRemovalKey {
   readonly cluster: string;

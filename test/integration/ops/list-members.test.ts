@@ -1,8 +1,8 @@
 // Commands that change members, given endpoints of which one is cut off from the others: it holds what needs a majority.
 import { expect, it } from 'vitest';
-import { Cluster } from '../../../../src/api/gen/methods.ts';
-import { commandLine } from '../../../support/command-line.ts';
-import { ScriptedMember } from '../scripted-member.ts';
+import { Cluster } from '../../../src/api/gen/methods.ts';
+import { commandLine } from '../../support/command-line.ts';
+import { ScriptedMember } from '../commands/scripted-member.ts';
 
 it.each(['first', 'last'])('the members are listed by the others: it is named %s', async (place) => {
   const [cut, good] = [await ScriptedMember.start(), await ScriptedMember.start()];

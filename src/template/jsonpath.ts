@@ -3,9 +3,9 @@
  * with one comparison. Never executes any part of the user's text.
  */
 import { ExpressionScanner } from './scanner.ts';
-import type { JsonTree } from '../../decode/json-text.ts';
-import { badArgsError } from '../process/exit.ts';
-import { compareJsonTrees, type OutputTemplate, formatJsonTree } from './template-format.ts';
+import type { JsonTree } from '../decode/json-text.ts';
+import { badArgsError } from '../commands/process/exit.ts';
+import { compareJsonTrees, type OutputTemplate, formatJsonTree } from '../commands/printers/template-format.ts';
 
 type Step =
   | { readonly kind: 'fields'; readonly names: readonly string[] }

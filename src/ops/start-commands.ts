@@ -1,7 +1,7 @@
 /** The command lines that start a new member on its machine. */
-import type { Member } from '../../api/gen/etcdserverpb.ts';
-import { urlHostname, isLoopback } from '../../client/health/hosts.ts';
-import { defaultQuotaBytes } from '../../server/apply/quota.ts';
+import type { Member } from '../api/gen/etcdserverpb.ts';
+import { urlHostname, isLoopback } from '../client/health/hosts.ts';
+import { defaultQuotaBytes } from '../server/apply/quota.ts';
 
 /** Quotes a word for a shell if necessary. */
 export const quoteShellWord = (text: string): string =>

@@ -3,31 +3,31 @@
  * interrupted replacement can be continued by repeating the command.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Member } from '../api/gen/etcdserverpb.ts';
-import { Code, type ErrorName } from '../api/status.ts';
-import { leadsOwnCluster } from '../client/health/cluster-health.ts';
-import { etcdErrorName } from '../client/errors.ts';
-import { isForwardedPromoteError } from '../client/forwarded-promote-error.ts';
-import { findEtcdErrorName, findRpcErrorCause } from '../bulk/txn-splitter.ts';
-import type { MemberPresence } from '../client/health/presence.ts';
-import type { ClusterHealth } from '../client/health/cluster-check.ts';
-import type { ActionPreview } from '../commands/cli/confirm.ts';
-import type { CommandInvocation } from '../commands/cli/invocation.ts';
-import { formatUnpaddedHexId } from '../commands/printers/simple.ts';
-import { badArgsError, CommandError, ExitCode } from '../commands/process/exit.ts';
-import { quoteIfUnprintable, argumentToBytes } from '../base/text/quote.ts';
-import { listMembersRejectingProxy } from '../commands/cluster/list-members.ts';
+import type { Member } from '../../api/gen/etcdserverpb.ts';
+import { Code, type ErrorName } from '../../api/status.ts';
+import { leadsOwnCluster } from '../../client/health/cluster-health.ts';
+import { etcdErrorName } from '../../client/errors.ts';
+import { isForwardedPromoteError } from '../../client/forwarded-promote-error.ts';
+import { findEtcdErrorName, findRpcErrorCause } from '../../bulk/txn-splitter.ts';
+import type { MemberPresence } from '../../client/health/presence.ts';
+import type { ClusterHealth } from '../../client/health/cluster-check.ts';
+import type { ActionPreview } from '../../commands/cli/confirm.ts';
+import type { CommandInvocation } from '../../commands/cli/invocation.ts';
+import { formatUnpaddedHexId } from '../../commands/printers/simple.ts';
+import { badArgsError, CommandError, ExitCode } from '../../commands/process/exit.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+import { listMembersRejectingProxy } from '../list-members.ts';
 import {
   readRemovalRecordEndpoints,
   type MemberRemovalKey,
   readMemberRemovalRecord,
-} from '../commands/cluster/removal-record.ts';
+} from './removal-record.ts';
 import {
   electionGraceMs,
   probeClusterHealth,
   type FaultToleranceChange,
   computeFaultToleranceChange,
-} from './fault-tolerance-change.ts';
+} from '../fault-tolerance-change.ts';
 
 export const toPrintableText = (text: string): string => quoteIfUnprintable(argumentToBytes(text));
 

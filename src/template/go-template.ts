@@ -4,9 +4,9 @@
  * supported; lists and objects are printed as JSON. Never executes any part of the user's text.
  */
 import { ExpressionScanner } from './scanner.ts';
-import type { JsonTree } from '../../decode/json-text.ts';
-import { badArgsError } from '../process/exit.ts';
-import type { OutputTemplate } from './template-format.ts';
+import type { JsonTree } from '../decode/json-text.ts';
+import { badArgsError } from '../commands/process/exit.ts';
+import type { OutputTemplate } from '../commands/printers/template-format.ts';
 import {
   isTemplateTruthy,
   formatTemplateValue,

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { parseTime } from '../../../../src/commands/text/time.ts';
+import { parseTime } from '../../../../src/base/text/time.ts';
 
 const now = '2026-03-02T14:00:00Z';
 const read = (text: string, at = now): string =>

@@ -1,9 +1,9 @@
 // Numbers, durations, sizes, quoted bytes and words of interactive lines, as etcd's tools write and read them.
 import { describe, expect, it } from 'vitest';
-import { fc } from '../property.ts';
+import { fc } from '../../commands/property.ts';
 import { humanBytes } from '../../../../src/base/text/human-bytes.ts';
 import { formatDuration } from '../../../../src/base/duration.ts';
-import { parseDuration, parseInt64 } from '../../../../src/commands/text/go-numbers.ts';
+import { parseDuration, parseInt64 } from '../../../../src/base/text/go-numbers.ts';
 import { bytesToArgument, formatHexEscapes, quote, argumentToBytes } from '../../../../src/base/text/quote.ts';
 import { splitLineIntoWords, unquoteWord } from '../../../../src/commands/cli/words.ts';
 

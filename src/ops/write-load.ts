@@ -2,9 +2,9 @@
  * Creates a write load for the checks: a number of callers, each with one put at a time, and a
  * limit for the puts per second.
  */
-import { KV } from '../../api/gen/methods.ts';
-import { Client } from '../../client/client.ts';
-import type { ClientOptions } from '../../client/options.ts';
+import { KV } from '../api/gen/methods.ts';
+import { Client } from '../client/client.ts';
+import type { ClientOptions } from '../client/options.ts';
 
 export interface WriteLoad {
   readonly prefix: string;

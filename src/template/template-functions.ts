@@ -1,8 +1,8 @@
 /** The functions for templates: Go's own, and kubectl's. */
-import { stringifyDecodedJson, type JsonTree } from '../../decode/json-text.ts';
-import { CommandError, ExitCode } from '../process/exit.ts';
-import { quote } from '../../base/text/quote.ts';
-import { compareJsonTrees, formatJsonTree } from './template-format.ts';
+import { stringifyDecodedJson, type JsonTree } from '../decode/json-text.ts';
+import { CommandError, ExitCode } from '../commands/process/exit.ts';
+import { quote } from '../base/text/quote.ts';
+import { compareJsonTrees, formatJsonTree } from '../commands/printers/template-format.ts';
 
 /** The error for a value that a function cannot use. */
 export function templateError(text: string): CommandError {
