@@ -1,4 +1,4 @@
-// What a machine can check of the house style: import directions, banned globals in core rooms, unused files, leftovers.
+// What a machine can check of the house style: import directions, banned globals in core modules, unused files, leftovers.
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -10,8 +10,8 @@ const files = readdirSync(src, { recursive: true, encoding: 'utf8' })
   .sort();
 const text = new Map(files.map((f) => [f, readFileSync(join(src, f), 'utf8')]));
 
-/** Longest match wins; the room of a file is where it lives. */
-const rooms = [
+/** Longest match wins; the module of a file is where it lives. */
+const modules = [
   'base',
   'raft',
   'store',
@@ -19,6 +19,7 @@ const rooms = [
   'wire',
   'client',
   'decode',
+  'template',
   'bulk',
   'backup',
   'ops',
@@ -48,12 +49,12 @@ const rooms = [
   'server/times',
   'server/start',
 ] as const;
-type Room = (typeof rooms)[number] | 'entry' | 'server';
+type Module = (typeof modules)[number] | 'entry' | 'server';
 
-function roomOf(file: string): Room {
-  let best: Room = file.startsWith('server/') ? 'server' : 'entry';
+function moduleOf(file: string): Module {
+  let best: Module = file.startsWith('server/') ? 'server' : 'entry';
   let length = 0;
-  for (const r of rooms)
+  for (const r of modules)
     if (file.startsWith(`${r}/`) && r.length > length) {
       best = r;
       length = r.length;
@@ -61,8 +62,8 @@ function roomOf(file: string): Room {
   return best;
 }
 
-const state: readonly Room[] = ['server/lease', 'server/auth', 'server/membership', 'server/alarm'];
-const belowConsensus: readonly Room[] = [
+const state: readonly Module[] = ['server/lease', 'server/auth', 'server/membership', 'server/alarm'];
+const belowConsensus: readonly Module[] = [
   'base',
   'raft',
   'api',
@@ -75,8 +76,8 @@ const belowConsensus: readonly Room[] = [
   'server/txn',
   'server/apply',
 ];
-/** What each room may import besides itself. A missing room may import everything: the entry, the server's start, the commands. */
-const allowed: Partial<Record<Room, readonly Room[]>> = {
+/** What each module may import besides itself. A missing module may import everything: the entry, the server's start, the commands. */
+const allowed: Partial<Record<Module, readonly Module[]>> = {
   base: [],
   raft: ['base'],
   api: ['base', 'raft'],
@@ -84,6 +85,10 @@ const allowed: Partial<Record<Room, readonly Room[]>> = {
   wire: ['base', 'api'],
   client: ['base', 'api', 'wire'],
   decode: ['base', 'api'],
+  template: ['base', 'api', 'decode'],
+  bulk: ['base', 'api', 'wire', 'client', 'decode', 'host'],
+  ops: ['base', 'api', 'wire', 'client', 'bulk', 'host', 'server', ...modules.filter((m) => m.startsWith('server/'))],
+  backup: ['base', 'api', 'wire', 'client', 'store', 'ops', 'server', 'server/offline', 'server/mvcc'],
   console: ['base', 'api', 'wire', 'client', 'decode', 'bulk'],
   // What runs in the browser knows of the rest only how its server speaks, and how texts are laid out.
   'console/page': ['console', 'decode'],
@@ -112,16 +117,15 @@ const allowed: Partial<Record<Room, readonly Room[]>> = {
 };
 
 /**
- * Folders of `src/commands` and what each may import of the others. The four first know no command; of commands, those on keys and those on members
+ * Folders of `src/commands` and what each may import of the others. The first three know no command; of commands, those on keys and those on members
  * are used by later ones. Files that lie loose put everything together.
  */
 const commandFolders: Readonly<Record<string, readonly string[]>> = (() => {
-  const frame = ['text', 'process', 'printers', 'cli'];
+  const frame = ['process', 'printers', 'cli'];
   return {
-    text: [],
-    process: ['text'],
-    printers: ['text', 'process'],
-    cli: ['text', 'process', 'printers'],
+    process: [],
+    printers: ['process'],
+    cli: ['process', 'printers'],
     ...Object.fromEntries(
       ['access', 'cert', 'concurrency', 'dev', 'kv', 'lease', 'proxy', 'server', 'ui', 'util'].map((f) => [f, frame]),
     ),
@@ -149,8 +153,8 @@ function importsOf(file: string): Import[] {
 const imports = files.flatMap(importsOf);
 const resolveLocal = (i: Import): string => relative(src, join(src, dirname(i.from), i.to));
 
-/** Rooms that must not touch the outside: time, randomness, files, sockets and the process come in through seams. */
-const core: readonly Room[] = [
+/** Modules that must not touch the outside: time, randomness, files, sockets and the process come in through seams. */
+const core: readonly Module[] = [
   'raft',
   'base',
   'api',
@@ -183,8 +187,8 @@ describe('tidy', () => {
     const wrong: string[] = [];
     for (const i of imports) {
       if (!i.to.startsWith('.')) continue;
-      const from = roomOf(i.from);
-      const to = roomOf(resolveLocal(i));
+      const from = moduleOf(i.from);
+      const to = moduleOf(resolveLocal(i));
       const may = allowed[from];
       if (from === to || may === undefined || may.includes(to)) continue;
       wrong.push(`${i.from} (${from}) imports ${resolveLocal(i)} (${to})`);
@@ -211,10 +215,10 @@ describe('tidy', () => {
     expect(new Set(files.map(folderOf).filter((f) => f !== undefined))).toEqual(new Set(Object.keys(commandFolders)));
   });
 
-  it('core rooms reach the outside through seams only', () => {
+  it('core modules reach the outside through seams only', () => {
     const wrong: string[] = [];
     for (const f of files) {
-      if (!core.includes(roomOf(f))) continue;
+      if (!core.includes(moduleOf(f))) continue;
       for (const i of importsOf(f)) if (bannedModules.test(i.to)) wrong.push(`${f} imports ${i.to}`);
       const hit = bannedGlobals.exec(codeOf(text.get(f)!));
       if (hit) wrong.push(`${f} uses ${hit[0]}`);
@@ -222,8 +226,8 @@ describe('tidy', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('libraries stay in their rooms', () => {
-    const owner: Record<string, readonly Room[]> = {
+  it('libraries stay in their modules', () => {
+    const owner: Record<string, readonly Module[]> = {
       '@grpc/grpc-js': ['wire'],
       'node:http2': ['wire', 'server/http', 'client'],
       protobufjs: ['api'],
@@ -232,7 +236,7 @@ describe('tidy', () => {
       ora: ['commands'],
       'cli-table3': ['commands'],
     };
-    const wrong = imports.filter((i) => owner[i.to] !== undefined && !owner[i.to]!.includes(roomOf(i.from)));
+    const wrong = imports.filter((i) => owner[i.to] !== undefined && !owner[i.to]!.includes(moduleOf(i.from)));
     expect(wrong.map((i) => `${i.from} imports ${i.to}`)).toEqual([]);
   });
 

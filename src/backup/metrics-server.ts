@@ -1,14 +1,14 @@
 /** Serves `/metrics`, `/readyz` and `/livez` for `backup run --listen-metrics-urls`. */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
-import { badArgsError, CommandError, ExitCode } from '../commands/process/exit.ts';
 import type { BackupJobStatus } from './job-status.ts';
+import { OperationError } from '../base/operation-error.ts';
 
 /** Scrapers and probes need a few. More would take descriptors from the backups. */
 const connectionsMax = 64;
 const idleMsMax = 60_000;
 
-/** @returns a function that closes the listeners. @throws CommandError for an invalid URL, or if it cannot listen */
+/** @returns a function that closes the listeners. @throws OperationError for an invalid URL, or if it cannot listen */
 export async function serveBackupMetrics(urls: readonly string[], status: BackupJobStatus): Promise<() => void> {
   const addresses = urls.map(parseListenUrl);
   const servers: Server[] = [];
@@ -25,7 +25,7 @@ export async function serveBackupMetrics(urls: readonly string[], status: Backup
     servers.push(server);
     await once(server.listen(address), 'listening').catch((error: Error) => {
       close();
-      throw new CommandError(ExitCode.Error, `cannot serve --listen-metrics-urls: ${error.message}`, { cause: error });
+      throw new OperationError('failed', `cannot serve --listen-metrics-urls: ${error.message}`, { cause: error });
     });
     // A connection that cannot be accepted must not stop the backups.
     server.on('error', () => undefined);
@@ -44,6 +44,9 @@ function respond(path: string, status: BackupJobStatus): readonly [code: number,
 function parseListenUrl(text: string): { readonly host: string; readonly port: number } {
   const [, host, port] = /^http:\/\/(\[[\da-f:.]+\]|[\w.-]+):(\d{1,5})\/?$/i.exec(text.trim()) ?? [];
   if (host === undefined || !(Number(port) >= 1 && Number(port) <= 65_535))
-    throw badArgsError(`--listen-metrics-urls takes URLs such as http://127.0.0.1:2382, not ${JSON.stringify(text)}`);
+    throw new OperationError(
+      'usage',
+      `--listen-metrics-urls takes URLs such as http://127.0.0.1:2382, not ${JSON.stringify(text)}`,
+    );
   return { host: host.replace(/^\[|\]$/g, ''), port: Number(port) };
 }

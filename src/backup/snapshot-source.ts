@@ -5,16 +5,14 @@ import { Code, RpcError } from '../api/status.ts';
 import { utf8Bytes } from '../base/bytes.ts';
 import type { Client } from '../client/client.ts';
 import { etcdErrorName } from '../client/errors.ts';
-import type { CommandInvocation } from '../commands/cli/invocation.ts';
-import { rpcErrorToCommandError, formatRpcError } from '../commands/cli/rpc-failure.ts';
-import { createEndpointClient, resolveTargetEndpoints } from '../commands/cluster/each-endpoint.ts';
-import { downloadVerifiedSnapshot } from '../ops/snapshot-stream.ts';
-import { CommandError, ExitCode } from '../commands/process/exit.ts';
-import { writeStderr } from '../commands/process/output.ts';
+import { downloadVerifiedSnapshot, type SnapshotSource } from '../ops/snapshot-stream.ts';
 import type { Manifest } from './catalog.ts';
 import type { SnapshotInfo } from './take-backup.ts';
 import { hasQuotaForMarkerLease, grantMarker } from './lineage/marker-leases.ts';
 import { OperationError } from '../base/operation-error.ts';
+import { formatRpcError } from '../client/rpc-error-text.ts';
+import { type ClusterAccess, toOperationError } from '../ops/cluster-access.ts';
+import type { Reporter } from '../ops/reporter.ts';
 
 interface Member {
   readonly endpoint: string;
@@ -47,17 +45,17 @@ const revisionsBehindMax = 1000;
  * most work. A member without a leader comes late, since it may lack recent writes. A corrupt one
  * comes last.
  */
-async function rankSnapshotSources(inv: CommandInvocation, open: Client[]): Promise<Member[]> {
+async function rankSnapshotSources(cluster: ClusterAccess, open: Client[]): Promise<Member[]> {
   let failed: unknown;
-  const asked = (await resolveTargetEndpoints(inv)).map(
+  const asked = (await cluster.targetEndpoints()).map(
     async (endpoint): Promise<Omit<Member, 'isCorrupt'> | undefined> => {
-      const client = await createEndpointClient(inv, endpoint);
+      const client = await cluster.connect(endpoint);
       open.push(client);
       try {
         return {
           endpoint,
           client,
-          status: await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs }),
+          status: await client.call(Maintenance.status, {}, { timeoutMs: cluster.timeoutMs }),
         };
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
@@ -67,7 +65,7 @@ async function rankSnapshotSources(inv: CommandInvocation, open: Client[]): Prom
     },
   );
   const answered = (await Promise.all(asked)).filter((m) => m !== undefined);
-  if (answered.length === 0) throw rpcErrorToCommandError(failed);
+  if (answered.length === 0) throw toOperationError(failed);
   // Each member reports the alarms of all members.
   const corrupt = new Set(answered.flatMap(({ status }) => status.errors.flatMap(corruptMember)));
   const members = answered.map((m) => ({
@@ -75,7 +73,7 @@ async function rankSnapshotSources(inv: CommandInvocation, open: Client[]): Prom
     isCorrupt: corrupt.has(0n) || corrupt.has(m.status.header?.memberId ?? 0n),
   }));
   if (new Set(members.map((m) => m.status.header?.clusterId)).size > 1)
-    throw new CommandError(ExitCode.Error, 'the endpoints belong to several clusters: back up one at a time');
+    throw new OperationError('failed', 'the endpoints belong to several clusters: back up one at a time');
   const revision = (m: Member): number => m.status.header?.revision ?? 0;
   const newest = Math.max(...members.map(revision));
   const cost = (m: Member): number => {
@@ -126,13 +124,14 @@ async function isUpToDate({ client, status }: Member, timeoutMs: number): Promis
 async function* upToDateFirst(
   members: readonly Member[],
   timeoutMs: number,
+  reporter: Reporter,
 ): AsyncGenerator<Member & { readonly isSure: boolean }, void> {
   const doubtful: Member[] = [];
   for (const m of members)
     if (!m.isCorrupt && (await isUpToDate(m, timeoutMs))) yield { ...m, isSure: true };
     else doubtful.push(m);
   for (const m of doubtful) {
-    writeStderr(`${m.endpoint}: ${describeSourceProblem(m)}\n`);
+    reporter.log(`${m.endpoint}: ${describeSourceProblem(m)}`);
     yield { ...m, isSure: false };
   }
 }
@@ -147,22 +146,21 @@ function describeSourceProblem({ isCorrupt, status }: Member): string {
 
 async function tryDifferentialBackup(
   since: Manifest,
-  inv: CommandInvocation,
-  client: Client,
+  source: SnapshotSource,
   write: (bytes: Uint8Array) => void,
   stop: AbortSignal,
 ): Promise<boolean> {
   const { takeDifferentialBackup } = await import('./differential/take-differential.ts');
-  return takeDifferentialBackup(inv, client, { since, write, stop });
+  return takeDifferentialBackup(source, { since, write, stop });
 }
 
 const idText = (id: bigint | undefined): string => (id ?? 0n).toString(16);
 
 /** The cluster id in the format that entries use. */
-export async function fetchClusterIdHex(inv: CommandInvocation): Promise<string> {
+export async function fetchClusterIdHex(cluster: ClusterAccess): Promise<string> {
   const open: Client[] = [];
   try {
-    return idText((await rankSnapshotSources(inv, open))[0]?.status.header?.clusterId);
+    return idText((await rankSnapshotSources(cluster, open))[0]?.status.header?.clusterId);
   } finally {
     for (const client of open) client.close();
   }
@@ -172,7 +170,7 @@ export async function fetchClusterIdHex(inv: CommandInvocation): Promise<string>
  * Gets a snapshot, or what is new since a whole backup. @param wholeOf  see `MakeBackupOptions.take`
  */
 export async function fetchSnapshotFromBestMember(
-  inv: CommandInvocation,
+  { cluster, reporter }: { readonly cluster: ClusterAccess; readonly reporter: Reporter },
   write: (bytes: Uint8Array) => void,
   restart: () => void,
   stop: AbortSignal,
@@ -181,21 +179,26 @@ export async function fetchSnapshotFromBestMember(
 ): Promise<SnapshotInfo> {
   const open: Client[] = [];
   try {
-    const members = await rankSnapshotSources(inv, open);
+    const members = await rankSnapshotSources(cluster, open);
     let left = members.length;
-    for await (const { endpoint, client, status, isSure, isCorrupt } of upToDateFirst(members, inv.commandTimeoutMs))
+    for await (const { endpoint, client, status, isSure, isCorrupt } of upToDateFirst(
+      members,
+      cluster.timeoutMs,
+      reporter,
+    ))
       try {
         left--;
         const clusterId = idText(status.header?.clusterId);
         const whole = isSure ? await wholeOf(clusterId) : undefined;
-        const isContinued = whole !== undefined && (await tryDifferentialBackup(whole, inv, client, write, stop));
-        if (!isContinued) await downloadVerifiedSnapshot(inv, client, write, stop);
+        const source = { client, cluster, reporter };
+        const isContinued = whole !== undefined && (await tryDifferentialBackup(whole, source, write, stop));
+        if (!isContinued) await downloadVerifiedSnapshot(source, write, stop);
         // A member without a connection to the leader could not grant the lease, and would only
         // wait.
         const marked =
           isSure &&
           hasQuotaForMarkerLease(status) &&
-          (await grantMarker(client, mark, status.raftTerm, inv.commandTimeoutMs));
+          (await grantMarker(client, mark, status.raftTerm, cluster.timeoutMs));
         return {
           clusterId,
           memberId: idText(status.header?.memberId),
@@ -208,7 +211,7 @@ export async function fetchSnapshotFromBestMember(
       } catch (error) {
         const another = error instanceof RpcError || error instanceof OperationError;
         if (!another || left === 0) throw error;
-        writeStderr(`${endpoint}: ${formatRpcError(error)}; asking another member\n`);
+        reporter.log(`${endpoint}: ${formatRpcError(error)}; asking another member`);
         restart();
       }
     throw new TypeError('no member');

@@ -6,8 +6,7 @@ import type { Member } from '../api/gen/etcdserverpb.ts';
 import { faultTolerance, type QuorumParticipant } from '../client/health/fault-tolerance.ts';
 import type { MemberPresence } from '../client/health/presence.ts';
 import { type ClusterHealth, checkCluster } from '../client/health/cluster-check.ts';
-import { clientOptionsFromFlags } from '../commands/cli/client-options.ts';
-import type { CommandInvocation } from '../commands/cli/invocation.ts';
+import type { ClusterAccess } from './cluster-access.ts';
 
 /** How long to wait for the answer of one member, ms. */
 const probeMs = 3000;
@@ -30,13 +29,13 @@ export interface FaultToleranceChange {
  * @param withYoung  reports a missing connection also for members that were just started
  */
 export async function probeClusterHealth(
-  inv: CommandInvocation,
+  cluster: ClusterAccess,
   members: readonly Member[],
   clusterId: bigint,
   withYoung = false,
 ): Promise<ClusterHealth> {
-  const options = await clientOptionsFromFlags(inv.flags);
-  const { endpoints } = await inv.client();
+  const options = await cluster.clientOptions();
+  const { endpoints } = await cluster.client();
   return checkCluster({ ...options, endpoints }, { members, clusterId, timeoutMs: probeMs, withYoung });
 }
 

@@ -1,29 +1,29 @@
 import type { MemberListResponse } from '../api/gen/etcdserverpb.ts';
 import { Cluster } from '../api/gen/methods.ts';
 import { Code, RpcError } from '../api/status.ts';
-import type { CommandInvocation } from '../commands/cli/invocation.ts';
-import { CommandError, ExitCode } from '../commands/process/exit.ts';
 import { etcdErrorName } from '../client/errors.ts';
 import { isGrpcProxyMemberList } from '../client/health/member-list.ts';
 import { findRpcErrorCause } from '../bulk/txn-splitter.ts';
-import { createEndpointClient } from '../commands/cluster/each-endpoint.ts';
+import { OperationError } from '../base/operation-error.ts';
+import { type ClusterAccess, callCluster } from './cluster-access.ts';
 
 /**
  * Lists the members that a majority agrees on. A member without a connection to the others answers
  * only after a timeout. Then each endpoint is asked separately, and the command continues with
  * those that answer.
  *
- * @throws CommandError if none answers
+ * @throws OperationError if none answers
  */
-export async function listMembers(inv: CommandInvocation): Promise<MemberListResponse> {
+export async function listMembers(cluster: ClusterAccess): Promise<MemberListResponse> {
   try {
-    return await inv.call(Cluster.memberList, { linearizable: true });
+    return await callCluster(cluster, Cluster.memberList, { linearizable: true });
   } catch (error) {
-    const client = await inv.client();
+    const client = await cluster.client();
     const { endpoints } = client;
-    if (!inv.isTsetcd || endpoints.length < 2 || findRpcErrorCause(error)?.code !== Code.DeadlineExceeded) throw error;
+    if (cluster.isEtcdctl || endpoints.length < 2 || findRpcErrorCause(error)?.code !== Code.DeadlineExceeded)
+      throw error;
     const answers = await Promise.all(
-      endpoints.map(async (endpoint) => ({ endpoint, list: await listMembersAt(inv, endpoint) })),
+      endpoints.map(async (endpoint) => ({ endpoint, list: await listMembersAt(cluster, endpoint) })),
     );
     const first = answers.find((a) => a.list !== undefined)?.list;
     if (first === undefined) throw error;
@@ -34,22 +34,22 @@ export async function listMembers(inv: CommandInvocation): Promise<MemberListRes
 
 /**
  * The same, for whoever judges by the list which members a change leaves.
- * @throws CommandError also if a gRPC proxy answers, since it does not tell who the members are
+ * @throws OperationError also if a gRPC proxy answers, since it does not tell who the members are
  */
-export async function listMembersRejectingProxy(inv: CommandInvocation): Promise<MemberListResponse> {
-  const list = await listMembers(inv);
+export async function listMembersRejectingProxy(cluster: ClusterAccess): Promise<MemberListResponse> {
+  const list = await listMembers(cluster);
   if (!isGrpcProxyMemberList(list.members)) return list;
-  const { endpoints } = await inv.client();
-  throw new CommandError(
-    ExitCode.Error,
+  const { endpoints } = await cluster.client();
+  throw new OperationError(
+    'failed',
     `a gRPC proxy answers at ${endpoints.join(', ')}, and does not tell who the members are: give the endpoints of members`,
   );
 }
 
-async function listMembersAt(inv: CommandInvocation, endpoint: string): Promise<MemberListResponse | undefined> {
-  const client = await createEndpointClient(inv, endpoint);
+async function listMembersAt(cluster: ClusterAccess, endpoint: string): Promise<MemberListResponse | undefined> {
+  const client = await cluster.connect(endpoint);
   try {
-    return await client.call(Cluster.memberList, { linearizable: true }, { timeoutMs: inv.commandTimeoutMs });
+    return await client.call(Cluster.memberList, { linearizable: true }, { timeoutMs: cluster.timeoutMs });
   } catch (error) {
     if (error instanceof RpcError) return undefined;
     throw error;

@@ -3,26 +3,23 @@ import { Cluster } from '../api/gen/methods.ts';
 import { isForwardedPromoteError } from '../client/forwarded-promote-error.ts';
 import { findRpcErrorCause } from '../bulk/txn-splitter.ts';
 import { checkCluster } from '../client/health/cluster-check.ts';
-import { clientOptionsFromFlags } from '../commands/cli/client-options.ts';
-import type { CommandInvocation } from '../commands/cli/invocation.ts';
+import { type ClusterAccess, callCluster } from './cluster-access.ts';
 
-/** Gives a learner its vote. Asks the leader itself when a follower cannot. @throws CommandError */
-export async function promoteLearner(inv: CommandInvocation, ID: bigint): Promise<MemberPromoteResponse> {
+/** Gives a learner its vote. Asks the leader itself when a follower cannot. @throws OperationError */
+export async function promoteLearner(cluster: ClusterAccess, ID: bigint): Promise<MemberPromoteResponse> {
   try {
-    return await inv.call(Cluster.memberPromote, { ID });
+    return await callCluster(cluster, Cluster.memberPromote, { ID });
   } catch (error) {
-    if (!inv.isTsetcd || !isForwardedPromoteError(findRpcErrorCause(error))) throw error;
-    const client = await inv.client();
+    if (cluster.isEtcdctl || !isForwardedPromoteError(findRpcErrorCause(error))) throw error;
+    const client = await cluster.client();
     const { endpoints } = client;
     // A gRPC proxy does not tell who leads.
-    const found = await checkCluster({ ...(await clientOptionsFromFlags(inv.flags)), endpoints }).catch(
-      () => undefined,
-    );
+    const found = await checkCluster({ ...(await cluster.clientOptions()), endpoints }).catch(() => undefined);
     const endpoint = found?.members.find((m) => m.id === found.leader)?.endpoint;
     if (endpoint === undefined) throw error;
     client.endpoints = [endpoint];
     try {
-      return await inv.call(Cluster.memberPromote, { ID });
+      return await callCluster(cluster, Cluster.memberPromote, { ID });
     } finally {
       client.endpoints = endpoints;
     }

@@ -3,9 +3,9 @@ import { Maintenance, type MethodDef } from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError } from '../api/status.ts';
 import type { Client } from '../client/client.ts';
-import type { CommandInvocation } from '../commands/cli/invocation.ts';
-import { startProgressIndicator } from '../commands/cli/progress.ts';
-import { CommandError, ExitCode } from '../commands/process/exit.ts';
+import { OperationError } from '../base/operation-error.ts';
+import type { ClusterAccess } from './cluster-access.ts';
+import type { Reporter } from './reporter.ts';
 
 /**
  * Size of the checksum at the end, and the page size, of which the rest of the file is a multiple.
@@ -13,22 +13,27 @@ import { CommandError, ExitCode } from '../commands/process/exit.ts';
 const hashBytes = 32;
 const sectorBytes = 512;
 
-const brokenSnapshotError = (text: string): CommandError => new CommandError(ExitCode.Interrupted, text);
+/** The member that a snapshot comes from. */
+export interface SnapshotSource {
+  readonly client: Client;
+  readonly cluster: Pick<ClusterAccess, 'timeoutMs' | 'streamTimeoutMs'>;
+  readonly reporter: Reporter;
+}
+
+const brokenSnapshotError = (text: string): OperationError => new OperationError('interrupted', text);
 
 /**
  * Passes the snapshot to `write` piece by piece; resolves with the server's version.
- * @throws CommandError for an incomplete snapshot; RpcError; errors of `write`
+ * @throws OperationError for an incomplete snapshot; RpcError; errors of `write`
  */
 export async function downloadVerifiedSnapshot(
-  inv: CommandInvocation,
-  client: Client,
+  source: SnapshotSource,
   write: (bytes: Uint8Array) => void,
   signal?: AbortSignal,
 ): Promise<string> {
   let version = '';
   await receiveSnapshotStream(
-    inv,
-    client,
+    source,
     Maintenance.snapshot,
     {},
     {
@@ -50,23 +55,22 @@ interface SnapshotChunk {
 
 /**
  * Calls a method that streams a snapshot, and checks that all of it arrives.
- * @throws CommandError for an incomplete snapshot; RpcError; errors of `take`
+ * @throws OperationError for an incomplete snapshot; RpcError; errors of `take`
  */
 export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
-  inv: CommandInvocation,
-  client: Client,
+  { client, cluster, reporter }: SnapshotSource,
   method: MethodDef<Req, Res>,
   request: MessageInit<Req>,
   { take, signal }: { readonly take: (message: Res) => void; readonly signal: AbortSignal | undefined },
 ): Promise<void> {
   // First make sure, within the command's timeout, that the server answers. The stream itself may
   // take any time, unless a timeout was given.
-  await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs });
+  await client.call(Maintenance.status, {}, { timeoutMs: cluster.timeoutMs });
   const { createHash } = await import('node:crypto');
   const { stream } = await client.connection.stream(method, {
-    timeoutMs: inv.flags.given('command-timeout') ? inv.commandTimeoutMs : undefined,
+    timeoutMs: cluster.streamTimeoutMs,
   });
-  const meter = await startProgressIndicator(inv, 'snapshot');
+  const meter = await reporter.startProgress('snapshot');
   let bytes = 0;
   let held = Buffer.alloc(0);
   const hash = createHash('sha256');

@@ -5,8 +5,6 @@
  */
 import { ExpressionScanner } from './scanner.ts';
 import type { JsonTree } from '../decode/json-text.ts';
-import { badArgsError } from '../commands/process/exit.ts';
-import type { OutputTemplate } from '../commands/printers/template-format.ts';
 import {
   isTemplateTruthy,
   formatTemplateValue,
@@ -14,6 +12,8 @@ import {
   templateFunctions,
   type TemplateValue,
 } from './template-functions.ts';
+import type { OutputTemplate } from './output-template.ts';
+import { OperationError } from '../base/operation-error.ts';
 
 interface Operand {
   /**
@@ -250,9 +250,9 @@ function itemsOf(v: TemplateValue): readonly (readonly [JsonTree, JsonTree])[] {
   throw templateError(`range goes over lists and objects, not over ${formatTemplateValue(v)}`);
 }
 
-/** @throws CommandError for an invalid template */
+/** @throws OperationError for an invalid template */
 export function compileGoTemplate(text: string): OutputTemplate {
-  if (text.length > lengthMax) throw badArgsError('--template: the template is too long');
+  if (text.length > lengthMax) throw new OperationError('usage', '--template: the template is too long');
   const parser = new Parser(text);
   const nodes = parser.nodes();
   return {

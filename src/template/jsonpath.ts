@@ -4,8 +4,8 @@
  */
 import { ExpressionScanner } from './scanner.ts';
 import type { JsonTree } from '../decode/json-text.ts';
-import { badArgsError } from '../commands/process/exit.ts';
-import { compareJsonTrees, type OutputTemplate, formatJsonTree } from '../commands/printers/template-format.ts';
+import { compareJsonTrees, type OutputTemplate, formatJsonTree } from './output-template.ts';
+import { OperationError } from '../base/operation-error.ts';
 
 type Step =
   | { readonly kind: 'fields'; readonly names: readonly string[] }
@@ -223,9 +223,9 @@ class Evaluation {
   }
 }
 
-/** @throws CommandError for an invalid expression */
+/** @throws OperationError for an invalid expression */
 export function compileJsonPath(expression: string): OutputTemplate {
-  if (expression.length > lengthMax) throw badArgsError('--jsonpath: the expression is too long');
+  if (expression.length > lengthMax) throw new OperationError('usage', '--jsonpath: the expression is too long');
   // A single path needs no braces.
   const parser = new Parser(/^\s*[.$[][^{]*$/.test(expression) ? `{${expression.trim()}}` : expression);
   const pieces = parser.pieces();

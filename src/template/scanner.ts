@@ -1,5 +1,5 @@
 /** A scanner for expressions given by a flag. */
-import { badArgsError } from '../commands/process/exit.ts';
+import { OperationError } from '../base/operation-error.ts';
 
 export class ExpressionScanner {
   protected readonly text: string;
@@ -11,9 +11,9 @@ export class ExpressionScanner {
     this.text = text;
   }
 
-  /** @throws CommandError that names the current position */
+  /** @throws OperationError that names the current position */
   protected fail(what: string): never {
-    throw badArgsError(`--${this.#flag}: ${what} at character ${this.at + 1}`);
+    throw new OperationError('usage', `--${this.#flag}: ${what} at character ${this.at + 1}`);
   }
 
   /**

@@ -1,12 +1,12 @@
 /** The functions for templates: Go's own, and kubectl's. */
 import { stringifyDecodedJson, type JsonTree } from '../decode/json-text.ts';
-import { CommandError, ExitCode } from '../commands/process/exit.ts';
 import { quote } from '../base/text/quote.ts';
-import { compareJsonTrees, formatJsonTree } from '../commands/printers/template-format.ts';
+import { compareJsonTrees, formatJsonTree } from './output-template.ts';
+import { OperationError } from '../base/operation-error.ts';
 
 /** The error for a value that a function cannot use. */
-export function templateError(text: string): CommandError {
-  return new CommandError(ExitCode.Error, `--template: ${text}`);
+export function templateError(text: string): OperationError {
+  return new OperationError('failed', `--template: ${text}`);
 }
 
 /** A missing field is `undefined`. */

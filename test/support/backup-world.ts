@@ -18,7 +18,6 @@ import { SegmentScratchFile } from '../../src/backup/restore/scratch-file.ts';
 import type { ChainBaseOptions } from '../../src/backup/take-backup.ts';
 import { planRestore, RestoreGraph, type RestorePlan } from '../../src/backup/restore/restore-planner.ts';
 import { RealDisk } from '../../src/host/disk/real-disk.ts';
-import { pruneBackups } from '../../src/commands/backup/prune.ts';
 import type { Fingerprinter } from '../../src/backup/lineage/fingerprint.ts';
 import type { DiskFile } from '../../src/base/disk.ts';
 import { Killed, MemoryPlace } from './backup-place.ts';
@@ -28,6 +27,7 @@ import { ModelStore } from './model-store.ts';
 import { random } from './random.ts';
 import { startAndWrite } from './restored-member.ts';
 import { OperationError } from '../../src/base/operation-error.ts';
+import { pruneBackups } from '../../src/backup/retention/prune.ts';
 
 const hourMs = 3_600_000;
 const silenceMs = 600_000;

@@ -13,14 +13,11 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Client } from '../../client/client.ts';
-import { rpcErrorToCommandError, formatRpcError, waitErrorToCommandError } from '../../commands/cli/rpc-failure.ts';
-import { CommandError, ExitCode, exitCodeFor } from '../../commands/process/exit.ts';
 import type { Manifest } from '../catalog.ts';
 import type { BackupEncryption, BackupEncryptor } from '../crypto/encryption.ts';
 import type { ChainBaseOptions } from '../take-backup.ts';
 import { sleepUnlessAborted } from '../pause.ts';
 import type { BackupStorage } from '../storage/storage.ts';
-import { isOutOfSpaceError } from '../../commands/backup/prune.ts';
 import { type ObservedCompaction, detectCompaction } from './compactions.ts';
 import { ChangeStream, type ChangeStreamOptions, BackupChainEnded, HistoryDiverged } from './change-stream.ts';
 import {
@@ -39,6 +36,9 @@ import { SegmentRecordType } from './segment-records.ts';
 import { type RecorderFaultSource, ReplicationLag } from './replication-lag.ts';
 import { ChainTailChecksums } from './tail-checksums.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { formatRpcError } from '../../client/rpc-error-text.ts';
+import { isOutOfSpaceError } from '../backup-error.ts';
+import { toOperationError } from '../../ops/cluster-access.ts';
 
 /** How often the state is decided, and how soon a failure is retried at first, ms. */
 const tickMs = 1000;
@@ -421,7 +421,7 @@ class ChainRecorder {
     else if (verdict === 'slow' && follower.retryUnfragmented()) this.#progress = { ...before, partialRows: 0 };
     else if (verdict === 'stuck') {
       const why = follower.loss === undefined ? `${follower.endpoint} delivers nothing` : formatRpcError(follower.loss);
-      this.#report('watch', new CommandError(ExitCode.Error, why, { cause: follower.loss }));
+      this.#report('watch', new OperationError('failed', why, { cause: follower.loss }));
       follower.switchMember();
       this.#progress = { ...now, partialRows: 0 };
     }
@@ -574,7 +574,7 @@ class ChainRecorder {
 
   /** Reports why changes do not arrive: once for each outage and kind of failure. */
   #report(failing: RecorderFaultSource, error: unknown): void {
-    const known = waitErrorToCommandError(error, undefined);
+    const known = toOperationError(error);
     if (failing === 'cluster') {
       if (this.#lag.fails(failing, isAuthError(error) ? known.message : 'the cluster does not answer'))
         this.#reportError(known);
@@ -585,7 +585,7 @@ class ChainRecorder {
     if (!this.#lag.fails(failing, fault)) return;
     const remedy =
       'other calls are answered, so look for what stops this connection, such as a certificate, a proxy or a firewall; the run keeps trying';
-    this.#reportError(new CommandError(exitCodeFor(known), `${fault}; ${remedy}`, { cause: known.cause }));
+    this.#reportError(new OperationError(known.kind, `${fault}; ${remedy}`, { cause: known.cause }));
   }
 
   #reportError(error: unknown): void {
@@ -593,7 +593,7 @@ class ChainRecorder {
   }
 
   /** @returns the error after which another chain has to begin */
-  #abandonChain(why: BackupChainEnded): CommandError {
+  #abandonChain(why: BackupChainEnded): OperationError {
     this.#earlier.ended.add(this.#id);
     this.#earlier.compacted = why.compacted;
     if (why instanceof HistoryDiverged) this.#earlier.lost.add(this.#id);
@@ -601,7 +601,7 @@ class ChainRecorder {
   }
 }
 
-const recorderError = (message: string): CommandError => new CommandError(ExitCode.Error, message);
+const recorderError = (message: string): OperationError => new OperationError('failed', message);
 
 /** A linearizable read, so the returned revision includes every acknowledged change. */
 async function readHeader({ client, watch, timeoutMs }: RecorderSession): Promise<ResponseHeader> {
@@ -614,7 +614,7 @@ async function readHeader({ client, watch, timeoutMs }: RecorderSession): Promis
     // with this token until it has reached that index, perhaps after days. So log in again.
     if (error instanceof RpcError && error.code === Code.DeadlineExceeded)
       for (const connection of [client.connection, watch.connection]) connection.forgetToken();
-    throw rpcErrorToCommandError(error);
+    throw toOperationError(error);
   }
 }
 

@@ -6,11 +6,11 @@ import { BackupError } from '../backup-error.ts';
 import type { Manifest } from '../catalog.ts';
 import type { DecryptionKeyRing } from '../crypto/key-ring.ts';
 import { hashBackupFile } from '../take-backup.ts';
-import type { BackupContext } from '../../commands/backup/open-storage.ts';
 import type { BackupStorage } from '../storage/storage.ts';
 import { withDisplayPath } from '../file-overlay.ts';
 import { DifferentialBackup, type FullBackupRef } from './differential-backup.ts';
 import { RetainedRowSet, TooManyRetainedRowsError } from './retained-rows.ts';
+import type { OfflineTools } from '../offline-tools.ts';
 
 /** The decrypted snapshot file of a backup, or of the whole one that it continues. */
 export interface DecryptedBackup extends DiskFile {
@@ -31,7 +31,6 @@ export class ManifestMismatchError extends BackupError {}
 
 const checksumMismatchText = 'its checksum is another one: it was altered, or is another file than it was';
 
-type Tools = Pick<BackupContext, 'offline' | 'tool'>;
 type ContentVisitor = Pick<BackendBuilder, 'addRow' | 'addEntry'>;
 
 /**
@@ -51,7 +50,11 @@ export class FullBackupCache {
   }
 
   /** Like `verifyBackupContent`. For a difference, `see` is called only with its own rows. */
-  async check(tools: Tools, file: DecryptedBackup, see?: ContentVisitor): Promise<{ readonly revision: number }> {
+  async check(
+    tools: OfflineTools,
+    file: DecryptedBackup,
+    see?: ContentVisitor,
+  ): Promise<{ readonly revision: number }> {
     const { difference } = file;
     if (difference === undefined || this.#last === undefined) return verifyBackupContent(tools, file, see);
     const { offline, tool } = tools;
@@ -156,7 +159,7 @@ export const mergeBackupContent = ({ difference }: DecryptedBackup, snapshot: St
  * @throws OfflineToolError, BackupError
  */
 export async function verifyBackupContent(
-  { offline, tool }: Tools,
+  { offline, tool }: OfflineTools,
   file: DecryptedBackup,
   see?: ContentVisitor,
 ): Promise<{ readonly revision: number }> {
@@ -190,7 +193,7 @@ async function verifyFullBackupChecksum(whole: DiskFile, { since }: Differential
 
 /** Names the whole backup in the errors that reading it causes. @throws FullBackupCorruptError */
 async function withFullBackupErrors<T>(
-  { OfflineToolError }: Tools['offline'],
+  { OfflineToolError }: OfflineTools['offline'],
   { since }: DifferentialBackup,
   read: () => Promise<T>,
 ): Promise<T> {
@@ -205,7 +208,7 @@ async function withFullBackupErrors<T>(
 }
 
 /** Reads a whole backup. @returns its rows, packed. @throws TooManyRetainedRowsError, OfflineToolError */
-async function readPackedRows({ offline, tool }: Tools, whole: DiskFile): Promise<Uint8Array> {
+async function readPackedRows({ offline, tool }: OfflineTools, whole: DiskFile): Promise<Uint8Array> {
   const rows = new RetainedRowSet();
   await offline.checkSnapshotRestorable(tool, whole, {
     addRow: ({ main, sub }) => rows.addRow(main, sub),

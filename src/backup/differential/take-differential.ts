@@ -1,9 +1,7 @@
 /** Gets from a member what its store has beyond a whole backup. */
 import { Backup } from '../../api/gen/tsetcdpb.ts';
 import { Code, RpcError } from '../../api/status.ts';
-import type { Client } from '../../client/client.ts';
-import type { CommandInvocation } from '../../commands/cli/invocation.ts';
-import { receiveSnapshotStream } from '../../ops/snapshot-stream.ts';
+import { receiveSnapshotStream, type SnapshotSource } from '../../ops/snapshot-stream.ts';
 import { encodeDifferentialHeader, type FullBackupRef } from './differential-backup.ts';
 import { RetainedRowSet, TooManyRetainedRowsError } from './retained-rows.ts';
 
@@ -13,11 +11,10 @@ const attemptsMax = 3;
 /**
  * Writes a difference. @returns false if the member cannot give one, because it is an etcd or an
  * older tsetcd, for example; nothing was written then
- * @throws RpcError, CommandError if the connection breaks in the middle
+ * @throws RpcError, OperationError if the connection breaks in the middle
  */
 export async function takeDifferentialBackup(
-  inv: CommandInvocation,
-  client: Client,
+  source: SnapshotSource,
   {
     since,
     write,
@@ -31,8 +28,7 @@ export async function takeDifferentialBackup(
     let hasBegun = false;
     try {
       await receiveSnapshotStream(
-        inv,
-        client,
+        source,
         Backup.changes,
         { revision },
         {

@@ -6,10 +6,8 @@ import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { Lease } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
-import { resolveEndpoints } from '../../commands/cli/client-options.ts';
-import type { CommandInvocation } from '../../commands/cli/invocation.ts';
-import { createEndpointClient } from '../../commands/cluster/each-endpoint.ts';
 import { markerLeaseTtlSeconds } from './containment-proof.ts';
+import type { ClusterAccess } from '../../ops/cluster-access.ts';
 
 /** A database grows by whole pages. This is more than a lease needs. */
 const headroomBytes = 64 * 1024;
@@ -48,12 +46,12 @@ export function hasQuotaForMarkerLease({
  * once; the first answer is enough. The ids are read from the place, where others may write. So a
  * lease that is not a mark is left alone, since revoking it would delete keys.
  */
-export async function revokeMarkerLeases(inv: CommandInvocation, leases: readonly bigint[]): Promise<void> {
+export async function revokeMarkerLeases(cluster: ClusterAccess, leases: readonly bigint[]): Promise<void> {
   if (leases.length === 0) return;
-  const endpoints = await resolveEndpoints(inv.flags).catch(() => []);
-  const clients = await Promise.all(endpoints.map((endpoint) => createEndpointClient(inv, endpoint)));
+  const endpoints = await cluster.configuredEndpoints().catch(() => []);
+  const clients = await Promise.all(endpoints.map((endpoint) => cluster.connect(endpoint)));
   try {
-    await Promise.any(clients.map((client) => revokeMarkersVia(client, leases, inv.commandTimeoutMs)));
+    await Promise.any(clients.map((client) => revokeMarkersVia(client, leases, cluster.timeoutMs)));
   } catch (error) {
     // If no endpoint answers, the leases simply expire.
     const unexpected = error instanceof AggregateError ? error.errors.find((one) => !(one instanceof RpcError)) : error;

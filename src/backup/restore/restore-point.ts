@@ -1,7 +1,4 @@
 /** Opens what `--at`, `--revision` and `--backup` select: gathers the catalog, asks the planner, and reads the changes. */
-import type { CommandInvocation } from '../../commands/cli/invocation.ts';
-import { badArgsError } from '../../commands/process/exit.ts';
-import { writeStderr } from '../../commands/process/output.ts';
 import { BackupError } from '../backup-error.ts';
 import type { Manifest } from '../catalog.ts';
 import { compactRevisionForRestore } from '../continuous/compactions.ts';
@@ -13,10 +10,10 @@ import { backupRevision } from './chain-path.ts';
 import { SegmentScratchFile } from './scratch-file.ts';
 import { clockSkewWarnings, warnOfMissingChainEnd, describeRecorderStall } from './restore-warnings.ts';
 import type { DecryptionKeyRing } from '../crypto/key-ring.ts';
-import { parseAtFlagMs, type BackupContext } from '../../commands/backup/open-storage.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { adviseOnRestorePlan, findFallbackBase, warnOfSkippedNewerBackups } from './restore-advice.ts';
 import { planRestore, RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
+import type { StorageContext } from '../storage-context.ts';
 
 /** A backup, and the changes from it to the selected moment. */
 export interface RestorePoint {
@@ -29,37 +26,32 @@ export interface RestorePoint {
   close(): void;
 }
 
-async function parseTarget(inv: CommandInvocation): Promise<RestoreTarget> {
-  const { flags } = inv;
-  for (const other of ['revision', 'backup'])
-    if (flags.given('at') && flags.given(other)) throw badArgsError(`--at and --${other} cannot be given together`);
-  const revision = flags.given('revision') ? flags.int('revision') : undefined;
-  if (revision !== undefined && revision < 1) throw badArgsError('--revision is a number from 1 on');
-  return { revision, atMs: await parseAtFlagMs(inv), clusterId: flags.string('cluster-id') };
+export interface RestoreSelection {
+  readonly target: RestoreTarget;
+  /** The backup to start from; if empty, the planner chooses. */
+  readonly backupName: string;
+  readonly keys: DecryptionKeyRing;
 }
 
 /**
- * Prints which backup it takes, and what else the user should know.
+ * Reports which backup it takes, and what else the user should know.
  * @param prepare  throws if the restore cannot work, before gigabytes are downloaded
  * @throws BackupError
  */
 export async function openRestorePoint(
-  inv: CommandInvocation,
-  { backups, place, tool, quiet }: BackupContext,
-  keys: DecryptionKeyRing,
+  { target, backupName: name, keys }: RestoreSelection,
+  { backups, place, tool, reporter, quiet }: StorageContext,
   prepare?: (longest: RestorePlan) => Promise<void>,
 ): Promise<RestorePoint> {
-  const target = await parseTarget(inv);
-  const name = inv.flags.string('backup');
   const named = name === '' ? undefined : await backups.readManifestByName(place, name);
   // A backup without a chain needs no other file, however many there are.
   const files = named !== undefined && named.line === undefined ? [] : await place.list();
   const catalogue =
     named === undefined ? await backups.readBackupCatalog(place, files) : { entries: [named], problems: [] };
-  for (const problem of catalogue.problems) writeStderr(`left out: ${problem}\n`);
+  for (const problem of catalogue.problems) reporter.log(`left out: ${problem}`);
   if (named === undefined)
-    for (const text of backups.describeOrphanedChains(files, catalogue.entries)) writeStderr(`${text}\n`);
-  const graph = new RestoreGraph(catalogue.entries, files, Date.now() + backups.clockSkewWarningMs);
+    for (const text of backups.describeOrphanedChains(files, catalogue.entries)) reporter.log(text);
+  const graph = new RestoreGraph(catalogue.entries, files, tool.clock.wall() + backups.clockSkewWarningMs);
   let [plan, ...others] = named === undefined ? planRestore(graph, target, place.name) : [graph.pathFrom(named)];
   const moment = { atMs: target.atMs, revision: target.revision ?? (named && backupRevision(named)) };
   const scratch = new SegmentScratchFile(tool.disk);
@@ -74,7 +66,7 @@ export async function openRestorePoint(
       ...newer,
       ...adviseOnRestorePlan(graph, target, base, others),
     ])
-      writeStderr(`${line}\n`);
+      reporter.log(line);
   };
   try {
     keys.check(plan.base);
@@ -97,10 +89,10 @@ export async function openRestorePoint(
     const { base: entry } = plan;
     const { changes } = found;
     const state = entry.line === undefined ? undefined : await readChainState(place, found.files, entry.line);
-    for (const line of await describeChanges(place, { entry, state, ...found }, moment)) writeStderr(`${line}\n`);
+    for (const line of await describeChanges(place, { entry, state, ...found }, moment)) reporter.log(line);
     if (named !== undefined && target.revision === undefined && plan.revision > changes.revision)
-      writeStderr(
-        `the changes behind it go on to revision ${plan.revision}: --revision=${plan.revision} takes them, too\n`,
+      reporter.log(
+        `the changes behind it go on to revision ${plan.revision}: --revision=${plan.revision} takes them, too`,
       );
     const compacted =
       changes.revision > entry.revision

@@ -7,13 +7,19 @@ import { RpcError } from '../../api/status.ts';
 import { utf8Text } from '../../base/bytes.ts';
 import { startMember } from '../../server/embed.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
-import type { CommandInvocation } from '../../commands/cli/invocation.ts';
-import { CommandError, ExitCode } from '../../commands/process/exit.ts';
-import { createStopSignal } from '../../commands/process/signals.ts';
 import { BackupError } from '../backup-error.ts';
 import { compactStoreContent } from './compacted-store.ts';
-import type { BackupContext } from '../../commands/backup/open-storage.ts';
-import { withVerifiedRestorePoint } from '../../commands/backup/restore.ts';
+import { withVerifiedRestorePoint } from './verified-restore-point.ts';
+import { OperationError } from '../../base/operation-error.ts';
+import type { StorageContext } from '../storage-context.ts';
+import type { RestoreSelection } from './restore-point.ts';
+
+export interface TestRestoreOptions {
+  /** The quota of the member; 0 for that of the cluster that was backed up. */
+  readonly quotaBytes: number;
+  /** Called once there is decrypted data that an interruption must not leave behind. */
+  createStopSignal(): AbortSignal;
+}
 
 export interface TestRestoreResult {
   readonly backup: string;
@@ -30,20 +36,23 @@ const peerUrl = 'http://127.0.0.1:2380';
 const callMs = 60_000;
 
 /** @throws BackupError if the restored member would not work */
-export async function runTestRestore(inv: CommandInvocation, all: BackupContext): Promise<TestRestoreResult> {
+export async function runTestRestore(
+  selection: RestoreSelection,
+  all: StorageContext,
+  options: TestRestoreOptions,
+): Promise<TestRestoreResult> {
   const { backups, offline, tool } = all;
-  const beganMs = performance.now();
+  const beganMs = tool.clock.mono();
   let dir: string | undefined;
   let restored = { backup: '', revision: 0, dataDir: '', quotaBytes: 0 };
   let stop: AbortSignal | undefined;
   const throwIfStopped = (): void => {
-    if (stop?.aborted === true)
-      throw new CommandError(ExitCode.Interrupted, 'interrupted: the rehearsal was not finished');
+    if (stop?.aborted === true) throw new OperationError('interrupted', 'interrupted: the rehearsal was not finished');
   };
   try {
-    await withVerifiedRestorePoint(inv, all, async ({ entry, file, content, compacted }) => {
+    await withVerifiedRestorePoint(selection, all, async ({ entry, file, content, compacted }) => {
       // From here on there is decrypted data to remove.
-      stop = createStopSignal();
+      stop = options.createStopSignal();
       dir = mkdtempSync(join(tmpdir(), 'tsetcd-rehearsal-'));
       const progress: typeof tool.progress = (p) => {
         throwIfStopped();
@@ -69,7 +78,7 @@ export async function runTestRestore(inv: CommandInvocation, all: BackupContext)
         backup: entry.name,
         revision,
         dataDir,
-        quotaBytes: inv.flags.int('quota-backend-bytes') || (entry.quotaBytes ?? 0),
+        quotaBytes: options.quotaBytes || (entry.quotaBytes ?? 0),
       };
     });
     throwIfStopped();
@@ -78,7 +87,7 @@ export async function runTestRestore(inv: CommandInvocation, all: BackupContext)
       backup: restored.backup,
       revision: restored.revision,
       bytes,
-      durationMs: Math.round(performance.now() - beganMs),
+      durationMs: Math.round(tool.clock.mono() - beganMs),
     };
   } finally {
     all.quiet();

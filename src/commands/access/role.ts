@@ -1,12 +1,13 @@
 import { Permission_Type as PermissionType } from '../../api/gen/authpb.ts';
 import { Auth } from '../../api/gen/methods.ts';
 import { isUnboundedRangeEnd, prefixEnd } from '../../base/bytes.ts';
-import { confirmationFlags, confirmAction, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
+import type { ActionPreview } from '../../ops/action-preview.ts';
 
 const types: Readonly<Record<string, PermissionType>> = {
   READ: PermissionType.READ,

@@ -1,10 +1,11 @@
 import { Auth } from '../../api/gen/methods.ts';
-import { confirmationFlags, confirmAction, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import { stdin, writeStdout } from '../process/output.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
 import type { CommandSpec } from '../cli/spec.ts';
+import type { ActionPreview } from '../../ops/action-preview.ts';
 
 /**
  * Asks for the new password twice on the terminal, or reads one word of standard input.

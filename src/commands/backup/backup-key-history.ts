@@ -14,7 +14,6 @@ import { loadDecryptionKeyRing } from './key-flags.ts';
 import { FullBackupCache, openBackup } from '../../backup/differential/backup-file.ts';
 import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
 import { type BackupContext, withStorage } from './open-storage.ts';
-import { verifyBeforeRestore } from './restore.ts';
 import { findDivergedBackup } from '../../backup/restore/restore-advice.ts';
 import { planRestore, RestoreGraph } from '../../backup/restore/restore-planner.ts';
 import { backupHistoryId } from '../../backup/lineage/fingerprint.ts';
@@ -26,6 +25,7 @@ import type { ReplayTarget } from '../../backup/restore/replayed-store.ts';
 import type { ChangedRow } from '../../backup/continuous/segment-records.ts';
 import { SegmentScratchFile } from '../../backup/restore/scratch-file.ts';
 import { warnOfMissingChainEnd } from '../../backup/restore/restore-warnings.ts';
+import { verifyBeforeRestore } from '../../backup/restore/verified-restore-point.ts';
 
 export interface BackupKeyHistory {
   /** Sorted from oldest to newest. */

@@ -8,13 +8,13 @@ import { formatIoError } from '../../base/text/io-error.ts';
 import type { BackupSecretKey } from '../../backup/crypto/encrypted-file.ts';
 import type { BackupEncryption } from '../../backup/crypto/encryption.ts';
 import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
-import type { BackupToolsModule } from './open-storage.ts';
 import {
   encryptionKeyCandidates,
   parseEncryptionKeyFile,
   parsePassphrase,
   passphraseCandidates,
 } from '../../backup/crypto/secret-file.ts';
+import type { BackupToolsModule } from '../../backup/storage-context.ts';
 
 const secretFlags: readonly FlagSpec[] = [
   {

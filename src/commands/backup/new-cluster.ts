@@ -4,8 +4,8 @@ import { humanBytes } from '../../base/text/human-bytes.ts';
 import { defaultQuotaBytes } from '../../server/apply/quota.ts';
 import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
-import { quoteShellWord } from '../cluster/remedy-command.ts';
 import { parseRestoreMemberFlags, restoreMemberFlags } from '../util/snapshot.ts';
+import { quoteShellWord } from '../../ops/doctor/remedy-command.ts';
 
 /** The data with which the new cluster begins. */
 export interface RestoredClusterOrigin {

@@ -1,19 +1,18 @@
 /** Code that all backup commands share: it opens the place, and turns errors into messages. */
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { type ProgressIndicator, startProgressIndicator } from '../cli/progress.ts';
+import { startProgressIndicator } from '../cli/progress.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { FlagSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import type * as offlineTools from '../util/offline.ts';
 import { dataDirFromFlags } from '../util/run-tool.ts';
-import type * as backupTools from '../../backup/backups.ts';
-import type { BackupStorage } from '../../backup/storage/storage.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import type { ProgressIndicator } from '../../ops/reporter.ts';
+import type { StorageContext, BackupToolsModule } from '../../backup/storage-context.ts';
+import { createReporter } from '../cluster/engine-access.ts';
 
-export type BackupToolsModule = typeof backupTools;
 type OfflineToolsModule = typeof offlineTools;
-type OfflineToolContext = ReturnType<OfflineToolsModule['createOfflineToolContext']>;
 
 const s3Endpoint: FlagSpec = {
   name: 's3-endpoint',
@@ -64,13 +63,8 @@ export const backupSelectionFlags: readonly FlagSpec[] = [
   { name: 'revision', type: 'int', usage: 'as it was at this revision' },
 ];
 
-export interface BackupContext {
-  readonly backups: BackupToolsModule;
+export interface BackupContext extends StorageContext {
   readonly offline: OfflineToolsModule;
-  readonly tool: OfflineToolContext;
-  readonly place: BackupStorage;
-  /** Removes the progress line from the terminal, so that something can be printed. */
-  quiet(): void;
 }
 
 /**
@@ -152,7 +146,14 @@ export async function withStorage<T>(
       stop,
       progress: (what, bytes, totalBytes) => meter.update(what, bytes, totalBytes),
     });
-    return await work({ backups, offline, tool: { ...tool, log: tool.storageLog }, place, quiet: () => meter.end() });
+    return await work({
+      backups,
+      offline,
+      tool: { ...tool, log: tool.storageLog },
+      place,
+      reporter: createReporter(inv),
+      quiet: () => meter.end(),
+    });
   } catch (error) {
     throw toBackupCommandError(error, backups, offline);
   } finally {

@@ -1,15 +1,11 @@
-import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import { pluralizeCount } from '../../base/text/plural.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
-import type { Manifest } from '../../backup/catalog.ts';
-import type { FullBackupCache, OpenedBackup } from '../../backup/differential/backup-file.ts';
-import { decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
+import { decryptFlags } from './key-flags.ts';
 import {
   adviseOnAlarms,
   adviseOnRevisionBump,
@@ -19,9 +15,10 @@ import {
   parseRestoredMember,
   peerUrlsOfOtherMembers,
 } from './new-cluster.ts';
-import { backupSourceFlags, type BackupContext, backupSelectionFlags, withStorage } from './open-storage.ts';
+import { backupSourceFlags, backupSelectionFlags, withStorage } from './open-storage.ts';
 import type { RestorePlan } from '../../backup/restore/restore-planner.ts';
-import type { RestorePoint } from '../../backup/restore/restore-point.ts';
+import { type VerifiedRestorePoint, withVerifiedRestorePoint } from '../../backup/restore/verified-restore-point.ts';
+import { parseRestoreSelection } from './restore-selection.ts';
 
 const copyBytes = 1024 * 1024;
 
@@ -31,51 +28,6 @@ const compactFlag: FlagSpec = {
   usage:
     'leave out the history before this revision; by default what was compacted at that moment; 0 keeps all that the backup has',
 };
-
-/** The selected moment, with its backup decrypted and checked. */
-export interface VerifiedRestorePoint extends RestorePoint {
-  readonly file: OpenedBackup;
-  readonly revision: number;
-  /** The selected moment is that of the backup itself. */
-  readonly isBackup: boolean;
-  /** The store at that moment. */
-  readonly content: StoreContent;
-}
-
-/** Runs `work` with what the flags select. @param prepare  see `openRestorePoint` */
-export async function withVerifiedRestorePoint(
-  inv: CommandInvocation,
-  all: BackupContext,
-  work: (selected: VerifiedRestorePoint) => Promise<void>,
-  prepare?: (longest: RestorePlan) => Promise<void>,
-): Promise<void> {
-  const [{ openRestorePoint }, { openSnapshotAsStore }, { ReplayedStore, unknownLeaseTtlSeconds }] = await Promise.all([
-    import('../../backup/restore/restore-point.ts'),
-    import('../../backup/restore/store-snapshot.ts'),
-    import('../../backup/restore/replayed-store.ts'),
-  ]);
-  const keys = await loadDecryptionKeyRing(inv, all.backups);
-  const point = await openRestorePoint(inv, all, keys, prepare);
-  const { entry, changes } = point;
-  let file: OpenedBackup | undefined;
-  try {
-    file = await all.backups.openBackup(all.place, entry, keys);
-    await verifyBeforeRestore(all, file, entry, changes.revision);
-    const isBackup = changes.revision === Math.max(1, entry.revision);
-    const past = isBackup ? undefined : new ReplayedStore(openSnapshotAsStore(file), changes);
-    const content = past ?? openSnapshotAsStore(file);
-    const guessed = past?.countGuessedKeys() ?? 0;
-    all.quiet();
-    if (guessed > 0)
-      writeStderr(
-        `warning: the lease TTL of ${pluralizeCount(guessed, 'key')} is not in the backup; ${unknownLeaseTtlSeconds} s is assumed\n`,
-      );
-    await work({ ...point, file, revision: changes.revision, isBackup, content });
-  } finally {
-    file?.close();
-    point.close();
-  }
-}
 
 /** Leaves out history as the flags say. `compacted` is 0 if none is left out. */
 async function compact(
@@ -96,51 +48,6 @@ async function compact(
       `the history before revision ${compacted} is left out, since the cluster had compacted it; --compact-revision=0 keeps it\n`,
     );
   return { content, compacted };
-}
-
-/**
- * Checks the whole backup before anything is created that would be in the way of another attempt.
- * @param revision  revision to restore from the backup and its changes
- * @param last  given if several backups are read that may need the same whole one
- * @throws BackupError
- */
-export async function verifyBeforeRestore(
-  { backups, offline, tool, place }: BackupContext,
-  file: OpenedBackup,
-  entry: Manifest,
-  revision = Math.max(1, entry.revision),
-  last?: FullBackupCache,
-): Promise<void> {
-  try {
-    await (last === undefined
-      ? backups.verifyBackupContent({ offline, tool }, file)
-      : last.check({ offline, tool }, file));
-    await backups.verifyAgainstManifest(file, entry);
-  } catch (error) {
-    const isWhole = error instanceof backups.FullBackupCorruptError;
-    const isOther = error instanceof backups.ManifestMismatchError;
-    if (!(error instanceof offline.OfflineToolError || isWhole || isOther)) throw error;
-    const [{ findFallbackBase }, { RestoreGraph }] = await Promise.all([
-      import('../../backup/restore/restore-advice.ts'),
-      import('../../backup/restore/restore-planner.ts'),
-    ]);
-    const damaged = isWhole ? (entry.since ?? entry.name) : entry.name;
-    const isUsable = (e: Manifest): boolean =>
-      e.clusterId === entry.clusterId && e.name !== damaged && e.since !== damaged;
-    const files = await place.list();
-    const { entries } = await backups.readBackupCatalog(place, files);
-    const other = findFallbackBase(new RestoreGraph(entries, files), entry, revision, isUsable);
-    // Sorted from newest to oldest.
-    const sound = entries.filter(isUsable);
-    const nearest = sound.find((e) => e.timeMs < entry.timeMs) ?? sound.at(-1);
-    const others =
-      other !== undefined
-        ? `another one gives the same: --backup=${other.name} --revision=${revision}`
-        : isWhole && nearest !== undefined
-          ? `the nearest that does not need that: --backup=${nearest.name}`
-          : `take another one by --backup: \`backup list\` shows them${isOther ? '; to take this file as it is, copy it alone to another folder and run `backup relist` there' : ''}`;
-    throw new backups.BackupError(`${entry.name} cannot be restored: ${error.message}`, others, { cause: error });
-  }
 }
 
 export const backupRestoreCommand: CommandSpec = {
@@ -215,7 +122,7 @@ export const backupRestoreCommand: CommandSpec = {
         ];
         for (const line of advice) writeStderr(`${line}\n`);
       };
-      await withVerifiedRestorePoint(inv, all, write, prepare);
+      await withVerifiedRestorePoint(await parseRestoreSelection(inv, all), all, write, prepare);
       return 0;
     }),
 };
@@ -245,7 +152,7 @@ export const backupFetchCommand: CommandSpec = {
       // Fails now if the target folder does not exist, not after downloading gigabytes.
       const part = new AtomicFileWriter(target);
       try {
-        await withVerifiedRestorePoint(inv, all, async (selected) => {
+        await withVerifiedRestorePoint(await parseRestoreSelection(inv, all), all, async (selected) => {
           const { entry, file, revision, isBackup, seenRevision } = selected;
           const [{ content, compacted }, { writeStoreAsSnapshot }] = await Promise.all([
             compact(inv, selected),

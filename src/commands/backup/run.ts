@@ -14,8 +14,10 @@ import { encryptFlags, loadBackupEncryption } from './key-flags.ts';
 import type { ChainBaseOptions, BackupResult } from '../../backup/take-backup.ts';
 import { toBackupCommandError, type BackupContext, backupDestinationFlags, withStorage } from './open-storage.ts';
 import { formatManifests, manifestToJsonObject, parseBackupOutputFormat } from './print.ts';
-import { isOutOfSpaceError, backupStillExists, pruneBackups } from './prune.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { isOutOfSpaceError } from '../../backup/backup-error.ts';
+import { backupStillExists, pruneBackups } from '../../backup/retention/prune.ts';
+import { clusterAccess } from '../cluster/engine-access.ts';
 
 /** Pause after the first failure, ms. It doubles after each failure, up to `--every`. */
 const retryMs = 60_000;
@@ -58,10 +60,11 @@ async function backUpOnce(
   { key, rules, stop, wholeEveryMs, make, line, made }: RunOptions,
 ): Promise<void> {
   const format = await parseBackupOutputFormat(inv);
+  const cluster = clusterAccess(inv);
   await withStorage(
     inv,
     'to',
-    async ({ backups, offline, tool, place, quiet }) => {
+    async ({ backups, offline, tool, place, reporter, quiet }) => {
       const attempt = async (everyMs = wholeEveryMs): Promise<BackupResult> => {
         let left: bigint[] = [];
         const making = backups.makeBackup({
@@ -72,7 +75,7 @@ async function backUpOnce(
           line,
           wholeEveryMs: everyMs,
           take: async (write, restart, mark, wholeOf) => {
-            const taken = await fetchSnapshotFromBestMember(inv, write, restart, stop, mark, wholeOf);
+            const taken = await fetchSnapshotFromBestMember({ cluster, reporter }, write, restart, stop, mark, wholeOf);
             left = [mark];
             return taken;
           },
@@ -86,7 +89,7 @@ async function backUpOnce(
         });
         return making.catch(async (error: unknown) => {
           // Without this, a run that always fails would create more and more leases.
-          await revokeMarkerLeases(inv, left);
+          await revokeMarkerLeases(cluster, left);
           if (error instanceof backups.BaseMismatch) return attempt(0);
           throw error;
         });
@@ -103,7 +106,7 @@ async function backUpOnce(
         // one, remove them first.
         if (
           (await pruneBackups(backups, place, rules, {
-            clusterId: await fetchClusterIdHex(inv),
+            clusterId: await fetchClusterIdHex(cluster),
             tell: writeStderr,
             stop,
           })) === 0
@@ -118,7 +121,7 @@ async function backUpOnce(
         format === 'json' ? `${JSON.stringify(manifestToJsonObject(entry))}\n` : await formatManifests([entry], format),
       );
       made?.(entry);
-      await revokeMarkerLeases(inv, marksServed);
+      await revokeMarkerLeases(cluster, marksServed);
       if (rules.length === 0) return;
       let there: boolean;
       try {

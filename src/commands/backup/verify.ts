@@ -10,6 +10,8 @@ import type { FullBackupCache } from '../../backup/differential/backup-file.ts';
 import { decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
 import { backupSourceFlags, type BackupContext, backupSelectionFlags, withStorage } from './open-storage.ts';
 import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
+import { parseRestoreSelection } from './restore-selection.ts';
+import { createStopSignal } from '../process/signals.ts';
 
 /** Returns the result for a sound backup. @throws if it is damaged */
 async function check(
@@ -61,7 +63,10 @@ async function checkAge(inv: CommandInvocation, { backups, place }: BackupContex
 
 async function checkRestore(inv: CommandInvocation, all: BackupContext): Promise<void> {
   const { runTestRestore } = await import('../../backup/restore/test-restore.ts');
-  const { backup, revision, bytes, durationMs } = await runTestRestore(inv, all);
+  const { backup, revision, bytes, durationMs } = await runTestRestore(await parseRestoreSelection(inv, all), all, {
+    quotaBytes: inv.flags.int('quota-backend-bytes'),
+    createStopSignal,
+  });
   writeStdout(
     `${backup}: restored, started and written to; revision ${revision}, size ${humanBytes(bytes)}, duration ${formatDuration(durationMs)}\n`,
   );

@@ -10,6 +10,7 @@ import { protectedContextForEndpoints, protectedContextForFlags, readContexts } 
 import type { CommandInvocation } from './invocation.ts';
 import { writeStderr, stdin, writeStdout } from '../process/output.ts';
 import type { FlagSpec } from './spec.ts';
+import type { ActionPreview } from '../../ops/action-preview.ts';
 
 /**
  * The flags of a command that changes members, users, roles, versions or much data. The command
@@ -26,15 +27,6 @@ export const confirmationFlags: readonly FlagSpec[] = [
   },
   { name: 'yes', type: 'bool', usage: 'do not ask, on a protected cluster either', tsetcdOnly: true },
 ];
-
-export interface ActionPreview {
-  /** What would happen, such as `delete 3 keys`; printed after "would". */
-  readonly deed: string;
-  /** Names of the affected things; may be incomplete. */
-  readonly items?: readonly string[];
-  /** The number of further ones. */
-  readonly more?: number;
-}
 
 export interface ConfirmationOptions {
   readonly weight?: ConfirmationLevel;

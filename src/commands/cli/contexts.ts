@@ -12,6 +12,7 @@ import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
 import { FlagError, ParsedFlags } from './flags.ts';
 import type { FlagSpec } from './spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { xdgUserDirectory } from '../../host/user-directories.ts';
 
 /** Largest file, in bytes; enough for thousands of contexts. */
 const fileBytesMax = 1024 * 1024;
@@ -64,15 +65,6 @@ export interface CliContextsConfig {
 }
 
 const none: CliContextsConfig = { current: undefined, all: new Map() };
-
-/** The user's XDG folder for settings, or for caches. Undefined without a home directory. */
-export function xdgUserDirectory(env: NodeJS.ProcessEnv, kind: 'CONFIG' | 'CACHE'): string | undefined {
-  const given = env[`XDG_${kind}_HOME`];
-  // The specification says to ignore relative paths.
-  if (given?.startsWith('/') === true) return join(given, 'tsetcd');
-  const home = env['HOME'];
-  return home === undefined || home === '' ? undefined : join(home, kind === 'CONFIG' ? '.config' : '.cache', 'tsetcd');
-}
 
 export function contextsFilePath(env: NodeJS.ProcessEnv): string | undefined {
   const folder = xdgUserDirectory(env, 'CONFIG');

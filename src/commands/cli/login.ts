@@ -7,8 +7,8 @@ import type { TokenStore } from '../../client/options.ts';
 import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { badArgsError } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
-import { xdgUserDirectory } from './contexts.ts';
 import type { ParsedFlags } from './flags.ts';
+import { xdgUserDirectory } from '../../host/user-directories.ts';
 
 /**
  * Timeout of a command that provides the password, ms. The user may have to unlock a password

@@ -8,16 +8,7 @@ import { formatDuration } from '../../base/duration.ts';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
 import { shouldUseColor } from './colors.ts';
 import type { CommandInvocation } from './invocation.ts';
-
-export interface ProgressIndicator {
-  /** Whether progress is shown. */
-  readonly shown: boolean;
-  /** @param total  0 when unknown */
-  update(done: number, total: number): void;
-  /** Shows another text, followed by the elapsed time. */
-  say(text: string): void;
-  end(): void;
-}
+import type { ProgressIndicator } from '../../ops/reporter.ts';
 
 /** Interval of updates, ms. */
 const drawMs = 100;

@@ -1,37 +1,9 @@
-/** Formats errors of calls like etcdctl. */
-import { Code, RpcError, formatGrpcStatus } from '../../api/status.ts';
-import { LeaseExpiredError, etcdErrorName, WatchCanceledError } from '../../client/errors.ts';
+/** Turns the errors of calls into a command's final error. */
+import { RpcError } from '../../api/status.ts';
+import { LeaseExpiredError, WatchCanceledError } from '../../client/errors.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { OperationError } from '../../base/operation-error.ts';
-
-/**
- * Errors that etcd's own client does not recognise by their text, so that etcdctl prints the whole
- * status.
- */
-const untranslatedErrors = new Set([
-  'invalidClientAPIVersion',
-  'permissionNotGiven',
-  'watchCanceled',
-  'timeoutWaitAppliedIndex',
-  'rangeStreamSort',
-  'rangeStreamFilter',
-  'noPasswordUser',
-]);
-
-/** The text of a failed call. */
-export function formatRpcError(error: unknown): string {
-  if (!(error instanceof RpcError)) return error instanceof Error ? error.message : String(error);
-  const reason = etcdErrorName(error.status);
-  if (reason !== 'unknown' && !untranslatedErrors.has(reason)) return error.message;
-  if (error.code === Code.DeadlineExceeded) return 'context deadline exceeded';
-  return formatGrpcStatus(error);
-}
-
-/** Like `formatRpcError`, for streams, whose errors etcd's client never translates. */
-export function formatRawRpcError(error: RpcError): string {
-  if (error.code === Code.DeadlineExceeded) return 'context deadline exceeded';
-  return formatGrpcStatus(error);
-}
+import { formatRpcError } from '../../client/rpc-error-text.ts';
 
 /**
  * The error of a command that waited: a failed call, an interruption, or the loss of its lease or

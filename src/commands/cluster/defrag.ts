@@ -6,12 +6,12 @@ import { reportUnreachableEndpoint } from '../cli/explain-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
-import { formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { rejectEmptyEndpoint, createEndpointClient, resolveTargetEndpoints } from './each-endpoint.ts';
+import { formatRpcError } from '../../client/rpc-error-text.ts';
 
 export const defragCommand: CommandSpec = {
   name: 'defrag',

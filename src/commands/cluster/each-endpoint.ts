@@ -8,9 +8,9 @@ import { CommandError, ExitCode } from '../process/exit.ts';
 import { clientOptionsFromFlags, resolveEndpoints, unresolvableEndpoint } from '../cli/client-options.ts';
 import { reportUnreachableEndpoint } from '../cli/explain-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { formatRpcError } from '../cli/rpc-failure.ts';
 import { writeStderr } from '../process/output.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { formatRpcError } from '../../client/rpc-error-text.ts';
 
 /**
  * The given endpoints, or with `--cluster` the client URLs of all members.

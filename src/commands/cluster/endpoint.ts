@@ -8,7 +8,6 @@ import { clientOptionsFromFlags } from '../cli/client-options.ts';
 import { reportUnreachableEndpoint } from '../cli/explain-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
-import { formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import type { EndpointHealth, ResponsesByKind } from '../printers/response-kinds.ts';
 import {
@@ -17,6 +16,7 @@ import {
   createEndpointClient,
   resolveTargetEndpoints,
 } from './each-endpoint.ts';
+import { formatRpcError } from '../../client/rpc-error-text.ts';
 
 /** The key that the health check reads; it need not exist. */
 const probeKey = Buffer.from('health');

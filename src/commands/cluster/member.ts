@@ -8,14 +8,13 @@ import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
 import { isTimeoutOrUnavailable, findRpcErrorCause } from '../../bulk/txn-splitter.ts';
 import { faultTolerance, type QuorumParticipant } from '../../client/health/fault-tolerance.ts';
 import { type MemberPresence, canCountOnForQuorum } from '../../client/health/presence.ts';
-import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { rpcErrorToCommandError, formatRpcError } from '../cli/rpc-failure.ts';
+import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
 import { type ResponseWithMessage, responseWithMessage } from '../printers/response-kinds.ts';
-import { formatUnpaddedHexId } from '../printers/simple.ts';
 import { mapNumberParseError, parseUint64 } from '../../base/text/go-numbers.ts';
 import { quote } from '../../base/text/quote.ts';
 import { createEndpointClient } from './each-endpoint.ts';
@@ -28,6 +27,10 @@ import {
   computeFaultToleranceChange,
 } from '../../ops/fault-tolerance-change.ts';
 import { checkPeerUrls } from './peer-urls.ts';
+import { formatRpcError } from '../../client/rpc-error-text.ts';
+import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
+import type { ActionPreview } from '../../ops/action-preview.ts';
+import { clusterAccess } from './engine-access.ts';
 
 const pad16 = (id: bigint): string => formatUnpaddedHexId(id).padStart(16, ' ');
 
@@ -128,9 +131,9 @@ async function confirmMembershipChange(
     present: readonly MemberPresence[];
     change: FaultToleranceChange;
   }> => {
-    const { members, header } = await listMembersRejectingProxy(inv);
+    const { members, header } = await listMembersRejectingProxy(clusterAccess(inv));
     checkDryRun(inv, members, claims);
-    const present = await probeMemberPresence(inv, members, header?.clusterId ?? 0n);
+    const present = await probeMemberPresence(clusterAccess(inv), members, header?.clusterId ?? 0n);
     const change = spare(present);
     return { members, present, change: { ...change, text: `${change.text}${change.isWorse ? advice(change) : ''}` } };
   };
@@ -267,7 +270,7 @@ async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<s
     }
   };
   try {
-    const { members } = await listMembers(inv);
+    const { members } = await listMembers(clusterAccess(inv));
     const learner = await indexOf(members.find((m) => m.ID === id));
     if (learner.leader === 0n)
       return 'it has lost the leader: see whether the members reach each other at their peer URLs';
@@ -285,7 +288,7 @@ async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<s
  * `--yes` says that it runs
  */
 async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<void> {
-  const { members, header } = await listMembers(inv);
+  const { members, header } = await listMembers(clusterAccess(inv));
   if (isGrpcProxyMemberList(members)) {
     if (inv.flags.bool('yes')) return;
     throw new CommandError(
@@ -301,7 +304,7 @@ async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<
   // The cluster itself refuses a learner that never started, since it has no log entries yet.
   if (learner?.isLearner !== true || learner.name === '') return;
   const look = async (): Promise<MemberPresence | undefined> =>
-    (await probeMemberPresence(inv, members, header?.clusterId ?? 0n)).find((m) => m.id === id);
+    (await probeMemberPresence(clusterAccess(inv), members, header?.clusterId ?? 0n)).find((m) => m.id === id);
   let found = await look();
   if (found?.presence === 'cut-off') {
     await pause(electionGraceMs);
@@ -342,7 +345,7 @@ const promote: CommandSpec = {
     if (inv.flags.bool('dry-run')) await checkLearnerRunning(inv, id);
     if (!(await confirmMembershipChange(inv, change))) return;
     if (inv.isTsetcd) await checkLearnerRunning(inv, id);
-    const response = await promoteLearner(inv, id).catch(async (error: unknown) => {
+    const response = await promoteLearner(clusterAccess(inv), id).catch(async (error: unknown) => {
       const cause = findRpcErrorCause(error);
       if (inv.isTsetcd && cause !== undefined && etcdErrorName(cause.status) === 'learnerNotReady')
         Object.assign(cause, { hint: await describeLearnerLag(inv, id) });
@@ -409,7 +412,7 @@ const remove: CommandSpec = {
     const response = await inv.call(Cluster.memberRemove, { ID: id }).catch(async (error: unknown) => {
       // An etcd that is asked to remove itself often stops before it answers.
       if (!inv.isTsetcd || !isMemberUnreachableError(error)) throw error;
-      const now = await listMembersRejectingProxy(inv).catch(() => undefined);
+      const now = await listMembersRejectingProxy(clusterAccess(inv)).catch(() => undefined);
       if (now === undefined || now.members.some((m) => m.ID === id)) throw error;
       return now;
     });
@@ -435,7 +438,7 @@ const update: CommandSpec = {
     await inv.client();
     const peerURLs = checkPeerUrls(urls.split(','));
     const look = async (): Promise<ActionPreview> => {
-      const { members } = await listMembersRejectingProxy(inv);
+      const { members } = await listMembersRejectingProxy(clusterAccess(inv));
       checkDryRun(inv, members, { id, peerURLs });
       const before = members.find((m) => m.ID === id)?.peerURLs.join(',') ?? 'none';
       return {

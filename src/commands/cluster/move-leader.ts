@@ -6,9 +6,9 @@ import { clientOptionsFromFlags } from '../cli/client-options.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
-import { formatUnpaddedHexId } from '../printers/simple.ts';
 import { mapNumberParseError, parseUint64 } from '../../base/text/go-numbers.ts';
 import { createEndpointClient } from './each-endpoint.ts';
+import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 
 export const moveLeaderCommand: CommandSpec = {
   name: 'move-leader',

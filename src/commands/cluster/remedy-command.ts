@@ -1,31 +1,10 @@
-/**
- * Writes the commands for remedies so that they reach the cluster when pasted into the same shell.
- */
-import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+/** Notes how a command connects, so that the remedies it prints can repeat that. */
 import { connectionFlags } from '../cli/contexts.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
+import { type DoctorConnectionArgs, quoteShellWord } from '../../ops/doctor/remedy-command.ts';
 
 /** Flags that the commands repeat: how to connect, and the user, but no password or token. */
 const repeatedFlags = ['context', ...connectionFlags] as const;
-
-export interface DoctorConnectionArgs {
-  /** The flags of the command line, ready to be typed again. */
-  readonly flags: readonly string[];
-  /**
-   * The endpoints, if the command line gave them; otherwise the shell's environment or context has
-   * them.
-   */
-  readonly typed?: string | undefined;
-  /** Whether `ETCDCTL_ENDPOINTS` is set, so that the flag would be refused. */
-  readonly byVariable: boolean;
-  /** Whether `ETCDCTL_DISCOVERY_SRV` is set, which overrides all endpoints. */
-  readonly byDomain?: boolean | undefined;
-  /**
-   * The current context, if it was not named explicitly. A command with endpoints would not use it,
-   * so it has to be named.
-   */
-  readonly context?: string | undefined;
-}
 
 /** Must be called before the environment is read into the flags. */
 export function captureConnectionArgs(flags: ParsedFlags): Pick<DoctorConnectionArgs, 'flags' | 'typed'> {
@@ -39,30 +18,4 @@ export function captureConnectionArgs(flags: ParsedFlags): Pick<DoctorConnection
     }),
     typed: flags.given('endpoints') ? flags.typed('endpoints') : undefined,
   };
-}
-
-/** @param endpoints  where the command must connect; undefined: as `doctor` did */
-export function formatRemedyCommand(
-  program: string,
-  words: string,
-  called: DoctorConnectionArgs,
-  endpoints: readonly string[] | undefined,
-): string {
-  const { typed, byVariable, context } = called;
-  // The domain would override the endpoints.
-  const flags =
-    endpoints === undefined ? called.flags : called.flags.filter((flag) => !flag.startsWith('--discovery-srv'));
-  const line = [program, words];
-  const place = endpoints?.join(',') ?? typed;
-  if (endpoints !== undefined && called.byDomain === true) line.unshift('ETCDCTL_DISCOVERY_SRV=');
-  if (place !== undefined && byVariable) line.unshift(`ETCDCTL_ENDPOINTS=${quoteShellWord(place)}`);
-  else if (place !== undefined) line.push(`--endpoints=${quoteShellWord(place)}`);
-  if (place !== undefined && context !== undefined) line.push(`--context=${quoteShellWord(context)}`);
-  return [...line, ...flags].join(' ');
-}
-
-export function quoteShellWord(text: string): string {
-  return /^[\w.:/,@%+=-]+$/.test(text)
-    ? text
-    : `'${quoteIfUnprintable(argumentToBytes(text)).replaceAll("'", `'\\''`)}'`;
 }

@@ -12,7 +12,6 @@ import { clientOptionsFromFlags, unresolvableEndpoint } from '../cli/client-opti
 import { promptYesNo } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { formatUnpaddedHexId } from '../printers/simple.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
@@ -22,6 +21,7 @@ import type * as offlineTools from '../util/offline.ts';
 import type { RescueCopySpace, SurvivingMember } from '../util/offline.ts';
 import type { OfflineToolContext } from '../../server/offline/tool-context.ts';
 import { runOfflineTool } from '../util/run-tool.ts';
+import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 
 /** How long to wait for a member's answer, ms. */
 const probeMs = 3000;

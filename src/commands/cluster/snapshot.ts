@@ -4,11 +4,12 @@ import { formatIoError } from '../../base/text/io-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStdout } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
-import { formatRawRpcError } from '../cli/rpc-failure.ts';
 import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { downloadVerifiedSnapshot } from '../../ops/snapshot-stream.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { formatRawRpcError } from '../../client/rpc-error-text.ts';
+import { clusterAccess, createReporter } from './engine-access.ts';
 
 const interruptedError = (text: string, cause?: unknown): CommandError =>
   new CommandError(ExitCode.Interrupted, text, { cause });
@@ -36,7 +37,10 @@ async function saveSnapshot(inv: CommandInvocation, file: string): Promise<strin
   }
   let version: string;
   try {
-    version = await downloadVerifiedSnapshot(inv, client, (bytes) => part.write(bytes));
+    version = await downloadVerifiedSnapshot(
+      { client, cluster: clusterAccess(inv), reporter: createReporter(inv) },
+      (bytes) => part.write(bytes),
+    );
   } catch (error) {
     part.abandon();
     if (error instanceof RpcError) throw interruptedError(formatRawRpcError(error), error);

@@ -8,7 +8,7 @@ import { promptYesNo, confirmationFlags, requiredConfirmationPrompt } from '../c
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { BufferedStdout, writeStdout } from '../process/output.ts';
-import { startProgressIndicator, type ProgressIndicator } from '../cli/progress.ts';
+import { startProgressIndicator } from '../cli/progress.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
@@ -17,6 +17,7 @@ import { RevisionGuardedWriter } from './guarded-writes.ts';
 import { ConflictingKeys } from './apply-plan.ts';
 import { KeyChangePlan } from './key-change-plan.ts';
 import type { FileKeyValue } from '../../bulk/formats/records.ts';
+import type { ProgressIndicator } from '../../ops/reporter.ts';
 
 /** Keys that are read at a time while the changes are planned. */
 const lookupBatchKeys = 100;

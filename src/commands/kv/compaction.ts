@@ -1,9 +1,10 @@
 import { KV } from '../../api/gen/methods.ts';
-import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { counter, mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
+import type { ActionPreview } from '../../ops/action-preview.ts';
 
 export const compactionCommand: CommandSpec = {
   name: 'compaction',

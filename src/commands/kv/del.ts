@@ -2,7 +2,7 @@ import type { DeleteRangeRequest, DeleteRangeResponse } from '../../api/gen/etcd
 import { KV } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { compare } from '../../client/client.ts';
-import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
@@ -13,6 +13,7 @@ import { pluralizeCount } from '../../base/text/plural.ts';
 import { quoteIfUnprintable, quote } from '../../base/text/quote.ts';
 import { checkRangeFlags, explainNoMatch, parseKeyRange } from './key-range.ts';
 import { ifRevisionFlag, writeIfUnchanged } from './put.ts';
+import type { ActionPreview } from '../../ops/action-preview.ts';
 
 /** Pause in which the user can still abort, when a range is deleted without `--range`, ms. */
 const warningMs = 2000;

@@ -1,7 +1,7 @@
 import type { TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
-import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
@@ -10,6 +10,7 @@ import { stdin, writeStdout } from '../process/output.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { reportExtraArgs } from './key-range.ts';
 import { readTxn } from './txn-syntax.ts';
+import type { ActionPreview } from '../../ops/action-preview.ts';
 
 /** Reads the transaction from a person at a terminal, or else as etcdctl does. @throws CommandError */
 async function readRequest(inv: CommandInvocation): Promise<MessageInit<TxnRequest>> {

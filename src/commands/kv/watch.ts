@@ -8,7 +8,6 @@ import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { createStopSignal } from '../process/signals.ts';
-import { formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
 import { bytesToArgument, quoteIfUnprintable, quote, argumentToBytes } from '../../base/text/quote.ts';
@@ -18,6 +17,7 @@ import { outputFlags } from '../cli/output-flags.ts';
 import { formatIsoTime, RevisionInfoFetcher } from './revision-info.ts';
 import { parseInteractiveWatchArgs, parseWatchArgs, parseWatchRange, type WatchArgs } from './watch-request.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { formatRpcError } from '../../client/rpc-error-text.ts';
 
 /** Runs the command for one event; returns etcdctl's exit code when it fails. */
 async function execForEvent(

@@ -1,17 +1,19 @@
 import { Lease } from '../../api/gen/methods.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { EtcdError, LeaseExpiredError } from '../../client/errors.ts';
-import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStdout } from '../process/output.ts';
 import { exitOnHangup } from '../process/signals.ts';
-import { rpcErrorToCommandError, formatRpcError } from '../cli/rpc-failure.ts';
+import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { formatPaddedHexId } from '../printers/simple.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { counter, mapNumberParseError, parseInt64, parseSeconds } from '../../base/text/go-numbers.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { formatRpcError } from '../../client/rpc-error-text.ts';
+import type { ActionPreview } from '../../ops/action-preview.ts';
 
 /** Maximum number of keys that are named before they are deleted. */
 const shownMax = 20;

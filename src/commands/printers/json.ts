@@ -8,9 +8,9 @@ import { asBuffer } from '../../base/bytes.ts';
 import { BufferedStdout } from '../process/output.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { isValidUtf8 } from '../../base/text/quote.ts';
-import { formatUnpaddedHexId } from './simple.ts';
 import type { OutputFormat, RangeSink, RangeMetadata, ResponseWithMessage } from './response-kinds.ts';
 import type { PrintOptions } from './printer.ts';
+import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 
 type Message = Readonly<Record<string, unknown>>;
 

@@ -1,9 +1,10 @@
 /** `-w table`, for the four lists that etcdctl prints as tables. */
 import { formatDuration } from '../../base/duration.ts';
 import { renderBoxTable, renderFittedBoxTable } from './box-table.ts';
-import { formatUnpaddedHexId, endpointStatusCells } from './simple.ts';
+import { endpointStatusCells } from './simple.ts';
 import type { OutputFormat } from './response-kinds.ts';
 import type { PrintOptions } from './printer.ts';
+import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 
 export const endpointStatusHeader = [
   'endpoint',

@@ -140,12 +140,13 @@ export async function runServer(
     running = started;
     const { join } = server;
     if (join !== undefined) {
-      const [{ requestPromotionToVoter }, { fetchMemberParticipation }] = await Promise.all([
+      const [{ requestPromotionToVoter }, { fetchMemberParticipation }, { joinClientOptions }] = await Promise.all([
         import('../../ops/join/join.ts'),
         import('../../ops/join/voter-connectivity.ts'),
+        import('./join-client.ts'),
       ]);
       requestPromotionToVoter(started, log, {
-        present: () => fetchMemberParticipation({ config: { ...server, join }, env }),
+        present: () => fetchMemberParticipation(() => joinClientOptions({ ...server, join }, env)),
         advertised: server.initialAdvertisePeerUrls,
       });
     }
@@ -280,8 +281,16 @@ async function applyDiscovery(config: ServerConfig, { disk, log, env }: StartupC
   const initialized = isDataDirInitialized(disk, paths);
   const { join } = config;
   if (join !== undefined) {
-    const { joinCluster, fetchCurrentMembership } = await import('../../ops/join/join.ts');
-    return (initialized ? fetchCurrentMembership : joinCluster)({ config: { ...config, join }, log, env });
+    const [{ joinCluster, fetchCurrentMembership }, { joinClientOptions }] = await Promise.all([
+      import('../../ops/join/join.ts'),
+      import('./join-client.ts'),
+    ]);
+    const joining = { ...config, join };
+    return (initialized ? fetchCurrentMembership : joinCluster)({
+      config: joining,
+      log,
+      clientOptions: () => joinClientOptions(joining, env),
+    });
   }
   if (config.discovery === undefined || initialized) return config;
   const [{ discoverCluster }, { discoveryClientOptions }] = await Promise.all([

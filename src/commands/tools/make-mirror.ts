@@ -7,7 +7,7 @@ import { Client } from '../../client/client.ts';
 import { WatchCanceledError } from '../../client/errors.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { clientOptionsFromFlags, loadClientTls, resolveUserAndPassword } from '../cli/client-options.ts';
-import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
@@ -16,6 +16,7 @@ import type { CommandSpec } from '../cli/spec.ts';
 import { type KeyRange, prefixRange } from '../kv/key-range.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
+import type { ActionPreview } from '../../ops/action-preview.ts';
 
 /** Keys per read during the initial copy. */
 const pageKeys = 1000;

@@ -29,7 +29,6 @@ import {
 import { parseEndpoint } from '../../client/options.ts';
 import { didEndpointRespond } from '../../client/health/observation.ts';
 import { loginToAnyMember } from '../../client/shared-login.ts';
-import { formatRpcError } from '../../commands/cli/rpc-failure.ts';
 import { urlHostname } from '../../client/health/hosts.ts';
 import {
   canonicalEndpointAddress,
@@ -43,7 +42,8 @@ import {
 import type { MemberDataHash, DoctorFacts } from './facts.ts';
 import { diskLatencyThresholds } from './metric-rules.ts';
 import { measureMemberLatencies } from './latency.ts';
-import type { DoctorConnectionArgs } from '../../commands/cluster/remedy-command.ts';
+import { formatRpcError } from '../../client/rpc-error-text.ts';
+import type { DoctorConnectionArgs } from './remedy-command.ts';
 
 /** Maximum number of endpoints that are visited; a longer list is a mistake. */
 const endpointsMax = 64;

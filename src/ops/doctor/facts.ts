@@ -3,7 +3,7 @@ import type { AlarmMember, Member } from '../../api/gen/etcdserverpb.ts';
 import type { PeerPortProbe } from '../../client/health/peer-port-probe.ts';
 import type { CertValidityPeriod, EndpointProbe } from '../../client/health/endpoint-probe.ts';
 import type { MemberLatencySample } from './latency.ts';
-import type { DoctorConnectionArgs } from '../../commands/cluster/remedy-command.ts';
+import type { DoctorConnectionArgs } from './remedy-command.ts';
 
 export interface MemberDataHash {
   readonly member: bigint;

@@ -10,7 +10,7 @@ import { canonicalEndpointAddress, type EndpointProbe } from '../../client/healt
 import { type ClusterHealth, computeClusterHealth } from '../../client/health/cluster-check.ts';
 import type { DoctorFacts } from './facts.ts';
 import { probesWithLatestMetrics } from './latency.ts';
-import { formatRemedyCommand } from '../../commands/cluster/remedy-command.ts';
+import { formatRemedyCommand } from './remedy-command.ts';
 
 export type FindingSeverity = 'warning' | 'critical';
 

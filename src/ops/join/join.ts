@@ -22,10 +22,10 @@ import { createRemoteClusterClient } from '../../server/peer/peer-network.ts';
 import type { RunningServer } from '../../server/server.ts';
 import { openPeerTls, openClientTls, reservePorts } from '../../server/start/listeners.ts';
 import type { CleanupStack } from '../../server/start/cleanup-stack.ts';
-import { joinClientOptions } from '../../commands/server/join-client.ts';
 import { JoinError } from './join-error.ts';
 import { checkJoinQuota } from './join-quota.ts';
 import { findMissingVoterConnection, type MemberParticipation } from './voter-connectivity.ts';
+import type { ClientOptions } from '../../client/options.ts';
 
 /**
  * How long to repeat a step that the cluster refuses for the same reason, ms. Members that have
@@ -45,16 +45,17 @@ const memberListTimeoutMs = 2000;
 export interface JoinOptions {
   readonly config: ServerConfig & { readonly join: JoinConfig };
   readonly log: Log;
-  readonly env: Readonly<Record<string, string | undefined>>;
+  /** How this member connects to the cluster as a client. @throws JoinError */
+  clientOptions(): Promise<ClientOptions>;
 }
 
 /**
  * Returns the configuration with all members of the cluster, including this one.
  * @throws JoinError when the cluster cannot add it now
  */
-export async function joinCluster({ config, log, env }: JoinOptions): Promise<ServerConfig> {
+export async function joinCluster({ config, log, clientOptions }: JoinOptions): Promise<ServerConfig> {
   const tls = await checkLocalPortsAndFiles(config);
-  const client = new Client(await joinClientOptions(config, env));
+  const client = new Client(await clientOptions());
   const clock = new RealClock();
   try {
     log.info('joining a running cluster', {
@@ -71,10 +72,10 @@ export async function joinCluster({ config, log, env }: JoinOptions): Promise<Se
  * Asks the cluster for its present members, for a member whose own data may not contain them yet,
  * or may belong to another cluster.
  */
-export async function fetchCurrentMembership({ config, env }: JoinOptions): Promise<ServerConfig> {
+export async function fetchCurrentMembership({ config, clientOptions }: JoinOptions): Promise<ServerConfig> {
   let client: Client | undefined;
   try {
-    client = new Client(await joinClientOptions(config, env));
+    client = new Client(await clientOptions());
     const { members, header: found } = await client.call(
       Cluster.memberList,
       { linearizable: false },

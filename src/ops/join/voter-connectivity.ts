@@ -7,8 +7,7 @@ import type { MemberPresence } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
 import type { Member } from '../../server/consensus/member.ts';
 import { formatIdAsHex } from '../../server/membership/ids.ts';
-import type { JoinOptions } from './join.ts';
-import { joinClientOptions } from '../../commands/server/join-client.ts';
+import type { ClientOptions } from '../../client/options.ts';
 
 /** How long to wait for the answer of one member, ms. */
 const probeMs = 3000;
@@ -16,12 +15,11 @@ const probeMs = 3000;
 export type MemberParticipation = Pick<MemberPresence, 'id' | 'takesPart'>;
 
 /** Asks the cluster which of its members take part; undefined without an answer. */
-export async function fetchMemberParticipation({
-  config,
-  env,
-}: Pick<JoinOptions, 'config' | 'env'>): Promise<readonly MemberParticipation[] | undefined> {
+export async function fetchMemberParticipation(
+  clientOptions: () => Promise<ClientOptions>,
+): Promise<readonly MemberParticipation[] | undefined> {
   try {
-    return (await checkCluster(await joinClientOptions(config, env), { timeoutMs: probeMs })).members;
+    return (await checkCluster(await clientOptions(), { timeoutMs: probeMs })).members;
   } catch {
     return undefined;
   }

@@ -7,7 +7,7 @@
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { xdgUserDirectory } from '../../commands/cli/contexts.ts';
+import { xdgUserDirectory } from '../../host/user-directories.ts';
 
 export interface MemberRemovalKey {
   readonly cluster: string;

@@ -11,28 +11,36 @@ import { isForwardedPromoteError } from '../../client/forwarded-promote-error.ts
 import { findEtcdErrorName, findRpcErrorCause } from '../../bulk/txn-splitter.ts';
 import type { MemberPresence } from '../../client/health/presence.ts';
 import type { ClusterHealth } from '../../client/health/cluster-check.ts';
-import type { ActionPreview } from '../../commands/cli/confirm.ts';
-import type { CommandInvocation } from '../../commands/cli/invocation.ts';
-import { formatUnpaddedHexId } from '../../commands/printers/simple.ts';
-import { badArgsError, CommandError, ExitCode } from '../../commands/process/exit.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { listMembersRejectingProxy } from '../list-members.ts';
-import {
-  readRemovalRecordEndpoints,
-  type MemberRemovalKey,
-  readMemberRemovalRecord,
-} from './removal-record.ts';
+import { readRemovalRecordEndpoints, type MemberRemovalKey, readMemberRemovalRecord } from './removal-record.ts';
 import {
   electionGraceMs,
   probeClusterHealth,
   type FaultToleranceChange,
   computeFaultToleranceChange,
 } from '../fault-tolerance-change.ts';
+import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
+import type { ActionPreview } from '../action-preview.ts';
+import { OperationError } from '../../base/operation-error.ts';
+import type { ClusterAccess } from '../cluster-access.ts';
 
 export const toPrintableText = (text: string): string => quoteIfUnprintable(argumentToBytes(text));
 
 export const describeStrayMember = ({ ID, peerURLs }: Member): string =>
   `${formatUnpaddedHexId(ID)} at ${peerURLs.join(',')}, which was added before and never started`;
+
+export interface ReplacementRequest {
+  /** Name or id of the old member. */
+  readonly old: string;
+  /** Name and peer URLs of the new member. */
+  readonly name: string;
+  readonly urls: readonly string[];
+  /** Continue although fewer members may fail afterwards. */
+  readonly allowsLowerTolerance: boolean;
+  /** Locates the user's cache directory, which has the removal records. */
+  readonly env: NodeJS.ProcessEnv;
+}
 
 export interface MembershipView {
   readonly members: readonly Member[];
@@ -57,7 +65,8 @@ export interface ReplacementPlan extends MembershipView {
 }
 
 export class ReplacementPlanner {
-  readonly #inv: CommandInvocation;
+  readonly #cluster: ClusterAccess;
+  readonly #request: ReplacementRequest;
   /** The old member as the user named it. */
   readonly old: string;
   /** Peer URLs of the new member. */
@@ -66,11 +75,12 @@ export class ReplacementPlanner {
   /** The endpoints of the command line; those that are asked may change. */
   given: readonly string[] = [];
 
-  constructor(inv: CommandInvocation, old: string, urls: readonly string[]) {
-    this.#inv = inv;
-    this.old = old;
-    this.urls = urls;
-    this.name = inv.flags.string('name');
+  constructor(cluster: ClusterAccess, request: ReplacementRequest) {
+    this.#cluster = cluster;
+    this.#request = request;
+    this.old = request.old;
+    this.urls = request.urls;
+    this.name = request.name;
   }
 
   removalKey({ clusterId }: MembershipView): MemberRemovalKey {
@@ -79,7 +89,7 @@ export class ReplacementPlanner {
 
   async plan(): Promise<ReplacementPlan> {
     const { members, clusterId } = await this.#fetchInitialMembership();
-    const last = readMemberRemovalRecord(this.removalKey({ members, clusterId }), this.#inv.program.env);
+    const last = readMemberRemovalRecord(this.removalKey({ members, clusterId }), this.#request.env);
     const named = this.#findOldMember(members);
     const isNoted = last?.urls.join() === this.urls.join();
     const isAnother =
@@ -124,44 +134,44 @@ export class ReplacementPlanner {
   /** Looks twice before the old member counts as down. */
   async #probeHealth({ members, clusterId }: MembershipView, old: Member | undefined): Promise<ClusterHealth> {
     const sinceMs = performance.now();
-    const health = await probeClusterHealth(this.#inv, members, clusterId);
+    const health = await probeClusterHealth(this.#cluster, members, clusterId);
     const isDown = health.members.some((m) => m.id === old?.ID && !m.learner && m.takesPart === false);
     if (!isDown) return health;
     // A machine that drops packets has taken that long already.
     await pause(Math.max(0, sinceMs + electionGraceMs - performance.now()));
-    return probeClusterHealth(this.#inv, members, clusterId);
+    return probeClusterHealth(this.#cluster, members, clusterId);
   }
 
   /**
    * Checks again after the user has answered: in the meantime, the old member may have returned, or
    * another one may have stopped.
-   * @throws CommandError if the question no longer fits the situation
+   * @throws OperationError if the question no longer fits the situation
    */
   async checkAgain(plan: ReplacementPlan): Promise<void> {
     const stepsOf = (p: ReplacementPlan): string =>
       (this.previewAction(p).items ?? []).map((item) => `  ${item}\n`).join('');
     const now = stepsOf(await this.plan());
     if (now !== stepsOf(plan))
-      throw new CommandError(
-        ExitCode.Error,
+      throw new OperationError(
+        'failed',
         `nothing was done: the cluster has changed while you were asked. Give the command again; it would now\n${now.trimEnd()}`,
       );
   }
 
   async look(): Promise<MembershipView> {
-    const { members, header } = await listMembersRejectingProxy(this.#inv);
+    const { members, header } = await listMembersRejectingProxy(this.#cluster);
     return { members, clusterId: header?.clusterId ?? 0n };
   }
 
   /** If the given endpoints no longer answer, uses those that the same replacement noted. */
   async #fetchInitialMembership(): Promise<MembershipView> {
-    const client = await this.#inv.client();
+    const client = await this.#cluster.client();
     if (this.given.length === 0) this.given = [...client.endpoints];
     try {
       return await this.look();
     } catch (error) {
       const endpoints = isTransientMembershipError(error)
-        ? readRemovalRecordEndpoints(this, this.given, this.#inv.program.env)
+        ? readRemovalRecordEndpoints(this, this.given, this.#request.env)
         : [];
       if (endpoints.length === 0) throw error;
       client.endpoints = endpoints;
@@ -172,7 +182,8 @@ export class ReplacementPlanner {
   #findOldMember(members: readonly Member[]): Member | undefined {
     const named = members.filter((m) => m.name === this.old);
     if (named.length > 1)
-      throw badArgsError(
+      throw new OperationError(
+        'usage',
         `there are ${named.length} members called ${toPrintableText(this.old)}: give the id of the one that is meant`,
       );
     return named[0] ?? members.find((m) => formatUnpaddedHexId(m.ID) === this.old.toLowerCase().replace(/^0+/, ''));
@@ -186,7 +197,7 @@ export class ReplacementPlanner {
    * A member that was rescued, or forced to go on alone, leads a cluster of its own with the same id. If
    * the endpoints led to both, each step could change the other one.
    *
-   * @throws CommandError
+   * @throws OperationError
    */
   #checkOneCluster(members: readonly Member[], { members: health, strangers }: ClusterHealth): void {
     const led = strangers.filter(({ status }) => status !== undefined && status.leader !== 0n);
@@ -197,8 +208,8 @@ export class ReplacementPlanner {
     const other = elsewhere.find(({ endpoint = '' }) => this.given.includes(endpoint));
     if (other === undefined) return;
     const names = members.map((m) => (m.name === '' ? formatUnpaddedHexId(m.ID) : toPrintableText(m.name))).join(', ');
-    throw new CommandError(
-      ExitCode.Error,
+    throw new OperationError(
+      'failed',
       `nothing was done: the endpoints lead to two clusters, since a member was rescued or forced to go on alone. ` +
         `${other.endpoint} belongs to one, and the other has the members ${names}. Give the endpoints of the one that is meant`,
     );
@@ -206,7 +217,7 @@ export class ReplacementPlanner {
 
   /**
    * Checks everything that would fail later or affect another member, before anything is changed.
-   * @throws CommandError
+   * @throws OperationError
    */
   #checkNames(
     members: readonly Member[],
@@ -215,22 +226,26 @@ export class ReplacementPlanner {
     was: MemberPresence | undefined,
   ): void {
     if (next !== undefined && next.name !== '' && next.name !== this.name)
-      throw badArgsError(
+      throw new OperationError(
+        'usage',
         `${this.urls.join(',')} are the peer URLs of ${toPrintableText(next.name)}, which is a member already: give those of ${toPrintableText(this.name)}`,
       );
     const taken = members.find((m) => m !== next && m !== old && m.peerURLs.some((url) => this.urls.includes(url)));
     if (taken !== undefined)
-      throw badArgsError(
+      throw new OperationError(
+        'usage',
         `${this.urls.join(',')}: some of these are peer URLs of ${toPrintableText(taken.name === '' ? formatUnpaddedHexId(taken.ID) : taken.name)}`,
       );
     const served = members.find((m) => m.clientURLs.some((url) => this.urls.includes(url)));
     if (served !== undefined)
-      throw badArgsError(
+      throw new OperationError(
+        'usage',
         `${this.urls.join(',')}: clients reach ${toPrintableText(served.name)} there; give the address at which the other members reach ${toPrintableText(this.name)}`,
       );
     const namesake = members.find((m) => m.name === this.name && m !== next && m !== old);
     if (namesake !== undefined)
-      throw badArgsError(
+      throw new OperationError(
+        'usage',
         `there is a member called ${toPrintableText(this.name)} already, at ${namesake.peerURLs.join(',')}: give the new one another --name`,
       );
     if (old === undefined || was?.mayLive !== true) return;
@@ -239,20 +254,21 @@ export class ReplacementPlanner {
     const same = isSamePlace
       ? `${this.urls.join(',')} are the peer URLs of the old member itself`
       : `the old member itself is called ${toPrintableText(this.name)}`;
-    throw badArgsError(
+    throw new OperationError(
+      'usage',
       `${same}, which may still run${was.why === '' ? '' : ` (${was.why})`}: stop it first, if its machine or its disk is to be replaced; or give the new one its own --name and --peer-urls`,
     );
   }
 
   checkFaultTolerance({ isWorse, text }: FaultToleranceChange): void {
-    if (isWorse && !this.#inv.flags.bool('fewer-may-fail'))
-      throw new CommandError(ExitCode.Error, `nothing was done: ${text}. If that is meant: --fewer-may-fail`);
+    if (isWorse && !this.#request.allowsLowerTolerance)
+      throw new OperationError('failed', `nothing was done: ${text}. If that is meant: --fewer-may-fail`);
   }
 
-  #unknownMemberError(members: readonly Member[]): CommandError {
+  #unknownMemberError(members: readonly Member[]): OperationError {
     const names = members.map((m) => (m.name === '' ? formatUnpaddedHexId(m.ID) : toPrintableText(m.name))).join(', ');
-    return new CommandError(
-      ExitCode.Error,
+    return new OperationError(
+      'failed',
       `no member ${toPrintableText(this.old)}; the cluster has ${names}. If it was taken out already, start the new one with tsetcd server --join, which does the rest`,
     );
   }

@@ -5,11 +5,11 @@ import { RpcError } from '../../api/status.ts';
 import { Client } from '../../client/client.ts';
 import { ScrapedMetrics } from '../../client/health/metrics-text.ts';
 import { parseEndpoint } from '../../client/options.ts';
-import { formatRpcError } from '../../commands/cli/rpc-failure.ts';
 import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/member-list.ts';
 import { classifyMembers } from '../../client/health/presence.ts';
 import { type Observation, memberIdFromMetrics } from '../../client/health/observation.ts';
 import { canonicalEndpointAddress, probeHttp, type ProbeOptions } from '../../client/health/endpoint-probe.ts';
+import { formatRpcError } from '../../client/rpc-error-text.ts';
 
 /** Maximum number of members that are read; a longer list is a mistake. */
 const membersMax = 64;

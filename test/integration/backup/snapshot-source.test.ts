@@ -14,6 +14,9 @@ import { CommandInvocation } from '../../../src/commands/cli/invocation.ts';
 import { clientRootCommand } from '../../../src/commands/client-commands.ts';
 import { ScriptedMember } from '../commands/scripted-member.ts';
 import { written, type Written } from '../../unit/commands/written.ts';
+import { OperationError } from '../../../src/base/operation-error.ts';
+import { exitCodeFor } from '../../../src/commands/process/exit.ts';
+import { clusterAccess, createReporter } from '../../../src/commands/cluster/engine-access.ts';
 
 const content = Buffer.alloc(1024, 'x');
 const hash = createHash('sha256').update(content).digest();
@@ -80,13 +83,13 @@ async function takeSince(
   );
   const got: string[] = [];
   const taken = await fetchSnapshotFromBestMember(
-    inv,
+    { cluster: clusterAccess(inv), reporter: createReporter(inv) },
     (bytes) => void got.push(`${bytes.length}`),
     () => void got.push('again'),
     new AbortController().signal,
     7n,
     async () => whole,
-  ).catch((error: Error & { exit?: number }) => [error.exit, error.message]);
+  ).catch((error: Error) => [error instanceof OperationError ? exitCodeFor(error) : undefined, error.message]);
   return { taken, written: got };
 }
 

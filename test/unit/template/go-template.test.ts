@@ -1,8 +1,8 @@
 // Templates as Go's text/template runs them, over a JSON answer.
 import { expect, it } from 'vitest';
 import { compileGoTemplate } from '../../../src/template/go-template.ts';
-import { CommandError } from '../../../src/commands/process/exit.ts';
 import { parseJsonTree, type JsonTree } from '../../../src/decode/json-text.ts';
+import { OperationError } from '../../../src/base/operation-error.ts';
 
 const answer = parseJsonTree(
   '{"header":{"revision":7},"kvs":[{"key":"a","version":1,"value":{"port":80}},{"key":"b","version":2,"value":"x"}],"count":2,"id":12345678901234567890,"none":[],"no":false}',
@@ -51,13 +51,13 @@ it.each([
   '{{"\\z"}}',
   '{{if .a}}'.repeat(100),
 ])('%s is refused', (template) => {
-  expect(() => compileGoTemplate(template)).toThrow(CommandError);
+  expect(() => compileGoTemplate(template)).toThrow(OperationError);
 });
 
 it.each(['{{index .kvs 9}}', '{{len 5}}', '{{range .count}}{{end}}', '{{$x}}', '{{printf "%z" 1}}'])(
   '%s fails as it runs',
   (template) => {
-    expect(() => compileGoTemplate(template).whole(answer)).toThrow(CommandError);
+    expect(() => compileGoTemplate(template).whole(answer)).toThrow(OperationError);
   },
 );
 

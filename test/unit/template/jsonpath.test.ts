@@ -1,8 +1,8 @@
 // Expressions as kubectl's users write them; the first are those of its documentation, over its example.
 import { describe, expect, it } from 'vitest';
 import { compileJsonPath } from '../../../src/template/jsonpath.ts';
-import { CommandError } from '../../../src/commands/process/exit.ts';
 import { parseJsonTree, type JsonTree } from '../../../src/decode/json-text.ts';
+import { OperationError } from '../../../src/base/operation-error.ts';
 
 const list = parseJsonTree(`{
   "kind": "List",
@@ -60,7 +60,7 @@ describe('an expression', () => {
     '{range .a}'.repeat(100),
     '{.a[1:2,3]}',
   ])('%s is refused', (expression) => {
-    expect(() => compileJsonPath(expression)).toThrow(CommandError);
+    expect(() => compileJsonPath(expression)).toThrow(OperationError);
   });
 
   it('compares numbers of any size', () => {

@@ -15,6 +15,7 @@ import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
 import { createEndpointClient } from '../../../../src/commands/cluster/each-endpoint.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { ScriptedMember } from '../../commands/scripted-member.ts';
+import { clusterAccess } from '../../../../src/commands/cluster/engine-access.ts';
 
 let member: ScriptedMember;
 let revoked: bigint[];
@@ -81,7 +82,7 @@ it('is revoked when it has served; a lease that has keys or another TTL is not o
   const away = await ScriptedMember.start();
   await away.close();
   const began = performance.now();
-  await revokeMarkerLeases(invocation(away.endpoint, member.endpoint), [1n, 2n, 3n, 4n]);
+  await revokeMarkerLeases(clusterAccess(invocation(away.endpoint, member.endpoint)), [1n, 2n, 3n, 4n]);
   expect(revoked).toEqual([1n, 4n]);
   // An endpoint that does not answer within the command's timeout of 5 s holds nothing up.
   expect(performance.now() - began).toBeLessThan(4000);

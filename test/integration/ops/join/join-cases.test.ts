@@ -21,6 +21,7 @@ import { FakeCluster } from '../../../support/fake-member.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { nobody } from '../../../support/nobody.ts';
 import { sleep } from '../../../support/wait.mjs';
+import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
 
 const open: { close(): unknown }[] = [];
 afterEach(async () => {
@@ -81,7 +82,11 @@ async function join({ others = () => [], cluster, id, advertise, name = 'late' }
   const { config } = buildServerConfig(
     readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }),
   );
-  const options = { config: config as JoinOptions['config'], log: silentLog, env: {} };
+  const options = {
+    config: config as JoinOptions['config'],
+    log: silentLog,
+    clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
+  };
   const result = joinCluster(options);
   result.catch(() => undefined);
   return { result, own };
@@ -107,7 +112,11 @@ it('a member that has its data goes on without an answer', async () => {
   const { config } = buildServerConfig(
     readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }),
   );
-  const options = { config: config as JoinOptions['config'], log: silentLog, env: {} };
+  const options = {
+    config: config as JoinOptions['config'],
+    log: silentLog,
+    clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
+  };
   expect(await fetchCurrentMembership(options)).toBe(options.config);
 });
 
@@ -123,7 +132,11 @@ it('a gRPC proxy, which lists itself alone, is refused at once, and is no answer
   const { config } = buildServerConfig(
     readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }),
   );
-  const options = { config: config as JoinOptions['config'], log: silentLog, env: {} };
+  const options = {
+    config: config as JoinOptions['config'],
+    log: silentLog,
+    clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
+  };
   await expect(joinCluster(options)).rejects.toThrow(/^a gRPC proxy answers at .*: give the client URL of a member$/);
   expect(await fetchCurrentMembership(options)).toBe(options.config);
 });

@@ -68,7 +68,9 @@ const log = {
   ...silentLog,
   info: (_text: string, fields?: { readonly reason?: unknown }) => void (fields?.reason && told.push(fields.reason)),
 } as Log;
-const join = async (): Promise<unknown> => [...(await joinCluster({ config, log, env: {} })).initialCluster];
+const join = async (): Promise<unknown> => [
+  ...(await joinCluster({ config, log, clientOptions: () => joinClientOptions(config, {}) })).initialCluster,
+];
 
 it('a member whose quota the data exceeds is refused before it is added', async () => {
   member.on(Maintenance.status, () => ({ dbSize: 3 * 2 ** 30, dbSizeQuota: 2 ** 33 }));
@@ -152,7 +154,7 @@ describe('a new member', () => {
 
 it('the port for other members is no port to join at', async () => {
   const there = { ...config, join: { ...config.join, endpoints: [peerUrl] } };
-  await expect(joinCluster({ config: there, log, env: {} })).rejects.toThrow(
+  await expect(joinCluster({ config: there, log, clientOptions: () => joinClientOptions(there, {}) })).rejects.toThrow(
     /^no member serves clients at http:.*--listen-client-urls, usually 2379/,
   );
 });
@@ -162,7 +164,11 @@ it('a member that has its data only asks who the others are', async () => {
     ...members,
     { ID: 0xabn, name: '', peerURLs: ['http://b:2', 'http://b:1'], clientURLs: [], isLearner: false },
   ];
-  const { initialCluster, join: asked } = await fetchCurrentMembership({ config, log: silentLog, env: {} });
+  const { initialCluster, join: asked } = await fetchCurrentMembership({
+    config,
+    log: silentLog,
+    clientOptions: () => joinClientOptions(config, {}),
+  });
   expect([...initialCluster]).toEqual([
     ['late', [own]],
     ['m1', [peerUrl]],
@@ -173,7 +179,10 @@ it('a member that has its data only asks who the others are', async () => {
   member.on(Cluster.memberList, () => {
     throw new RpcError(errors.userEmpty);
   });
-  expect((await fetchCurrentMembership({ config, log: silentLog, env: {} })).join?.found).toEqual({
+  expect(
+    (await fetchCurrentMembership({ config, log: silentLog, clientOptions: () => joinClientOptions(config, {}) })).join
+      ?.found,
+  ).toEqual({
     memberId: 0n,
     clusterId: 0n,
   });

@@ -8,6 +8,7 @@ import { buildServerConfig } from '../../../../src/server/config/build-config.ts
 import { readServerOptions } from '../../../../src/server/config/options.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
+import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
 
 it('leaves a cluster alone that is too old for it', async () => {
   // As an etcd 3.4 answers its peers.
@@ -28,9 +29,13 @@ it('leaves a cluster alone that is too old for it', async () => {
     const { config } = buildServerConfig(
       readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }),
     );
-    await expect(joinCluster({ config: config as JoinOptions['config'], log: silentLog, env: {} })).rejects.toThrow(
-      /^the cluster is at version 3\.4, .* upgrade it to 3\.6 first, one minor version at a time$/,
-    );
+    await expect(
+      joinCluster({
+        config: config as JoinOptions['config'],
+        log: silentLog,
+        clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
+      }),
+    ).rejects.toThrow(/^the cluster is at version 3\.4, .* upgrade it to 3\.6 first, one minor version at a time$/);
   } finally {
     await cluster.close();
     peer.close();

@@ -48,7 +48,11 @@ export const faults = [
     commands: 'replaceMember',
     shows: /replace takes the name/,
     changes: [
-      ['src/ops/replace/replace-plan.ts', 'if (namesake !== undefined)', 'if (namesake !== undefined && namesake === old)'],
+      [
+        'src/ops/replace/replace-plan.ts',
+        'if (namesake !== undefined)',
+        'if (namesake !== undefined && namesake === old)',
+      ],
     ],
   },
   {
@@ -152,9 +156,7 @@ export const faults = [
     about: 'remedies of doctor end in --endpoints, which is refused where ETCDCTL_ENDPOINTS is set',
     commands: 'doctor',
     shows: /cannot be pasted/,
-    changes: [
-      ['src/commands/cluster/remedy-command.ts', 'place !== undefined && byVariable', "place === '' && byVariable"],
-    ],
+    changes: [['src/ops/doctor/remedy-command.ts', 'place !== undefined && byVariable', "place === '' && byVariable"]],
   },
   {
     name: 'rescue-keeps-the-first-copy',

@@ -26,6 +26,7 @@ import { EtcdMember, type Running } from './etcd.ts';
 import { LastWords } from './last-words.ts';
 import { LightDisk, lightHasher } from './light.ts';
 import { TooLate, within } from './within.ts';
+import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
 
 /** Elections and a new member's first steps are over by then. */
 const settleMs = 10_000;
@@ -288,10 +289,11 @@ export class Stage {
     const user = this.options.users ? ['--join-user=root'] : [];
     const config = this.#config(seat, [`--join=${at.clientUrl}`, ...user]);
     if (config.join === undefined) throw new Error('--join is not understood');
+    const joining = { ...config, join: config.join };
     const options = {
-      config: { ...config, join: config.join },
+      config: joining,
       log: silentLog,
-      env: { TSETCD_JOIN_PASSWORD: rootPassword },
+      clientOptions: () => joinClientOptions(joining, { TSETCD_JOIN_PASSWORD: rootPassword }),
     };
     seat.program = 'tsetcd';
     const server = await this.#run(seat, await joinCluster(options));

@@ -19,9 +19,9 @@ import {
   newBackupId,
 } from '../../../../src/backup/catalog.ts';
 import type { StorageFileInfo } from '../../../../src/backup/storage/storage.ts';
-import { pruneBackups } from '../../../../src/commands/backup/prune.ts';
 import { MemoryPlace } from '../../../support/backup-place.ts';
 import { random } from '../../../support/random.ts';
+import { pruneBackups } from '../../../../src/backup/retention/prune.ts';
 
 const day = 86_400_000;
 const now = Date.UTC(2026, 5, 1);

@@ -7,11 +7,11 @@ import { encodeDifferentialHeader } from '../../../../src/backup/differential/di
 import { RetainedRowSet } from '../../../../src/backup/differential/retained-rows.ts';
 import { filterRemovableBackups, chooseBaseFullBackup } from '../../../../src/backup/differential/full-backup.ts';
 import type { BackupStorage } from '../../../../src/backup/storage/storage.ts';
-import { pruneBackups } from '../../../../src/commands/backup/prune.ts';
 import type { Fingerprinter } from '../../../../src/backup/lineage/fingerprint.ts';
 import { MemoryPlace } from '../../../support/backup-place.ts';
 import { ModelStore } from '../../../support/model-store.ts';
 import { random } from '../../../support/random.ts';
+import { pruneBackups } from '../../../../src/backup/retention/prune.ts';
 
 const hourMs = 3_600_000;
 const trace = { term: 2, index: 9, below: 0, keys: '', tail: '' };

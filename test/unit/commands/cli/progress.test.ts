@@ -4,8 +4,9 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
-import { startProgressIndicator, type ProgressIndicator } from '../../../../src/commands/cli/progress.ts';
+import { startProgressIndicator } from '../../../../src/commands/cli/progress.ts';
 import { replace } from '../../../support/command-line.ts';
+import type { ProgressIndicator } from '../../../../src/ops/reporter.ts';
 
 /** Stands in for the spinner of `ora`: the texts that it would show. */
 const spinner = vi.hoisted(() => {

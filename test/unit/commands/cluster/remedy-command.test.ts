@@ -2,11 +2,8 @@
 import { expect, it } from 'vitest';
 import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
-import {
-  type DoctorConnectionArgs,
-  captureConnectionArgs,
-  formatRemedyCommand,
-} from '../../../../src/commands/cluster/remedy-command.ts';
+import { captureConnectionArgs } from '../../../../src/commands/cluster/remedy-command.ts';
+import { type DoctorConnectionArgs, formatRemedyCommand } from '../../../../src/ops/doctor/remedy-command.ts';
 
 const called = (words: readonly string[], more: Partial<DoctorConnectionArgs> = {}): DoctorConnectionArgs => {
   const flags = new ParsedFlags(allGlobalFlags);

@@ -1,7 +1,7 @@
 // How `--jsonpath` and `--template` compare: numbers with numbers, texts with texts, and nothing else by order.
 import { expect, it } from 'vitest';
 import type { JsonTree } from '../../../../src/decode/json-text.ts';
-import { compareJsonTrees, formatJsonTree } from '../../../../src/commands/printers/template-format.ts';
+import { compareJsonTrees, formatJsonTree } from '../../../../src/template/output-template.ts';
 
 const operators = ['==', '!=', '<', '<=', '>', '>='];
 const less = ['!=', '<', '<='];

@@ -1,0 +1,97 @@
+/** Opens a restore point and checks its backup, before anything is made from it. */
+import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
+import type { Manifest } from '../catalog.ts';
+import type { FullBackupCache, OpenedBackup } from '../differential/backup-file.ts';
+import type { RestorePlan } from './restore-planner.ts';
+import type { RestorePoint, RestoreSelection } from './restore-point.ts';
+import type { StorageContext } from '../storage-context.ts';
+
+/** The selected moment, with its backup decrypted and checked. */
+export interface VerifiedRestorePoint extends RestorePoint {
+  readonly file: OpenedBackup;
+  readonly revision: number;
+  /** The selected moment is that of the backup itself. */
+  readonly isBackup: boolean;
+  /** The store at that moment. */
+  readonly content: StoreContent;
+}
+
+/** Runs `work` with the selected state. @param prepare  see `openRestorePoint` */
+export async function withVerifiedRestorePoint(
+  selection: RestoreSelection,
+  all: StorageContext,
+  work: (selected: VerifiedRestorePoint) => Promise<void>,
+  prepare?: (longest: RestorePlan) => Promise<void>,
+): Promise<void> {
+  const [{ openRestorePoint }, { openSnapshotAsStore }, { ReplayedStore, unknownLeaseTtlSeconds }] = await Promise.all([
+    import('./restore-point.ts'),
+    import('./store-snapshot.ts'),
+    import('./replayed-store.ts'),
+  ]);
+  const point = await openRestorePoint(selection, all, prepare);
+  const { entry, changes } = point;
+  let file: OpenedBackup | undefined;
+  try {
+    file = await all.backups.openBackup(all.place, entry, selection.keys);
+    await verifyBeforeRestore(all, file, entry, changes.revision);
+    const isBackup = changes.revision === Math.max(1, entry.revision);
+    const past = isBackup ? undefined : new ReplayedStore(openSnapshotAsStore(file), changes);
+    const content = past ?? openSnapshotAsStore(file);
+    const guessed = past?.countGuessedKeys() ?? 0;
+    all.quiet();
+    if (guessed > 0)
+      all.reporter.log(
+        `warning: the lease TTL of ${pluralizeCount(guessed, 'key')} is not in the backup; ${unknownLeaseTtlSeconds} s is assumed`,
+      );
+    await work({ ...point, file, revision: changes.revision, isBackup, content });
+  } finally {
+    file?.close();
+    point.close();
+  }
+}
+
+/**
+ * Checks the whole backup before anything is created that would be in the way of another attempt.
+ * @param revision  revision to restore from the backup and its changes
+ * @param last  given if several backups are read that may need the same whole one
+ * @throws BackupError
+ */
+export async function verifyBeforeRestore(
+  { backups, offline, tool, place }: StorageContext,
+  file: OpenedBackup,
+  entry: Manifest,
+  revision = Math.max(1, entry.revision),
+  last?: FullBackupCache,
+): Promise<void> {
+  try {
+    await (last === undefined
+      ? backups.verifyBackupContent({ offline, tool }, file)
+      : last.check({ offline, tool }, file));
+    await backups.verifyAgainstManifest(file, entry);
+  } catch (error) {
+    const isWhole = error instanceof backups.FullBackupCorruptError;
+    const isOther = error instanceof backups.ManifestMismatchError;
+    if (!(error instanceof offline.OfflineToolError || isWhole || isOther)) throw error;
+    const [{ findFallbackBase }, { RestoreGraph }] = await Promise.all([
+      import('./restore-advice.ts'),
+      import('./restore-planner.ts'),
+    ]);
+    const damaged = isWhole ? (entry.since ?? entry.name) : entry.name;
+    const isUsable = (e: Manifest): boolean =>
+      e.clusterId === entry.clusterId && e.name !== damaged && e.since !== damaged;
+    const files = await place.list();
+    const { entries } = await backups.readBackupCatalog(place, files);
+    const other = findFallbackBase(new RestoreGraph(entries, files), entry, revision, isUsable);
+    // Sorted from newest to oldest.
+    const sound = entries.filter(isUsable);
+    const nearest = sound.find((e) => e.timeMs < entry.timeMs) ?? sound.at(-1);
+    const others =
+      other !== undefined
+        ? `another one gives the same: --backup=${other.name} --revision=${revision}`
+        : isWhole && nearest !== undefined
+          ? `the nearest that does not need that: --backup=${nearest.name}`
+          : `take another one by --backup: \`backup list\` shows them${isOther ? '; to take this file as it is, copy it alone to another folder and run `backup relist` there' : ''}`;
+    throw new backups.BackupError(`${entry.name} cannot be restored: ${error.message}`, others, { cause: error });
+  }
+}

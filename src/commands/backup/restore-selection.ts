@@ -1,0 +1,20 @@
+import type { RestoreSelection } from '../../backup/restore/restore-point.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { badArgsError } from '../process/exit.ts';
+import { loadDecryptionKeyRing } from './key-flags.ts';
+import { type BackupContext, parseAtFlagMs } from './open-storage.ts';
+
+/** Reads `backupSelectionFlags` and the keys. @throws CommandError */
+export async function parseRestoreSelection(
+  inv: CommandInvocation,
+  { backups }: BackupContext,
+): Promise<RestoreSelection> {
+  const { flags } = inv;
+  const keys = await loadDecryptionKeyRing(inv, backups);
+  for (const other of ['revision', 'backup'])
+    if (flags.given('at') && flags.given(other)) throw badArgsError(`--at and --${other} cannot be given together`);
+  const revision = flags.given('revision') ? flags.int('revision') : undefined;
+  if (revision !== undefined && revision < 1) throw badArgsError('--revision is a number from 1 on');
+  const target = { revision, atMs: await parseAtFlagMs(inv), clusterId: flags.string('cluster-id') };
+  return { target, backupName: flags.string('backup'), keys };
+}

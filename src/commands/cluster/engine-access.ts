@@ -1,0 +1,33 @@
+/** Connects the engines in `src/ops` and `src/backup` to a command's flags and its standard error. */
+import type { ClusterAccess } from '../../ops/cluster-access.ts';
+import type { Reporter } from '../../ops/reporter.ts';
+import { clientOptionsFromFlags, resolveEndpoints } from '../cli/client-options.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { startProgressIndicator } from '../cli/progress.ts';
+import { writeStderr } from '../process/output.ts';
+import { createEndpointClient, resolveTargetEndpoints } from './each-endpoint.ts';
+
+export function clusterAccess(inv: CommandInvocation): ClusterAccess {
+  return {
+    // Getters, since the environment is read into the flags only when the first client is made.
+    get timeoutMs() {
+      return inv.commandTimeoutMs;
+    },
+    get streamTimeoutMs() {
+      return inv.flags.given('command-timeout') ? inv.commandTimeoutMs : undefined;
+    },
+    isEtcdctl: !inv.isTsetcd,
+    client: () => inv.client(),
+    clientOptions: () => clientOptionsFromFlags(inv.flags),
+    connect: (endpoint) => createEndpointClient(inv, endpoint),
+    configuredEndpoints: () => resolveEndpoints(inv.flags),
+    targetEndpoints: () => resolveTargetEndpoints(inv),
+  };
+}
+
+export function createReporter(inv: CommandInvocation): Reporter {
+  return {
+    log: (line) => writeStderr(`${line}\n`),
+    startProgress: (label) => startProgressIndicator(inv, label),
+  };
+}

@@ -1,0 +1,8 @@
+export interface ActionPreview {
+  /** What would happen, such as `delete 3 keys`; printed after "would". */
+  readonly deed: string;
+  /** Names of the affected things; may be incomplete. */
+  readonly items?: readonly string[];
+  /** The number of further ones. */
+  readonly more?: number;
+}

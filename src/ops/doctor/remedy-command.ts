@@ -1,0 +1,47 @@
+/** Writes the commands for remedies so that they reach the cluster when pasted into the same shell. */
+import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+
+export interface DoctorConnectionArgs {
+  /** The flags of the command line, ready to be typed again. */
+  readonly flags: readonly string[];
+  /**
+   * The endpoints, if the command line gave them; otherwise the shell's environment or context has
+   * them.
+   */
+  readonly typed?: string | undefined;
+  /** Whether `ETCDCTL_ENDPOINTS` is set, so that the flag would be refused. */
+  readonly byVariable: boolean;
+  /** Whether `ETCDCTL_DISCOVERY_SRV` is set, which overrides all endpoints. */
+  readonly byDomain?: boolean | undefined;
+  /**
+   * The current context, if it was not named explicitly. A command with endpoints would not use it,
+   * so it has to be named.
+   */
+  readonly context?: string | undefined;
+}
+
+/** @param endpoints  where the command must connect; undefined: as `doctor` did */
+export function formatRemedyCommand(
+  program: string,
+  words: string,
+  called: DoctorConnectionArgs,
+  endpoints: readonly string[] | undefined,
+): string {
+  const { typed, byVariable, context } = called;
+  // The domain would override the endpoints.
+  const flags =
+    endpoints === undefined ? called.flags : called.flags.filter((flag) => !flag.startsWith('--discovery-srv'));
+  const line = [program, words];
+  const place = endpoints?.join(',') ?? typed;
+  if (endpoints !== undefined && called.byDomain === true) line.unshift('ETCDCTL_DISCOVERY_SRV=');
+  if (place !== undefined && byVariable) line.unshift(`ETCDCTL_ENDPOINTS=${quoteShellWord(place)}`);
+  else if (place !== undefined) line.push(`--endpoints=${quoteShellWord(place)}`);
+  if (place !== undefined && context !== undefined) line.push(`--context=${quoteShellWord(context)}`);
+  return [...line, ...flags].join(' ');
+}
+
+export function quoteShellWord(text: string): string {
+  return /^[\w.:/,@%+=-]+$/.test(text)
+    ? text
+    : `'${quoteIfUnprintable(argumentToBytes(text)).replaceAll("'", `'\\''`)}'`;
+}

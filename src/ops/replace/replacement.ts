@@ -1,0 +1,326 @@
+/** Replaces a member step by step: add a learner, wait for it, promote it, remove the old member. */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Member } from '../../api/gen/etcdserverpb.ts';
+import { Cluster, Maintenance } from '../../api/gen/methods.ts';
+import { RpcError } from '../../api/status.ts';
+import { type MemberPresence, canCountOnForQuorum } from '../../client/health/presence.ts';
+import { isMemberUnreachableError } from '../list-members.ts';
+import { completeMemberRemovalRecord, saveMemberRemovalRecord } from './removal-record.ts';
+import {
+  mustRemoveOldMemberFirst,
+  isTransientMembershipError,
+  isUnhealthyClusterError,
+  ReplacementPlanner,
+  toPrintableText,
+  describeStrayMember,
+  type ReplacementRequest,
+} from './replace-plan.ts';
+import { promoteLearner } from '../promote.ts';
+import { peersMissingFromSuccessor, probeMemberPresence } from '../fault-tolerance-change.ts';
+import { formatMemberStartCommands } from '../start-commands.ts';
+import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
+import type { ActionPreview } from '../action-preview.ts';
+import { OperationError } from '../../base/operation-error.ts';
+import { type ClusterAccess, callCluster } from '../cluster-access.ts';
+import type { Reporter } from '../reporter.ts';
+
+/**
+ * How long to repeat a step that the cluster refuses, ms. Members that have just connected need
+ * five seconds before they count as healthy.
+ */
+const retryTimeoutMs = 30_000;
+const retryMs = 500;
+/** How long to wait for the answer of one member, ms. */
+const probeMs = 3000;
+
+export interface ReplacementOptions extends ReplacementRequest {
+  readonly cluster: ClusterAccess;
+  readonly reporter: Reporter;
+  /** How long to wait for the new member; 0 not to wait for its start. */
+  readonly waitMs: number;
+  readonly isDryRun: boolean;
+  /** Whether to go ahead. Calls `preview` only if it shows the steps to the user. */
+  confirm(preview: () => Promise<ActionPreview>): Promise<boolean>;
+  /** How the cluster is reached, for the command that starts the new member. */
+  login(): { readonly user: string; readonly certificate: boolean };
+  /** Prints a result, as opposed to progress. */
+  print(text: string): void;
+}
+
+export class Replacement {
+  readonly #options: ReplacementOptions;
+  readonly #cluster: ClusterAccess;
+  readonly #reporter: Reporter;
+  readonly #planner: ReplacementPlanner;
+  /** Whether the old member is the only one that answers clients here. */
+  #knowsNobodyElse = false;
+  #isBlockerReported = false;
+  /** Where the new member answers clients here; undefined when it does not, or is not known yet. */
+  #nextEndpoint: string | undefined;
+
+  constructor(options: ReplacementOptions) {
+    this.#options = options;
+    this.#cluster = options.cluster;
+    this.#reporter = options.reporter;
+    this.#planner = new ReplacementPlanner(options.cluster, options);
+  }
+
+  get #old(): string {
+    return toPrintableText(this.#planner.old);
+  }
+
+  get #name(): string {
+    return toPrintableText(this.#planner.name);
+  }
+
+  async run(): Promise<void> {
+    const { env } = this.#options;
+    const plan = await this.#planner.plan();
+    const { old, next, stray, was, health, change } = plan;
+    let isAsked = false;
+    const outlook = (): Promise<ActionPreview> => {
+      isAsked = true;
+      return Promise.resolve(this.#planner.previewAction(plan));
+    };
+    if (!(await this.#options.confirm(outlook))) {
+      if (this.#options.isDryRun) this.#planner.checkFaultTolerance(change);
+      return;
+    }
+    if (isAsked) await this.#planner.checkAgain(plan);
+    this.#planner.checkFaultTolerance(change);
+    this.#reporter.log(change.text);
+
+    // A member that is cut off may lead a cluster of its own.
+    const others = health.filter((m) => m.id !== old?.ID && m.presence !== 'cut-off').flatMap((m) => m.endpoint ?? []);
+    const client = await this.#cluster.client();
+    // The old member's endpoint may be the only given one, and will disappear with it.
+    client.endpoints = [...new Set([...client.endpoints, ...others])];
+    this.#knowsNobodyElse = others.length === 0;
+    const note = this.#planner.removalKey(plan);
+    const { given } = this.#planner;
+    const takeNote = (): void =>
+      saveMemberRemovalRecord(note, { id: plan.oldId, endpoints: others, given, clientUrls: plan.oldClientUrls }, env);
+    // The earlier note leads to the stray member, so keep it until that is removed.
+    if (old !== undefined && stray === undefined) takeNote();
+    if (old !== undefined && mustRemoveOldMemberFirst(was)) {
+      await this.#remove(
+        old,
+        old.name === '' ? formatUnpaddedHexId(old.ID) : `${toPrintableText(old.name)} (${formatUnpaddedHexId(old.ID)})`,
+      );
+      if (was?.presence === 'cut-off')
+        this.#reporter.log(`${this.#old} still runs, and may not hear of it: stop it, or clients read old data there`);
+    }
+    if (stray !== undefined) {
+      await this.#remove(stray, describeStrayMember(stray));
+      takeNote();
+    }
+    if (next === undefined && !(await this.#add())) return this.run();
+    if (!(await this.#waitUntilStarted(plan.oldClientUrls, health)))
+      return this.#printNextSteps(old !== undefined && !mustRemoveOldMemberFirst(was));
+    const stays = old === undefined || mustRemoveOldMemberFirst(was) ? undefined : old;
+    await this.#promote(stays);
+    if (stays !== undefined) {
+      await this.#waitForSuccessor();
+      await this.#waitForSuccessorPeers(stays);
+      if (this.#nextEndpoint !== undefined) {
+        // If the old member no longer answers, this one can tell whether it was removed.
+        client.endpoints = [...new Set([...client.endpoints, this.#nextEndpoint])];
+        if (!others.includes(this.#nextEndpoint)) others.push(this.#nextEndpoint);
+        this.#knowsNobodyElse = false;
+        takeNote();
+      }
+      await this.#retire(stays, health);
+    }
+    const isLeftBehind = others.length > 0 && !given.some((endpoint) => others.includes(endpoint));
+    completeMemberRemovalRecord(note, env, isLeftBehind ? { id: plan.oldId, endpoints: others, given } : undefined);
+    this.#options.print(`${this.#name} is in the place of ${this.#old}\n`);
+  }
+
+  async #remove(old: Member, text: string): Promise<void> {
+    await this.#retryUntil(`the cluster to let ${text} go`, retryTimeoutMs, async () => {
+      const { members } = await this.#planner.look();
+      if (!members.some((m) => m.ID === old.ID)) return true;
+      try {
+        await callCluster(this.#cluster, Cluster.memberRemove, { ID: old.ID });
+      } catch (error) {
+        // A removed member stops, and it was the only one that can be reached from here. So this
+        // error means success.
+        if (!this.#knowsNobodyElse || !isMemberUnreachableError(error)) throw error;
+      }
+      return true;
+    });
+    this.#reporter.log(`removed ${text}`);
+  }
+
+  /**
+   * @returns false when the old member has gone down in the meantime. It must then be removed
+   * first, so plan again
+   */
+  async #add(): Promise<boolean> {
+    let isToGoFirst = false;
+    await this.#retryUntil('the cluster to take a new member', retryTimeoutMs, async () => {
+      if (this.#planner.findSuccessor((await this.#planner.look()).members) !== undefined) return true;
+      try {
+        await callCluster(this.#cluster, Cluster.memberAdd, { peerURLs: [...this.#planner.urls], isLearner: true });
+      } catch (error) {
+        if (!isUnhealthyClusterError(error)) throw error;
+        const { old, was, health } = await this.#planner.plan();
+        if (old === undefined || !mustRemoveOldMemberFirst(was)) {
+          this.#reportBlockingMember(health.find((m) => m.id !== old?.ID && !m.learner && m.takesPart === false));
+          throw error;
+        }
+        isToGoFirst = true;
+      }
+      return true;
+    });
+    if (!isToGoFirst) this.#reporter.log(`added ${this.#name} as a learner`);
+    return !isToGoFirst;
+  }
+
+  /** Says once which member keeps the cluster from taking a new one: it may be the one that was meant. */
+  #reportBlockingMember(away: MemberPresence | undefined): void {
+    if (away === undefined || this.#isBlockerReported) return;
+    this.#isBlockerReported = true;
+    const name = away.name === '' ? formatUnpaddedHexId(away.id) : toPrintableText(away.name);
+    this.#reporter.log(
+      `${name} is away (${toPrintableText(away.why)}), and until it runs the cluster takes no new member: start it, or replace that one first`,
+    );
+  }
+
+  /** Prints the command to start the new member, unless already done, and waits until it runs. */
+  async #waitUntilStarted(replaced: readonly string[], health: readonly MemberPresence[]): Promise<boolean> {
+    const { members } = await this.#planner.look();
+    const next = this.#planner.findSuccessor(members);
+    if (next === undefined) throw new OperationError('failed', `${this.#name} was removed again by somebody else`);
+    if (next.name !== '') return true;
+    const how = this.#options.login();
+    const quotas = health.map((m) => m.status?.dbSizeQuota ?? 0);
+    // A negative quota is no limit.
+    const quotaBytes = quotas.find((bytes) => bytes < 0) ?? Math.max(0, ...quotas);
+    this.#options.print(
+      formatMemberStartCommands(this.#planner.name, this.#planner.urls, members, how, replaced, quotaBytes),
+    );
+    const limitMs = this.#options.waitMs;
+    if (limitMs <= 0) return false;
+    return this.#retryUntil(
+      `${this.#name} to start`,
+      limitMs,
+      async () => (this.#planner.findSuccessor((await this.#planner.look()).members)?.name ?? '') !== '',
+    );
+  }
+
+  #printNextSteps(oldStays: boolean): void {
+    this.#reporter.log(
+      oldStays
+        ? `when it runs, give this command again: ${this.#old} stays until then`
+        : 'when it runs, give this command again; a member that was started with --join gets its vote by itself',
+    );
+  }
+
+  /**
+   * Waits while the new member is down or hangs. It may have stopped since it caught up: its vote
+   * would then count against the cluster, and the old member would be missed.
+   */
+  async #waitForSuccessor(): Promise<void> {
+    await this.#retryUntil(`${this.#name} to run`, Math.max(retryTimeoutMs, this.#options.waitMs), async () => {
+      const { members, clusterId } = await this.#planner.look();
+      const next = this.#planner.findSuccessor(members);
+      const present = await probeMemberPresence(this.#cluster, members, clusterId);
+      const found = present.find((m) => m.id === next?.ID);
+      this.#nextEndpoint = found?.status === undefined ? undefined : found.endpoint;
+      return canCountOnForQuorum(found);
+    });
+  }
+
+  /**
+   * Waits while the new member is connected with others only through the old one. Without that, it
+   * would be cut off, and the cluster would have lost a member.
+   */
+  async #waitForSuccessorPeers(old: Member): Promise<void> {
+    if (this.#options.allowsLowerTolerance) return;
+    const missed = async (): Promise<readonly MemberPresence[]> => {
+      const { members, clusterId } = await this.#planner.look();
+      const present = await probeMemberPresence(this.#cluster, members, clusterId, true);
+      const next = present.find((m) => m.id === this.#planner.findSuccessor(members)?.ID);
+      return next === undefined ? [] : peersMissingFromSuccessor(next, old.ID, present);
+    };
+    const first = await missed();
+    if (first.length === 0) return;
+    const names = first.map((m) => (m.name === '' ? formatUnpaddedHexId(m.id) : toPrintableText(m.name))).join(' and ');
+    await this.#retryUntil(
+      `${this.#name} to be connected with ${names}, since ${this.#old} would be missed: each has to reach the peer URL of the other`,
+      retryTimeoutMs,
+      async () => (await missed()).length === 0,
+    );
+  }
+
+  /**
+   * A member started with `--join` asks for its vote itself, so this may already be done.
+   * @param old  the old member, if it runs until the new one has its vote
+   */
+  async #promote(old: Member | undefined): Promise<void> {
+    await this.#waitForSuccessor();
+    if (old !== undefined) await this.#waitForSuccessorPeers(old);
+    await this.#retryUntil(`${this.#name} to catch up`, Math.max(retryTimeoutMs, this.#options.waitMs), async () => {
+      const next = this.#planner.findSuccessor((await this.#planner.look()).members);
+      if (next?.isLearner === true) await promoteLearner(this.#cluster, next.ID);
+      return next !== undefined;
+    });
+  }
+
+  /**
+   * Removes a running member. A leader first transfers its leadership, so that clients need not
+   * wait for an election.
+   */
+  async #retire(old: Member, health: readonly MemberPresence[]): Promise<void> {
+    const endpoint = health.find((m) => m.id === old.ID)?.endpoint ?? old.clientURLs[0];
+    // Without an endpoint, the member cannot be asked to transfer the leadership; the others then
+    // elect a leader.
+    if (endpoint !== undefined) await this.#transferLeadership(old, endpoint);
+    await this.#remove(old, `${this.#old} (${formatUnpaddedHexId(old.ID)})`);
+  }
+
+  async #transferLeadership(old: Member, endpoint: string): Promise<void> {
+    const to = this.#planner.findSuccessor((await this.#planner.look()).members);
+    const client = await this.#cluster.connect(endpoint);
+    try {
+      const { leader } = await client.call(Maintenance.status, {}, { timeoutMs: probeMs });
+      if (leader === old.ID)
+        await client.call(Maintenance.moveLeader, { targetID: to?.ID ?? 0n }, { timeoutMs: this.#cluster.timeoutMs });
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+      // The others elect a new leader.
+    } finally {
+      client.close();
+    }
+  }
+
+  /**
+   * Repeats `attempt` until it succeeds or is refused for good.
+   * @throws OperationError with the last reason when the time is over
+   */
+  async #retryUntil(what: string, limitMs: number, attempt: () => Promise<boolean>): Promise<true> {
+    const spinner = await this.#reporter.startProgress(what);
+    spinner.say(`waiting for ${what}`);
+    const end = performance.now() + limitMs;
+    let reason = '';
+    try {
+      for (;;) {
+        try {
+          if (await attempt()) return true;
+        } catch (error) {
+          if (!isTransientMembershipError(error)) throw error;
+          reason = `: ${(error as Error).message}`;
+        }
+        if (performance.now() > end)
+          throw new OperationError(
+            'failed',
+            `waited ${Math.round(limitMs / 1000)} s for ${what}${reason}; give the same command again to go on`,
+          );
+        await pause(retryMs);
+      }
+    } finally {
+      spinner.end();
+    }
+  }
+}
