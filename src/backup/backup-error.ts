@@ -18,7 +18,3 @@ export function describeStorageError(error: unknown): string {
   if (typeof (Object(error) as NodeJS.ErrnoException).code !== 'string') throw error;
   return formatIoError(error);
 }
-
-/** Whether an operation failed because the disk or quota is full. */
-export const isOutOfSpaceError = (error: unknown): boolean =>
-  ['ENOSPC', 'EDQUOT'].includes(String((Object(error) as NodeJS.ErrnoException).code));

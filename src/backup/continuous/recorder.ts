@@ -17,7 +17,7 @@ import type { Manifest } from '../catalog.ts';
 import type { BackupEncryption, BackupEncryptor } from '../crypto/encryption.ts';
 import type { ChainBaseOptions } from '../take-backup.ts';
 import { sleepUnlessAborted } from '../pause.ts';
-import type { BackupStorage } from '../storage/storage.ts';
+import { type BackupStorage, isOutOfSpaceError } from '../storage/storage.ts';
 import { type ObservedCompaction, detectCompaction } from './compactions.ts';
 import { ChangeStream, type ChangeStreamOptions, BackupChainEnded, HistoryDiverged } from './change-stream.ts';
 import {
@@ -37,7 +37,6 @@ import { type RecorderFaultSource, ReplicationLag } from './replication-lag.ts';
 import { ChainTailChecksums } from './tail-checksums.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
-import { isOutOfSpaceError } from '../backup-error.ts';
 import { toOperationError } from '../../ops/cluster-access.ts';
 
 /** How often the state is decided, and how soon a failure is retried at first, ms. */

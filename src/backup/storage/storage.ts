@@ -51,3 +51,7 @@ export const smallFileBytesMax = 64 * 1024;
 
 /** Reports the progress of transfers of large files. */
 export type StorageTransferProgress = (what: 'upload' | 'download', bytes: number, totalBytes: number) => void;
+
+/** Whether an operation failed because the disk or quota is full. */
+export const isOutOfSpaceError = (error: unknown): boolean =>
+  ['ENOSPC', 'EDQUOT'].includes(String((Object(error) as NodeJS.ErrnoException).code));

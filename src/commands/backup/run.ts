@@ -15,9 +15,9 @@ import type { ChainBaseOptions, BackupResult } from '../../backup/take-backup.ts
 import { toBackupCommandError, type BackupContext, backupDestinationFlags, withStorage } from './open-storage.ts';
 import { formatManifests, manifestToJsonObject, parseBackupOutputFormat } from './print.ts';
 import { OperationError } from '../../base/operation-error.ts';
-import { isOutOfSpaceError } from '../../backup/backup-error.ts';
 import { backupStillExists, pruneBackups } from '../../backup/retention/prune.ts';
 import { clusterAccess } from '../cluster/engine-access.ts';
+import { isOutOfSpaceError } from '../../backup/storage/storage.ts';
 
 /** Pause after the first failure, ms. It doubles after each failure, up to `--every`. */
 const retryMs = 60_000;
