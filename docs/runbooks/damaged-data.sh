@@ -9,7 +9,7 @@ for i in $(seq 20); do etcdctl put "config/$i" "value number $i." >/dev/null; do
 
 step 'a disk that changes a byte'
 stop a KILL
-segment=$(grep -lUa 'value number 7\.' "$work"/a/member/snap/db/*.seg | head -n 1)
+segment=$(grep -lUa 'value number 7\.' "$work"/a/member/snap/db.store/*.seg | head -n 1)
 offset=$(grep -obUa 'value number 7\.' "$segment" | head -n 1 | cut -d: -f1)
 printf 'X' | dd of="$segment" bs=1 seek="$offset" conv=notrunc status=none
 

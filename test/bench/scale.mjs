@@ -174,7 +174,7 @@ export async function starts(m) {
   figures['start s'] = (await m.start()) / 1000;
   if (m.kind !== 'tsetcd') return figures;
   await m.stop('SIGKILL');
-  const store = join(m.members[0].dir, 'member/snap/db');
+  const store = join(m.members[0].dir, 'member/snap/db.store');
   for (const name of readdirSync(store)) if (name.startsWith('index')) rmSync(join(store, name));
   return { ...figures, 'start without index s': (await m.start()) / 1000 };
 }

@@ -3,6 +3,7 @@
  * written to, without any data, with an older copy of it. The first three must serve as if nothing had happened (the second once its program is back);
  * the last two have forgotten what they acknowledged, and must stop before that costs anything.
  */
+import { resolveDataDirPaths } from '../../src/server/bootstrap/data-dir.ts';
 import { reconcileDatabaseFile } from '../../src/server/bootstrap/database-file.ts';
 import { convertEtcdDatabaseInPlace } from '../../src/server/offline/adopt.ts';
 import { NewerFormatError } from '../../src/store/revlog/format-error.ts';
@@ -14,9 +15,8 @@ import type { Machine, Process } from './machine.ts';
 import type { Operator } from './operator.ts';
 import type { DiskImage, SickFiles, SimDisk } from './sim-disk.ts';
 
-const snapDir = 'data/member/snap';
-/** Where the store lies: while the member runs or after a crash, and after an orderly stop. */
-const storeDirs = [`${snapDir}/db`, `${snapDir}/db.store`];
+const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
+const { snapDir } = paths;
 /** Between two looks whether the cluster has come to rest, and how often to look. */
 const lookMs = 100;
 const looksMax = 100;
@@ -44,7 +44,7 @@ export function housekeepingOf(disk: SimDisk): SickFiles['matches'] {
 
 /** The store's directory; undefined when there is none yet. */
 function storeOf(disk: SimDisk): string | undefined {
-  return storeDirs.find((dir) => disk.stat(dir)?.isDirectory === true);
+  return disk.stat(paths.backendDir) === undefined ? undefined : paths.backendDir;
 }
 
 /** Takes a part of the index, or all of it, or flips a bit in it. The machine is down. */
@@ -93,8 +93,7 @@ export function laterFormat(machine: Machine, dice: number, restart: () => void)
 /** After an orderly stop: the database file is not the one that was left, as after `etcdutl defrag` or some time under an etcd. */
 export function touchDatabase(disk: SimDisk): void {
   const mark = `${snapDir}/db.exported`;
-  if (disk.stat(mark) !== undefined && disk.stat(storeDirs[0] as string)?.isDirectory === false)
-    disk.flipBit(mark, 100, 0);
+  if (disk.stat(mark) !== undefined) disk.flipBit(mark, 100, 0);
 }
 
 /**
@@ -104,13 +103,6 @@ export function touchDatabase(disk: SimDisk): void {
 export async function adoptFirst(process: Process, disk: Disk, log: Log): Promise<void> {
   if (disk.stat(snapDir) === undefined || reconcileDatabaseFile(disk, snapDir) !== 'changed') return;
   const { counts } = process.machine.cluster;
-  const paths = {
-    dataDir: 'data',
-    memberDir: 'data/member',
-    walDir: 'data/member/wal',
-    snapDir,
-    backendDir: storeDirs[0] as string,
-  };
   await convertEtcdDatabaseInPlace({ disk, clock: process.clock, log, storageLog: log, lockTimeoutMs: 1 }, paths);
   counts.takeOvers++;
   process.tookOver = true;

@@ -21,7 +21,7 @@ async function damage(world: World, machine: Machine, wait: Wait): Promise<void>
   await wait('the stop', () => stopped);
   machine.die('process');
   const { disk } = machine;
-  const dir = 'data/member/snap/db';
+  const dir = 'data/member/snap/db.store';
   let hits = 0;
   for (const name of disk.list(dir)) {
     const at = Buffer.from(disk.durableBytes(`${dir}/${name}`) ?? []).indexOf(value);

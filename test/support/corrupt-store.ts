@@ -3,11 +3,11 @@
  * A disk, a bug or a person could do this to one member, and only a comparison with the others can
  * detect it.
  */
-import { renameSync, rmSync } from 'node:fs';
 import { silentLog } from '../../src/base/log.ts';
 import { KeyValue } from '../../src/api/gen/mvccpb.ts';
 import { RealClock } from '../../src/host/real-clock.ts';
 import { RealDisk } from '../../src/host/disk/real-disk.ts';
+import { installConvertedStore } from '../../src/server/bootstrap/database-file.ts';
 import { openReadOnlyStore } from '../../src/server/offline/store.ts';
 import type { OfflineToolContext } from '../../src/server/offline/tool-context.ts';
 import { bucketNames } from '../../src/store/backend.ts';
@@ -42,7 +42,6 @@ export async function corruptStore(dataDir: string, key: string, value: string):
   } finally {
     store.close();
   }
-  rmSync(dir, { recursive: true });
-  renameSync(built, dir);
+  installConvertedStore(disk, `${dataDir}/member/snap`, built);
   return changed;
 }

@@ -20,7 +20,10 @@ export interface DataDirPaths {
   readonly dataDir: string;
   readonly memberDir: string;
   readonly snapDir: string;
+  /** The store. */
   readonly backendDir: string;
+  /** etcd's bbolt file, or the placeholder for it (`database-file.ts`). */
+  readonly databaseFile: string;
   readonly walDir: string;
 }
 
@@ -53,7 +56,8 @@ export function resolveDataDirPaths(config: Pick<ServerConfig, 'dataDir' | 'walD
     dataDir,
     memberDir,
     snapDir,
-    backendDir: `${snapDir}/db`,
+    backendDir: `${snapDir}/db.store`,
+    databaseFile: `${snapDir}/db`,
     walDir: config.walDir === '' ? `${memberDir}/wal` : stripTrailingSlashes(config.walDir),
   };
 }

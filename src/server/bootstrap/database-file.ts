@@ -1,21 +1,20 @@
 /**
- * etcd's database file in a member's directory. After an orderly stop, `member/snap/db` is a bbolt
- * file as in etcd, so that etcd and its tools can use the directory. The store remains beside it,
- * so that the next start of this program is fast. If another program has changed the file
- * meanwhile, its changes are adopted.
+ * etcd's database file in a member's directory, and the store beside it. After a graceful shutdown,
+ * etcd and its tools can use the directory. If they have changed the file by the next start, their
+ * changes are adopted.
  *
- *   db            while the member runs, or after a crash: the store, a directory
- *                 after an orderly stop: the bbolt file
- *   db.store      after an orderly stop: the store
- *   db.exported   the first two pages of the file that this program wrote (bbolt changes one of
- *                 them with every transaction)
- *   db.export     a file that is still being written; a start removes it
- *   db.adopted    the file of another program, while the store made from it replaces the old one
- *   db.damaged    an unreadable file that was replaced by the store
+ *   db            a regular file. After a graceful shutdown, a bbolt export of the store; otherwise
+ *                 a placeholder that etcd refuses (`database-placeholder.ts`)
+ *   db.store      the store, a directory
+ *   db.exported   the first two pages of the last export (bbolt changes one of them with every
+ *                 transaction)
+ *   db.export     an export that is still being written; a start removes it
+ *   db.damaged    an unreadable file that was replaced by the placeholder
  *
- * Each step is one rename, which is durable before the next. So after a crash between two steps it
- * is always clear which file or directory is current. A directory that cannot be renamed is copied
- * (`move-directory.ts`).
+ * The placeholder is durable before a member changes the store, so etcd never sees an outdated
+ * export. Each step is one rename, which is durable before the next.
+ *
+ * Earlier versions kept the store at `db` while they ran; a start moves it (`moveLegacyStore`).
  */
 import type { Clock } from '../../base/clock.ts';
 import { type Disk, DiskError } from '../../base/disk.ts';
@@ -24,6 +23,7 @@ import type { Log } from '../../base/log.ts';
 import type { Backend } from '../../store/backend.ts';
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
 import { refuseNewerFormat } from '../../store/revlog/recovery/open-log.ts';
+import { isPlaceholderPath, writePlaceholder } from './database-placeholder.ts';
 import { isPartlyRemovedDir, moveDirectory, removeDirectory } from './move-directory.ts';
 
 /**
@@ -35,49 +35,56 @@ export const bboltExportBytesMax = 256 * 1024 * 1024;
 const metaPagesBytes = 8192;
 
 /**
- * The content of `member/snap/db`: the store; nothing; a bbolt file of this program that another
- * program has changed since; or a bbolt file of etcd, in a directory that this program has never
- * used.
+ * Where the member's current data is: in the store; nowhere yet; in an export that another program
+ * has changed; or in a bbolt file of etcd, in a directory that this program has never used.
  */
 export type DatabaseFileKind = 'store' | 'none' | 'changed' | 'foreign';
 
-/** Moves the store to its place if it is current. @throws DiskError, NewerFormatError */
+/**
+ * Prepares the directory for a start. For `store` and `none`, the store's directory exists
+ * afterwards and `db` is the placeholder. For the other results, the caller converts the file.
+ * @throws DiskError, NewerFormatError
+ */
 export function reconcileDatabaseFile(disk: Disk, snapDir: string): DatabaseFileKind {
-  const { db, store, exported, export_, adopted } = databasePathsIn(snapDir);
+  const { db, store, exported, export_ } = databasePathsIn(snapDir);
   disk.removeTree(export_);
-  for (const dir of [db, store])
-    if (disk.stat(dir)?.isDirectory === true && isPartlyRemovedDir(disk, dir)) disk.removeTree(dir);
-  let stat = disk.stat(db);
-  if (stat === undefined && disk.stat(adopted) !== undefined) {
-    disk.rename(adopted, db);
-    disk.syncDir(snapDir);
-    stat = disk.stat(db);
-  }
-  if (stat?.isDirectory === true) {
-    // A crash after the last rename left this file. Remove it, or an interrupted later stop could
-    // mistake it for the current one.
-    disk.removeTree(adopted);
-    return 'store';
-  }
-  if (disk.stat(store) === undefined) {
-    if (stat === undefined) return 'none';
-    // Keep the mark while changes are adopted. Otherwise the file would count as etcd's own after a
-    // crash.
-    return disk.stat(exported) === undefined ? 'foreign' : 'changed';
-  }
-  if (disk.stat(store)?.isDirectory === true) refuseNewerFormat(disk, store);
-  if (stat !== undefined) {
+  moveLegacyStore(disk, snapDir);
+  const hasStore = isCompleteStore(disk, store);
+  const hasPlaceholder = isPlaceholderPath(disk, db);
+  if (hasStore && !hasPlaceholder) refuseNewerFormat(disk, store);
+  if (!hasPlaceholder && disk.stat(db) !== undefined) {
+    // `db.exported` remains while changes are adopted. Otherwise the file would count as etcd's own
+    // after a crash.
+    if (!hasStore) return disk.stat(exported) === undefined ? 'foreign' : 'changed';
     if (!haveSameMetaPages(disk, db, exported)) return 'changed';
-    disk.unlink(db);
-    disk.syncDir(snapDir);
   }
-  moveDirectory(disk, store, db);
-  return 'store';
+  if (!hasStore) createEmptyStoreDir(disk, snapDir);
+  if (!hasPlaceholder) replaceByPlaceholder(disk, snapDir);
+  return hasStore ? 'store' : 'none';
+}
+
+/** Whether `db` is a placeholder that was copied here without its store. */
+export function isPlaceholderWithoutStore(disk: Disk, snapDir: string): boolean {
+  const { db, store } = databasePathsIn(snapDir);
+  return disk.stat(store) === undefined && isPlaceholderPath(disk, db);
 }
 
 /**
- * Replaces an unreadable database file by the store beside it. The file was only a copy for other
- * programs, and their changes are in raft's log, too.
+ * Finds the data that the path of a `db` stands for, without changing anything: the store beside a
+ * placeholder or a missing file, otherwise the path itself.
+ */
+export function resolveDatabasePath(disk: Disk, db: string): string {
+  const store = `${db}.store`;
+  if (!isCompleteStore(disk, store)) return db;
+  const stat = disk.stat(db);
+  const isInStore =
+    stat === undefined || (stat.isDirectory ? isPartlyRemovedDir(disk, db) : isPlaceholderPath(disk, db));
+  return isInStore ? store : db;
+}
+
+/**
+ * Replaces an unreadable database file by the placeholder, so that the store counts. The file was
+ * only a copy for other programs, and their changes are in raft's log, too.
  *
  * @returns the new path of the file; undefined if there is no store beside it, and then nothing has
  * changed
@@ -85,23 +92,90 @@ export function reconcileDatabaseFile(disk: Disk, snapDir: string): DatabaseFile
  */
 export function setAsideCorruptDatabase(disk: Disk, snapDir: string): string | undefined {
   const { db, store, damaged } = databasePathsIn(snapDir);
-  if (disk.stat(store)?.isDirectory !== true) return undefined;
+  if (!isCompleteStore(disk, store)) return undefined;
   disk.rename(db, damaged);
   disk.syncDir(snapDir);
-  moveDirectory(disk, store, db);
+  replaceByPlaceholder(disk, snapDir);
   return damaged;
 }
 
-/** Puts a store that was made from the bbolt file into its place. @throws DiskError */
+/**
+ * Replaces the store by one that was made from the bbolt file. The file is replaced last, so a start
+ * after a crash converts it again. @throws DiskError
+ */
 export function installConvertedStore(disk: Disk, snapDir: string, built: string): void {
-  const { db, store, adopted } = databasePathsIn(snapDir);
+  const { store } = databasePathsIn(snapDir);
   removeDirectory(disk, store);
   disk.syncDir(snapDir);
-  disk.rename(db, adopted);
+  disk.rename(built, store);
   disk.syncDir(snapDir);
-  disk.rename(built, db);
+  replaceByPlaceholder(disk, snapDir);
+}
+
+/** Creates the store's directory and the placeholder in a new data directory. @throws DiskError */
+export function createDatabaseLayout(disk: Disk, snapDir: string): void {
+  createEmptyStoreDir(disk, snapDir);
+  writePlaceholder(disk, snapDir);
+}
+
+/** Records that `db` is a current export, so that a start need not convert it. @throws DiskError */
+export function markDatabaseExported(disk: Disk, snapDir: string): void {
+  writeExportMark(disk, snapDir, readMetaPages(disk, databasePathsIn(snapDir).db));
+}
+
+/**
+ * Moves the store of an earlier version from `db` to `db.store`. Those versions also renamed a bbolt
+ * file to `db.adopted` while they converted it, after they had removed the old store.
+ */
+function moveLegacyStore(disk: Disk, snapDir: string): void {
+  const { db, store, adopted } = databasePathsIn(snapDir);
+  if (disk.stat(adopted) !== undefined) {
+    if (disk.stat(db) === undefined && !isCompleteStore(disk, store)) disk.rename(adopted, db);
+    else disk.unlink(adopted);
+    disk.syncDir(snapDir);
+  }
+  if (disk.stat(db)?.isDirectory !== true) return;
+  if (isPartlyRemovedDir(disk, db)) removeDirectory(disk, db);
+  else {
+    refuseNewerFormat(disk, db);
+    // A `db.store` beside it is a copy from an interrupted move, and may be older.
+    removeDirectory(disk, store);
+    disk.syncDir(snapDir);
+    moveDirectory(disk, db, store);
+  }
   disk.syncDir(snapDir);
-  disk.removeTree(adopted);
+}
+
+function isCompleteStore(disk: Disk, dir: string): boolean {
+  return disk.stat(dir)?.isDirectory === true && !isPartlyRemovedDir(disk, dir);
+}
+
+/** The directory is durable before the placeholder is written (`isPlaceholderWithoutStore`). */
+function createEmptyStoreDir(disk: Disk, snapDir: string): void {
+  const { store } = databasePathsIn(snapDir);
+  if (disk.stat(store)?.isDirectory === true && disk.list(store).length > 0) removeDirectory(disk, store);
+  disk.mkdir(store, 0o700);
+  disk.syncDir(snapDir);
+}
+
+/**
+ * A member must start on a full disk, so that space can be freed. It then removes the export first,
+ * and runs without a placeholder if even that frees nothing.
+ */
+function replaceByPlaceholder(disk: Disk, snapDir: string): void {
+  const tryWrite = (): boolean => {
+    try {
+      writePlaceholder(disk, snapDir);
+      return true;
+    } catch (error) {
+      if (error instanceof DiskError && ['ENOSPC', 'EDQUOT'].includes(error.code)) return false;
+      throw error;
+    }
+  };
+  if (tryWrite()) return;
+  disk.removeTree(databasePathsIn(snapDir).db);
+  disk.syncDir(snapDir);
+  tryWrite();
 }
 
 export interface CloseStoreOptions {
@@ -113,8 +187,8 @@ export interface CloseStoreOptions {
 }
 
 /**
- * The last step of an orderly stop: closes the store and also exports it as a bbolt file for other
- * programs. If that fails, it logs a warning and leaves the store in its place.
+ * The last step of a graceful shutdown: closes the store and also exports it as a bbolt file for other
+ * programs. If that fails, it logs a warning and leaves the placeholder.
  *
  * @throws DiskError  of the store itself
  */
@@ -148,7 +222,7 @@ export async function closeAndExportStore(options: CloseStoreOptions): Promise<v
  * @throws DiskError, StoreCorruptError
  */
 export async function exportStoreToBbolt({ disk, clock, log, snapDir, backend }: CloseStoreOptions): Promise<boolean> {
-  const { export_, exported } = databasePathsIn(snapDir);
+  const { export_ } = databasePathsIn(snapDir);
   if (backend.sizeInUseBytes > bboltExportBytesMax) {
     log.info('the store is too large to be left as a bbolt file at each stop; tsetcd util migrate-to-etcd makes one', {
       'size-in-use-bytes': backend.sizeInUseBytes,
@@ -183,26 +257,28 @@ export async function exportStoreToBbolt({ disk, clock, log, snapDir, backend }:
   } finally {
     snapshot.close();
   }
-  const mark = disk.open(exported, { write: true, create: true, truncate: true, mode: 0o600 });
+  writeExportMark(disk, snapDir, head);
+  log.info('wrote the store as a bbolt file', { bytes: at, took: formatDuration(clock.mono() - start) });
+  return true;
+}
+
+function writeExportMark(disk: Disk, snapDir: string, head: Uint8Array | undefined): void {
+  const mark = disk.open(databasePathsIn(snapDir).exported, { write: true, create: true, truncate: true, mode: 0o600 });
   try {
     mark.write(head ?? new Uint8Array(0), 0);
     mark.sync();
   } finally {
     mark.close();
   }
-  log.info('wrote the store as a bbolt file', { bytes: at, took: formatDuration(clock.mono() - start) });
-  return true;
+  disk.syncDir(snapDir);
 }
 
 /**
- * Moves the exported file to its place. Call this after `exportStoreToBbolt`, when the store is closed.
+ * Replaces the placeholder by the export. Call this after `exportStoreToBbolt`, when the store is closed.
  * @throws DiskError
  */
 export function installExportedDatabase(disk: Disk, snapDir: string): void {
-  const { db, store, export_ } = databasePathsIn(snapDir);
-  disk.removeTree(store);
-  disk.syncDir(snapDir);
-  moveDirectory(disk, db, store);
+  const { db, export_ } = databasePathsIn(snapDir);
   disk.rename(export_, db);
   disk.syncDir(snapDir);
 }

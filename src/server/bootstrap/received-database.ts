@@ -4,7 +4,7 @@
  *   <index>.snap.db   the received database: a bbolt file, or a directory that is a store already.
  *                     It remains until the new store is durable
  *   tmp-db-<index>    the store that is built from a file; a start removes it
- *   db                the store. Two renames in one turn replace the old one by the new one
+ *   db.store          the store. Two renames in one turn replace the old one by the new one
  *
  * After a crash between the two renames there is no store. The newest raft snapshot is then ahead
  * of the store, so the next start builds it from the received database again.

@@ -37,11 +37,11 @@ async function adopt(tool: OfflineToolContext, paths: DataDirPaths): Promise<voi
     const raft = readRaftState(tool, paths);
     await buildStoreFromEtcdDb(tool, paths, raft, built);
   } catch (error) {
-    if (isUnreadable(error, paths.backendDir)) {
+    if (isUnreadable(error, paths.databaseFile)) {
       const aside = setAsideCorruptDatabase(disk, paths.snapDir);
       if (aside !== undefined) {
         tool.log.warn('the bbolt file that the last stop left cannot be read; going on with the store beside it', {
-          path: paths.backendDir,
+          path: paths.databaseFile,
           'set-aside': aside,
           error: (error as Error).message,
         });
@@ -49,13 +49,10 @@ async function adopt(tool: OfflineToolContext, paths: DataDirPaths): Promise<voi
       }
     }
     if (!(error instanceof OfflineToolError || error instanceof BoltFormatError)) throw error;
-    const store = `${paths.backendDir}.store`;
-    const remedy =
-      disk.stat(store) === undefined
-        ? ''
-        : `; to go on with ${store}, which the last stop left beside it, remove the file`;
+    const store = paths.backendDir;
+    const remedy = disk.stat(store) === undefined ? '' : `; to go on with ${store}, remove the file`;
     throw new UnusableDataError(
-      `${paths.backendDir} is a bbolt file that cannot be taken over: ${error.message}${remedy}`,
+      `${paths.databaseFile} is a bbolt file that cannot be taken over: ${error.message}${remedy}`,
       { cause: error },
     );
   }

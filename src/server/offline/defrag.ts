@@ -19,7 +19,7 @@ export async function defragDataDir(tool: OfflineToolContext, dataDir: string): 
   try {
     const dir = await openMemberDir(tool, dataDir, '');
     try {
-      const path = dir.paths.backendDir;
+      const path = dir.database;
       const start = tool.clock.mono();
       const done = dir.kind === 'tsetcd' ? await defragRevisionLog(tool, path) : await defragBolt(tool, path);
       tool.log.info('finished defragmenting directory', {

@@ -3,6 +3,7 @@
  * tool uses it.
  */
 import { resolveDataDirPaths, type DataDirPaths, detectIncompleteDataDir } from '../bootstrap/data-dir.ts';
+import { resolveDatabasePath } from '../bootstrap/database-file.ts';
 import { listWalSegments } from '../wal/replay.ts';
 import { OfflineToolError } from './errors.ts';
 import { acquireDataDirLock, lockUnlessReadOnly } from './store.ts';
@@ -12,6 +13,8 @@ export interface LockedMemberDir {
   readonly paths: DataDirPaths;
   /** etcd's store is a bbolt file, tsetcd's a directory. */
   readonly kind: 'etcd' | 'tsetcd';
+  /** The path of that file or directory. */
+  readonly database: string;
   release(): void;
 }
 
@@ -31,9 +34,10 @@ export async function openMemberDir(
 ): Promise<LockedMemberDir> {
   const { disk } = tool;
   const paths = resolveDataDirPaths({ dataDir, walDir });
-  const stat = disk.stat(paths.backendDir);
+  const database = resolveDatabasePath(disk, paths.databaseFile);
+  const stat = disk.stat(database);
   if (stat === undefined)
-    throw new OfflineToolError(`stat ${paths.backendDir}: no such file or directory`, {
+    throw new OfflineToolError(`stat ${paths.databaseFile}: no such file or directory`, {
       hint: dataDirHint(tool, paths.dataDir),
     });
   const incomplete = detectIncompleteDataDir(disk, paths);
@@ -45,19 +49,25 @@ export async function openMemberDir(
     );
   const take = (): Promise<() => void> => (stat.isDirectory ? lockMember(tool, paths) : lockWal(tool, paths));
   const release = options.reads === true ? await lockUnlessReadOnly(tool, paths.dataDir, take) : await take();
-  return { paths, kind: stat.isDirectory ? 'tsetcd' : 'etcd', release: release ?? (() => undefined) };
+  // A member that shut down while this waited for the lock has left an export.
+  if (resolveDatabasePath(disk, paths.databaseFile) !== database) {
+    release?.();
+    return openMemberDir(tool, dataDir, walDir, options);
+  }
+  return { paths, database, kind: stat.isDirectory ? 'tsetcd' : 'etcd', release: release ?? (() => undefined) };
 }
 
 /** A hint for a path that is no data directory: it often lies inside one. */
 function dataDirHint({ disk }: OfflineToolContext, given: string): string {
-  const [inside, outer = '.'] = /^(?:(.+)\/)?member(?:\/snap(?:\/db)?|\/wal)?$/.exec(given) ?? [];
-  return inside !== undefined && disk.stat(resolveDataDirPaths({ dataDir: outer, walDir: '' }).backendDir) !== undefined
+  const [inside, outer = '.'] = /^(?:(.+)\/)?member(?:\/snap(?:\/db(?:\.store)?)?|\/wal)?$/.exec(given) ?? [];
+  return inside !== undefined &&
+    disk.stat(resolveDataDirPaths({ dataDir: outer, walDir: '' }).databaseFile) !== undefined
     ? `give the data directory itself: ${outer}`
     : "give the member's --data-dir, which contains the folder `member`";
 }
 
 async function lockMember(tool: OfflineToolContext, paths: DataDirPaths): Promise<() => void> {
-  const lock = await acquireDataDirLock(tool, `${paths.memberDir}/lock`, paths.backendDir);
+  const lock = await acquireDataDirLock(tool, `${paths.memberDir}/lock`, paths.databaseFile);
   return () => lock.release();
 }
 
@@ -74,7 +84,7 @@ export async function lockWal(tool: OfflineToolContext, paths: DataDirPaths): Pr
   while (!file.lock()) {
     if (lockTimeoutMs > 0 && clock.mono() - start >= lockTimeoutMs) {
       file.close();
-      throw new OfflineToolError(`failed to lock ${paths.backendDir}: timeout`, {
+      throw new OfflineToolError(`failed to lock ${paths.databaseFile}: timeout`, {
         hint: 'an etcd uses this data directory: stop it first',
       });
     }

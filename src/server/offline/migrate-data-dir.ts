@@ -16,6 +16,7 @@ import { configToConfState } from '../../raft/confchange/config.ts';
 import { configFromConfState } from '../../raft/confchange/restore.ts';
 import { emptyConfState, ConfChangeType, type ConfState, type MemberId, type Snapshot } from '../../raft/types.ts';
 import { copyFileDurably, copyTreeDurably } from '../bootstrap/copy-tree.ts';
+import { createDatabaseLayout } from '../bootstrap/database-file.ts';
 import { type DataDirPaths, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
 import { forceRefusedMarkerFile } from '../bootstrap/unsafe-force.ts';
 import { forcedSingleMarkerFile } from '../bootstrap/forced-single-marker.ts';
@@ -77,9 +78,10 @@ export function migrateFromEtcd(
   tool: OfflineToolContext,
   options: DataDirMigrationOptions,
 ): Promise<DataDirMigrationResult> {
-  return migrateDataDir(tool, options, 'etcd', (old, raft, paths) =>
-    buildStoreFromEtcdDb(tool, old, raft, paths.backendDir),
-  );
+  return migrateDataDir(tool, options, 'etcd', (old, raft, paths) => {
+    createDatabaseLayout(tool.disk, paths.snapDir);
+    return buildStoreFromEtcdDb(tool, old, raft, paths.backendDir);
+  });
 }
 
 /**
@@ -150,10 +152,10 @@ export function migrateToEtcd(
   options: DataDirMigrationOptions,
 ): Promise<DataDirMigrationResult> {
   return migrateDataDir(tool, options, 'tsetcd', async (old, raft, paths) => {
-    const store = await openReadOnlyStore(tool, old.backendDir, { locked: true });
+    const store = await openReadOnlyStore(tool, old.databaseFile, { locked: true });
     try {
       const position = readStorePosition(store, raft);
-      await writeStoreAsBoltFile(tool, store, paths.backendDir);
+      await writeStoreAsBoltFile(tool, store, paths.databaseFile);
       if (walHasV2Requests(raft.wal, position.index))
         await writeTruncatedWal(tool, paths, { wal: raft.wal, store, position });
       let rows = 0;
@@ -199,7 +201,7 @@ function migrateDataDir(
     let made: IncompleteDataDir | undefined;
     try {
       // After a clean stop, tsetcd leaves etcd's file here, and its own store beside it.
-      const left = kind === 'tsetcd' && disk.stat(`${old.paths.backendDir}.store`) !== undefined;
+      const left = kind === 'tsetcd' && disk.stat(old.paths.backendDir) !== undefined;
       if (old.kind !== kind && !left)
         throw new OfflineToolError(
           kind === 'etcd'
@@ -375,13 +377,13 @@ function findEtcdDatabase(tool: OfflineToolContext, old: DataDirPaths, raft: Per
   const received = new Snapshotter({ disk: tool.disk, dir: old.snapDir, log: tool.storageLog }).databasePath(
     raft.snapshotIndex,
   );
-  if (tool.disk.stat(received) === undefined) return old.backendDir;
-  const file = tool.disk.open(old.backendDir, { write: false });
+  if (tool.disk.stat(received) === undefined) return old.databaseFile;
+  const file = tool.disk.open(old.databaseFile, { write: false });
   try {
     const current = new BoltStore(new BoltReader(file));
     for (const [key, value] of current.walk('meta'))
       if (utf8Text(key) === 'consistent_index' && value.length === 8 && decodeMetaIndex(value) >= raft.snapshotIndex)
-        return old.backendDir;
+        return old.databaseFile;
     return received;
   } finally {
     file.close();

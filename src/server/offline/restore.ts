@@ -2,7 +2,8 @@
  * `snapshot restore`: creates the data directory of a member of a new cluster from a snapshot.
  * History, leases, users and alarms come from the snapshot; members, ids and the raft log are new.
  *
- *   member/snap/db                 the store, at consistent index N and term 1: N members were
+ *   member/snap/db                 the placeholder, or with `exportsBbolt` a bbolt export
+ *   member/snap/db.store           the store, at consistent index N and term 1: N members were
  *                                  added
  *   member/snap/0…1-N.snap         the membership there
  *   member/wal                     N configuration changes, a hard state that has them committed,
@@ -21,7 +22,8 @@ import {
   type HardState,
   type MemberId,
 } from '../../raft/types.ts';
-import { stripTrailingSlashes } from '../bootstrap/data-dir.ts';
+import { type DataDirPaths, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
+import { createDatabaseLayout, markDatabaseExported, resolveDatabasePath } from '../bootstrap/database-file.ts';
 import { findInitialClusterProblem } from '../bootstrap/initial-cluster.ts';
 import { PeerUrlComparer } from '../bootstrap/url-comparer.ts';
 import { parseUrlListFlag, FlagValueError } from '../config/flag-values.ts';
@@ -43,12 +45,12 @@ import { defaultBackendOptions } from '../../store/revlog/log-backend.ts';
 import { encodeConfStateJson, encodeMetaIndex } from '../../store/revlog/meta.ts';
 import { Snapshotter } from '../snap/snapshotter.ts';
 import { WAL } from '../wal/wal.ts';
-import { makeDirsDurably } from '../../store/files.ts';
 import { badArgsExitCode, withOfflineToolErrors, OfflineToolError } from './errors.ts';
 import { createIncompleteDataDir, checkNewDataDir, type IncompleteDataDir } from './new-data-dir.ts';
 import { readSnapshotFileLayout, verifySnapshotDigest } from './snapshot-file.ts';
 import { openReadOnlyStore } from './store.ts';
 import type { OfflineToolContext } from './tool-context.ts';
+import { writeStoreAsBoltFile } from './write-bolt.ts';
 
 export interface SnapshotRestoreOptions {
   /** The snapshot; without a check of the digest, also a database file or a store. */
@@ -70,6 +72,8 @@ export interface SnapshotRestoreOptions {
    */
   readonly bumpRevision: number;
   readonly markCompacted: boolean;
+  /** Also writes etcd's bbolt file, so that etcd can start on the directory as well. */
+  readonly exportsBbolt?: boolean | undefined;
   /** Replaces the content of the snapshot, for example by that of a later revision. */
   readonly content?: ((snapshot: StoreContent) => StoreContent) | undefined;
 }
@@ -125,10 +129,12 @@ export function restoreSnapshot(
       const { paths } = made;
       // Like etcdutl, copy first and check afterwards: after a failure, a database remains, and the
       // next attempt reports it.
-      makeDirsDurably(disk, paths.backendDir, 0o700);
+      createDatabaseLayout(disk, paths.snapDir);
       await source.verify(options.skipHashCheck);
       const built = await buildStore(tool, source, paths.backendDir, founding, options);
       await writeRaftState(tool, paths, founding);
+      // Last, because etcd ignores the mark of an incomplete directory, but refuses the placeholder.
+      if (options.exportsBbolt === true) await exportRestoredStore(tool, paths);
       made.complete();
       for (const m of founding.members)
         log.info('added member', {
@@ -238,7 +244,7 @@ const missingHash = 'snapshot missing hash but --skip-hash-check=false';
 
 /** @throws OfflineToolError, DiskError */
 async function openSource(tool: OfflineToolContext, path: string): Promise<Source> {
-  const stat = tool.disk.stat(path);
+  const stat = tool.disk.stat(resolveDatabasePath(tool.disk, path));
   if (stat === undefined) throw new OfflineToolError(`open ${path}: no such file or directory`);
   if (stat.isDirectory) {
     const store = await openReadOnlyStore(tool, path);
@@ -338,6 +344,16 @@ async function buildStore(
   builder.addEntry('meta', utf8Bytes('confState'), encodeConfStateJson(founding.confState));
   await builder.finish();
   return { rows, sizeBytes: builder.sizeBytes(), revision, alarms: [...alarms] };
+}
+
+async function exportRestoredStore(tool: OfflineToolContext, paths: DataDirPaths): Promise<void> {
+  const store = await openReadOnlyStore({ ...tool, salvage: undefined }, paths.backendDir, { locked: true });
+  try {
+    await writeStoreAsBoltFile(tool, store, paths.databaseFile);
+  } finally {
+    store.close();
+  }
+  markDatabaseExported(tool.disk, paths.snapDir);
 }
 
 async function writeRaftState(

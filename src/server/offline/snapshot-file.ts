@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { equalBytes } from '../../base/bytes.ts';
 import type { DiskFile } from '../../base/disk.ts';
+import { isPlaceholderFile } from '../bootstrap/database-placeholder.ts';
 import { OfflineToolError } from './errors.ts';
 import { yieldToEventLoop, type OfflineToolContext } from './tool-context.ts';
 
@@ -26,8 +27,12 @@ export interface SnapshotFileLayout {
 const backupShape = /^tsetcd(BK|DI)/;
 const backupBytes = 8;
 
-/** @throws OfflineToolError for a backup that is no snapshot file, and says how to get one */
+/** @throws OfflineToolError for a backup or a placeholder that is not a snapshot file, and says how to get one */
 export function refuseNonSnapshotBackup(file: DiskFile): void {
+  if (isPlaceholderFile(file))
+    throw new OfflineToolError(
+      `${file.path} is the placeholder of a tsetcd member and has no data; use \`tsetcd snapshot save\`, or copy the directory member/snap/db.store of the stopped member`,
+    );
   const begin = Buffer.alloc(backupBytes);
   file.read(begin, 0);
   if (backupShape.test(begin.toString('latin1')))

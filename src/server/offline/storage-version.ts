@@ -51,7 +51,7 @@ export function migrateStorageVersion(
   return withOfflineToolErrors(async () => {
     const dir = await openMemberDir(tool, options.dataDir, '');
     try {
-      const path = dir.paths.backendDir;
+      const path = dir.database;
       return dir.kind === 'tsetcd'
         ? await migrateRevisionLog(tool, path, options)
         : await migrateBolt(tool, path, options);

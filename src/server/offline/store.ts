@@ -5,6 +5,7 @@ import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../store/revlog/log-backend.ts';
 import { parseSegmentName } from '../../store/revlog/format.ts';
+import { resolveDatabasePath } from '../bootstrap/database-file.ts';
 import { maskCorruptRows, openStoreMaskingCorruption } from './mask-corruption.ts';
 import { OfflineToolError } from './errors.ts';
 import { OverlayDisk } from './overlay-disk.ts';
@@ -28,8 +29,8 @@ const readOnlyCodes: readonly string[] = ['EROFS', 'EACCES', 'EPERM'];
 const lockRetryMs = 50;
 
 /**
- * @param path  a bbolt file, with or without digest; a revision log (`member/snap/db`); or a data
- * directory of either program
+ * @param path  a bbolt file, with or without digest; a revision log (`member/snap/db.store`) or the
+ * placeholder beside it; or a data directory of either program
  * @param options  `locked`: the caller already has the member's lock
  * @throws OfflineToolError, BoltFormatError, StoreCorruptError, DiskError
  */
@@ -39,16 +40,12 @@ export async function openReadOnlyStore(
   options: { readonly locked?: boolean } = {},
 ): Promise<ReadOnlyStore> {
   const { disk } = tool;
-  const stat = disk.stat(path);
-  if (stat === undefined) throw new OfflineToolError(`stat ${path}: no such file or directory`);
   const clean = path.length > 1 ? path.replace(/\/+$/, '') : path;
-  if (!stat.isDirectory) return openBolt(tool, path);
-  const inside = disk.stat(`${clean}/member/snap/db`);
-  if (inside !== undefined)
-    return inside.isDirectory
-      ? openRevisionLog(tool, `${clean}/member/snap/db`, options.locked === true)
-      : openBolt(tool, `${clean}/member/snap/db`);
-  return openRevisionLog(tool, clean, options.locked === true);
+  const isDataDir = disk.stat(clean)?.isDirectory === true && disk.stat(`${clean}/member/snap`) !== undefined;
+  const database = resolveDatabasePath(disk, isDataDir ? `${clean}/member/snap/db` : clean);
+  const stat = disk.stat(database);
+  if (stat === undefined) throw new OfflineToolError(`stat ${isDataDir ? database : path}: no such file or directory`);
+  return stat.isDirectory ? openRevisionLog(tool, database, options.locked === true) : openBolt(tool, database);
 }
 
 function openBolt(tool: OfflineToolContext, path: string): ReadOnlyStore {
@@ -134,7 +131,7 @@ function reportTornTail({ salvage, storageLog }: OfflineToolContext, { tornAtOpe
  * @throws OfflineToolError when the lock stays taken
  */
 async function lockMember(tool: OfflineToolContext, dir: string): Promise<DiskLock | undefined> {
-  const m = /^(.*)\/snap\/db$/.exec(dir);
+  const m = /^(.*)\/snap\/db(?:\.store)?$/.exec(dir);
   if (m === null || tool.disk.stat(`${m[1] as string}/lock`) === undefined) return undefined;
   return lockUnlessReadOnly(tool, dir, () => acquireDataDirLock(tool, `${m[1] as string}/lock`, dir));
 }

@@ -127,7 +127,7 @@ function checkLog(
 ): void {
   const index = metaNumber(store.entries('meta'), 'consistent_index');
   const { lastIndex } = raft.wal;
-  const withoutLog = `start a new cluster from the store alone: tsetcd util snapshot restore ${paths.backendDir} --skip-hash-check --data-dir NEW`;
+  const withoutLog = `start a new cluster from the store alone: tsetcd util snapshot restore ${paths.databaseFile} --skip-hash-check --data-dir NEW`;
   if (logIsElsewhere && (index > lastIndex || !isLogOf(store, raft)))
     throw new OfflineToolError(
       `nothing was done: the log in ${paths.walDir} does not belong to ${paths.dataDir}. Give the --wal-dir that this member has run with. ` +

@@ -4,7 +4,7 @@
  */
 import { checkInitialCluster, isDataDirInitialized } from '../bootstrap/bootstrap.ts';
 import { type DataDirPaths, resolveDataDirPaths, UnusableDataError, openDataDir } from '../bootstrap/data-dir.ts';
-import { reconcileDatabaseFile } from '../bootstrap/database-file.ts';
+import { isPlaceholderWithoutStore, reconcileDatabaseFile } from '../bootstrap/database-file.ts';
 import type { PeerUrlComparer } from '../bootstrap/url-comparer.ts';
 import { formatDuration } from '../../base/duration.ts';
 import type { ServerOptions } from '../server.ts';
@@ -30,6 +30,12 @@ export async function prepareDataDir(
   if (!initialized) await checkInitialCluster(config, peerUrls);
   const lock = openDataDir(disk, paths, log);
   undo.push(() => lock.release());
+  // With a WAL, bootstrap decides whether the store can be built again.
+  if (!initialized && isPlaceholderWithoutStore(disk, paths.snapDir))
+    throw new UnusableDataError(
+      `${paths.databaseFile} is only a placeholder, and the store ${paths.backendDir} and the WAL are missing: ` +
+        `copy the member's whole data directory, or restore a snapshot; to start without data, remove ${paths.memberDir}`,
+    );
   const database = reconcileDatabaseFile(disk, paths.snapDir);
   if (database === 'foreign' && options.upgradesEtcd !== true) throw new UnusableDataError(foreignDatabase(paths));
   if (database === 'foreign' || database === 'changed') await convertBoltDatabase(options, paths);
@@ -41,17 +47,17 @@ export async function prepareDataDir(
  * directory stays unchanged.
  */
 function foreignDatabase(paths: DataDirPaths): string {
-  return `${paths.backendDir} is a bbolt file of etcd; make a data directory of tsetcd from it with: tsetcd util migrate-from-etcd --data-dir ${paths.dataDir} --to NEW`;
+  return `${paths.databaseFile} is a bbolt file of etcd; make a data directory of tsetcd from it with: tsetcd util migrate-from-etcd --data-dir ${paths.dataDir} --to NEW`;
 }
 
 /** Replaces a database that etcd or its tools wrote by a store. */
 async function convertBoltDatabase({ disk, clock, log }: ServerOptions, paths: DataDirPaths): Promise<void> {
   const start = clock.mono();
-  log.info('taking over the bbolt file of an etcd', { path: paths.backendDir });
+  log.info('taking over the bbolt file of an etcd', { path: paths.databaseFile });
   const { convertEtcdDatabaseInPlace } = await import('../offline/adopt.ts');
   await convertEtcdDatabaseInPlace({ disk, clock, log, storageLog: log, lockTimeoutMs: 1 }, paths);
   log.info('took over the bbolt file of an etcd', {
-    path: paths.backendDir,
+    path: paths.databaseFile,
     took: formatDuration(clock.mono() - start),
   });
 }

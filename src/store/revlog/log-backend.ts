@@ -69,7 +69,7 @@ export { BackendFormatError };
 
 export interface LogBackendOptions extends BackendOptions {
   readonly disk: Disk;
-  /** The store's directory, `member/snap/db`; created if it does not exist. */
+  /** The store's directory, `member/snap/db.store`; created if it does not exist. */
   readonly dir: string;
   readonly clock: Clock;
   readonly log: Log;

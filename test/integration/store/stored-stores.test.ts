@@ -1,6 +1,6 @@
 // Stores that released versions wrote are opened by this one, whole: as they are, and with an index that is lost, damaged or of another layout.
 import { createHash } from 'node:crypto';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -157,16 +157,18 @@ describe.each(storedStores)('the store %s', (name) => {
     await settle(clock, last.close());
   });
 
-  it('is served by a member: keys at several revisions, leases, users', async () => {
+  const archives = name === 'format-1-killed' ? ([name, 'layout-2-killed'] as const) : [name];
+  it.each(archives)('is served by a member from %s: keys at several revisions, leases, users', async (archive) => {
     const top = mkdtempSync(join(tmpdir(), 'tsetcd-stored-'));
     try {
-      for (const [path, bytes] of filesOf(name)) {
+      for (const [path, bytes] of filesOf(archive)) {
         mkdirSync(dirname(join(top, path)), { recursive: true, mode: 0o700 });
         writeFileSync(join(top, path), bytes, { mode: 0o600 });
       }
       const member = await startMember({ dataDir: top, name: 'sample' });
       try {
         const { client } = member;
+        expect(readFileSync(join(top, 'member/snap/db'), 'utf8')).toMatch(/^tsetcd placeholder 1\n/);
         for (const [at, expected] of Object.entries(content.keys)) {
           const { kvs } = await client.get('', { fromKey: true, revision: Number(at) });
           const seen = kvs.map(

@@ -21,7 +21,7 @@ it.runIf(process.platform === 'linux')(
       for (let i = 0; i < 70; i++) await client.put(`big${i}`, Buffer.alloc(1_000_000, 'x'));
       await member.stop('SIGKILL');
       const { dataDir, peerPort } = member.options;
-      rmSync(join(dataDir, 'member/snap/db/index.ckpt'), { force: true });
+      rmSync(join(dataDir, 'member/snap/db.store/index.ckpt'), { force: true });
       const flags = ['--data-dir', dataDir, '--listen-client-urls', member.url, '--advertise-client-urls', member.url];
       const line = `ulimit -v ${48 * gibibyteInKiB}; exec "$0" "$@"`;
       const words = [

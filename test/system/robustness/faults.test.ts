@@ -197,14 +197,14 @@ describe('the data directory (D-14, F-12)', () => {
     cpSync(member.options.dataDir, dir, { recursive: true });
     const clock = new RealClock();
     const disk: Disk = new RealDisk();
-    // The stop has left etcd's file in the store's place.
+    // The stop has left an export, which must not outlive this change of the store.
     expect(reconcileDatabaseFile(disk, `${dir}/member/snap`)).toBe('store');
     const backend = openBackend({
       ...defaultBackendOptions,
       disk,
       clock,
       log: silentLog,
-      dir: `${dir}/member/snap/db`,
+      dir: `${dir}/member/snap/db.store`,
     });
     backend.put('cluster', utf8Bytes('clusterVersion'), utf8Bytes('3.8.0'));
     await backend.close();

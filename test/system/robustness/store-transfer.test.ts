@@ -142,8 +142,11 @@ it('a transfer that was cut off goes on where it was', async () => {
       ? []
       : joiner.disk.list('data/member/snap/tmp-store').filter((name) => name.endsWith('.seg'));
   // On a slow machine there are fewer segments, and they are larger.
-  const segments = leader.disk.list('data/member/snap/db').filter((name) => name.endsWith('.seg'));
-  const bytes = segments.reduce((sum, name) => sum + (leader.disk.stat(`data/member/snap/db/${name}`)?.bytes ?? 0), 0);
+  const segments = leader.disk.list('data/member/snap/db.store').filter((name) => name.endsWith('.seg'));
+  const bytes = segments.reduce(
+    (sum, name) => sum + (leader.disk.stat(`data/member/snap/db.store/${name}`)?.bytes ?? 0),
+    0,
+  );
   await until('half of the segments', () => arrived().length >= segments.length / 2);
   await net.shut('b');
   await until('the end of the transfer', () => leader.said('failed to send database snapshot').length > 0);

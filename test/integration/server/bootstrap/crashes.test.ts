@@ -30,6 +30,14 @@ interface Case {
 
 const stopped = async (member: SimMember): Promise<void> => void (await member.stop());
 
+/** Earlier versions kept the store at `db` while they ran. */
+async function killedAsEarlierVersion({ disk }: SimMember): Promise<void> {
+  disk.kill();
+  disk.unlink(`${snapDir}/db`);
+  disk.rename(`${snapDir}/db.store`, `${snapDir}/db`);
+  disk.settle();
+}
+
 const cases: Readonly<Record<string, Case>> = {
   'an orderly stop': { prepare: async () => undefined, run: (m) => m.stop() },
   'a start after one': { prepare: stopped, run: (m) => m.start() },
@@ -63,6 +71,17 @@ const cases: Readonly<Record<string, Case>> = {
     },
     run: (m) => m.start(),
   },
+  'a start on the directory of an earlier version that was killed': {
+    prepare: killedAsEarlierVersion,
+    run: (m) => m.start(),
+  },
+  'a start on such a directory that came with an image': {
+    async prepare(member) {
+      await killedAsEarlierVersion(member);
+      member.disk.freeze('data');
+    },
+    run: (m) => m.start(),
+  },
   'a start on directories that came with an image': {
     async prepare(member) {
       await member.stop();
@@ -88,6 +107,7 @@ describe('a crash at any step of', () => {
       for (let k = 1; k < stepsMax; k++) {
         const member = await living(k);
         await prepare(member);
+        const hadFile = member.disk.stat(`${snapDir}/db`)?.isDirectory === false;
         const { epoch } = member.disk;
         member.disk.crashAt = member.disk.operations + k;
         const done = await run(member);
@@ -97,6 +117,9 @@ describe('a crash at any step of', () => {
           expect(done).toBe(true);
           member.disk.kill();
         }
+        // Only an unreadable file leaves its place before the placeholder is there.
+        if (hadFile && member.disk.stat(`${snapDir}/db.damaged`) === undefined)
+          expect(member.disk.stat(`${snapDir}/db`)?.isDirectory, `${name}, operation ${k}`).toBe(false);
         await expectWhole(member, `${name}, operation ${k}`);
         if (!crashed) break;
       }

@@ -137,7 +137,7 @@ describe('a look at a directory', () => {
     ['/wal', { index: 5, term: 3 }, 'Give the --wal-dir that this member has run with'],
   ])('refuses a log with which the member would not start: %j, store at %j', async (walDir, position, text) => {
     const dir = await member('m1', [1, 2], 3, walDir);
-    const backend = openAt(disk, `${dir}/member/snap/db`);
+    const backend = openAt(disk, `${dir}/member/snap/db.store`);
     backend.setConsistentIndex(position.index, position.term);
     await backend.close();
     const seen = readSurvivingMember(tool, dir, walDir);

@@ -1,5 +1,5 @@
 // The two servers of a differential run, on free ports and in scratch folders.
-import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import '../../../support/register-type-stripping.mjs';
 
@@ -53,10 +53,9 @@ export class ServerProcess extends MemberProcess {
 
   /** What a start has to build again; only while it does not run. */
   loseIndex() {
-    for (const store of ['db', 'db.store'].map((name) => join(this.options.dataDir, 'member/snap', name))) {
-      if (!existsSync(store) || !statSync(store).isDirectory()) continue;
-      for (const name of readdirSync(store)) if (name.startsWith('index')) rmSync(join(store, name));
-    }
+    const store = join(this.options.dataDir, 'member/snap/db.store');
+    if (!existsSync(store)) return;
+    for (const name of readdirSync(store)) if (name.startsWith('index')) rmSync(join(store, name));
   }
 
   async remove() {

@@ -25,7 +25,8 @@ beforeEach(() => {
 it('the log may lie elsewhere', () => {
   expect(paths).toMatchObject({
     snapDir: '/srv/data/member/snap',
-    backendDir: '/srv/data/member/snap/db',
+    backendDir: '/srv/data/member/snap/db.store',
+    databaseFile: '/srv/data/member/snap/db',
     walDir: '/srv/data/member/wal',
   });
   expect(resolveDataDirPaths({ dataDir: 'd', walDir: '/fast' }).walDir).toBe('/fast');

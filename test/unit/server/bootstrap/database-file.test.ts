@@ -12,7 +12,9 @@ import {
   installExportedDatabase,
   setAsideCorruptDatabase,
   reconcileDatabaseFile,
+  resolveDatabasePath,
 } from '../../../../src/server/bootstrap/database-file.ts';
+import { isPlaceholderPath, writePlaceholder } from '../../../../src/server/bootstrap/database-placeholder.ts';
 import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { BoltStore } from '../../../../src/store/bbolt/bolt-store.ts';
 import { contentOfBackend, openAt, sample } from '../offline/harness.ts';
@@ -33,6 +35,7 @@ import { defaultBackendOptions } from '../../../../src/store/revlog/log-backend.
 const clock = new RealClock();
 const snapDir = '/d/member/snap';
 const db = `${snapDir}/db`;
+const storeDir = `${db}.store`;
 
 async function newStore(disk: Disk, dir: string): Promise<void> {
   disk.mkdir(snapDir, 0o700);
@@ -44,7 +47,7 @@ async function newStore(disk: Disk, dir: string): Promise<void> {
 }
 
 async function stop(disk: Disk): Promise<void> {
-  const backend = openAt(disk, db);
+  const backend = openAt(disk, storeDir);
   expect(await exportStoreToBbolt({ disk, clock, log: silentLog, snapDir, backend })).toBe(true);
   await backend.close();
   installExportedDatabase(disk, snapDir);
@@ -55,7 +58,7 @@ function namesAt(disk: Disk): string[][] {
 }
 
 function contentAt(disk: Disk): unknown {
-  const backend = openAt(disk, db);
+  const backend = openAt(disk, storeDir);
   const content = plain(contentOfBackend(backend));
   backend.abandon();
   return content;
@@ -130,15 +133,15 @@ describe('what a start finds', () => {
       );
 
   it.each<[string, Files, DatabaseFileKind, string[]]>([
-    ['nothing', {}, 'none', []],
-    ['the store', { 'db/s': store }, 'store', ['db/s']],
+    ['nothing', {}, 'none', ['db']],
+    ['the store of an earlier version', { 'db/s': store }, 'store', ['db', 'db.store/s']],
     ['a file of etcd', { db: head }, 'foreign', ['db']],
     ['its own file, and no store', { db: head, 'db.exported': head }, 'changed', ['db', 'db.exported']],
     [
       'its own file beside the store',
       { db: head, 'db.exported': head, 'db.store/s': store },
       'store',
-      ['db/s', 'db.exported'],
+      ['db', 'db.exported', 'db.store/s'],
     ],
     [
       'a changed file beside the store',
@@ -156,9 +159,9 @@ describe('what a start finds', () => {
       'the store that is yet to come into its place',
       { 'db.exported': head, 'db.store/s': store },
       'store',
-      ['db/s', 'db.exported'],
+      ['db', 'db.exported', 'db.store/s'],
     ],
-    ['a file in the making', { 'db/s': store, 'db.export': head }, 'store', ['db/s']],
+    ['a file in the making', { 'db/s': store, 'db.export': head }, 'store', ['db', 'db.store/s']],
     [
       'a file that was being taken over',
       { 'db.adopted': other, 'db.exported': head },
@@ -166,19 +169,59 @@ describe('what a start finds', () => {
       ['db', 'db.exported'],
     ],
     // Else the next stop that is cut off would bring it back.
-    ['the store, and the file that it was made from', { 'db/s': store, 'db.adopted': other }, 'store', ['db/s']],
-    ['the rest of a store that was being removed', { 'db/removing': store, 'db.store/s': store }, 'store', ['db/s']],
-    ['the rest of one beside the store', { 'db/s': store, 'db.store/removing': store }, 'store', ['db/s']],
+    [
+      'the store, and the file that it was made from',
+      { 'db/s': store, 'db.adopted': other },
+      'store',
+      ['db', 'db.store/s'],
+    ],
+    [
+      'the rest of a store that was being removed',
+      { 'db/removing': store, 'db.store/s': store },
+      'store',
+      ['db', 'db.store/s'],
+    ],
+    ['the rest of one beside the store', { 'db/s': store, 'db.store/removing': store }, 'store', ['db', 'db.store/s']],
   ])('%s', (_name, files, kind, left) => {
     const disk = diskWith(files);
     expect(reconcileDatabaseFile(disk, snapDir)).toBe(kind);
     expect(filesOf(disk)).toEqual(left);
+    expect(isPlaceholderPath(disk, db)).toBe(kind === 'store' || kind === 'none');
+  });
+
+  it('the store of an earlier version wins over a copy beside it', () => {
+    const disk = diskWith({ 'db/new': store, 'db.store/old': store });
+    expect(resolveDatabasePath(disk, db)).toBe(db);
+    expect(reconcileDatabaseFile(disk, snapDir)).toBe('store');
+    expect(filesOf(disk)).toEqual(['db', 'db.store/new']);
+  });
+
+  it('a placeholder stands for the store beside it, and an export for itself', () => {
+    const disk = diskWith({ db: head, 'db.store/s': store });
+    expect(resolveDatabasePath(disk, db)).toBe(db);
+    writePlaceholder(disk, snapDir);
+    expect(resolveDatabasePath(disk, db)).toBe(storeDir);
+    expect(reconcileDatabaseFile(disk, snapDir)).toBe('store');
+  });
+
+  it.each([
+    ['until the export is removed', (disk: Disk) => disk.stat(db) !== undefined, true],
+    ['even without the export', () => true, false],
+  ])('a disk that is full %s does not prevent a start, or keep an outdated export', (_name, isFull, hasPlaceholder) => {
+    const disk = diskWith({ db: head, 'db.exported': head, 'db.store/s': store });
+    const open = disk.open.bind(disk);
+    disk.open = (path, options) => {
+      if (options.write && isFull(disk)) throw new DiskError({ code: 'ENOSPC', op: 'open', path });
+      return open(path, options);
+    };
+    expect(reconcileDatabaseFile(disk, snapDir)).toBe('store');
+    expect([isPlaceholderPath(disk, db), disk.stat(db) !== undefined]).toEqual([hasPlaceholder, hasPlaceholder]);
   });
 
   it('a file that nobody can read makes way for the store beside it, if there is one', () => {
     const disk = diskWith({ db: other, 'db.store/s': store });
     expect(setAsideCorruptDatabase(disk, snapDir)).toBe(`${db}.damaged`);
-    expect(filesOf(disk)).toEqual(['db/s', 'db.damaged']);
+    expect(filesOf(disk)).toEqual(['db', 'db.damaged', 'db.store/s']);
     const alone = diskWith({ db: other });
     expect(setAsideCorruptDatabase(alone, snapDir)).toBeUndefined();
     expect(filesOf(alone)).toEqual(['db']);
@@ -188,8 +231,8 @@ describe('what a start finds', () => {
 describe('the database file', () => {
   it('is written of a store that is not too large for a stop, nor for the disk', async () => {
     const disk = new MemoryDisk(clock);
-    await newStore(disk, db);
-    const backend = openAt(disk, db);
+    await newStore(disk, storeDir);
+    const backend = openAt(disk, storeDir);
     for (const [inUse, free, expected] of [
       [bboltExportBytesMax, bboltExportBytesMax, true],
       [bboltExportBytesMax + 1, 2 * bboltExportBytesMax, false],
@@ -199,7 +242,7 @@ describe('the database file', () => {
       Object.defineProperty(backend, 'sizeInUseBytes', { get: () => inUse, configurable: true });
       disk.freeBytes = () => free;
       expect(await exportStoreToBbolt({ disk, clock, log: silentLog, snapDir, backend })).toBe(expected);
-      expect(disk.list(snapDir)).toEqual(expected ? ['db', 'db.export', 'db.exported'] : ['db']);
+      expect(disk.list(snapDir)).toEqual(expected ? ['db.export', 'db.exported', 'db.store'] : ['db.store']);
       for (const name of ['db.export', 'db.exported']) disk.removeTree(`${snapDir}/${name}`);
     }
     expect(backend.openReads).toBe(0);
@@ -209,7 +252,7 @@ describe('the database file', () => {
   it('is what etcd would have written, and the store comes back untouched', async () => {
     const disk = new MemoryDisk(clock);
     expect(reconcileDatabaseFile(disk, '/none')).toBe('none');
-    await newStore(disk, db);
+    await newStore(disk, storeDir);
     expect(reconcileDatabaseFile(disk, snapDir)).toBe('store');
     const before = contentAt(disk);
     await stop(disk);
@@ -230,7 +273,7 @@ describe('the database file', () => {
     '%s stays where it is beside a store of a later format, and so does that',
     async (how) => {
       const disk = new MemoryDisk(clock);
-      await newStore(disk, db);
+      await newStore(disk, storeDir);
       await stop(disk);
       if (how !== 'as it was left') change(disk, 100);
       const name = disk.list(`${db}.store`).find((n) => n.endsWith('.seg')) as string;
@@ -249,7 +292,7 @@ describe('the database file', () => {
 
   it('counts also beside a store that cannot be read', async () => {
     const disk = new MemoryDisk(clock);
-    await newStore(disk, db);
+    await newStore(disk, storeDir);
     await stop(disk);
     change(disk, 100);
     const open = disk.open.bind(disk);
@@ -262,7 +305,7 @@ describe('the database file', () => {
 
   it('counts when somebody wrote into it', async () => {
     const disk = new MemoryDisk(clock);
-    await newStore(disk, db);
+    await newStore(disk, storeDir);
     await stop(disk);
     // A transaction of bbolt changes a meta page.
     change(disk, 100);
@@ -301,11 +344,7 @@ describe('the database file', () => {
       ['no room', (op, path) => (op === 'write' && path === `${file}.export` ? 'ENOSPC' : undefined)],
       ['a failed sync', (op, path) => (op === 'sync' && path === `${file}.export` ? 'EIO' : undefined)],
       ['no mark', (op, path) => (op === 'open' && path === `${file}.exported` ? 'EMFILE' : undefined)],
-      ['the store stays in its place', (op, path) => (op === 'rename' && path === file ? 'EIO' : undefined)],
-      [
-        'the file does not come into it',
-        (op, path) => (op === 'rename' && path === `${file}.export` ? 'EIO' : undefined),
-      ],
+      ['a failed rename', (op, path) => (op === 'rename' && path === `${file}.export` ? 'EIO' : undefined)],
     ];
     for (const [name, fault] of faults) {
       const disk = new FaultyDisk(clock);
@@ -319,11 +358,12 @@ describe('the database file', () => {
         lines.filter((l) => l.level === 'warn' && l.message.includes('the store itself is whole')).length,
         name,
       ).toBe(1);
+      expect(isPlaceholderPath(disk, file), name).toBe(true);
       expect(disk.list('data/member/snap'), name).not.toContain('db.export');
       const again = await startOn(disk);
       expect(await again.client.getText(Buffer.from('k')), name).toBe('v');
       await again.stop();
-      expect(disk.stat(file)?.isDirectory, name).toBe(false);
+      expect(isPlaceholderPath(disk, file), name).toBe(false);
     }
   });
 
@@ -337,7 +377,7 @@ describe('the database file', () => {
       [
         'stop',
         async (disk) => {
-          const backend = openAt(disk, db);
+          const backend = openAt(disk, storeDir);
           await exportStoreToBbolt({ disk, clock, log: silentLog, snapDir, backend });
           await backend.close();
         },
@@ -359,7 +399,7 @@ describe('the database file', () => {
     for (const [name, prepare, run, kind] of steps) {
       for (let at = 0; ; at++) {
         const disk = new CrashingDisk(clock);
-        await newStore(disk, db);
+        await newStore(disk, storeDir);
         await prepare(disk);
         disk.left = at;
         let crashed = false;
@@ -372,7 +412,7 @@ describe('the database file', () => {
         const found = reconcileDatabaseFile(disk, snapDir);
         expect([kind, 'store'], `${name}, crash before step ${at}`).toContain(found);
         if (found === 'store') expect(contentAt(disk)).toBeDefined();
-        else expect(disk.stat(db)?.isDirectory).toBe(false);
+        expect(isPlaceholderPath(disk, db)).toBe(found === 'store');
         if (!crashed) break;
         expect(at).toBeLessThan(20);
       }

@@ -14,7 +14,7 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 import { ImageDisk } from './sim-member.ts';
 
 const snapDir = '/data/member/snap';
-const backendDir = `${snapDir}/db`;
+const backendDir = `${snapDir}/db.store`;
 const path = `${snapDir}/0000000000000014.snap.db`;
 const confState = { voters: [1n, 2n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 const metadata = { index: 20, term: 3, confState };

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { rpc } from '../../../../src/client/index.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { isPlaceholderPath } from '../../../../src/server/bootstrap/database-placeholder.ts';
 import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
 import { migrateFromEtcd } from '../../../../src/server/offline/migrate-data-dir.ts';
 import { migrateStorageVersion } from '../../../../src/server/offline/storage-version.ts';
@@ -42,7 +43,7 @@ describe('refused configuration changes', () => {
     await refusals(first);
     await first.client.put(key, Buffer.from('v'));
     await first.stop();
-    expect(disk.stat('data/member/snap/db')?.isDirectory).toBe(false);
+    expect(isPlaceholderPath(disk, 'data/member/snap/db')).toBe(false);
     const tool = toolOn(disk);
     // Another program's write: the file counts from now on.
     if (version === '3.7') await defragDataDir(tool, 'data');
@@ -64,9 +65,7 @@ describe('refused configuration changes', () => {
     await first.client.put(key, Buffer.from('v'));
     await first.stop();
     for (const more of [[], ['--force-new-cluster']]) {
-      disk.removeTree('data/member/snap/db');
-      disk.rename('data/member/snap/db.store', 'data/member/snap/db');
-      const store = openAt(disk, 'data/member/snap/db');
+      const store = openAt(disk, 'data/member/snap/db.store');
       const before = store.confState;
       store.setConfState({
         voters: [...(before?.voters ?? []), 0xa56dn],

@@ -15,7 +15,7 @@ import { etcdAt } from './etcd-dir.ts';
 import { load, openAt, put, store, toolOn } from './harness.ts';
 
 const paths: DataDirPaths = resolveDataDirPaths({ dataDir: '/e', walDir: '' });
-const db = paths.backendDir;
+const db = paths.databaseFile;
 const logged = { terms: [1, 1, 1, 1], snapshots: [{ index: 2, term: 1 }] };
 let disk: FaultyDisk;
 let tool: OfflineToolContext;
@@ -47,8 +47,8 @@ describe('a file that cannot be read', () => {
     spoil();
     await convertEtcdDatabaseInPlace(tool, paths);
     disk.fault = () => undefined;
-    expect(disk.list(paths.snapDir).filter((name) => name.startsWith('db'))).toEqual(['db', 'db.damaged']);
-    expect(disk.list(db)).toEqual(['mine']);
+    expect(disk.list(paths.snapDir).filter((name) => name.startsWith('db'))).toEqual(['db', 'db.damaged', 'db.store']);
+    expect(disk.list(paths.backendDir)).toEqual(['mine']);
     expect(warned).toEqual([expect.objectContaining({ path: db, 'set-aside': `${db}.damaged` })]);
   });
 
@@ -77,7 +77,7 @@ it('a file that does not fit the log is refused, with what can be done where the
   leaveStore();
   await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
     code: 'data-refused',
-    message: `${refused}; to go on with ${db}.store, which the last stop left beside it, remove the file`,
+    message: `${refused}; to go on with ${db}.store, remove the file`,
   });
 });
 
@@ -85,8 +85,8 @@ it('a sound file takes the place of the store beside it', async () => {
   await etcdAt(disk, '/e', { index: 3, rows: [put(2, 0, 'k', 'v')] }, logged);
   leaveStore();
   await convertEtcdDatabaseInPlace(tool, paths);
-  expect(disk.list(paths.snapDir).filter((name) => !name.endsWith('.snap'))).toEqual(['db']);
-  const backend = openAt(disk, db);
+  expect(disk.list(paths.snapDir).filter((name) => !name.endsWith('.snap'))).toEqual(['db', 'db.store']);
+  const backend = openAt(disk, paths.backendDir);
   expect([backend.rowCount, backend.consistentIndex, backend.consistentTerm]).toEqual([1, 3, 1]);
   backend.abandon();
 });

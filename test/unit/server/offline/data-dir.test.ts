@@ -67,7 +67,7 @@ describe('a move', () => {
     expect(back).toMatchObject({ revision: 6, rows: 7, consistentIndex: 1 });
     expect(Object.values(tree(disk, '/walback'))).toEqual(Object.values(tree(disk, '/ts/member/wal')));
     const [a, b] = ['/ts', '/back'].map((d) => {
-      const backend = openAt(disk, `${d}/member/snap/db`);
+      const backend = openAt(disk, `${d}/member/snap/db.store`);
       const content = contentOfBackend(backend);
       backend.abandon();
       return content;
@@ -93,7 +93,7 @@ describe('a move', () => {
       content.entries(bucket).map(([key, value]) => [key, utf8Text(key) === 'confState' ? stale : value]);
     await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path);
     const { memberId } = await migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/back' });
-    const backend = openAt(disk, '/back/member/snap/db');
+    const backend = openAt(disk, '/back/member/snap/db.store');
     expect(backend.confState?.voters).toEqual([memberId]);
     backend.abandon();
   });
@@ -216,17 +216,17 @@ describe('a move', () => {
     held.close();
     await convertEtcdDatabaseInPlace(tool, paths);
     expect(reconcileDatabaseFile(disk, paths.snapDir)).toBe('store');
-    expect(disk.list(paths.snapDir).filter((n) => n.startsWith('db'))).toEqual(['db']);
+    expect(disk.list(paths.snapDir).filter((n) => n.startsWith('db'))).toEqual(['db', 'db.store']);
     const backend = openAt(disk, paths.backendDir);
-    const original = openAt(disk, '/ts/member/snap/db');
+    const original = openAt(disk, '/ts/member/snap/db.store');
     expect(plain(contentOfBackend(backend))).toEqual(plain(contentOfBackend(original)));
     for (const b of [backend, original]) b.abandon();
 
     const rotten = resolveDataDirPaths({ dataDir: '/rotten', walDir: '/etcd/member/wal' });
     disk.mkdir(rotten.snapDir, 0o700);
-    disk.open(rotten.backendDir, { write: true, create: true }).write(new Uint8Array(16384), 0);
+    disk.open(rotten.databaseFile, { write: true, create: true }).write(new Uint8Array(16384), 0);
     await expect(convertEtcdDatabaseInPlace(tool, rotten)).rejects.toBeInstanceOf(UnusableDataError);
-    expect(disk.stat(rotten.backendDir)).toMatchObject({ isDirectory: false, bytes: 16384 });
+    expect(disk.stat(rotten.databaseFile)).toMatchObject({ isDirectory: false, bytes: 16384 });
   });
 });
 
@@ -281,7 +281,9 @@ describe('defrag', () => {
       // Nothing was dead; a commit more is all that may come.
       expect(bytesAfter).toBeLessThanOrEqual(bytesBefore + 4096);
       expect(await computeOfflineHashKv(tool, dir, 0)).toEqual(hash);
-      expect(disk.list(`${dir}/member/snap`).filter((n) => n.startsWith('db'))).toEqual(['db']);
+      expect(disk.list(`${dir}/member/snap`).filter((n) => n.startsWith('db'))).toEqual(
+        dir === '/ts' ? ['db', 'db.store'] : ['db'],
+      );
     }
     await expect(defragDataDir(tool, 'missing')).rejects.toThrow(
       'Failed to defragment etcd data[missing] (stat missing/member/snap/db: no such file or directory)',

@@ -91,7 +91,7 @@ export async function etcdAt(disk: Disk, dataDir: string, stored: Stored, logged
   } = logged;
   const paths = resolveDataDirPaths({ dataDir, walDir: '' });
   disk.mkdir(paths.snapDir, 0o700);
-  store(disk, paths.backendDir, await fileOf(database(stored)));
+  store(disk, paths.databaseFile, await fileOf(database(stored)));
   const options = { disk, clock, dir: paths.walDir, log: silentLog, onFatal: () => undefined, segmentBytes };
   const wal = WAL.create(options, Metadata.encode({ NodeID: own, ClusterID: 99n }));
   const entries = terms.map((Term, i): Entry => ({

@@ -203,7 +203,7 @@ describe('an overlay', () => {
     store(disk, '/s.db', await snapshotOf(sample));
     const tool = toolOn(disk);
     await restoreSnapshot(tool, restoreDefaults);
-    const dir = '/out/member/snap/db';
+    const dir = '/out/member/snap/db.store';
     // A torn tail and a lost index: opening cuts the one and makes the other anew.
     const segment = disk.list(dir).find((n) => n.endsWith('.seg')) as string;
     const file = disk.open(`${dir}/${segment}`, { write: true });

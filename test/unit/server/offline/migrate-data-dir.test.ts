@@ -50,7 +50,7 @@ describe('the place in the log', () => {
     await etcdAt(disk, '/e', { index, rows, ...(named === undefined ? {} : { term: named }) }, { terms, snapshots });
     const moved = { memberId: a, clusterId: 99n, revision: 3, rows: 2, consistentIndex: index };
     expect(await migrateFromEtcd(toolOn(disk), fromEtcd)).toEqual(moved);
-    const backend = openAt(disk, '/n/member/snap/db');
+    const backend = openAt(disk, '/n/member/snap/db.store');
     expect([backend.consistentIndex, backend.consistentTerm]).toEqual([index, term]);
     backend.abandon();
     expect(await migrateToEtcd(toolOn(disk), { ...fromEtcd, dataDir: '/n', to: '/again' })).toEqual(moved);
@@ -114,7 +114,7 @@ describe('who votes', () => {
     const disk = newDisk();
     await etcdAt(disk, '/e', stored, log);
     await migrateFromEtcd(toolOn(disk), fromEtcd);
-    const backend = openAt(disk, '/n/member/snap/db');
+    const backend = openAt(disk, '/n/member/snap/db.store');
     const members = (contentOfBackend(backend).entries.members ?? []).map(([, value]) => decodeMember(value));
     const { confState } = backend;
     backend.abandon();
@@ -209,7 +209,7 @@ describe('the database', () => {
     const received = database({ index: 5, term: 3, rows: [put(2, 0, 'is', 'received')] });
     store(disk, '/e/member/snap/0000000000000005.snap.db', await fileOf(received));
     await migrateFromEtcd(toolOn(disk), fromEtcd);
-    const backend = openAt(disk, '/n/member/snap/db');
+    const backend = openAt(disk, '/n/member/snap/db.store');
     expect(Buffer.from(contentOfBackend(backend).rows[0]?.value ?? []).toString('latin1')).toContain(expected);
     backend.abandon();
   });
@@ -277,7 +277,7 @@ describe('a stopped member’s directory', () => {
     await migrateFromEtcd(toolOn(disk), { dataDir: '/e/', walDir: '/e/member/wal/', to: '/n/', toWalDir: '/w/' });
     const snap = 'member/snap/0000000000000001-0000000000000002.snap';
     const copied = Object.entries({ ...tree(disk, '/n'), ...tree(disk, '/w') }).filter(
-      ([path]) => !path.startsWith('/n/member/snap/db/'),
+      ([path]) => !path.startsWith('/n/member/snap/db'),
     );
     expect(Object.fromEntries(copied)).toEqual({
       '/n/fixtures/peer/cert.pem': from['/e/fixtures/peer/cert.pem'],

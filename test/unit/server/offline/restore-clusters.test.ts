@@ -46,7 +46,7 @@ it.each([
     isLearner: false,
   };
   expect(restored.memberId).toBe(own.id);
-  const backend = openAt(disk, '/out/member/snap/db');
+  const backend = openAt(disk, '/out/member/snap/db.store');
   expect((contentOfBackend(backend).entries.members ?? []).map(([, value]) => decodeMember(value))).toEqual([own]);
   backend.abandon();
   // Members tell their names when they start.
@@ -92,14 +92,14 @@ it('an empty store that is bumped beyond revision 1 has a row there', async () =
   store(disk, '/s.db', await snapshotOf({ rows: [], entries: {} }));
   const restored = await restoreSnapshot(toolOn(disk), { ...restoreDefaults, bumpRevision: 2, markCompacted: true });
   expect(restored).toMatchObject({ revision: 2, rows: 0 });
-  const backend = openAt(disk, '/out/member/snap/db');
+  const backend = openAt(disk, '/out/member/snap/db.store');
   expect([backend.lastMain, backend.rowCount]).toEqual([2, 1]);
   backend.abandon();
 });
 
 it('compactions that were begun stay as they are without a bump', async () => {
   await restoreSnapshot(toolOn(disk), restoreDefaults);
-  const backend = openAt(disk, '/out/member/snap/db');
+  const backend = openAt(disk, '/out/member/snap/db.store');
   const at = (name: string): number | undefined =>
     parseRevisionKey(backend.get('meta', utf8Bytes(name)) ?? new Uint8Array(0))?.main;
   expect([at('scheduledCompactRev'), at('finishedCompactRev')]).toEqual([3, 3]);

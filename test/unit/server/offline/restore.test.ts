@@ -12,11 +12,13 @@ import {
   UnusableDataError,
   openDataDir,
 } from '../../../../src/server/bootstrap/data-dir.ts';
+import { reconcileDatabaseFile } from '../../../../src/server/bootstrap/database-file.ts';
 import { computeClusterId, formatIdAsHex, computeMemberId } from '../../../../src/server/membership/ids.ts';
 import { decodeMember } from '../../../../src/server/membership/member-json.ts';
 import { OfflineToolError } from '../../../../src/server/offline/errors.ts';
 import { createIncompleteDataDir } from '../../../../src/server/offline/new-data-dir.ts';
 import { restoreSnapshot, type SnapshotRestoreOptions } from '../../../../src/server/offline/restore.ts';
+import { readSnapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { readWal } from '../../../../src/server/wal/replay.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
@@ -66,7 +68,7 @@ describe('restore', () => {
       revision: 6,
     });
 
-    const backend = openAt(disk, '/out/member/snap/db');
+    const backend = openAt(disk, '/out/member/snap/db.store');
     const got = contentOfBackend(backend);
     expect(plain({ rows: got.rows, entries: {} })).toEqual(plain({ rows: sample.rows, entries: {} }));
     for (const bucket of ['auth', 'authUsers', 'cluster', 'lease'] as const)
@@ -98,7 +100,7 @@ describe('restore', () => {
       meta.sort(([a], [b]) => Buffer.compare(a, b));
       const { disk, tool } = await prepared({ ...sample, entries: { ...sample.entries, alarm: alarms, meta } });
       const restored = await restoreSnapshot(tool, restoreDefaults);
-      const backend = openAt(disk, '/out/member/snap/db');
+      const backend = openAt(disk, '/out/member/snap/db.store');
       expect(backend.get('meta', utf8Bytes('tsetcdDamagedRows'))).toBeUndefined();
       const kinds = backend.entries('alarm').map(([key]) => AlarmMember.decode(key).alarm);
       expect(kinds).toEqual(wasDamaged ? [AlarmType.NOSPACE] : [AlarmType.NOSPACE, AlarmType.CORRUPT]);
@@ -155,7 +157,7 @@ describe('restore', () => {
       markCompacted: true,
     });
     expect(revision).toBe(1_000_000_006);
-    const backend = openAt(disk, '/out/member/snap/db');
+    const backend = openAt(disk, '/out/member/snap/db.store');
     const { rows } = contentOfBackend(backend);
     expect(rows.at(-1)).toMatchObject({ main: 1_000_000_006, sub: 0, tombstone: false, value: Buffer.alloc(0) });
     expect(backend.lastMain).toBe(1_000_000_006);
@@ -172,7 +174,7 @@ describe('restore', () => {
       const content = { rows: random.rows, entries: { ...random.entries, meta: [], members: [], members_removed: [] } };
       const { disk, tool } = await prepared(content);
       await restoreSnapshot(tool, restoreDefaults);
-      const backend = openAt(disk, '/out/member/snap/db');
+      const backend = openAt(disk, '/out/member/snap/db.store');
       const got = contentOfBackend(backend);
       expect(plain({ rows: got.rows, entries: { ...got.entries, meta: [], members: [] } })).toEqual(plain(content));
       backend.abandon();
@@ -182,7 +184,7 @@ describe('restore', () => {
   it('of an empty store with a bump', async () => {
     const { disk, tool } = await prepared({ rows: [], entries: {} });
     await restoreSnapshot(tool, { ...restoreDefaults, bumpRevision: 1, markCompacted: true });
-    const backend = openAt(disk, '/out/member/snap/db');
+    const backend = openAt(disk, '/out/member/snap/db.store');
     expect(backend.lastMain).toBe(1);
     backend.abandon();
   });
@@ -212,7 +214,7 @@ describe('restore', () => {
     await restoreSnapshot(tool, { ...restoreDefaults, path: '/plain.db', skipHashCheck: true });
     // … and a store of our own.
     await restoreSnapshot(tool, { ...restoreDefaults, path: '/out', dataDir: '/again', skipHashCheck: true });
-    const backend = openAt(disk, '/again/member/snap/db');
+    const backend = openAt(disk, '/again/member/snap/db.store');
     expect(contentOfBackend(backend).rows.length).toBe(sample.rows.length);
     backend.abandon();
   });
@@ -235,6 +237,26 @@ describe('restore', () => {
       expect(e.message).toBe('--mark-compacted required if --revision-bump > 0');
       expect(e.exitCode).toBe(128);
     }
+  });
+
+  it('leaves a placeholder; a copy of that is refused with what to copy instead', async () => {
+    const { disk, tool } = await prepared();
+    await restoreSnapshot(tool, restoreDefaults);
+    store(disk, '/copy.db', load(disk, '/out/member/snap/db'));
+    const again = { ...restoreDefaults, path: '/copy.db', skipHashCheck: true, dataDir: '/again' };
+    const explanation = /^\/copy.db is the placeholder.*snapshot save.*member\/snap\/db\.store/;
+    await expect(restoreSnapshot(tool, again)).rejects.toThrow(explanation);
+    await expect(readSnapshotStatus(tool, '/copy.db')).rejects.toThrow(explanation);
+    expect(disk.stat('/again')).toBeUndefined();
+  });
+
+  it('for etcd leaves a bbolt file, which a member need not convert', async () => {
+    const { disk, tool } = await prepared();
+    await restoreSnapshot(tool, { ...restoreDefaults, exportsBbolt: true });
+    store(disk, '/copy.db', load(disk, '/out/member/snap/db'));
+    const { hash, revision } = await readSnapshotStatus(tool, '/out/member/snap/db.store');
+    expect(await readSnapshotStatus(tool, '/copy.db')).toMatchObject({ hash, revision });
+    expect(reconcileDatabaseFile(disk, '/out/member/snap')).toBe('store');
   });
 
   it('refuses a directory that is not empty, and leaves what it began for all to see', async () => {

@@ -74,7 +74,7 @@ describe('a store with a damaged row', () => {
 
   it('ends a tool with file, offset and remedy; with a salvage the rest is taken over', async () => {
     const { disk, tool, salvaging, lines } = await restored();
-    for (const n of [100, 300]) spoil(disk, '/ts/member/snap/db', `value ${n} `);
+    for (const n of [100, 300]) spoil(disk, '/ts/member/snap/db.store', `value ${n} `);
     const path = '/ts/member/snap/db';
     const again = { ...restoreDefaults, path, skipHashCheck: true };
     for (const work of [
@@ -86,17 +86,17 @@ describe('a store with a damaged row', () => {
       await expect(work()).rejects.toMatchObject({
         code: 'offline',
         message: expect.stringMatching(
-          /^invalid database: \/ts\/member\/snap\/db\/\S+\.seg: offset \d+: .*--skip-corrupt/,
+          /^invalid database: \/ts\/member\/snap\/db\.store\/\S+\.seg: offset \d+: .*--skip-corrupt/,
         ) as string,
       });
 
     await restoreSnapshot(salvaging(), { ...again, dataDir: '/new' });
     expect(lines.length).toBe(2);
     expect(lines[0]).toMatch(/\.seg: offset \d+/);
-    expect(keysIn(disk, '/new/member/snap/db')).toEqual(without);
+    expect(keysIn(disk, '/new/member/snap/db.store')).toEqual(without);
     await migrateToEtcd(salvaging(), { dataDir: '/ts', ...plain, to: '/etcd' });
     await migrateFromEtcd(tool, { dataDir: '/etcd', ...plain, to: '/back' });
-    expect(keysIn(disk, '/back/member/snap/db')).toEqual(without);
+    expect(keysIn(disk, '/back/member/snap/db.store')).toEqual(without);
     expect((await readSnapshotStatus(salvaging(), '/ts')).totalKey).toBe(398);
     const hash = await computeOfflineHashKv(salvaging(), '/ts', 0);
     expect(await computeOfflineHashKv(tool, '/new', 0)).toEqual(hash);
@@ -147,7 +147,7 @@ it.each([
   ['a whole sector', 8192, 4096],
 ])('a store without its index that lost %s gives the rest', async (_name, from, bytes) => {
   const { disk, tool, salvaging, lines } = await restored();
-  const dir = '/ts/member/snap/db';
+  const dir = '/ts/member/snap/db.store';
   for (const name of disk.list(dir)) if (!name.endsWith('.seg')) disk.unlink(`${dir}/${name}`);
   const path = `${dir}/${disk.list(dir)[0] as string}`;
   const file = load(disk, path);
@@ -157,7 +157,7 @@ it.each([
   await expect(readSnapshotStatus(tool, '/ts')).rejects.toThrow('--skip-corrupt');
   await restoreSnapshot(salvaging(), { ...restoreDefaults, path: dir, skipHashCheck: true, dataDir: '/new' });
   expect(lines.length).toBeGreaterThan(0);
-  const lost = rows.length - keysIn(disk, '/new/member/snap/db').length;
+  const lost = rows.length - keysIn(disk, '/new/member/snap/db.store').length;
   const within = (held.match(/value (\d+) (?!value \1 )/g) ?? []).length;
   expect(lost).toBeGreaterThanOrEqual(within);
   expect(lost).toBeLessThanOrEqual(within + 2);
@@ -212,7 +212,7 @@ describe('a salvage', () => {
     const lines: string[] = [];
     const tool = { ...toolOn(disk), salvage: new SkippedCorruptionReporter((line) => lines.push(line)) };
     await restoreSnapshot(tool, { ...restoreDefaults, path: dir, skipHashCheck: true, dataDir: '/new' });
-    const found = keysIn(disk, '/new/member/snap/db');
+    const found = keysIn(disk, '/new/member/snap/db.store');
     return { lost: Array.from({ length: 200 }, (_, i) => i + 2).filter((main) => !found.includes(main)), lines };
   }
 
@@ -302,7 +302,7 @@ describe('a damaged bbolt file', () => {
     await expect(readSnapshotStatus(tool, path)).rejects.toThrow(`page ${page}: says that it is page 1`);
     await restoreSnapshot(salvaging(), { ...restoreDefaults, path, skipHashCheck: true, dataDir: '/new' });
     expect(lines).toEqual([`${path}: page ${page}: says that it is page 1`]);
-    const found = keysIn(disk, '/new/member/snap/db');
+    const found = keysIn(disk, '/new/member/snap/db.store');
     expect(found.length).toBeGreaterThan(350);
     expect(found).not.toContain(202);
   });
@@ -318,6 +318,8 @@ describe('a damaged bbolt file', () => {
     store(disk, path, file);
     await restoreSnapshot(salvaging(), { ...restoreDefaults, path, skipHashCheck: true, dataDir: '/new' });
     expect(lines).toHaveLength(1);
-    expect(keysIn(disk, '/new/member/snap/db')).toEqual(rows.map((row) => row.main).filter((main) => main !== 0xca));
+    expect(keysIn(disk, '/new/member/snap/db.store')).toEqual(
+      rows.map((row) => row.main).filter((main) => main !== 0xca),
+    );
   });
 });

@@ -30,7 +30,7 @@ it('the hash covers all buckets, of a file and of a directory', async () => {
   const tool = toolOn(disk);
   expect((await readSnapshotStatus(tool, '/s.db')).hash).toBe(hashOf(sample));
   await restoreSnapshot(tool, restoreDefaults);
-  const backend = openAt(disk, '/out/member/snap/db');
+  const backend = openAt(disk, '/out/member/snap/db.store');
   const content = contentOfBackend(backend);
   backend.abandon();
   expect((await readSnapshotStatus(tool, '/out')).hash).toBe(hashOf(content));

@@ -20,7 +20,8 @@ const paths: DataDirPaths = {
   dataDir: 'data',
   memberDir: 'data/member',
   snapDir,
-  backendDir: `${snapDir}/db`,
+  backendDir: `${snapDir}/db.store`,
+  databaseFile: `${snapDir}/db`,
   walDir: 'data/member/wal',
 };
 
@@ -64,13 +65,13 @@ describe('--bootstrap-defrag-threshold-megabytes', () => {
 
 describe('a close', () => {
   it.each([
-    [true, false],
-    [false, true],
-    [undefined, true],
-  ])('with databaseFile %j leaves a directory: %j', async (databaseFile, isDirectory) => {
+    [true, true],
+    [false, false],
+    [undefined, false],
+  ])('with databaseFile %j leaves an export: %j', async (databaseFile, isExported) => {
     const disk = newDisk();
     await openOn(disk, { databaseFile }).close();
-    expect(disk.stat(paths.backendDir)?.isDirectory).toBe(isDirectory);
+    expect(disk.stat(paths.databaseFile) !== undefined).toBe(isExported);
   });
 });
 

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
+import { isPlaceholderPath } from '../../../../src/server/bootstrap/database-placeholder.ts';
 import { PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
 import type { ServerOptions } from '../../../../src/server/server.ts';
 import { prepareDataDir } from '../../../../src/server/start/open-data-dir.ts';
@@ -34,11 +35,11 @@ describe('a bbolt file in the store’s place', () => {
     // The lock was taken before, and can be given back.
     await expect(startOn(disk, { upgradesEtcd: true })).rejects.toThrow('in use');
     for (const step of undo) await step();
-    expect(disk.stat('data/member/snap/db')?.isDirectory).toBe(false);
+    expect(isPlaceholderPath(disk, 'data/member/snap/db')).toBe(false);
     const member = await startOn(disk, { upgradesEtcd: true, databaseFile: false });
     expect(await member.client.getText('k')).toBe('of etcd');
     await member.stop();
-    expect(disk.stat('data/member/snap/db')?.isDirectory).toBe(true);
+    expect(isPlaceholderPath(disk, 'data/member/snap/db')).toBe(true);
   });
 
   it('that we left, and others have changed, is taken over', async () => {
@@ -46,6 +47,14 @@ describe('a bbolt file in the store’s place', () => {
     expect(await member.client.getText('k')).toBe('of etcd');
     await member.stop();
   });
+});
+
+it('a placeholder that was copied without its store does not start an empty cluster', async () => {
+  const disk = new MemoryDisk(clock);
+  const member = await startOn(disk, { databaseFile: false });
+  await member.stop();
+  for (const dir of ['data/member/wal', 'data/member/snap/db.store']) disk.removeTree(dir);
+  await expect(startOn(disk)).rejects.toThrow(/snap\/db is only a placeholder.*whole data directory/);
 });
 
 it('the initial cluster matters to a new member alone', async () => {
