@@ -19,7 +19,7 @@ const firstColumn = (title: string): string[] =>
 
 it('has every finding of doctor', () => {
   const folder = join(top, 'src/ops/doctor');
-  const sources = [...readdirSync(folder).map((f) => join(folder, f)), `${folder}.ts`]
+  const sources = [...readdirSync(folder).map((f) => join(folder, f)), join(top, 'src/commands/cluster/doctor.ts')]
     .map((f) => readFileSync(f, 'utf8'))
     .join('\n');
   const findings = new Set([...sources.matchAll(/\b(?:id: |case )'([a-z-]+)'/g)].map(([, id]) => `\`${id}\``));

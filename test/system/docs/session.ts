@@ -17,10 +17,11 @@ const lasting: readonly (readonly [command: RegExp, ready: RegExp | 'counted'])[
   [/^tsetcd grpc-proxy start\b/, /started gRPC proxy/],
   [/^tsetcd backup run\b.* --(every|continuous)\b/, /./],
   [/^tsetcd (--\S+ \S+ )*watch\b/, 'counted'],
+  [/^curl .*\/v3\/watch\b/, 'counted'],
 ];
 /** What leads away from this machine, or changes it. */
 const foreign =
-  /(?<![\d.])(?!127\.|0\.0\.0\.0)\d{1,3}(?:\.\d{1,3}){3}(?![\d.])|https?:\/\/(?!127\.|localhost\b|0\.0\.0\.0)[^\s'"]+|\b(?:apt|docker|npm|npx|git|curl|ssh|systemctl|s3):?\s|\bs3:/;
+  /(?<![\d.])(?!127\.|0\.0\.0\.0)\d{1,3}(?:\.\d{1,3}){3}(?![\d.])|https?:\/\/(?!127\.|localhost\b|0\.0\.0\.0)[^\s'"]+|\b(?:apt|docker|npm|npx|git|ssh|systemctl|s3):?\s|\bs3:|\bcurl\s(?!-s http:\/\/127\.0\.0\.1:)/;
 
 /** The words of a command for which it is not typed; undefined when it stays on this machine. */
 export const leadsAway = (command: string): string | undefined => foreign.exec(command)?.[0].trim();

@@ -43,6 +43,8 @@ it.each([
   ['tsetcd --endpoints https://etcd.test:2379 get a', 'https://etcd.test:2379'],
   ['tsetcd backup run --to s3://bucket/a', 's3:'],
   ['npm install x', 'npm'],
+  ['curl -s etcd.test/version', 'curl'],
+  ['curl -s http://127.0.0.1:2379/version', undefined],
   ['tsetcd --endpoints 127.0.0.1:2379,http://localhost:2379 get a', undefined],
   ['tsetcd server --listen-client-urls http://127.0.0.1:2379', undefined],
 ])('sees whether a command leads away: %s', (command, words) => {
