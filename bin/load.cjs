@@ -72,7 +72,12 @@ function showName(program, args) {
   if (process.platform !== 'linux') return;
   try {
     const words = readFileSync('/proc/self/cmdline', 'utf8').split('\0').slice(0, -1);
-    if (words.length > args.length + 1) process.title = words.slice(-args.length - 1).join(' ');
+    if (words.length > args.length + 1) {
+      const path = words.at(-args.length - 1);
+      // A script is always given its whole path. Start scripts that run `etcd` through PATH look for that word alone.
+      const isInPath = program === 'etcd' && process.env.PATH?.split(':').includes(dirname(path));
+      process.title = [isInPath ? program : path, ...args].join(' ');
+    }
     writeFileSync('/proc/self/comm', program);
   } catch {
     // A sandbox without /proc: nobody there looks for names.

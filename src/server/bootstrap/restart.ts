@@ -116,8 +116,9 @@ function refuseMismatchedData(
   const { consistentIndex, consistentTerm } = backend;
   refuseNewerVersion(backend, serverVersion);
   if (backend.get('members_removed', utf8Bytes(formatIdAsHex(memberId))) !== undefined)
+    // Start scripts wait for this sentence of etcd's.
     throw new UnusableDataError(
-      `member ${formatIdAsHex(memberId)} has been permanently removed from the cluster; its data directory must be removed`,
+      `the member has been permanently removed from the cluster (ID ${formatIdAsHex(memberId)}); its data directory must be removed`,
     );
   if (consistentIndex < snapshotIndex)
     throw new UnusableDataError(

@@ -28,6 +28,17 @@ describe.skipIf(process.platform !== 'linux')('a member', () => {
     }
   });
 
+  it('that was started as etcd through PATH has a command line that begins with that word', async () => {
+    const { dir } = scratch();
+    symlinkSync(program, join(dir, 'etcd'));
+    const member = await oneMember({ link: join(dir, 'etcd'), env: { PATH: `${dir}:${process.env['PATH']}` } });
+    try {
+      expect(readFileSync(`/proc/${member.pid}/cmdline`, 'latin1')).toMatch(/^etcd --/);
+    } finally {
+      await member.remove();
+    }
+  });
+
   it('goes on when the terminal ends that it has nothing to do with', async () => {
     const member = await oneMember();
     try {

@@ -227,7 +227,7 @@ describe('a start is refused', () => {
     [
       'of a member that was removed',
       { store: (b) => (members(b), b.put('members_removed', utf8Bytes('a'), utf8Bytes('removed'))) },
-      'member a has been permanently removed from the cluster',
+      'the member has been permanently removed from the cluster (ID a)',
     ],
     [
       'when the log ends before the store',
