@@ -161,6 +161,7 @@ const serverVariable = (flag: string): string => `ETCD_${flag.toUpperCase().repl
 const serverAbout = [
   'Runs a member of a cluster: raft, write-ahead log and store, with the flags, environment variables and configuration file of etcd. Without flags it is a cluster of one with its data in `default.etcd`, and serves clients on port 2379.',
   'A flag on the command line wins over its variable. With `--config-file` both are left aside: a configuration is never merged. `--check-config` says what a configuration comes to, and starts nothing.',
+  'In a container, `--container-defaults` keeps the data in `/var/lib/tsetcd/data` and listens for clients on all interfaces, unless flags or variables say otherwise. `--check-health` exits with status 0 if the member in the same container, started with `TSETCD_HEALTH_SOCKET=1`, is healthy.',
 ];
 
 const memberExamples = [

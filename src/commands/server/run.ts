@@ -55,6 +55,7 @@ import {
 } from '../process/daemon.ts';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
 import { JoinError } from '../../ops/join/join-error.ts';
+import { applyContainerDefaults, checkHealth, serveHealthSocket } from './container.ts';
 import { createTextLogSink, formatReadyMessage, formatStartupSummary } from './terminal-log.ts';
 
 /**
@@ -68,6 +69,11 @@ export async function runServer(
   argv: readonly string[],
   env: NodeJS.ProcessEnv = process.env,
 ): Promise<void> {
+  if (argv.includes('--check-health')) {
+    const { isHealthy, text } = await checkHealth();
+    process.stdout.write(`${text}\n`);
+    process.exit(isHealthy ? 0 : 1);
+  }
   // Must be set before the pool is first used.
   process.env.UV_THREADPOOL_SIZE ??= poolThreads;
   const runtime = {
@@ -138,6 +144,7 @@ export async function runServer(
     });
     const started = await starting;
     running = started;
+    if (env.TSETCD_HEALTH_SOCKET === '1') serveHealthSocket(started.member, log);
     const { join } = server;
     if (join !== undefined) {
       const [{ requestPromotionToVoter }, { fetchMemberParticipation }, { joinClientOptions }] = await Promise.all([
@@ -353,7 +360,7 @@ async function configure(
   env: NodeJS.ProcessEnv,
   args: readonly string[],
 ): Promise<StartupConfig> {
-  const argv = words.filter((w) => w !== '--check-config');
+  const argv = words.filter((w) => w !== '--check-config' && w !== '--container-defaults');
   const namesFormat = env.ETCD_LOG_FORMAT !== undefined || argv.some((a) => /^--?log-format(=|$)/.test(a));
   const isReadable = program !== 'etcd' && isatty(2) && !namesFormat;
   const fallback = createLog({
@@ -399,7 +406,8 @@ async function configure(
   }
   let log = fallback;
   try {
-    if (argv.length < words.length) {
+    if (words.includes('--container-defaults')) options = applyContainerDefaults(options);
+    if (words.includes('--check-config')) {
       const { explainConfig } = await import('./check-config.ts');
       process.stdout.write(explainConfig(options, { argv, env }));
       process.exit(0);

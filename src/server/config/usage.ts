@@ -35,6 +35,14 @@ export function serverUsageText(program: string): string {
     Read the configuration from a file. Flags and environment are then left aside. Durations in
     the file are whole nanoseconds (600000000000 for 10m); texts such as "10m" are for flags.
 
+  ${program} --container-defaults [flags]
+    Start a member with the defaults of the image: data in /var/lib/tsetcd/data, clients on
+    0.0.0.0:2379. Flags and variables override them.
+
+  ${program} --check-health
+    Exit with status 0 if the member in this container is healthy. The member needs the variable
+    TSETCD_HEALTH_SOCKET=1, which the image sets.
+
   ${program} --check-config [flags]
     Say what a configuration comes to, and what a config file makes ignored, without a start.
 

@@ -11,6 +11,8 @@ it('the program goes by the name it was called with', () => {
     '  etcd --version',
     '  etcd -h | --help',
     '  etcd --config-file',
+    '  etcd --container-defaults [flags]',
+    '  etcd --check-health',
     '  etcd --check-config [flags]',
     '  etcd gateway',
     '  etcd grpc-proxy',

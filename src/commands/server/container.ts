@@ -1,0 +1,79 @@
+/** What the image `tsetcd` needs of a member: defaults that give way to `ETCD_*` variables, and a health check. */
+import { statSync } from 'node:fs';
+import { connect, createServer } from 'node:net';
+import type { Log } from '../../base/log.ts';
+import { alarmName } from '../../server/alarm/alarm-store.ts';
+import type { RawServerOptions } from '../../server/config/options.ts';
+import type { RunningServer } from '../../server/server.ts';
+
+const containerDefaults = new Map<string, string | readonly string[]>([
+  ['data-dir', '/var/lib/tsetcd/data'],
+  ['listen-client-urls', ['http://0.0.0.0:2379']],
+]);
+
+/**
+ * `--container-defaults`. As flags in the image's command, these values would conflict with the user's variables; as
+ * variables, with the user's flags. A configuration file is never merged with anything.
+ */
+export function applyContainerDefaults(options: RawServerOptions): RawServerOptions {
+  if (options.configFile !== undefined) return options;
+  const missing = [...containerDefaults].filter(([name]) => !options.given.has(name));
+  return { ...options, values: new Map([...options.values, ...missing]) };
+}
+
+/** As long as `endpoint health` waits. */
+const healthTimeoutMs = 5000;
+/** Checks run one at a time; the limit keeps other local processes from using up descriptors. */
+const healthConnectionsMax = 4;
+const healthy = 'healthy';
+
+/**
+ * An abstract Unix socket needs no port, certificate, login or writable directory. Containers that share the host's
+ * network share such names too, so the name contains the identity of the root directory.
+ */
+function findHealthSocket(): string {
+  const { dev, ino } = statSync('/', { bigint: true });
+  return `\0tsetcd-health-${dev}-${ino}`;
+}
+
+type HealthSource = Pick<RunningServer['member'], 'alarms' | 'linearizableRead'>;
+
+/**
+ * Answers each connection with one line, by the criteria of `endpoint health`: no alarm, and a linearizable read.
+ * @returns a function that closes the socket
+ */
+export function serveHealthSocket(member: HealthSource, log: Log, path = findHealthSocket()): () => void {
+  const server = createServer((socket) => {
+    socket.on('error', () => socket.destroy());
+    const answer = (problem: string | undefined): void =>
+      void socket.end(problem === undefined ? healthy : `unhealthy: ${problem}`, () => socket.destroy());
+    const [alarm] = member.alarms.list(0);
+    if (alarm !== undefined) answer(`alarm ${alarmName(alarm.alarm)}`);
+    else member.linearizableRead((error) => answer(error?.message));
+  });
+  server.maxConnections = healthConnectionsMax;
+  server.on('error', (error) => log.warn('failed to open the socket for --check-health', { error }));
+  server.listen(path).unref();
+  return () => void server.close();
+}
+
+export interface Health {
+  readonly isHealthy: boolean;
+  readonly text: string;
+}
+
+/** `--check-health`: asks the member that runs in this container. */
+export function checkHealth(path = findHealthSocket(), timeoutMs = healthTimeoutMs): Promise<Health> {
+  return new Promise((resolve) => {
+    let answer = '';
+    const socket = connect(path).setEncoding('utf8');
+    const finish = (text: string): void => {
+      socket.destroy();
+      resolve({ isHealthy: text === healthy, text });
+    };
+    socket.setTimeout(timeoutMs, () => finish('unhealthy: no answer in time; the member may have no quorum'));
+    socket.on('data', (text: string) => (answer += text));
+    socket.on('end', () => finish(answer === '' ? 'unhealthy: the member closed the connection' : answer));
+    socket.on('error', () => finish('unhealthy: no member serves here yet, or it runs without TSETCD_HEALTH_SOCKET=1'));
+  });
+}

@@ -1,0 +1,57 @@
+import { randomUUID } from 'node:crypto';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { silentLog } from '../../../../src/base/log.ts';
+import { applyContainerDefaults, checkHealth, serveHealthSocket } from '../../../../src/commands/server/container.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
+
+describe('--container-defaults', () => {
+  const read = (argv: string[], env: Record<string, string> = {}) => {
+    const { values } = applyContainerDefaults(
+      readServerOptions({ argv, env, readFile: () => '{}', parseYaml: JSON.parse }),
+    );
+    return [values.get('data-dir'), values.get('listen-client-urls')];
+  };
+
+  it('puts the data into the volume and listens on all interfaces', () => {
+    expect(read([])).toEqual(['/var/lib/tsetcd/data', ['http://0.0.0.0:2379']]);
+  });
+
+  it('gives way to flags and variables, one setting at a time', () => {
+    expect(read(['--data-dir=/data'])).toEqual(['/data', ['http://0.0.0.0:2379']]);
+    const url = 'http://127.0.0.1:12379';
+    expect(read([], { ETCD_LISTEN_CLIENT_URLS: url })).toEqual(['/var/lib/tsetcd/data', [url]]);
+  });
+
+  it('adds nothing to a configuration file', () => {
+    expect(read([], { ETCD_CONFIG_FILE: 'etcd.json' })[0]).toBe('');
+  });
+});
+
+describe.runIf(process.platform === 'linux')('--check-health', () => {
+  type Member = Parameters<typeof serveHealthSocket>[0];
+  const createPath = (): string => `\0tsetcd-test-${randomUUID()}`;
+
+  function serve(alarms: readonly object[], linearizableRead: (done: (error?: Error) => void) => void): string {
+    const path = createPath();
+    const member = { alarms: { list: () => alarms }, linearizableRead } as unknown as Member;
+    onTestFinished(serveHealthSocket(member, silentLog, path));
+    return path;
+  }
+
+  it('passes when a linearizable read succeeds', async () => {
+    expect(await checkHealth(serve([], (done) => done()))).toEqual({ isHealthy: true, text: 'healthy' });
+  });
+
+  it.each<[string, () => string]>([
+    ['alarm NOSPACE', () => serve([{ alarm: 1 }], (done) => done())],
+    ['no leader', () => serve([], (done) => done(new Error('no leader')))],
+    ['no member serves here', createPath],
+  ])('fails with the reason: %s', async (reason, findPath) => {
+    expect(await checkHealth(findPath())).toEqual({ isHealthy: false, text: expect.stringContaining(reason) });
+  });
+
+  it('fails when the read does not finish in time', async () => {
+    const path = serve([], () => undefined);
+    expect(await checkHealth(path, 20)).toEqual({ isHealthy: false, text: expect.stringContaining('no answer') });
+  });
+});
