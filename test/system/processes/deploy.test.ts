@@ -103,21 +103,28 @@ it('has a configuration file that a member starts with', async () => {
   expect(keys.filter((key) => !known.has(key))).toEqual([]);
 });
 
-it('has a Dockerfile that puts the single executable under each of its names', () => {
+// Tests of the built images are in test/system/containers.
+it.each([
+  ['amd64', 'x64'],
+  ['arm64', 'arm64'],
+])('has a Dockerfile that puts the single executable for %s under each of its names', (architecture, suffix) => {
+  // BuildKit would prefer a default to the platform that it builds for.
+  expect(deploy('Dockerfile')).toMatch(/^ARG TARGETARCH$/m);
   const [, script = ''] = /^RUN (case [^]*?[^\\])$/m.exec(deploy('Dockerfile')) ?? [];
-  const packages = join(place.dir, 'packages');
-  mkdirSync(packages);
-  // By the name that scripts/package.mjs gives it.
-  writeFileSync(join(packages, 'tsetcd-linux-x64'), 'the program');
-  const here = script.replaceAll('/packages', packages).replaceAll('/image', join(place.dir, 'image'));
-  expect(
-    spawnSync('sh', ['-c', here], { env: { ...process.env, TARGETARCH: 'amd64' }, encoding: 'utf8' }),
-  ).toMatchObject({
-    status: 0,
-    stderr: '',
-  });
+  const cwd = join(place.dir, architecture);
+  // What scripts/package.mjs leaves.
+  for (const dir of ['packages', 'dist']) mkdirSync(join(cwd, dir), { recursive: true });
+  for (const file of ['packages/tsetcd-linux-x64', 'packages/tsetcd-linux-arm64', 'LICENSE', 'dist/LICENSES.txt'])
+    writeFileSync(join(cwd, file), file);
+  const here = `node() { :; }; ${script.replaceAll('/out/', 'out/')}`;
+  const env = { ...process.env, TARGETARCH: architecture };
+  expect(spawnSync('sh', ['-c', here], { cwd, env, encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' });
   for (const name of ['tsetcd', 'etcd', 'etcdctl', 'etcdutl'])
-    expect(readFileSync(join(place.dir, 'image/usr/local/bin', name), 'utf8')).toBe('the program');
+    expect(readFileSync(join(cwd, 'out/program/bin', name), 'utf8')).toBe(`packages/tsetcd-linux-${suffix}`);
+});
+
+it('has the same Dockerfile at the top and in deploy/', () => {
+  expect(deploy('Dockerfile')).toBe(readFileSync(join(top, 'Dockerfile'), 'utf8'));
 });
 
 it('npm run cluster starts three members and a proxy, and says how to talk to them', async () => {
