@@ -1,0 +1,3 @@
+export const containersCache: string;
+export const buildahFlags: readonly string[];
+export const buildFlags: readonly string[];
