@@ -11,6 +11,9 @@ export interface Setting {
 const packages = 'test/system/package/package.test.ts';
 const installs = 'scripts/check-install.mjs';
 const backups = 'test/integration/commands/backup/commands.test.ts';
+const images = 'test/system/containers/images.test.ts';
+const chart = 'test/system/kubernetes/chart.test.ts';
+const kubeadm = 'test/system/kubernetes/kubeadm.test.ts';
 const discovery = 'test/system/processes/discovery.test.ts';
 
 export const settings: Readonly<Record<string, Setting>> = {
@@ -41,6 +44,23 @@ export const settings: Readonly<Record<string, Setting>> = {
       age: ['test/unit/backup/crypto/age-file.test.ts', 'decrypter.decrypt'],
       'tsetcd backup run --to=backups --recipient': [backups, '--recipient='],
       'rm -rf restored; tsetcd backup restore --from=backups --identity-file': [backups, '--identity-file='],
+    },
+  },
+  'docs/guides/docker.md': {
+    elsewhere: {
+      'docker build': ['scripts/test-containers.mjs', '--tag=localhost/tsetcd'],
+      'docker run': [images, 'startHealthy('],
+      'docker exec': [images, 'execIn('],
+      'docker compose': ['test/system/containers/compose.test.ts', 'three-members.yaml'],
+    },
+  },
+  'docs/guides/kubernetes.md': {
+    elsewhere: {
+      'docker build': ['scripts/test-containers.mjs', '--target=etcd'],
+      helm: [chart, 'plane.deployChart('],
+      'kubectl create secret': [chart, 'createSecrets('],
+      'etcdutl snapshot restore': [kubeadm, '--data-dir=/var/lib/etcd/restored'],
+      'mv /var/lib/etcd/member': [kubeadm, 'member.old'],
     },
   },
   'docs/guides/command-line.md': { here: { 'https://10.1.0.1:2379': 'http://127.0.0.1:2379' } },
