@@ -15,7 +15,10 @@ export async function manPages() {
   try {
     const outfile = join(dir, 'man.cjs');
     await build({
-      entryPoints: [join(top, 'src/commands/man.ts')],
+      stdin: {
+        contents: "export * from './man.ts'; export * from './client-commands.ts';",
+        resolveDir: join(top, 'src/commands'),
+      },
       bundle: true,
       platform: 'node',
       format: 'cjs',
@@ -35,8 +38,8 @@ export async function manPages() {
         },
       ],
     });
-    const { renderManPages } = createRequire(import.meta.url)(outfile);
-    return renderManPages();
+    const { renderManPages, clientRootCommand } = createRequire(import.meta.url)(outfile);
+    return renderManPages(clientRootCommand);
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }

@@ -22,7 +22,7 @@ export const manCommand: CommandSpec = {
   ],
   async run(inv) {
     const { renderManPages } = await import('./man.ts');
-    const all = renderManPages();
+    const all = renderManPages(inv.program.root);
     const folder = inv.flags.string('to');
     if (folder !== '') {
       mkdirSync(join(folder, 'man1'), { recursive: true });

@@ -7,7 +7,6 @@ import { serverHelpExamples } from '../server/config/usage.ts';
 import { envVariableForFlag } from './cli/environment.ts';
 import { allGlobalFlags } from './cli/globals.ts';
 import type { CommandSpec, FlagSpec } from './cli/spec.ts';
-import { clientRootCommand } from './client-commands.ts';
 import { tsetcdVersion } from '../base/version.ts';
 import { etcdutlGlobalFlags, etcdutlRootCommand } from './util-commands.ts';
 
@@ -173,7 +172,7 @@ const memberExamples = [
 ] as const;
 
 /** All pages by file name. */
-export function renderManPages(): Map<string, string> {
+export function renderManPages(clientRoot: CommandSpec): Map<string, string> {
   const out = new Map<string, string>();
   const walk = (place: ManPageCommand, globals: readonly FlagSpec[]): void => {
     const { words, spec, parent } = place;
@@ -193,7 +192,7 @@ export function renderManPages(): Map<string, string> {
       'Commands may be abbreviated as long as they stay unambiguous. Global options may stand anywhere, and each has an environment variable; an option and its variable together are refused.',
     ],
   };
-  walk({ words: ['tsetcd'], spec: { ...clientRootCommand, ...about }, parent: undefined }, allGlobalFlags);
+  walk({ words: ['tsetcd'], spec: { ...clientRoot, ...about }, parent: undefined }, allGlobalFlags);
   out.set('tsetcd-server.1', serverPage());
   walk(
     { words: ['tsetcd', 'util'], spec: { ...etcdutlRootCommand, name: 'util' }, parent: undefined },

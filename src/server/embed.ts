@@ -14,7 +14,7 @@ import { MemoryDisk } from '../base/memory-disk.ts';
 import { type Log, silentLog } from '../base/log.ts';
 import { conserveAddressSpace } from '../host/address-space.ts';
 import { openAuditFile } from '../host/log/audit-file.ts';
-import { createLog, type HostLog, type LogLevel, openLogSink, type LogSink } from '../host/log/log.ts';
+import { createLog, type HostLog, type LogLevel, openLogSink } from '../host/log/log.ts';
 import { RealClock } from '../host/real-clock.ts';
 import { RealDisk } from '../host/disk/real-disk.ts';
 import { createIndexBuilder, createStoreBuilder } from '../host/store-builder.ts';
@@ -22,6 +22,7 @@ import { DataDirLockedError } from './bootstrap/data-dir.ts';
 import { type RunningServer, startServer } from './server.ts';
 import { buildEmbeddedConfig, embeddedServerOptions } from './start/embedded.ts';
 import type { Channel } from '../wire/channel.ts';
+import type { LogSink } from '../host/log/log-sink.ts';
 
 /** The options of `startMember`. */
 export interface StartMemberOptions {

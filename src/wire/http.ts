@@ -4,7 +4,7 @@
  */
 import type { Duplex } from 'node:stream';
 import type { CallPeerInfo } from './call.ts';
-import type { HeaderField } from './server-call.ts';
+import type { HeaderField } from './metadata.ts';
 
 export interface HttpRequest {
   readonly method: string;

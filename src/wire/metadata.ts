@@ -1,6 +1,5 @@
 /** Extracts a request's metadata from its HTTP/2 headers. */
 import type { CallMetadata } from './call.ts';
-import type { HeaderField } from './server-call.ts';
 
 /** A `-bin` header that is not base64. The text is grpc-go's. */
 export class BinaryMetadataError extends Error {
@@ -62,4 +61,9 @@ export const forwardedForHeader = 'x-forwarded-for';
 export function forwardedForAddresses(metadata: CallMetadata): string {
   const values = metadata.get(forwardedForHeader);
   return values === undefined ? '' : values.map(String).join(', ').slice(-forwardedMax);
+}
+
+export interface HeaderField {
+  readonly name: string;
+  readonly value: string;
 }

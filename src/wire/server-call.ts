@@ -27,7 +27,7 @@ import { DeadlineWheel, type DeadlineEntry } from './deadline-wheel.ts';
 import { parseGrpcTimeout } from './grpc-headers.ts';
 import type { WireLimits } from './limits.ts';
 import { GrpcMessageReader } from './message-reader.ts';
-import { BinaryMetadataError, parseRequestMetadata } from './metadata.ts';
+import { BinaryMetadataError, parseRequestMetadata, type HeaderField } from './metadata.ts';
 import { noopCallObserver, type CompletedCallInfo, type MethodObserver, type GrpcCallObserver } from './observer.ts';
 
 /**
@@ -79,11 +79,6 @@ export interface GrpcMethodEntry {
   readonly isShort?: ((request: unknown) => boolean) | undefined;
   /** Whether the call may last until its client ends it, so that a stop does not wait for it. */
   readonly lasting: boolean;
-}
-
-export interface HeaderField {
-  readonly name: string;
-  readonly value: string;
 }
 
 /**

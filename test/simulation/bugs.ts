@@ -17,7 +17,6 @@ import { RaftLog } from '../../src/raft/log.ts';
 import { ProgressTracker } from '../../src/raft/tracker/tracker.ts';
 import { StoreCorruptError } from '../../src/store/backend.ts';
 import type { WatchHub } from '../../src/server/mvcc/watch-hub.ts';
-import type { WatchStream } from '../../src/server/mvcc/watch-stream.ts';
 import { type DeadRowFilter, IndexBulkLoader } from '../../src/store/revlog/checkpoint/index-bulk-loader.ts';
 import { LogBackend } from '../../src/store/revlog/log-backend.ts';
 import { LogScan, SnapshotExpiredError } from '../../src/store/revlog/recovery/log-scan.ts';
@@ -31,6 +30,7 @@ import type { Bug } from './cluster.ts';
 import { DiskAround } from './disk-around.ts';
 import { type Fault, type FaultKind, type Knobs, long } from './knobs.ts';
 import { type Machine, Process } from './machine.ts';
+import type { WatchStream } from '../../src/server/mvcc/watcher.ts';
 
 /** Jobs of one thread are reported done when they are written, before they are synced. */
 class EarlyDisk extends DiskAround {

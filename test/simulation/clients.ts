@@ -5,12 +5,12 @@ import { KV, type MethodDef } from '../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../src/api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../../src/api/status.ts';
 import type { SeededRandom } from '../../src/base/random.ts';
-import type { ClusterMember } from '../../src/server/membership/cluster.ts';
 import type { ClientStream } from '../../src/wire/channel.ts';
 import type { Cluster } from './cluster.ts';
 import type { Machine, Process } from './machine.ts';
 import { latin, type Model, textOf } from './model.ts';
 import type { World } from './world.ts';
+import type { ClusterMember } from '../../src/server/membership/member-json.ts';
 
 /** What a client waits for an answer. */
 const requestTimeoutMs = 8000;

@@ -1,10 +1,10 @@
 /** Who runs the cluster: adds machines, promotes and removes members, moves the leader, defragments. Does so one thing after the other. */
 import { Cluster as ClusterRpc, Maintenance } from '../../src/api/gen/methods.ts';
 import { Code } from '../../src/api/status.ts';
-import type { ClusterMember } from '../../src/server/membership/cluster.ts';
 import { Caller } from './clients.ts';
 import type { Cluster } from './cluster.ts';
 import type { Machine } from './machine.ts';
+import type { ClusterMember } from '../../src/server/membership/member-json.ts';
 
 /** Machines of a run, the removed ones included: the ids of links are small. */
 const machinesMax = 10;

@@ -13,7 +13,6 @@ import {
   type PeerVersion,
   type SnapshotTransferSource,
 } from '../../src/server/consensus/peer-transport.ts';
-import type { ClusterMember } from '../../src/server/membership/cluster.ts';
 import { receiveSnapshot } from '../../src/server/peer/snapshot/snapshot-receiver.ts';
 import { lengthPrefixedRaftMessage } from '../../src/server/peer/snapshot/snapshot-sender.ts';
 import type { PeerStoreInventory } from '../../src/server/peer/snapshot/store-transfer-format.ts';
@@ -35,6 +34,7 @@ import { DiskError, type DiskThread } from '../../src/base/disk.ts';
 import type { HttpRequest } from '../../src/wire/http.ts';
 import type { Machine, Process } from './machine.ts';
 import { RefusedSnapshots } from './refused-snapshots.ts';
+import type { ClusterMember } from '../../src/server/membership/member-json.ts';
 
 const snapDir = 'data/member/snap';
 /** As the sender of the peer room. */

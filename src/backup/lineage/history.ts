@@ -4,7 +4,6 @@ import type { DiskFile } from '../../base/disk.ts';
 import { BackupError, describeStorageError } from '../backup-error.ts';
 import { type Manifest, readBackupCatalog } from '../catalog.ts';
 import type { BackupEncryption } from '../crypto/encryption.ts';
-import type { BackupResult } from '../take-backup.ts';
 import type { BackupStorage } from '../storage/storage.ts';
 import { ContainedBackupSet, buildContainmentFields } from './containment-proof.ts';
 import { backupHistoryId, canPositionPrecede, type FingerprintedBackup, Fingerprinter } from './fingerprint.ts';
@@ -40,8 +39,9 @@ export interface BackupHistoryOptions {
   tell(line: string): void;
 }
 
-type HistoryMatch = Pick<Manifest, 'revision' | 'history' | 'contains' | 'containsNeeded' | 'trace'> &
-  Required<Pick<BackupResult, 'marksServed'>>;
+type HistoryMatch = Pick<Manifest, 'revision' | 'history' | 'contains' | 'containsNeeded' | 'trace'> & {
+  readonly marksServed: readonly bigint[];
+};
 
 /** Reads a whole snapshot. @throws errors of `check`; NotContinued */
 export async function identifyBackupHistory(snapshot: DiskFile, options: BackupHistoryOptions): Promise<HistoryMatch> {

@@ -10,7 +10,7 @@ import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
 import { FlagError, ParsedFlags } from './flags.ts';
-import type { FlagSpec } from './spec.ts';
+import type { FlagSpec } from './command-tree.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { xdgUserDirectory } from '../../host/user-directories.ts';
 

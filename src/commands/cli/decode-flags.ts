@@ -7,7 +7,7 @@ import { formatIoError } from '../../base/text/io-error.ts';
 import { writeStderr } from '../process/output.ts';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
 import type { ParsedFlags } from './flags.ts';
-import type { FlagSpec } from './spec.ts';
+import type { FlagSpec } from './command-tree.ts';
 
 export const decodeFlags: readonly FlagSpec[] = [
   {

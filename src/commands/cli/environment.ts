@@ -2,7 +2,7 @@
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { FlagError, type ParsedFlags } from './flags.ts';
 import { formatToolLogLine } from '../process/log-line.ts';
-import type { FlagSpec } from './spec.ts';
+import type { FlagSpec } from './command-tree.ts';
 
 export function envVariableForFlag(flag: string): string {
   return `ETCDCTL_${flag.toUpperCase().replaceAll('-', '_')}`;

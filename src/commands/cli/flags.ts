@@ -11,7 +11,7 @@ import {
   parseUint64,
 } from '../../base/text/go-numbers.ts';
 import { quote } from '../../base/text/quote.ts';
-import type { FlagSpec, FlagType } from './spec.ts';
+import type { FlagSpec, FlagType } from './command-tree.ts';
 
 /** An invalid command line. */
 export class FlagError extends Error {}

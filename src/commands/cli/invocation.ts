@@ -18,13 +18,13 @@ import type { ParsedFlags } from './flags.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { printWithPager, resolvePagerCommand } from '../process/pager.ts';
-import type { CommandPath, CommandSpec, FlagSpec } from './spec.ts';
+import type { FlagSpec, CommandNode, CommandNodePath } from './command-tree.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 
 export interface CliProgram {
   /** The name by which the program was called: `tsetcd` or `etcdctl`. */
   readonly name: string;
-  readonly root: CommandSpec;
+  readonly root: CommandNode<CommandInvocation>;
   readonly globals: readonly FlagSpec[];
   readonly env: NodeJS.ProcessEnv;
   /**
@@ -61,7 +61,7 @@ const connectionFlags: readonly (readonly string[])[] = [
 
 export class CommandInvocation {
   readonly program: CliProgram;
-  readonly path: CommandPath;
+  readonly path: CommandNodePath<CommandInvocation>;
   readonly flags: ParsedFlags;
   /** Positional arguments. */
   readonly args: readonly string[];
@@ -71,7 +71,7 @@ export class CommandInvocation {
   #client: Client | undefined;
   #printer: Printer | undefined;
 
-  constructor(program: CliProgram, path: CommandPath, flags: ParsedFlags) {
+  constructor(program: CliProgram, path: CommandNodePath<CommandInvocation>, flags: ParsedFlags) {
     this.program = program;
     this.path = path;
     this.flags = flags;

@@ -1,9 +1,10 @@
 /** The flags of every command that prints values: how they are decoded, and what is printed. */
-import { makePrinter, type Printer, type PrintOptions } from '../printers/printer.ts';
+import { makePrinter, type Printer } from '../printers/printer.ts';
 import { badArgsError } from '../process/exit.ts';
 import { decodeFlags, displayDecoderFromFlags } from './decode-flags.ts';
 import type { ParsedFlags } from './flags.ts';
-import type { FlagSpec } from './spec.ts';
+import type { FlagSpec } from './command-tree.ts';
+import type { PrintOptions } from '../printers/print-options.ts';
 
 export const outputFlags: readonly FlagSpec[] = [
   ...decodeFlags,

@@ -9,10 +9,10 @@ import { outputFlags } from '../cli/output-flags.ts';
 import { type PrintableChange, createChangeSink, usesDefaultFormat, changeJsonStyle } from '../printers/changes.ts';
 import { formatDecodedLine } from '../printers/decoded.ts';
 import { type JsonStyle, formatMessageJson } from '../printers/json.ts';
-import type { PrintOptions } from '../printers/printer.ts';
-import { formatPaddedHexId } from '../printers/simple.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { type RevisionInfoMap, timeAndUserColumns, formatIsoTime, RevisionInfoFetcher } from '../kv/revision-info.ts';
+import type { PrintOptions } from '../printers/print-options.ts';
+import { formatPaddedHexId } from '../../base/text/hex-id.ts';
 
 /** A value on one line, decoded if that was asked for. */
 function valueText(value: Uint8Array, { decode }: PrintOptions): string {

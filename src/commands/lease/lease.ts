@@ -8,12 +8,12 @@ import { writeStdout } from '../process/output.ts';
 import { exitOnHangup } from '../process/signals.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { formatPaddedHexId } from '../printers/simple.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { counter, mapNumberParseError, parseInt64, parseSeconds } from '../../base/text/go-numbers.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
+import { formatPaddedHexId } from '../../base/text/hex-id.ts';
 
 /** Maximum number of keys that are named before they are deleted. */
 const shownMax = 20;

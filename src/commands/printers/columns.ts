@@ -3,7 +3,7 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import type { DecodedValue } from '../../decode/values.ts';
 import { badArgsError } from '../process/exit.ts';
 import { formatDecodedLine } from './decoded.ts';
-import { formatPaddedHexId } from './simple.ts';
+import { formatPaddedHexId } from '../../base/text/hex-id.ts';
 
 /** The user's bytes, or our own text. */
 export type TableCell = Uint8Array | string;

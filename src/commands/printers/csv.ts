@@ -9,8 +9,8 @@ import { BufferedStdout } from '../process/output.ts';
 import { type TableCell, defaultColumns, createValueCellFormatter } from './columns.ts';
 import { wholeRangePrinter, type OutputFormat, type RangeSink } from './response-kinds.ts';
 import { type RowPrinter, createListFormat } from './lists.ts';
-import type { PrintOptions } from './printer.ts';
-import { formatPaddedHexId } from './simple.ts';
+import type { PrintOptions } from './print-options.ts';
+import { formatPaddedHexId } from '../../base/text/hex-id.ts';
 
 /**
  * Spreadsheets ignore spaces before the sign, and some also accept the full-width signs of East

@@ -8,11 +8,11 @@ import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { renderBoxTable } from './box-table.ts';
 import { type TableCell, defaultColumns, createValueCellFormatter } from './columns.ts';
 import { createJsonLineFormat, formatMessageJson, jsonStyleFromOptions } from './json.ts';
-import { formatPaddedHexId } from './simple.ts';
 import { type RowPrinter, createListFormat } from './lists.ts';
 import { tableFormat } from './table.ts';
 import { wholeRangePrinter, type OutputFormat, type RangeSink } from './response-kinds.ts';
-import type { PrintOptions } from './printer.ts';
+import type { PrintOptions } from './print-options.ts';
+import { formatPaddedHexId } from '../../base/text/hex-id.ts';
 
 /**
  * Maximum number of rows in a table; longer lists become several tables, since all cells must be

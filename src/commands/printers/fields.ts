@@ -12,10 +12,9 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { BufferedStdout } from '../process/output.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { quote } from '../../base/text/quote.ts';
-import { formatPaddedHexId } from './simple.ts';
 import type { OutputFormat } from './response-kinds.ts';
-import type { PrintOptions } from './printer.ts';
-import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
+import { formatUnpaddedHexId, formatPaddedHexId } from '../../base/text/hex-id.ts';
+import type { PrintOptions } from './print-options.ts';
 
 export function fieldsFormat(options: PrintOptions): OutputFormat {
   const out = new BufferedStdout();

@@ -9,8 +9,8 @@ import { BufferedStdout } from '../process/output.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { isValidUtf8 } from '../../base/text/quote.ts';
 import type { OutputFormat, RangeSink, RangeMetadata, ResponseWithMessage } from './response-kinds.ts';
-import type { PrintOptions } from './printer.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
+import type { PrintOptions } from './print-options.ts';
 
 type Message = Readonly<Record<string, unknown>>;
 

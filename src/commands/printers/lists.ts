@@ -5,9 +5,9 @@ import { AlarmType, type ResponseOp } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { type TableCell, defaultColumns, createValueCellFormatter } from './columns.ts';
 import type { OutputFormat } from './response-kinds.ts';
-import type { PrintOptions } from './printer.ts';
-import { formatPaddedHexId } from './simple.ts';
 import { createEtcdctlTableFormat } from './table.ts';
+import type { PrintOptions } from './print-options.ts';
+import { formatPaddedHexId } from '../../base/text/hex-id.ts';
 
 /** @param isContinued  the rows follow others with the same header */
 export type RowPrinter = (

@@ -1,6 +1,4 @@
 /** Selects the output format, and prints answers in it. */
-import type { DecodedValue } from '../../decode/values.ts';
-import type { KeyValueColumn } from './columns.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { fieldsFormat } from './fields.ts';
 import { jsonFormat } from './json.ts';
@@ -14,22 +12,7 @@ import type {
 } from './response-kinds.ts';
 import { protobufFormat } from './protobuf.ts';
 import { simpleFormat } from './simple.ts';
-
-export interface PrintOptions {
-  readonly hex: boolean;
-  /** Values without their keys. */
-  readonly valueOnly: boolean;
-  /** Prints valid UTF-8 as text in JSON. */
-  readonly utf8: boolean;
-  /** The terminal's width, to which tables are fitted; undefined: any width. */
-  readonly columns?: number | undefined;
-  /** Prints a table that may be longer than the terminal. */
-  readonly page: (text: string) => void;
-  /** Decodes the value of a key; returns undefined to show it unchanged. */
-  readonly decode?: ((value: Uint8Array) => DecodedValue | undefined) | undefined;
-  /** The selected columns, for formats that have columns. */
-  readonly pairColumns?: readonly KeyValueColumn[] | undefined;
-}
+import type { PrintOptions } from './print-options.ts';
 
 export interface Printer {
   readonly format: string;

@@ -4,7 +4,7 @@ import type { ProtoCodec, MessageInit } from '../../api/proto-io.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { BufferedStdout, writeStdout } from '../process/output.ts';
 import type { OutputFormat, ResponseWithMessage } from './response-kinds.ts';
-import type { PrintOptions } from './printer.ts';
+import type { PrintOptions } from './print-options.ts';
 
 /** For some answers, etcd's client can encode only the header, so only that is printed. */
 const headerOnly = ({ header }: { readonly header: pb.ResponseHeader | undefined }): void => {

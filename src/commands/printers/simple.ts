@@ -16,13 +16,11 @@ import { humanBytes } from '../../base/text/human-bytes.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { escapeBytesForTerminal, bytesToArgument, formatHexEscapes, argumentToBytes } from '../../base/text/quote.ts';
 import type { OutputFormat } from './response-kinds.ts';
-import type { PrintOptions } from './printer.ts';
-import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
+import { formatUnpaddedHexId, formatPaddedHexId } from '../../base/text/hex-id.ts';
+import type { PrintOptions } from './print-options.ts';
 
 const newline = Buffer.from('\n');
 const line = (text: string): void => writeStdout(argumentToBytes(`${text}\n`));
-
-export const formatPaddedHexId = (id: bigint): string => BigInt.asUintN(64, id).toString(16).padStart(16, '0');
 
 export function formatAlarm(a: AlarmMember): string {
   return `${a.memberID === 0n ? '' : `memberID:${a.memberID} `}${a.alarm === 0 ? '' : `alarm:${enumName(AlarmType, a.alarm)} `}`;

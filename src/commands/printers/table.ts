@@ -3,8 +3,8 @@ import { formatDuration } from '../../base/duration.ts';
 import { renderBoxTable, renderFittedBoxTable } from './box-table.ts';
 import { endpointStatusCells } from './simple.ts';
 import type { OutputFormat } from './response-kinds.ts';
-import type { PrintOptions } from './printer.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
+import type { PrintOptions } from './print-options.ts';
 
 export const endpointStatusHeader = [
   'endpoint',

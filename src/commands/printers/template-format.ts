@@ -8,8 +8,8 @@ import { CommandError, ExitCode } from '../process/exit.ts';
 import { BufferedStdout } from '../process/output.ts';
 import { createJsonLineFormat, formatMessageJson, jsonStyleFromOptions } from './json.ts';
 import { wholeRangePrinter, type OutputFormat, type RangeMetadata, type RangeSink } from './response-kinds.ts';
-import type { PrintOptions } from './printer.ts';
 import type { OutputTemplate } from '../../template/output-template.ts';
+import type { PrintOptions } from './print-options.ts';
 
 /** Maximum number of bytes of keys and values in memory, for expressions that need all of them. */
 const bufferedBytesMax = 64 * 1024 * 1024;

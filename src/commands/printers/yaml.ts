@@ -3,7 +3,7 @@ import { jsonToYaml } from '../../decode/yaml-text.ts';
 import { writeStdout } from '../process/output.ts';
 import { createJsonLineFormat, formatMessageJson, jsonStyleFromOptions } from './json.ts';
 import { wholeRangePrinter, type OutputFormat, type RangeSink, type RangeMetadata } from './response-kinds.ts';
-import type { PrintOptions } from './printer.ts';
+import type { PrintOptions } from './print-options.ts';
 
 export function yamlFormat(options: PrintOptions): OutputFormat {
   const style = jsonStyleFromOptions(options);

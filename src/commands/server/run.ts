@@ -12,7 +12,7 @@ import type { LogFields, LogRotation } from '../../base/log.ts';
 import { DiskError } from '../../base/disk.ts';
 import { setFailpoints } from '../../base/failpoint.ts';
 import { findDefaultRouteAddress } from '../../host/default-host.ts';
-import { createLog, type HostLog, openLogSink, type LogLevel, type LogSink } from '../../host/log/log.ts';
+import { createLog, type HostLog, openLogSink, type LogLevel } from '../../host/log/log.ts';
 import { deferV8Optimisation } from '../../host/v8-optimizer.ts';
 import { collectGarbageWhenIdle, limitHeapGrowth, realHeapControl } from '../../host/heap.ts';
 import { limitMallocRetention } from '../../host/malloc.ts';
@@ -57,6 +57,7 @@ import { escapeTextForTerminal } from '../../base/text/quote.ts';
 import { JoinError } from '../../ops/join/join-error.ts';
 import { applyContainerDefaults, checkHealth, serveHealthSocket } from './container.ts';
 import { createTextLogSink, formatReadyMessage, formatStartupSummary } from './terminal-log.ts';
+import type { LogSink } from '../../host/log/log-sink.ts';
 
 /**
  * Size of libuv's thread pool, which looks up names and writes the store and the log. With a

@@ -1,10 +1,10 @@
 /** What `tsetcd server` shows a person at a terminal: a summary, and log lines as text. */
 import { resolve } from 'node:path';
 import { versionBanner } from '../../base/version.ts';
-import type { LogSink } from '../../host/log/log.ts';
 import type { ServerConfig } from '../../server/config/config.ts';
 import { programNameForHints } from '../process/program-name.ts';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
+import type { LogSink } from '../../host/log/log-sink.ts';
 
 /** Fields of a JSON line that only help the program's developers. */
 const omitted: ReadonlySet<string> = new Set(['level', 'ts', 'msg', 'caller', 'logger', 'stacktrace', 'stack']);

@@ -6,9 +6,8 @@ import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
 import { CommandInvocation, type CliProgram } from '../cli/invocation.ts';
 import { fetchKeyCompletions } from '../cli/key-completion.ts';
 import type { CommandPath, CommandSpec, FlagSpec, ServerCompletionKind } from '../cli/spec.ts';
-import { formatPaddedHexId } from '../printers/simple.ts';
 import { OperationError } from '../../base/operation-error.ts';
-import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
+import { formatUnpaddedHexId, formatPaddedHexId } from '../../base/text/hex-id.ts';
 
 export interface CompletionCandidate {
   readonly value: string;

@@ -1,12 +1,13 @@
 /** The offline tools and everything they need, loaded only when one of them runs. */
 import { conserveAddressSpace } from '../../host/address-space.ts';
 import { FileOwner } from '../../host/disk/file-owner.ts';
-import { createLog, openLogSink, type LogSink } from '../../host/log/log.ts';
+import { createLog, openLogSink } from '../../host/log/log.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import { RealDisk } from '../../host/disk/real-disk.ts';
 import { createHostResolver } from '../../server/peer/resolve-host.ts';
 import type { OfflineToolProgress, OfflineToolContext } from '../../server/offline/tool-context.ts';
 import { escapesControlChars, writeStderr } from '../process/output.ts';
+import type { LogSink } from '../../host/log/log-sink.ts';
 
 /**
  * Opened once, since a long-running command may use tools many times, and each opening could take a

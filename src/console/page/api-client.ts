@@ -23,26 +23,7 @@ import {
   onSessionExpired,
   tokenUrlHashPattern,
 } from './session.ts';
-
-export class ConsoleRequestError extends Error {
-  readonly reason: ConsoleErrorResponse['reason'];
-  /** The server did not answer. */
-  readonly away: boolean;
-  /** The change that was asked for may have been made. */
-  readonly mayBeDone: boolean;
-
-  constructor(failure: ConsoleErrorResponse, away = false) {
-    super(failure.error);
-    this.reason = failure.reason;
-    this.away = away;
-    this.mayBeDone = failure.mayBeDone === true;
-  }
-
-  /** The token has expired, or there is none. */
-  get sessionEnded(): boolean {
-    return this.reason === 'login' || this.reason === 'closed';
-  }
-}
+import { ConsoleRequestError } from './request-error.ts';
 
 /**
  * Takes the token from the address that the program has printed, and removes it there, so that no

@@ -17,7 +17,6 @@ import {
   clearPrefetchedRequests,
   logout,
   onPermissionsChange,
-  ConsoleRequestError,
   consumeTokenFromUrl,
 } from './api-client.ts';
 import {
@@ -33,6 +32,7 @@ import { t } from './texts.ts';
 import { toggleTheme } from './theme.ts';
 import { useUndoBars } from './batch/undo-bar.tsx';
 import { UsersView } from './views/users-view.tsx';
+import { ConsoleRequestError } from './request-error.ts';
 
 /**
  * The visitor's rights are checked again after this time, ms, while they are unknown or allow

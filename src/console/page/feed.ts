@@ -1,9 +1,10 @@
 /** The single watch of the page. It passes changes to every view that listens. */
 import type { FeedMessage, FeedFocus, AccessRange, ClusterProblem } from '../protocol.ts';
 import { clearRevisionTimes, recordRevisionTime } from './revision-times.ts';
-import { streamChangeFeed, ConsoleRequestError } from './api-client.ts';
+import { streamChangeFeed } from './api-client.ts';
 import { isRequestAwaitingLogin, currentStoreProof, setCurrentStoreProof } from './session.ts';
 import { t } from './texts.ts';
+import { ConsoleRequestError } from './request-error.ts';
 
 /** Pause before a broken feed is opened again, ms. */
 const pauseMs = 1_000;

@@ -4,7 +4,7 @@
  * takes no other user's token: its visitor would write under a name that the page does not show.
  * When no tab has a token for it, the page asks its visitor, and questions wait until then.
  */
-import type { ConsoleRequestError } from './api-client.ts';
+import type { ConsoleRequestError } from './request-error.ts';
 
 /** The path of the page, with a final slash. A proxy may serve several consoles under one name. */
 export const pageBasePath = location.pathname.replace(/\/?$/, '/');

@@ -1,6 +1,7 @@
 /** The file of the audit log. It is written in the background, and rotated like the log. */
 import { type Log, type LogRotation, silentLog } from '../../base/log.ts';
-import { openLogSink, type LogSink } from './log.ts';
+import { openLogSink } from './log.ts';
+import type { LogSink } from './log-sink.ts';
 
 /**
  * Maximum number of bytes that wait for a blocked disk: some hundred thousand calls. Further lines

@@ -6,9 +6,9 @@
  */
 import { closeSync, fstatSync, mkdirSync, openSync, readSync, statSync, write, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
-import type { LogSink } from './log.ts';
 import { formatDroppedLinesNotice, parseDroppedLineCount } from './log-loss.ts';
 import type { RotatingLogFile } from './rotating-log-file.ts';
+import type { LogSink } from './log-sink.ts';
 
 /** Maximum number of lines per write to a rotating file. */
 const linesPerWriteMax = 10_000;

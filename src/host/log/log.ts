@@ -10,6 +10,7 @@ import type { Log, LogFields, LogRotation } from '../../base/log.ts';
 import { FileLogSink, type LogLossObserver, sleepBlocking } from './file-sink.ts';
 import { formatDroppedLinesNotice, formatLogTimestamp } from './log-loss.ts';
 import { RotatingLogFile } from './rotating-log-file.ts';
+import type { LogSink } from './log-sink.ts';
 
 export { formatLogTimestamp } from './log-loss.ts';
 
@@ -28,13 +29,6 @@ const flushMs = 500;
  */
 const sampleFirst = 100;
 const sampleEvery = 100;
-
-export interface LogSink {
-  write(line: string): void;
-  /** Writes everything that is waiting, on this thread; for the end of the process. */
-  flush(): void;
-  close(): void;
-}
 
 export interface LoggerOptions {
   readonly level: LogLevel;

@@ -35,7 +35,6 @@ import type { AlarmStore } from '../alarm/alarm-store.ts';
 import type { AuthStore } from '../auth/auth-store.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import type { ClusterMembership } from '../membership/cluster.ts';
-import { RowRepairPendingError, type MvccStore } from '../mvcc/types.ts';
 import type { WriteTxn } from '../mvcc/write-txn.ts';
 import type { Backend } from '../../store/backend.ts';
 import { isReadOnlyTxn } from '../txn/checks.ts';
@@ -57,6 +56,8 @@ import { encodeRangeResponseParts, buildRangeResponse, toRangeQuery } from '../t
 import { keysPerStep, unlimitedTimeSlice, type TimeSliceBudget, type PausableSteps } from '../txn/steps.ts';
 import { leaseGrantCostBytes, putQuotaCost, txnQuotaCost, type BackendQuota } from './quota.ts';
 import type { ApplyResult, AuthInfo } from '../../api/proposal.ts';
+import type { MvccStore } from '../mvcc/mvcc-store.ts';
+import { RowRepairPendingError } from '../mvcc/errors.ts';
 
 export interface ApplierDeps {
   readonly kv: MvccStore;

@@ -6,7 +6,6 @@ import type { Log } from '../../base/log.ts';
 import type { RaftConfig } from '../../raft/machine.ts';
 import { emptyConfState, type MemberId, type SnapshotMetadata } from '../../raft/types.ts';
 import type { ServerConfig } from '../config/config.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { Snapshotter } from '../snap/snapshotter.ts';
 import type { WAL } from '../wal/wal.ts';
@@ -14,6 +13,7 @@ import { type WalObserver } from '../wal/wal.ts';
 import { type DataDirPaths } from './data-dir.ts';
 import type { WalReplayResult } from '../wal/replay.ts';
 import type { PeerUrlComparer } from './url-comparer.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 export interface BootstrapOptions {
   readonly config: ServerConfig;

@@ -7,12 +7,12 @@
  */
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import { readStoredMembers } from '../membership/conf-state.ts';
 import { computeClusterId as makeClusterId, formatIdAsHex } from '../membership/ids.ts';
 import type { MemberIdentity, RemoteClusterSource } from '../membership/remote-cluster.ts';
 import { BootstrapError, type BootstrapOptions } from './bootstrap-options.ts';
 import { otherInitialPeerUrls } from './existing-cluster.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 /** How long to wait for an answer, ms: the machines of other members may be off. */
 const probeTimeoutMs = 1000;

@@ -17,12 +17,12 @@ import { invariant } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { ServerConfig } from '../config/config.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import type { Snapshotter } from '../snap/snapshotter.ts';
 import { WAL, type WalOptions } from '../wal/wal.ts';
 import { refuseLostData } from './lost-data.ts';
 import type { PeerUrlComparer } from './url-comparer.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 /** Time limit for the list of members (etcd's bootstrap timeout). */
 const remoteMembersMs = 10_000;

@@ -6,8 +6,8 @@
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import { ConfChangeType, type Entry, EntryType, type HardState, type MemberId } from '../../raft/types.ts';
 import type { ServerConfig } from '../config/config.ts';
-import { ClusterMembership, type ClusterMember } from '../membership/cluster.ts';
-import { decodeMemberContext, encodeMemberContext } from '../membership/member-json.ts';
+import { ClusterMembership } from '../membership/cluster.ts';
+import { decodeMemberContext, encodeMemberContext, type ClusterMember } from '../membership/member-json.ts';
 import type { Backend } from '../../store/backend.ts';
 
 export interface ForceNewClusterOptions {

@@ -13,7 +13,6 @@ import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { type ConfState, emptyConfState, type Entry, type HardState, type MemberId } from '../../raft/types.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import { recordForceRemovedMembers } from '../membership/force-removed.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import { readStoredMembers, unknownIdsInConfState, confStateWithoutUnknownIds } from '../membership/conf-state.ts';
@@ -23,6 +22,7 @@ import type { Snapshotter } from '../snap/snapshotter.ts';
 import type { WalOptions } from '../wal/wal.ts';
 import { UnusableDataError } from './data-dir.ts';
 import { isOnlyVoter, planForceNewCluster } from './force-new-cluster.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 /** What the member had when it last stopped. */
 interface PersistedState {

@@ -6,8 +6,7 @@ import { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import { ConfChangeType, type Entry, EntryType } from '../../raft/types.ts';
 import { isV2Request } from '../apply/v2-request.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
-import { decodeMemberContext } from '../membership/member-json.ts';
+import { decodeMemberContext, type ClusterMember } from '../membership/member-json.ts';
 
 /**
  * Returns the members that this one has removed to go on alone, if nothing was written in its cluster

@@ -12,11 +12,11 @@
 import { utf8Bytes } from '../../base/bytes.ts';
 import { type Disk, DiskError } from '../../base/disk.ts';
 import type { MemberId } from '../../raft/types.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import { readStoredMembers } from '../membership/conf-state.ts';
 import type { MemberIdentity, RemoteClusterSource } from '../membership/remote-cluster.ts';
 import { BootstrapError, type BootstrapOptions, type LocalRaftLog } from './bootstrap-options.ts';
 import { stripTrailingSlashes } from './data-dir.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 /** What would end the other members, and how to start this one instead. */
 interface RefusalWording {

@@ -13,9 +13,10 @@ import type { AuthInfo, ProposalCallback, RaftRequest } from '../../api/proposal
 import type { AuthStore } from '../auth/auth-store.ts';
 import type { ServerConfig } from '../config/config.ts';
 import type { Lessor } from '../lease/lessor.ts';
-import type { ClusterMembership, ClusterMember } from '../membership/cluster.ts';
-import type { MvccStore } from '../mvcc/types.ts';
+import type { ClusterMembership } from '../membership/cluster.ts';
 import type { Backend } from '../../store/backend.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
+import type { MvccStore } from '../mvcc/mvcc-store.ts';
 
 export interface MemberFacade {
   readonly config: ServerConfig;

@@ -18,8 +18,7 @@ import type { ApplyResult, AuthInfo, ProposalCallback, RaftRequest } from '../..
 import type { AuthStore } from '../auth/auth-store.ts';
 import type { ServerConfig } from '../config/config.ts';
 import type { Lessor } from '../lease/lessor.ts';
-import type { ClusterMembership, ClusterMember } from '../membership/cluster.ts';
-import type { MvccStore } from '../mvcc/types.ts';
+import type { ClusterMembership } from '../membership/cluster.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { DurableRaftLog, RaftSnapshotFiles } from './raft-storage.ts';
 import { MemberBackgroundTasks } from './background-tasks.ts';
@@ -35,6 +34,8 @@ import { RaftTraceSpans } from './raft-spans.ts';
 import { ReadIndex } from './read-index.ts';
 import { ReadyLoop, type ReadyLoopHooks, type ReadyLoopOptions } from './ready-loop.ts';
 import { RequestIdGenerator } from './request-id.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
+import type { MvccStore } from '../mvcc/mvcc-store.ts';
 
 /**
  * New requests are refused while more committed entries than this wait to be applied. The second

@@ -36,7 +36,6 @@ import {
   MessageType,
   type Snapshot,
 } from '../../raft/types.ts';
-import { RowRepairPendingError } from '../mvcc/types.ts';
 import type { Backend, BackendView } from '../../store/backend.ts';
 import { ApplyBacklog } from './apply-backlog.ts';
 import type { DurableRaftLog, RaftSnapshotFiles } from './raft-storage.ts';
@@ -45,6 +44,7 @@ import { WalCatchUpSender } from './wal-catch-up-sender.ts';
 import { ForwardedProposalQueue } from './forwarded-proposals.ts';
 import type { PeerTransport, SnapshotTransferSource } from './peer-transport.ts';
 import type { RaftTraceSpans } from './raft-spans.ts';
+import { RowRepairPendingError } from '../mvcc/errors.ts';
 
 /**
  * Longest time that one turn applies entries, ms. A leader whose event loop is blocked for longer

@@ -11,7 +11,7 @@ import {
   sendTextResponse,
 } from '../../wire/http-responses.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
-import { CompactedError, CorruptRowError, FutureRevisionError } from '../mvcc/types.ts';
+import { CompactedError, CorruptRowError, FutureRevisionError } from '../mvcc/errors.ts';
 
 export interface HealthMetrics {
   readonly success: Counter;

@@ -15,9 +15,9 @@ import type { PeerTransport } from '../consensus/peer-transport.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import { completionFromCallback } from '../consensus/proposals.ts';
 import { runInTimeSlices, TimeSliceBudget } from '../mvcc/time-slices.ts';
-import { RowRepairPendingError, type ReportCorruptRow } from '../mvcc/types.ts';
 import { type Backend, type StoreCorruptError, corruptRowsMetaKey } from '../../store/backend.ts';
 import { PeerRowRepairer, type RepairableStore } from './row-repairer.ts';
+import { RowRepairPendingError, type ReportCorruptRow } from '../mvcc/errors.ts';
 
 const markKey = utf8Bytes(corruptRowsMetaKey);
 

@@ -17,6 +17,7 @@ import {
   stringifyGoJson,
   formatMemberJson,
   type MemberChangeContext,
+  type ClusterMember,
 } from './member-json.ts';
 import { encodeV2StoreSnapshot } from './v2-snapshot.ts';
 
@@ -27,15 +28,6 @@ const removedValue = utf8Bytes('removed');
 const noDowngrade = { enabled: false, targetVersion: '' };
 
 type Buckets = Pick<Backend, 'get' | 'put' | 'delete' | 'entries'>;
-
-export interface ClusterMember {
-  readonly id: MemberId;
-  readonly peerUrls: readonly string[];
-  readonly isLearner: boolean;
-  /** Empty until the member has published itself. */
-  readonly name: string;
-  readonly clientUrls: readonly string[];
-}
 
 export class ClusterMembership {
   readonly clusterId: bigint;

@@ -7,8 +7,7 @@
 import { utf8Text } from '../../base/bytes.ts';
 import type { ConfState, MemberId } from '../../raft/types.ts';
 import type { BackendView } from '../../store/backend.ts';
-import type { ClusterMember } from './cluster.ts';
-import { decodeMember } from './member-json.ts';
+import { decodeMember, type ClusterMember } from './member-json.ts';
 
 /**
  * Reads the members from a store, without those that were ever removed: some releases of etcd 3.5

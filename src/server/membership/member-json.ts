@@ -9,7 +9,7 @@
  */
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { Backend } from '../../store/backend.ts';
-import type { ClusterMembership, ClusterMember } from './cluster.ts';
+import type { MemberId } from '../../raft/types.ts';
 
 /** The context of a configuration change: the member, and whether a learner becomes a voter. */
 export interface MemberChangeContext {
@@ -99,7 +99,10 @@ function strings(v: unknown): string[] {
 
 /** The answer to `/version`. */
 export function formatVersionResponse(of: {
-  readonly member: { readonly backend: Pick<Backend, 'get'>; readonly cluster: Pick<ClusterMembership, 'version'> };
+  readonly member: {
+    readonly backend: Pick<Backend, 'get'>;
+    readonly cluster: { readonly version: string | undefined };
+  };
   readonly serverVersion: string;
 }): string {
   const storage = of.member.backend.get('meta', utf8Bytes('storageVersion'));
@@ -108,4 +111,13 @@ export function formatVersionResponse(of: {
     etcdcluster: of.member.cluster.version ?? 'not_decided',
     storage: storage === undefined ? 'unknown' : utf8Text(storage),
   });
+}
+
+export interface ClusterMember {
+  readonly id: MemberId;
+  readonly peerUrls: readonly string[];
+  readonly isLearner: boolean;
+  /** Empty until the member has published itself. */
+  readonly name: string;
+  readonly clientUrls: readonly string[];
 }

@@ -5,7 +5,7 @@
  */
 import { errors, type Status } from '../../api/status.ts';
 import type { MemberId } from '../../raft/types.ts';
-import type { ClusterMember } from './cluster.ts';
+import type { ClusterMember } from './member-json.ts';
 
 /**
  * Counts the voters after a change. `left`: the removed one; `joins`: the number of new ones;

@@ -1,7 +1,7 @@
 /** Information about a running cluster, for a member that is about to join it. */
 import { compareMinorVersions, majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
 import type { MemberId } from '../../raft/types.ts';
-import type { ClusterMember } from './cluster.ts';
+import type { ClusterMember } from './member-json.ts';
 
 /**
  * A member of 3.7 publishes its name with an entry that crashes members of 3.4, again at each

@@ -15,9 +15,13 @@
  */
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { MemberId } from '../../raft/types.ts';
-import type { ClusterMember } from './cluster.ts';
 import { formatIdAsHex } from './ids.ts';
-import { formatMemberAttributesJson, stringifyGoJson, formatRaftAttributesJson } from './member-json.ts';
+import {
+  formatMemberAttributesJson,
+  stringifyGoJson,
+  formatRaftAttributesJson,
+  type ClusterMember,
+} from './member-json.ts';
 
 interface Node {
   Path: string;

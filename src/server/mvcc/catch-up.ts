@@ -8,16 +8,17 @@
  * all history does not delay one which missed a second.
  */
 import type { Clock } from '../../base/clock.ts';
-import type { RevisionRow, RowScan } from '../../store/backend.ts';
+import type { RevisionRow, RowScan, Backend } from '../../store/backend.ts';
 import { readKeyValueFields } from '../../store/revlog/format.ts';
 import { SnapshotExpiredError } from '../../store/revlog/recovery/log-scan.ts';
 import { encodeDeleteEvent, readRowKey, readRowKeyAsLatin1 } from './key-value.ts';
 import { TimeSliceBudget, timeSliceMs } from './time-slices.ts';
-import { RowRepairPendingError, rowRepairRetryMs, type WatchEvent } from './types.ts';
-import type { WatchHistorySource, WatchHub } from './watch-hub.ts';
+import type { WatchEvent } from './types.ts';
 import { watcherBucketRevisions, UnsyncedWatcherQueue } from './unsynced-watcher-queue.ts';
 import { WatchMatcher } from './watch-matcher.ts';
-import { watchEventBytes, type Watcher } from './watcher.ts';
+import type { Watcher, WatchDelivery } from './watcher.ts';
+import { RowRepairPendingError, rowRepairRetryMs, type ReportCorruptRow } from './errors.ts';
+import { watchEventBytes } from './pending-events.ts';
 
 /**
  * Maximum number of watchers in one pass. It limits the deliveries that the end of a pass makes in
@@ -41,9 +42,19 @@ export const watchBatchBytesMax = 16 << 20;
 /** Bytes gathered in a pass before everything is delivered, at the next revision boundary. */
 export const catchUpPassBytesMax = 32 << 20;
 
+/** What catching up needs from `WatchHub`. */
+export interface CatchUpHub {
+  readonly rev: number;
+  enter(w: Watcher): void;
+  deliver(w: Watcher, events: readonly WatchEvent[], rev: number): boolean;
+  keep(w: Watcher, d: WatchDelivery): void;
+  endCompacted(w: Watcher): void;
+  previous(key: Uint8Array, modRev: number): Uint8Array | undefined;
+}
+
 export class UnsyncedWatcherCatchUp {
   readonly #clock: Clock;
-  readonly #hub: WatchHub;
+  readonly #hub: CatchUpHub;
   readonly #store: WatchHistorySource;
   readonly #waiting = new UnsyncedWatcherQueue();
   #passes: WatcherCatchUpPass[] = [];
@@ -52,7 +63,7 @@ export class UnsyncedWatcherCatchUp {
   /** True after a pass met a damaged row, which is being fetched from another member. */
   #awaitsRow = false;
 
-  constructor(options: { clock: Clock; hub: WatchHub; store: WatchHistorySource }) {
+  constructor(options: { clock: Clock; hub: CatchUpHub; store: WatchHistorySource }) {
     this.#clock = options.clock;
     this.#hub = options.hub;
     this.#store = options.store;
@@ -165,7 +176,7 @@ export class UnsyncedWatcherCatchUp {
 
 export class WatcherCatchUpPass {
   readonly #clock: Clock;
-  readonly #hub: WatchHub;
+  readonly #hub: CatchUpHub;
   readonly #matcher = new WatchMatcher<Watcher>();
   readonly #members: Set<Watcher>;
   readonly #found: Watcher[] = [];
@@ -175,7 +186,7 @@ export class WatcherCatchUpPass {
   #bytes = 0;
   #main = 0;
 
-  constructor(options: { clock: Clock; hub: WatchHub; store: WatchHistorySource; members: readonly Watcher[] }) {
+  constructor(options: { clock: Clock; hub: CatchUpHub; store: WatchHistorySource; members: readonly Watcher[] }) {
     this.#clock = options.clock;
     this.#hub = options.hub;
     this.#members = new Set(options.members);
@@ -312,4 +323,12 @@ export class WatcherCatchUpPass {
     w.batchRevs = 0;
     w.batchLastRev = 0;
   }
+}
+
+/** The parts of the store that the hub uses. */
+export interface WatchHistorySource {
+  readonly backend: Backend;
+  readonly currentRev: number;
+  readonly compactRev: number;
+  readonly damaged: ReportCorruptRow;
 }

@@ -2,11 +2,15 @@
 import { encodeDeleteEvent } from './key-value.ts';
 import { PendingWatchEvents } from './pending-events.ts';
 import type { WatchEvent } from './types.ts';
-import type { WatchHub } from './watch-hub.ts';
 import type { WrittenKeyChange } from './write-txn.ts';
 
+/** Implemented by `WatchHub`. */
+export interface PreviousRowSource {
+  previous(key: Uint8Array, modRev: number): Uint8Array | undefined;
+}
+
 export class SharedWatchEvents {
-  readonly #hub: Pick<WatchHub, 'previous'>;
+  readonly #hub: PreviousRowSource;
   readonly #change: WrittenKeyChange;
   readonly #rev: number;
   #plain: readonly WatchEvent[] | undefined;
@@ -14,7 +18,7 @@ export class SharedWatchEvents {
   #first: PendingWatchEvents | undefined;
   #firstWithPrevious: PendingWatchEvents | undefined;
 
-  constructor(hub: Pick<WatchHub, 'previous'>, change: WrittenKeyChange, rev: number) {
+  constructor(hub: PreviousRowSource, change: WrittenKeyChange, rev: number) {
     this.#hub = hub;
     this.#change = change;
     this.#rev = rev;

@@ -35,8 +35,9 @@ import { isKeyCreationRow, readRowKeyAsLatin1 } from './key-value.ts';
 import type { ReadRevisionPins } from './revision-pins.ts';
 import { type CompactionRow, CompactionRowSorter } from './compaction-row-sorter.ts';
 import { TimeSliceBudget, timeSliceMs } from './time-slices.ts';
-import { RowRepairPendingError, rowRepairRetryMs, type HashResult, type ReportCorruptRow } from './types.ts';
+import type { HashResult } from './types.ts';
 import type { WatchHub } from './watch-hub.ts';
+import { RowRepairPendingError, rowRepairRetryMs, type ReportCorruptRow } from './errors.ts';
 
 /**
  * Time after which the scan is closed and opened again. An open scan keeps every segment file that

@@ -33,7 +33,8 @@ import type { Clock } from '../../base/clock.ts';
 import { revisionKeyBytes, tombstoneKeyBytes, writeRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { readRowKey } from './key-value.ts';
 import { TimeSliceBudget, type TimeSlicedTask } from './time-slices.ts';
-import type { HashResult, ReportCorruptRow } from './types.ts';
+import type { HashResult } from './types.ts';
+import type { ReportCorruptRow } from './errors.ts';
 
 /** Number of hashes of past compactions that are kept for comparison with peers, as in etcd. */
 export const compactionHashesMax = 10;

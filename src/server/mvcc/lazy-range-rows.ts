@@ -8,7 +8,7 @@ import { type Backend, StoreCorruptError } from '../../store/backend.ts';
 import { RangeRowCollector } from '../../store/range-row-collector.ts';
 import type { RevisionPin, ReadRevisionPins } from './revision-pins.ts';
 import { CursorRowReader, type RowSizeTotals } from './row-reader.ts';
-import type { ReportCorruptRow } from './types.ts';
+import type { ReportCorruptRow } from './errors.ts';
 
 export interface LazyRangeRowsOptions {
   readonly backend: Backend;

@@ -6,7 +6,6 @@
  *              ↖ a=3       for those of a
  */
 import type { WatchEvent } from './types.ts';
-import { watchDeliveryBytes } from './watcher.ts';
 
 /**
  * Bytes of events, with former values, in a delivery of several revisions. Many clients accept
@@ -62,4 +61,18 @@ function* groupByRevision(events: readonly WatchEvent[]): Generator<readonly Wat
     yield events.slice(from, to);
     from = to;
   }
+}
+
+/** Memory that a delivery occupies. Rows shared with other deliveries count each time. */
+export function watchDeliveryBytes(events: readonly WatchEvent[]): number {
+  let bytes = 0;
+  for (const e of events) bytes += watchEventBytes(e);
+  return bytes;
+}
+
+/** Memory of an event object without its rows. */
+const eventOverheadBytes = 64;
+
+export function watchEventBytes(e: WatchEvent): number {
+  return eventOverheadBytes + e.kv.length + (e.prevKv === undefined ? 0 : e.prevKv.length);
 }

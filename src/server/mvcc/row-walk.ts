@@ -7,7 +7,7 @@ import type { Backend, KeyRange, VersionCursor } from '../../store/backend.ts';
 import { keyAfter } from '../../base/bytes.ts';
 import type { RangeRowCollector } from '../../store/range-row-collector.ts';
 import { acquireVersionList, releaseVersionList } from '../../store/version-list.ts';
-import { CompactedError } from './types.ts';
+import { CompactedError } from './errors.ts';
 
 export interface RangeWalkStore {
   readonly backend: Backend;

@@ -21,21 +21,18 @@ import { ResumableRangeWalk } from './row-walk.ts';
 import { LazyRangeRows } from './lazy-range-rows.ts';
 import { ReadRevisionPins, type RevisionPin } from './revision-pins.ts';
 import { runInTimeSlices, TimeSliceBudget, type TimeSlicedTask } from './time-slices.ts';
+import type { HashResult, MvccStats, RangeQuery, RangeResult } from './types.ts';
+import { WatchHub } from './watch-hub.ts';
+import { WriteTxn, type WrittenKeyChange, type WriteTxnStore } from './write-txn.ts';
+import type { MvccStore } from './mvcc-store.ts';
 import {
   RowRepairPendingError,
   CompactedError,
   CorruptRowError,
   FutureRevisionError,
-  type HashResult,
-  type MvccStats,
-  type MvccStore,
-  type RangeQuery,
-  type RangeResult,
   type MvccReadError,
   type ReportCorruptRow,
-} from './types.ts';
-import { WatchHub } from './watch-hub.ts';
-import { WriteTxn, type WrittenKeyChange, type WriteTxnStore } from './write-txn.ts';
+} from './errors.ts';
 
 /** Number of rows between two commits of a compaction; etcd's `--compaction-batch-limit`. */
 export const compactionBatchRowsDefault = 1000;

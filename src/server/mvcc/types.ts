@@ -1,40 +1,7 @@
-/** The interface of the MVCC store for apply, services and maintenance. */
-import type { WriteTxn } from './write-txn.ts';
-import type { Watcher } from './watcher.ts';
-import type { WatchHub } from './watch-hub.ts';
-import type { Histogram } from '../../base/metrics.ts';
+/** The queries, results and events of the MVCC store. */
 import type { RangeRowCollector } from '../../store/range-row-collector.ts';
-import type { ResumableRangeWalk } from './row-walk.ts';
 import type { LazyRangeRows } from './lazy-range-rows.ts';
-import type { Backend, StoreCorruptError, KeyRange } from '../../store/backend.ts';
-
-export class CompactedError extends Error {
-  readonly code = 'compacted';
-}
-export class FutureRevisionError extends Error {
-  readonly code = 'future-revision';
-}
-/** Thrown when a row that the answer needs is damaged. The member continues without the row. */
-export class CorruptRowError extends Error {
-  readonly code: 'damaged-row' | 'awaited-row' = 'damaged-row';
-}
-/** Like `CorruptRowError`, but the member is fetching the row from another one: try again soon. */
-export class RowRepairPendingError extends CorruptRowError {
-  override readonly code = 'awaited-row';
-}
-/** Pause before work that waits for a damaged row is tried again, ms. */
-export const rowRepairRetryMs = 20;
-/**
- * Reports a damaged row that a reader met. Returns true when the row is being fetched from another
- * member. `isNeeded`: the caller must not go on without the row, because others would decide
- * otherwise or an event would be missing.
- *
- * @throws RowRepairPendingError when the row is needed and being fetched; the same error when the member
- * has to stop
- */
-export type ReportCorruptRow = (error: StoreCorruptError, isNeeded?: boolean) => boolean | undefined;
-/** Why a range or hash could not be read. */
-export type MvccReadError = CompactedError | FutureRevisionError | CorruptRowError;
+import type { KeyRange } from '../../store/backend.ts';
 
 export interface RangeQuery extends KeyRange {
   /** ≤ 0 = the current revision. */
@@ -94,77 +61,12 @@ export interface HashResult {
   readonly bare: boolean;
 }
 
-export interface MvccStore {
-  readonly currentRev: number;
-  /** Whether a compaction is still deleting rows. */
-  readonly compacting: boolean;
-  /** −1 before any compaction. */
-  readonly compactRev: number;
-  /**
-   * Reads a range in one turn, for apply and for small reads. @throws CompactedError,
-   * FutureRevisionError
-   */
-  range(query: RangeQuery): RangeResult;
-  /**
-   * Reads a range in slices of about 2 ms, for services. `done` runs in this turn if the range is
-   * small. When `signal.cancelled` becomes true, the read ends without a result. The revision is
-   * fixed at the start; later compactions do not affect the read.
-   */
-  rangeSliced(
-    query: RangeQuery,
-    signal: { readonly cancelled: boolean },
-    done: (error: MvccReadError | undefined, result: RangeResult | undefined) => void,
-  ): void;
-  /** Reads a range row by row over any number of turns, at a revision other than 0. */
-  walk(range: KeyRange, rev: number): ResumableRangeWalk;
-  write(): WriteTxn;
-  /** Call this at the end of each turn that leaves a write transaction open. */
-  pauseWrite(): void;
-  /**
-   * Sets the compacted revision at once, and starts deleting rows in slices. `done` runs when the
-   * last row is deleted and the finished mark is committed. @throws CompactedError when rev ≤
-   * compacted, FutureRevisionError when rev > current
-   */
-  compact(rev: number, done: (hash: HashResult | undefined) => void): void;
-  /** Computes HashKV in slices; rev 0 = current. */
-  hashByRev(rev: number, done: (error: MvccReadError | undefined, result: HashResult | undefined) => void): void;
-  /** The hashes of the last compactions, at most 10, for comparison with peers. */
-  compactionHashes(): readonly HashResult[];
-  /** Computes the hash of the whole backend (Maintenance.Hash), in slices. */
-  hash(done: (hash: number) => void): void;
-  readonly watchers: WatchHub;
-  readonly compactionPauses: { readonly rows: Histogram; readonly index: Histogram };
-  readonly stats: MvccStats;
-  readonly damaged: ReportCorruptRow;
-  /**
-   * Call this after the backend's content was replaced by a received snapshot. Watchers become
-   * unsynced, and continue at their own revisions. `backend`: the new backend, if it is another
-   * object. With very many watchers this takes several turns; nothing may be written until `done`
-   * runs.
-   */
-  restore(backend?: Backend, done?: () => void): void;
-  close(): void;
-}
-
 export interface WatchOptions extends KeyRange {
   /** The first wanted revision; 0 = from now on. */
   readonly startRev: number;
   readonly filterPut: boolean;
   readonly filterDelete: boolean;
   readonly prevKv: boolean;
-}
-
-/**
- * One delivery to a watcher: events of whole revisions, a progress notification, or the end of the
- * watcher because of a compaction.
- */
-export interface WatchDelivery {
-  readonly watcher: Watcher;
-  readonly events: readonly WatchEvent[];
-  /** The store's revision at the time of this delivery, for `header.revision`. */
-  readonly rev: number;
-  /** ≠ 0: the watcher is cancelled, since its next revision is compacted. */
-  readonly compactRev: number;
 }
 
 /**

@@ -9,21 +9,16 @@
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
-import { type Backend, StoreCorruptError } from '../../store/backend.ts';
+import { StoreCorruptError } from '../../store/backend.ts';
 import { SyncedWatcherNotifier } from './watch-notifier.ts';
-import { UnsyncedWatcherCatchUp } from './catch-up.ts';
+import { UnsyncedWatcherCatchUp, type WatchHistorySource } from './catch-up.ts';
 import { WatchDeliveryTimeBudget } from './delivery-budget.ts';
-import {
-  RowRepairPendingError,
-  type MvccStats,
-  type ReportCorruptRow,
-  type WatchDelivery,
-  type WatchEvent,
-} from './types.ts';
+import type { MvccStats, WatchEvent } from './types.ts';
 import { WatchMatcher } from './watch-matcher.ts';
-import { WatchStream } from './watch-stream.ts';
-import { watchDeliveryBytes, type Watcher } from './watcher.ts';
+import { type Watcher, type WatchDelivery, WatchStream } from './watcher.ts';
 import type { WrittenKeyChange } from './write-txn.ts';
+import { RowRepairPendingError } from './errors.ts';
+import { watchDeliveryBytes } from './pending-events.ts';
 
 /** Interval of retries for a receiver that does not call `resume`, as in etcd. */
 export const victimRetryMs = 10;
@@ -41,14 +36,6 @@ interface ProgressRequests {
   /** The store's revision at each request, in order. */
   revs: number[];
   readonly answer: (rev: number) => void;
-}
-
-/** The parts of the store that the hub uses. */
-export interface WatchHistorySource {
-  readonly backend: Backend;
-  readonly currentRev: number;
-  readonly compactRev: number;
-  readonly damaged: ReportCorruptRow;
 }
 
 export interface WatchHubOptions {

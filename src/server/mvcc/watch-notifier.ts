@@ -11,12 +11,11 @@ import { bytesToLatin1 } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
 import { SharedWatchEvents } from './change-events.ts';
-import { RowRepairPendingError, type WatchEvent } from './types.ts';
-import type { WatchHub } from './watch-hub.ts';
+import type { WatchEvent } from './types.ts';
 import type { WatchMatcher } from './watch-matcher.ts';
-import type { WatchStream } from './watch-stream.ts';
-import type { Watcher } from './watcher.ts';
+import type { Watcher, WatchStream } from './watcher.ts';
 import type { WrittenKeyChange } from './write-txn.ts';
+import { RowRepairPendingError } from './errors.ts';
 
 /** Watchers that are matched or told between two looks at the clock; they take some 0.1 ms. */
 const watchersPerStep = 64;
@@ -39,8 +38,6 @@ export const watchNotifierPauseMsMax = 100;
 /** Pairs of a change and a watcher that `mayHaveUndelivered` compares at most; they take some 0.2 ms. */
 const comparedPairsMax = 2500;
 
-type Hub = Pick<WatchHub, 'answerProgress' | 'enter' | 'previous' | 'send'>;
-
 interface Revision {
   readonly changes: readonly WrittenKeyChange[];
   readonly rev: number;
@@ -51,8 +48,16 @@ const noRevisions: readonly Revision[] = [];
 /** Tells a watcher what it wants of the news. Returns the number of events. */
 type NotifyWatcher = (w: Watcher) => number;
 
+/** What the notifier needs from `WatchHub`. */
+export interface NotifierHub {
+  answerProgress(): CooperativeTask;
+  enter(w: Watcher): void;
+  previous(key: Uint8Array, modRev: number): Uint8Array | undefined;
+  send(w: Watcher, events: readonly WatchEvent[], rev: number): void;
+}
+
 export class SyncedWatcherNotifier {
-  readonly #hub: Hub;
+  readonly #hub: NotifierHub;
   readonly #synced: WatchMatcher<Watcher>;
   readonly #clock: Clock;
   readonly #turns: CooperativeScheduler;
@@ -72,7 +77,7 @@ export class SyncedWatcherNotifier {
   #notifying: readonly Revision[] = noRevisions;
   #pause: Timer | undefined;
 
-  constructor(hub: Hub, synced: WatchMatcher<Watcher>, clock: Clock) {
+  constructor(hub: NotifierHub, synced: WatchMatcher<Watcher>, clock: Clock) {
     this.#hub = hub;
     this.#synced = synced;
     this.#clock = clock;

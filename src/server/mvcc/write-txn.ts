@@ -8,15 +8,8 @@ import { type Backend, StoreCorruptError, type KeyRange, type StoredVersion } fr
 import { type KeyValueFields, readKeyValueFields } from '../../store/revlog/format.ts';
 import { encodeKeyValue, encodeTombstone, readRowKey } from './key-value.ts';
 import { isEmptyRange } from './range-scan.ts';
-import {
-  CorruptRowError,
-  type DeleteRangeResult,
-  type KeyVersionInfo,
-  type MvccStats,
-  type RangeQuery,
-  type RangeResult,
-  type ReportCorruptRow,
-} from './types.ts';
+import type { DeleteRangeResult, KeyVersionInfo, MvccStats, RangeQuery, RangeResult } from './types.ts';
+import { CorruptRowError, type ReportCorruptRow } from './errors.ts';
 
 /** One written row, as watchers need it. */
 export interface WrittenKeyChange {

@@ -27,13 +27,12 @@ import { createDatabaseLayout, markDatabaseExported, resolveDatabasePath } from 
 import { findInitialClusterProblem } from '../bootstrap/initial-cluster.ts';
 import { PeerUrlComparer } from '../bootstrap/url-comparer.ts';
 import { parseUrlListFlag, FlagValueError } from '../config/flag-values.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import {
   computeClusterId as makeClusterId,
   formatIdAsHex,
   computeMemberId as makeMemberId,
 } from '../membership/ids.ts';
-import { formatMemberJson } from '../membership/member-json.ts';
+import { formatMemberJson, type ClusterMember } from '../membership/member-json.ts';
 import { encodeV2StoreSnapshot } from '../membership/v2-snapshot.ts';
 import { type BucketName, corruptRowsMetaKey } from '../../store/backend.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';

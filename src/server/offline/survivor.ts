@@ -17,7 +17,6 @@ import { removeForceRefusedMarker, outdatedDataCopyMessage } from '../bootstrap/
 import { findRejoinableMembers } from '../bootstrap/reversible-force.ts';
 import { planForceNewCluster } from '../bootstrap/force-new-cluster.ts';
 import { writeForcedSingleMarker } from '../bootstrap/forced-single-marker.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import { recordForceRemovedMembers } from '../membership/force-removed.ts';
 import { readStoredMembers } from '../membership/conf-state.ts';
 import type { BackendView } from '../../store/backend.ts';
@@ -38,6 +37,7 @@ import { openMemberDir } from './member-dir.ts';
 import { type PersistedRaftState, readRaftState } from './migrate-data-dir.ts';
 import { openReadOnlyStore } from './store.ts';
 import type { OfflineToolContext } from './tool-context.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 export interface SurvivingMember {
   readonly dataDir: string;

@@ -9,13 +9,13 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import type { MemberId } from '../../raft/types.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import {
   type MemberTimestamps,
   overwriteMemberTimestamps,
   readMemberTimestamps,
 } from '../membership/member-timestamps.ts';
 import { absenceLogFileName } from '../membership/state-file-names.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 const title = 'members without which the others had a leader, and until when, in seconds since 1970:';
 const checkIntervalMs = 1000;

@@ -6,8 +6,8 @@
  * it had acknowledged itself. So such a vote must not count.
  */
 import type { MemberId } from '../../raft/types.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import { hasMemberEverServed } from './peer-admission.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 export interface PeerDataLossDetectorOptions {
   readonly memberId: MemberId;

@@ -14,8 +14,8 @@
  * `--initial-cluster-token`, which gives new ids, excludes that.
  */
 import { type MemberId, MessageType } from '../../raft/types.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import { type PeerAdmissionOptions, hasMemberEverServed, type PeerAdmissionRule } from './peer-admission.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 export interface FormerClusterGuardOptions {
   readonly memberId: MemberId;

@@ -8,8 +8,8 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { type MemberId, type Message, MessageType } from '../../raft/types.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import type { PeerDataLossDetector } from './data-loss-detector.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 /** Maximum number of messages that wait for one peer's answer. Raft sends again what is dropped. */
 const waitingMax = 64;

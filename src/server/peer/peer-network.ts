@@ -9,7 +9,6 @@ import type { Log } from '../../base/log.ts';
 import type { MetricsRegistry } from '../../base/metrics.ts';
 import { type MemberId, type Message, noMemberId } from '../../raft/types.ts';
 import type { HttpHandler } from '../../wire/http.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import { timestampsToAgeSeconds } from '../membership/member-timestamps.ts';
 import { readForceRemovedMembers } from '../membership/force-removed.ts';
 import type { RemoteClusterSource } from '../membership/remote-cluster.ts';
@@ -37,6 +36,7 @@ import { type PeerRoutes, createPeerRoutes, type PeerRoutesOptions } from './rou
 import { DivergedPeers } from './diverged-peers.ts';
 import { StoreTransferInbox, type StoreTransferInboxOptions } from './snapshot/store-inbox.ts';
 import { HttpTransport } from './transport.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 /** Connect timeout, in addition to an election timeout, ms. */
 const dialBaseMs = 1000;

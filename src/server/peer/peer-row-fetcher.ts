@@ -1,11 +1,11 @@
 /** Asks the other members for rows while this one starts, when it has no transport yet. */
 import type { Clock } from '../../base/clock.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import type { Revision } from '../../store/backend.ts';
 import type { LocalMemberIdentity } from './compatibility.ts';
 import { PeerClient, type PeerDialTls } from './peer-client.ts';
 import { fetchPeerRow } from './peer-requests.ts';
 import { createPeerDnsLookup } from './resolve.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 export interface PeerRowFetcherOptions {
   readonly clock: Clock;

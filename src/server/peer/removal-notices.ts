@@ -29,10 +29,10 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import { type MemberId, noMemberId } from '../../raft/types.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import type { MemberTimestamps } from '../membership/member-timestamps.ts';
 import { absenceLogSaveSeconds, absenceStartupGraceMs } from './absence-log.ts';
 import type { DivergedPeers } from './diverged-peers.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 /**
  * How long to wait for a leader, ms, when only a minority says that this member was removed: the

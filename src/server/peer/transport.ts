@@ -17,7 +17,6 @@ import type {
   PeerVersion,
   SnapshotTransferSource,
 } from '../consensus/peer-transport.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import type { BackendView, StoreCorruptError, Revision, StoreFiles } from '../../store/backend.ts';
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
 import { revlogFormatVersion } from '../../store/revlog/format.ts';
@@ -48,6 +47,7 @@ import type { PeerStoreInventory } from './snapshot/store-transfer-format.ts';
 import { sendStoreFiles } from './snapshot/store-sender.ts';
 import type { PeerStreamKind } from './stream-writer.ts';
 import type { PeerUpload, UploadResponse, UploadCallback } from './snapshot/upload.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 /**
  * Maximum number of concurrent snapshots with a database; further ones are refused, and raft tries

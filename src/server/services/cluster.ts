@@ -4,9 +4,9 @@ import { Cluster } from '../../api/gen/methods.ts';
 import { errors, type Status } from '../../api/status.ts';
 import { mustExist } from '../../base/invariant.ts';
 import type { MemberChangeCallback } from '../consensus/facade.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import type { UnaryCall } from '../../wire/call.ts';
 import { failCallOnError, type ServiceContext } from './context.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 const memberChangeInvariant = 'a change that was made tells the members';
 

@@ -24,6 +24,7 @@ import type { RevisionTimes } from '../times/revision-times.ts';
 import { WatchSendMetrics } from '../times/watch-send-metrics.ts';
 import { GrpcHealthState } from './health.ts';
 import { beginRequestSpan } from '../observe/request-spans.ts';
+import type { RpcCaller } from './call-authorizer.ts';
 
 const utf8Strict = new TextDecoder('utf-8', { fatal: true });
 
@@ -71,9 +72,6 @@ const largeResponseMethods: ReadonlySet<string> = new Set(
     Auth.roleGet,
   ].map((m) => m.path),
 );
-
-/** The parts of a call that permission checks need. */
-export type RpcCaller = Pick<UnaryCall, 'metadata' | 'peer' | 'fail' | 'user'>;
 
 /** The parts of a unary call that a proposal needs, whatever its message types. */
 export type EncodedUnaryCall = Pick<

@@ -6,7 +6,7 @@ import type { MethodDef } from '../../api/gen/methods.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 import { errors, type Status } from '../../api/status.ts';
 import type { StreamCall } from '../../wire/call.ts';
-import type { RpcCaller, ServiceContext } from './context.ts';
+import type { RpcCaller, CallAuthorizer } from './call-authorizer.ts';
 
 /** A message of a stream. Its content can only be read after the permission check. */
 export class GuardedStreamRequest<Req> {
@@ -45,13 +45,13 @@ export class GuardedStreamRequest<Req> {
 export class StreamCallScope<Req, Res> {
   /** The call without `onMessage`; messages arrive through `onRequest`. */
   readonly call: Omit<StreamCall<Req, Res>, 'onMessage'>;
-  readonly #context: ServiceContext;
+  readonly #context: CallAuthorizer;
   readonly #method: MethodDef<Req, Res>;
   readonly #cleanups: (() => void)[] = [];
   onRequest: ((request: GuardedStreamRequest<Req>) => void) | undefined;
   #isClosed = false;
 
-  constructor(context: ServiceContext, method: MethodDef<Req, Res>, call: StreamCall<Req, Res>) {
+  constructor(context: CallAuthorizer, method: MethodDef<Req, Res>, call: StreamCall<Req, Res>) {
     this.call = call;
     this.#context = context;
     this.#method = method;

@@ -8,7 +8,7 @@ import type { Status } from '../../api/status.ts';
 import { mustExist } from '../../base/invariant.ts';
 import type { TraceSpan } from '../../base/trace.ts';
 import type { UnaryCall } from '../../wire/call.ts';
-import type { ServiceContext } from './context.ts';
+import type { CallAuthorizer } from './call-authorizer.ts';
 
 /**
  * A handler that runs only for allowed calls. `info` is the caller; undefined when auth is off or
@@ -21,12 +21,12 @@ const idleAdmissionsMax = 1024;
 
 /** Checks the unary calls of one method. */
 export class UnaryCallAdmission<Req, Res> {
-  readonly #context: ServiceContext;
+  readonly #context: CallAuthorizer;
   readonly #method: MethodDef<Req, Res>;
   readonly #handler: AuthorizedHandler<Req, Res>;
   readonly #idle: PendingAdmission<Req, Res>[] = [];
 
-  constructor(context: ServiceContext, method: MethodDef<Req, Res>, handler: AuthorizedHandler<Req, Res>) {
+  constructor(context: CallAuthorizer, method: MethodDef<Req, Res>, handler: AuthorizedHandler<Req, Res>) {
     this.#context = context;
     this.#method = method;
     this.#handler = handler;

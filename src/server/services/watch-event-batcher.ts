@@ -6,8 +6,9 @@
 import { watchBatchDelayMetadataKey } from '../../api/metadata.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { CallMetadata } from '../../wire/call.ts';
-import type { WatchDelivery, WatchEvent } from '../mvcc/types.ts';
-import { watchDeliveryBytes } from '../mvcc/watcher.ts';
+import type { WatchEvent } from '../mvcc/types.ts';
+import type { WatchDelivery } from '../mvcc/watcher.ts';
+import { watchDeliveryBytes } from '../mvcc/pending-events.ts';
 
 /** The longest time that a client may ask for, ms. */
 const batchDelayMsMax = 1000;

@@ -20,8 +20,7 @@ import type { Timer } from '../../base/clock.ts';
 import { compareBytes } from '../../base/bytes.ts';
 import { areFailpointsEnabled, failpointWithCallback } from '../../base/failpoint.ts';
 import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
-import type { WatchDelivery, WatchEvent } from '../mvcc/types.ts';
-import type { WatchStream } from '../mvcc/watch-stream.ts';
+import type { WatchEvent } from '../mvcc/types.ts';
 import { toWatchKeyRange } from '../../store/key-ranges.ts';
 import type { ServiceContext } from './context.ts';
 import { WatchEventBatcher, batchingWatchStreamsMax, parseWatchBatchDelayMs } from './watch-event-batcher.ts';
@@ -34,6 +33,7 @@ import {
   type WireWatchId,
 } from './watch-encoder.ts';
 import { beginWatchSpan } from '../observe/request-spans.ts';
+import type { WatchDelivery, WatchStream } from '../mvcc/watcher.ts';
 
 /**
  * etcd's id for "no watch": used in the answer to a failed create request, and in progress answers

@@ -13,8 +13,9 @@ import type { MemberFacade } from '../consensus/facade.ts';
 import type { PeerKvHash, PeerTransport } from '../consensus/peer-transport.ts';
 import { hashesAgree, hashesDiffer } from '../maintenance/corruption.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
-import type { HashResult, MvccStore } from '../mvcc/types.ts';
+import type { HashResult } from '../mvcc/types.ts';
 import type { Backend } from '../../store/backend.ts';
+import type { MvccStore } from '../mvcc/mvcc-store.ts';
 
 /**
  * Largest database whose content is compared, in bytes: reading it delays the start. Different

@@ -8,11 +8,11 @@ import { etcdServerVersion } from '../../base/version.ts';
 import { StoreCorruptError } from '../../store/backend.ts';
 import { repairRowOffline } from '../../store/revlog/repair/row-repair.ts';
 import type { DataDirPaths } from '../bootstrap/data-dir.ts';
-import type { ClusterMember } from '../membership/cluster.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import type { PeerDialTls } from '../peer/peer-client.ts';
 import type { ServerOptions } from '../server.ts';
 import { readWalIdentity } from '../wal/identity.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 
 /** Pause before the members are asked again, ms. */
 const retryMs = 1000;

@@ -1,6 +1,6 @@
 /** Converts the store's errors about revisions to etcd's. */
 import { errors, type Status } from '../../api/status.ts';
-import type { MvccReadError } from '../mvcc/types.ts';
+import type { MvccReadError } from '../mvcc/errors.ts';
 
 const statuses: Readonly<Record<MvccReadError['code'], Status>> = {
   compacted: errors.compacted,

@@ -2,7 +2,6 @@
 import { copyBytes, emptyBytes } from '../../base/bytes.ts';
 import type { KeyRange, VersionCursor } from '../backend.ts';
 import { type VersionList, versionBatchMax } from '../version-list.ts';
-import type { KeyIndex } from './key-index.ts';
 import type { IndexLeafReader } from './leaf-reader.ts';
 import type { KeyScanBudget, MergedCellCursor } from './merged-cells.ts';
 import { indexCellFlag, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
@@ -23,14 +22,23 @@ const keysPerCallMax = 1024;
 
 const noVersion: IndexVersion = { main: 0, sub: 0, tombstone: false, segment: 0, position: 0, size: 0 };
 
+/** What cursors need from `KeyIndex`. */
+export interface CursorSource {
+  readonly keyTree: IndexBTree;
+  readonly hasRuns: boolean;
+  enterMerged(cursor: VersionCursor, key: Uint8Array, from: number): MergedCellCursor;
+  leaveMerged(cursor: VersionCursor): void;
+  visible(key: Uint8Array, rev: number): IndexVersion | undefined;
+}
+
 export class SingleKeyCursor implements VersionCursor {
-  readonly #index: KeyIndex;
+  readonly #index: CursorSource;
   readonly #rev: number;
   #done = false;
   readonly key: Uint8Array;
   version: IndexVersion = noVersion;
 
-  constructor(index: KeyIndex, key: Uint8Array, rev: number) {
+  constructor(index: CursorSource, key: Uint8Array, rev: number) {
     this.#index = index;
     this.key = copyBytes(key);
     this.#rev = rev;
@@ -54,7 +62,7 @@ export class SingleKeyCursor implements VersionCursor {
 }
 
 export class KeyRangeCursor implements VersionCursor {
-  readonly #index: KeyIndex;
+  readonly #index: CursorSource;
   #tree: IndexBTree;
   readonly #end: Uint8Array;
   readonly #rev: number;
@@ -78,7 +86,7 @@ export class KeyRangeCursor implements VersionCursor {
   /** A leaf page whose keys are all within the range; −1 = none known. */
   #leafInside = -1;
 
-  constructor(index: KeyIndex, range: KeyRange, rev: number, pauses: boolean) {
+  constructor(index: CursorSource, range: KeyRange, rev: number, pauses: boolean) {
     this.#index = index;
     this.#scanBudgetMax = pauses ? keysPerCallMax : Infinity;
     this.#tree = index.keyTree;

@@ -1,8 +1,8 @@
 /** Builds a backend directory from rows and entries: restore, migration, a received snapshot. */
 import type { BackendBuilder, BucketName, RevisionRow } from '../backend.ts';
 import { readKeyValueFields } from './format.ts';
-import type { LogBackendOptions } from './log-backend.ts';
 import { LogBackend } from './log-backend.ts';
+import type { LogBackendOptions } from './log-backend-options.ts';
 
 /**
  * Creates a builder for an empty or missing directory. It writes on the calling thread, so it

@@ -7,10 +7,7 @@
  * and rewrites of segments run in the background, between commits.
  */
 import { asBuffer, copyBytes } from '../../base/bytes.ts';
-import type { Clock } from '../../base/clock.ts';
-import type { Disk, DiskError } from '../../base/disk.ts';
 import { invariant } from '../../base/invariant.ts';
-import type { Log } from '../../base/log.ts';
 import type { ConfState } from '../../raft/types.ts';
 import type {
   RowToAppend,
@@ -37,7 +34,7 @@ import { framedRowBytes, type RangeRowCollector } from '../range-row-collector.t
 import type { VersionList } from '../version-list.ts';
 import { firstKeyIndexPosition, type IndexVersionWithKey, type KeyIndex } from '../index/key-index.ts';
 import type { IndexVersion } from '../index/version-cell.ts';
-import { type IndexRebuildNeededError, IndexPageError } from '../index/page-format.ts';
+import { IndexPageError } from '../index/page-format.ts';
 import { boltRowElementBytes, boltBucketEntryBytes } from './bolt-size.ts';
 import { StoreBuildWriter } from './build-writer.ts';
 import type { LogCommitter } from './log-committer.ts';
@@ -62,46 +59,10 @@ import { LostRowFinder } from './repair/lost-row-finder.ts';
 import { openOldRows } from './old-rows.ts';
 import type { TornTail } from './recovery/replay.ts';
 import { commitAndPinFiles } from './store-files.ts';
-import type { SegmentScanWorker } from './segment-rows.ts';
 import { StoreComponents } from './store-components.ts';
+import type { LogBackendOptions } from './log-backend-options.ts';
 
 export { BackendFormatError };
-
-export interface LogBackendOptions extends BackendOptions {
-  readonly disk: Disk;
-  /** The store's directory, `member/snap/db.store`; created if it does not exist. */
-  readonly dir: string;
-  readonly clock: Clock;
-  readonly log: Log;
-  /**
-   * Checks the whole index when the store is opened, at checkpoints, and when it is closed, which
-   * takes long.
-   */
-  readonly verify?: boolean;
-  /**
-   * Called after the disk has failed (rule F-1) and the error was logged. Nothing is durable any
-   * more, and the member must stop.
-   */
-  readonly onError?: (error: DiskError) => void;
-  /**
-   * Called when the index is damaged while the store is in use: the member must stop, and its next
-   * start rebuilds the index.
-   */
-  readonly onIndexLost?: (error: IndexRebuildNeededError) => void;
-  /**
-   * Opens the store although the log is damaged. If the revision and key of a damaged row are still
-   * readable, the row is in the index, and reading it throws `StoreCorruptError`. Rows that cannot be
-   * recognised are missing. `damagedAtOpen` lists all of them. Without this option, opening a
-   * damaged log throws an error.
-   */
-  readonly opensDamaged?: boolean;
-  /** Starts a thread that helps to read the whole log when the index has to be built anew. */
-  readonly startSegmentHelper?: () => SegmentScanWorker;
-  /** Maximum number of finished segments with an open descriptor; default: `openSegmentsMin`. */
-  readonly openSegmentsMax?: number;
-  /** Replaces the constant of this name. */
-  readonly uncachedBytesMin?: number;
-}
 
 /**
  * etcd's batch settings, and segments of 64 MiB. Replaying the log since a checkpoint takes about

@@ -12,7 +12,7 @@ import { type CommitRecord, encodeCommitRecord, encodeSegmentHeader } from './fo
 import { LogSegmentFile, logStartPosition } from './log-file.ts';
 import type { LogChunk } from './log-store.ts';
 import { KillRecordBuffer } from './pending-kills.ts';
-import type { StoreComponents } from './store-components.ts';
+import type { StoreContext } from './store-context.ts';
 
 /**
  * When this many bytes are waiting, a commit starts immediately. That limits the memory, and what
@@ -55,7 +55,7 @@ export interface PendingLogWrites {
 }
 
 export class LogCommitter {
-  readonly #parts: StoreComponents;
+  readonly #parts: StoreContext;
   readonly kills = new KillRecordBuffer();
   readonly #image = new BucketImageWriter();
 
@@ -89,7 +89,7 @@ export class LogCommitter {
    */
   #tailUnsynced = false;
 
-  constructor(parts: StoreComponents) {
+  constructor(parts: StoreContext) {
     this.#parts = parts;
   }
 

@@ -22,7 +22,6 @@ import { DeadRowTracker } from './dead-rows.ts';
 import { BackendFormatError } from './format-error.ts';
 import { DiskHousekeeping } from './rewrite/housekeeping.ts';
 import { openIndexFiles, removeStaleIndexFiles } from './checkpoint/index-files.ts';
-import type { LogBackendOptions } from './log-backend.ts';
 import { LogCommitState } from './log-state.ts';
 import { SegmentStore } from './log-store.ts';
 import { createFirstSegment, openLogFiles } from './recovery/open-log.ts';
@@ -30,6 +29,7 @@ import { LogReplay } from './recovery/replay.ts';
 import { SegmentRewriteScheduler } from './rewrite/rewrite-schedule.ts';
 import { SegmentReaderPool } from './segment-readers.ts';
 import { verifyStore } from './repair/verify-store.ts';
+import type { LogBackendOptions } from './log-backend-options.ts';
 
 export class StoreComponents {
   readonly options: LogBackendOptions;

@@ -8,7 +8,26 @@ import {
   type HttpResponse,
 } from '../http.ts';
 import { Http2ErrorCode } from './frames.ts';
-import type { Http2Stream } from './stream.ts';
+import type { RequestHead } from './request-head.ts';
+import type { WireLimits } from '../limits.ts';
+import type { Clock } from '../../base/clock.ts';
+
+/** What an exchange needs from its `Http2Stream`. */
+export interface ExchangeStream {
+  readonly connection: {
+    readonly host: { readonly grpc: { readonly clock: Clock } };
+    readonly limits: WireLimits;
+    readonly peer: CallPeerInfo;
+    readonly secure: boolean;
+    resetStream(stream: ExchangeStream, code: Http2ErrorCode): void;
+  };
+  readonly head: RequestHead;
+  readonly queuedBytes: number;
+  setPaused(paused: boolean): void;
+  sendHead(status: number, fields: readonly (readonly [string, string])[], end: boolean): void;
+  sendBody(chunk: Uint8Array): void;
+  endBody(): void;
+}
 
 export class HttpExchange implements HttpRequest, HttpResponse {
   readonly method: string;
@@ -24,7 +43,7 @@ export class HttpExchange implements HttpRequest, HttpResponse {
   headSent = false;
   waits = false;
   ended = false;
-  readonly #stream: Http2Stream;
+  readonly #stream: ExchangeStream;
   #headers: ReadonlyMap<string, string> | undefined = undefined;
   #head: { readonly status: number; readonly fields: readonly (readonly [string, string])[] } | undefined = undefined;
   #wantsDrain = false;
@@ -35,7 +54,7 @@ export class HttpExchange implements HttpRequest, HttpResponse {
   #held: Uint8Array[] = [];
   heldBytes = 0;
 
-  constructor(stream: Http2Stream) {
+  constructor(stream: ExchangeStream) {
     const { head, connection } = stream;
     this.#stream = stream;
     this.method = head.method;

@@ -3,12 +3,17 @@
  * exchange.
  */
 import type { Timer } from '../../base/clock.ts';
-import type { ProtoCodec } from '../../api/proto-io.ts';
+import type { ProtoCodec, ProtoWriter } from '../../api/proto-io.ts';
 import { Code, type Status } from '../../api/status.ts';
 import { encodeGrpcMessageHeader } from '../grpc-headers.ts';
-import type { ConnectionLoad } from '../call.ts';
-import { grpcContentType, ServerCall, type CallTransport, type GrpcRequestHead } from '../server-call.ts';
-import type { Http2ServerConnection } from './connection.ts';
+import type { ConnectionLoad, CallPeerInfo } from '../call.ts';
+import {
+  grpcContentType,
+  ServerCall,
+  type CallTransport,
+  type GrpcRequestHead,
+  type GrpcServer,
+} from '../server-call.ts';
 import {
   Http2ErrorCode,
   Http2Flag,
@@ -19,6 +24,8 @@ import {
 } from './frames.ts';
 import { HttpExchange } from './http-exchange.ts';
 import type { RequestHead } from './request-head.ts';
+import type { HttpHandler } from '../http.ts';
+import type { WireLimits } from '../limits.ts';
 
 /**
  * Parts up to this size are copied into the connection's buffer; larger ones are passed to the
@@ -38,9 +45,34 @@ const earlyEndMs = 200;
 /** How a stream's sending side ends once its queue is empty. */
 type StreamEnding = 'data' | Status;
 
+/** What a stream needs from its `Http2ServerConnection`. */
+export interface StreamConnection extends ConnectionLoad {
+  readonly host: { readonly grpc: GrpcServer; readonly http: HttpHandler };
+  readonly peer: CallPeerInfo;
+  readonly secure: boolean;
+  readonly limits: WireLimits;
+  readonly nowMs: number;
+  readonly congested: boolean;
+  resetStream(stream: Http2Stream, code: Http2ErrorCode): void;
+  removeStream(stream: Http2Stream): void;
+  out(): ProtoWriter;
+  sent(): void;
+  windowUpdate(id: number, increment: number): void;
+  maySend(length: number): boolean;
+  consumeSendWindow(length: number): void;
+  queued(bytes: number): void;
+  dataOut(id: number, length: number): ProtoWriter;
+  grpcHeaders(id: number): void;
+  grpcOk(id: number): void;
+  headers(id: number, status: number, fields: readonly (readonly [string, string])[], endStream: boolean): void;
+  writeBytes(bytes: Uint8Array): void;
+  wantSend(stream: Http2Stream): void;
+  beginNow(stream: Http2Stream): void;
+}
+
 export class Http2Stream implements CallTransport {
   readonly id: number;
-  readonly connection: Http2ServerConnection;
+  readonly connection: StreamConnection;
   readonly head: RequestHead;
   /** Stored here rather than in the head, which several requests share. */
   readonly timeoutMs: number;
@@ -74,7 +106,7 @@ export class Http2Stream implements CallTransport {
 
   constructor(
     id: number,
-    connection: Http2ServerConnection,
+    connection: StreamConnection,
     head: RequestHead,
     timeoutMs: number,
     sendWindow: number,

@@ -128,13 +128,13 @@ describe('manual pages', () => {
   it('say what stands in the folder of them', () => {
     const dir = join(top, 'man');
     const there = new Map(readdirSync(dir).map((name) => [name, readFileSync(join(dir, name), 'utf8')]));
-    const made = renderManPages();
+    const made = renderManPages(clientRootCommand);
     expect([...made.keys()].sort()).toEqual([...there.keys()].sort());
     for (const [name, text] of made) expect(text, name).toBe(there.get(name));
   });
 
   it('are printed one by one, and written together', async () => {
-    const made = renderManPages();
+    const made = renderManPages(clientRootCommand);
     expect(await commandLine(['man', 'lease', 'grant'])).toMatchObject({
       code: 0,
       stdout: made.get('tsetcd-lease-grant.1'),

@@ -3,8 +3,9 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ConsoleParams, BatchProgressMessage, JobSummary, RunningBatch } from '../../protocol.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { useUnloadWarning } from '../route.ts';
-import { callConsoleApi, streamConsoleApi, ConsoleRequestError } from '../api-client.ts';
+import { callConsoleApi, streamConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
+import { ConsoleRequestError } from '../request-error.ts';
 
 /**
  * A change that this page has begun is shown as one of another page after this time, ms, if it still

@@ -8,8 +8,9 @@ import type { ConsoleParams, JsonBytes, JsonKeyValue } from '../../protocol.ts';
 import { jsonBytesEqual } from '../bytes.ts';
 import { DiffView } from './diff-view.tsx';
 import { Notice, useUnmountSignal } from '../components.tsx';
-import { callConsoleApi, ConsoleRequestError } from '../api-client.ts';
+import { callConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
+import { ConsoleRequestError } from '../request-error.ts';
 
 export interface WriteReviewProps {
   readonly name: JsonBytes;

@@ -19,7 +19,7 @@ import type { Status } from '../../../api/status.ts';
 import { mustExist } from '../../../base/invariant.ts';
 import { CooperativeScheduler, type CooperativeTask } from '../../../base/cooperative-scheduler.ts';
 import type { UnaryCall } from '../../../wire/call.ts';
-import type { RangeResult, MvccReadError } from '../../mvcc/types.ts';
+import type { RangeResult } from '../../mvcc/types.ts';
 import type { RangeRowCollector } from '../../../store/range-row-collector.ts';
 import {
   returnsRowsAsStored,
@@ -34,6 +34,7 @@ import { sendLargeRangeResponse, syncRangeRowsMax } from './large-response.ts';
 import { ChunkedRangeSender } from './chunked-range-sender.ts';
 import { ReadScheduler, type ScheduledRead } from './read-scheduler.ts';
 import { ReadOnlyTxnJob } from './txn-read.ts';
+import type { MvccReadError } from '../../mvcc/errors.ts';
 
 /** Maximum number of `RangeRead`s kept for reuse: about as many as there are in one turn. */
 const pooledReadsMax = 1024;

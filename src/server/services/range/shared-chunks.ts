@@ -4,7 +4,6 @@
  *
  * Chunks are kept only while several such streams are open.
  */
-import type { RangeStreamChunk } from './stream-chunker.ts';
 
 /** Limit for the chunks of all streams. Beyond it, each stream reads its own. */
 export const sharedChunkBytesMax = 32 * 1024 * 1024;
@@ -54,4 +53,12 @@ export class RangeChunkCache {
       },
     };
   }
+}
+
+export interface RangeStreamChunk {
+  /** The rows as fields of a RangeResponse. */
+  readonly parts: readonly Uint8Array[];
+  readonly rows: number;
+  readonly bytes: number;
+  readonly isLast: boolean;
 }

@@ -8,21 +8,13 @@
 import { RangeRowCollector } from '../../../store/range-row-collector.ts';
 import type { ResumableRangeWalk } from '../../mvcc/row-walk.ts';
 import { stripValueAndLease } from '../../txn/row-fields.ts';
-import type { ChunkCacheHandle } from './shared-chunks.ts';
+import type { ChunkCacheHandle, RangeStreamChunk } from './shared-chunks.ts';
 
 const firstChunkKeys = 10;
 /** Largest chunk when the client's limit is negative. */
 const oneChunkKeysMax = 10_000;
 /** Rows between two looks at the clock: they take 0.05 ms, or 10 ms if each has the largest size. */
 const rowsPerStep = 16;
-
-export interface RangeStreamChunk {
-  /** The rows as fields of a RangeResponse. */
-  readonly parts: readonly Uint8Array[];
-  readonly rows: number;
-  readonly bytes: number;
-  readonly isLast: boolean;
-}
 
 export interface RangeRowSource {
   /** Appends up to `rowsMax` rows, and perhaps none. @returns false at their end */

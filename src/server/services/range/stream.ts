@@ -28,8 +28,8 @@ import type { GuardedStreamRequest, StreamCallScope } from '../stream-scope.ts';
 import { revisionErrorStatus, readErrorStatusOrThrow } from '../../txn/revision-status.ts';
 import { beginRangeStreamSpan } from '../../observe/request-spans.ts';
 import { pauseEveryStep, runStepsUntilCancelled } from './large-response.ts';
-import { RangeChunkCache } from './shared-chunks.ts';
-import { type RangeStreamChunk, arrayRowSource, RangeStreamChunker, storeRowSource } from './stream-chunker.ts';
+import { RangeChunkCache, type RangeStreamChunk } from './shared-chunks.ts';
+import { arrayRowSource, RangeStreamChunker, storeRowSource } from './stream-chunker.ts';
 import { type ScheduledRangeStream, RangeStreamScheduler } from './stream-scheduler.ts';
 
 type RangeStreamScope = StreamCallScope<RangeRequest, RangeStreamResponse>;

@@ -8,13 +8,14 @@ import { emptyBytes } from '../../../base/bytes.ts';
 import { mustExist } from '../../../base/invariant.ts';
 import type { CooperativeScheduler, CooperativeTask } from '../../../base/cooperative-scheduler.ts';
 import type { UnaryCall } from '../../../wire/call.ts';
-import { CompactedError, type RangeQuery, type RangeResult } from '../../mvcc/types.ts';
+import type { RangeQuery, RangeResult } from '../../mvcc/types.ts';
 import { countsInTxnMetric, executeReadTxnSteps, type TxnOutcome } from '../../txn/execute.ts';
 import { readErrorStatusOrThrow } from '../../txn/revision-status.ts';
 import { unlimitedTimeSlice, runStepsToCompletion, type TimeSliceBudget, type PausableSteps } from '../../txn/steps.ts';
 import type { ServiceContext } from '../context.ts';
 import { pauseEveryStep, runStepsUntilCancelled } from './large-response.ts';
 import type { ScheduledRead, ReadScheduler } from './read-scheduler.ts';
+import { CompactedError } from '../../mvcc/errors.ts';
 
 /**
  * How often the transaction starts again at the newest revision, when its own was compacted

@@ -4,8 +4,8 @@ import { DiskError } from '../../../base/disk.ts';
 import { indexPageBytes } from '../../index/page-format.ts';
 import { type CheckpointState, CheckpointWriter } from './checkpoint.ts';
 import type { CommitRecord, LogPosition } from '../format.ts';
-import type { LogSnapshot } from '../recovery/log-scan.ts';
-import type { StoreComponents } from '../store-components.ts';
+import type { StoreContext } from '../store-context.ts';
+import type { CheckpointResult } from '../store-context.ts';
 
 /**
  * A large index is written only after the log has grown by up to this many times `checkpointBytes`.
@@ -21,15 +21,6 @@ const logBytesPerTableEntry = 64;
 const idleMs = 60_000;
 const idleBytes = 1024 * 1024;
 
-/**
- * The end of the log that the checkpoint contains and, if requested, the rows that were dead when
- * it began.
- */
-export interface CheckpointResult {
-  readonly snapshot: LogSnapshot | undefined;
-  readonly end: LogPosition;
-}
-
 interface CheckpointRequest {
   readonly snapshot: boolean;
   readonly done: (result: CheckpointResult) => void;
@@ -37,7 +28,7 @@ interface CheckpointRequest {
 }
 
 export class CheckpointSchedule {
-  readonly #parts: StoreComponents;
+  readonly #parts: StoreContext;
   #run: CheckpointWriter | undefined;
   #pendingRequests: CheckpointRequest[] = [];
   /** Rejects the callers that wait for the current checkpoint. */
@@ -48,7 +39,7 @@ export class CheckpointSchedule {
   /** Runs while a start would have much to replay. */
   #idleTimer: Timer | undefined;
 
-  constructor(parts: StoreComponents) {
+  constructor(parts: StoreContext) {
     this.#parts = parts;
   }
 

@@ -19,8 +19,8 @@ import {
   revlogRecordType,
 } from '../format.ts';
 import type { LogSegmentFile } from '../log-file.ts';
-import type { SegmentStore } from '../log-store.ts';
 import { identifyCorruptRow, isSingleCorruptRecord, findNextIntactRecord } from '../repair/salvage.ts';
+import type { SkippableCorruptRanges } from '../repair/skippable-ranges.ts';
 
 /**
  * Number of bytes that a scan reads at a time. A single row can keep the whole block in memory, so
@@ -38,13 +38,24 @@ const skippedRecordsMax = 2048;
 /** Bytes of skipped records between two pauses. Their checksums take about 1 ms. */
 const skippedBytesMax = 1024 * 1024;
 
+/** What a scan needs from `SegmentStore`. */
+export interface ScannedSegments {
+  readonly files: readonly LogSegmentFile[];
+  readonly rowless: SkippableCorruptRanges;
+  readByteRange(file: LogSegmentFile, from: number, to: number, into?: Buffer): Buffer;
+  directoryOf(file: LogSegmentFile): ReturnType<LogSegmentFile['directory']>;
+  isDead(file: LogSegmentFile, offset: number): boolean;
+  copyBits(file: LogSegmentFile, stretch: number): Uint8Array | undefined;
+  releaseSnapshot(s: LogSnapshot): void;
+}
+
 /** The snapshot was given up: it was idle for too long, or the store was closed. */
 export class SnapshotExpiredError extends Error {
   readonly code = 'snapshot-expired';
 }
 
 export class LogSnapshot {
-  readonly #store: SegmentStore;
+  readonly #store: ScannedSegments;
   readonly files: readonly { readonly file: LogSegmentFile; readonly end: number }[];
   /** Whether a scan has read from the snapshot since `idleSince` was last set. */
   wasRead = false;
@@ -57,7 +68,7 @@ export class LogSnapshot {
   #expired: string | undefined;
   #users = 1;
 
-  constructor(store: SegmentStore, bornAt: number) {
+  constructor(store: ScannedSegments, bornAt: number) {
     this.#store = store;
     this.idleSince = bornAt;
     this.files = store.files.map((file) => ({ file, end: file.end }));
@@ -132,7 +143,7 @@ export class LogSnapshot {
 }
 
 export class LogScan implements RowScan {
-  readonly #store: SegmentStore;
+  readonly #store: ScannedSegments;
   readonly #snapshot: LogSnapshot;
   readonly #from: number;
   readonly #to: number;
@@ -156,7 +167,7 @@ export class LogScan implements RowScan {
 
   /** Takes over one use of the snapshot, and releases it at the end. */
   constructor(
-    store: SegmentStore,
+    store: ScannedSegments,
     snapshot: LogSnapshot,
     from: number,
     to: number,

@@ -47,7 +47,7 @@ import {
 import { RevisionSet } from '../revision-set.ts';
 import { workerSortBatchBytes, type SegmentScanResult } from '../segment-rows.ts';
 import { type ScannedSegmentRange, ParallelSegmentScan } from '../parallel-segment-scan.ts';
-import type { StoreComponents } from '../store-components.ts';
+import type { StoreContext } from '../store-context.ts';
 import { UnmarkedDeadRows } from '../repair/unmarked-dead-rows.ts';
 import { correctSingleByteError } from '../repair/single-byte-error.ts';
 
@@ -73,7 +73,7 @@ export interface TornTail {
 }
 
 export class LogReplay {
-  readonly #parts: StoreComponents;
+  readonly #parts: StoreContext;
   /** The position up to which the log was durable when the index was last written. */
   readonly #knownDurable: LogPosition;
   /** Rows that were found damaged when the log was read; only with `opensDamaged`. */
@@ -98,7 +98,7 @@ export class LogReplay {
 
   #loggedAtMs: number;
 
-  constructor(parts: StoreComponents, knownDurable: LogPosition) {
+  constructor(parts: StoreContext, knownDurable: LogPosition) {
     this.#parts = parts;
     this.#knownDurable = knownDurable;
     this.#loggedAtMs = parts.clock.mono();

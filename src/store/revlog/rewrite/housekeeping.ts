@@ -6,7 +6,7 @@
 import type { Timer } from '../../../base/clock.ts';
 import type { DiskError, DiskThread } from '../../../base/disk.ts';
 import type { LogSegmentFile } from '../log-file.ts';
-import type { StoreComponents } from '../store-components.ts';
+import type { StoreContext } from '../store-context.ts';
 
 /** Pause after a failure, before the next attempt. */
 const pauseMs = 30 * 1000;
@@ -14,7 +14,7 @@ const pauseMs = 30 * 1000;
 const logIntervalMs = 10 * 60 * 1000;
 
 export class DiskHousekeeping {
-  readonly #parts: StoreComponents;
+  readonly #parts: StoreContext;
   #thread: DiskThread | undefined;
   #pause: Timer | undefined;
   /** Time of the last log line about each failure. */
@@ -22,7 +22,7 @@ export class DiskHousekeeping {
   /** Files that the disk refused to remove. */
   readonly #unremoved: string[] = [];
 
-  constructor(parts: StoreComponents) {
+  constructor(parts: StoreContext) {
     this.#parts = parts;
   }
 

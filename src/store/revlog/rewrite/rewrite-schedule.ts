@@ -10,7 +10,7 @@ import type { LogSegmentFile } from '../log-file.ts';
 import { SnapshotExpiredError } from '../recovery/log-scan.ts';
 import { rewriteDeadShareThreshold, chooseNextRewrite, planRewriteGroups } from './rewrite-groups.ts';
 import { rewriteSegments } from './rewrite.ts';
-import type { StoreComponents } from '../store-components.ts';
+import type { StoreContext } from '../store-context.ts';
 
 /**
  * If readers still use replaced segments of more than this size, no further segment is replaced
@@ -27,14 +27,14 @@ const heldMsMaxDefault = 60 * 60 * 1000;
 type RewriteReason = 'background' | 'defragmentation';
 
 export class SegmentRewriteScheduler {
-  readonly #parts: StoreComponents;
+  readonly #parts: StoreContext;
   #session: Promise<void> | undefined;
   /** Whether a segment is being rewritten, in the background or for a defragmentation. */
   #isWriting = false;
   /** True during a defragmentation, so that no background rewrite begins. */
   isHeld = false;
 
-  constructor(parts: StoreComponents) {
+  constructor(parts: StoreContext) {
     this.#parts = parts;
   }
 

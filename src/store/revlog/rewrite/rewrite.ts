@@ -37,7 +37,7 @@ import {
 import { LogSegmentFile, RowDirectory } from '../log-file.ts';
 import { type LogSnapshot, SnapshotExpiredError } from '../recovery/log-scan.ts';
 import { isSingleCorruptRecord, findNextIntactRecord } from '../repair/salvage.ts';
-import type { StoreComponents } from '../store-components.ts';
+import type { StoreContext } from '../store-context.ts';
 
 /** Bytes read and copied in one slice: less than 1 ms with checksums. */
 const sliceBytes = 256 * 1024;
@@ -58,12 +58,12 @@ export interface SegmentRewriteJob {
  * Runs one rewrite. A failure leaves the store unchanged, and removes the new file. @throws
  * DiskError, StoreCorruptError, SnapshotExpiredError
  */
-export function rewriteSegments(parts: StoreComponents, job: SegmentRewriteJob): Promise<LogSegmentFile> {
+export function rewriteSegments(parts: StoreContext, job: SegmentRewriteJob): Promise<LogSegmentFile> {
   return new Promise((resolve, reject) => new SegmentRewrite(parts, job, resolve, reject));
 }
 
 class SegmentRewrite {
-  readonly #parts: StoreComponents;
+  readonly #parts: StoreContext;
   readonly #job: SegmentRewriteJob;
   readonly #resolve: (file: LogSegmentFile) => void;
   readonly #reject: (error: unknown) => void;
@@ -86,7 +86,7 @@ class SegmentRewrite {
   readonly #marks: { readonly offset: number; readonly size: number }[] = [];
 
   constructor(
-    parts: StoreComponents,
+    parts: StoreContext,
     job: SegmentRewriteJob,
     resolve: (file: LogSegmentFile) => void,
     reject: (error: unknown) => void,

@@ -3,9 +3,10 @@ import fs, { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeF
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { openLogSink, type LogSink } from '../../../../src/host/log/log.ts';
+import { openLogSink } from '../../../../src/host/log/log.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
+import type { LogSink } from '../../../../src/host/log/log-sink.ts';
 
 const place = scratch();
 

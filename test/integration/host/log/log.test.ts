@@ -5,8 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { createLog, openLogSink, type LogSink } from '../../../../src/host/log/log.ts';
+import { createLog, openLogSink } from '../../../../src/host/log/log.ts';
 import { sleep, until } from '../../../support/wait.mjs';
+import type { LogSink } from '../../../../src/host/log/log-sink.ts';
 
 const top = join(import.meta.dirname, '../../../..');
 

@@ -1,16 +1,12 @@
 // Random operations give what the list of versions gives, at every revision that is not compacted, while compactions and sliced reads run.
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import {
-  CompactedError,
-  FutureRevisionError,
-  type RangeQuery,
-  type RangeResult,
-} from '../../../../src/server/mvcc/types.ts';
+import type { RangeQuery, RangeResult } from '../../../../src/server/mvcc/types.ts';
 import type { Backend } from '../../../../src/store/backend.ts';
 import { readRowKeyAsLatin1 } from '../../../../src/server/mvcc/key-value.ts';
 import { bytes, decodeKv, Harness, query } from '../../../unit/server/mvcc/harness.ts';
 import { ListModel, rowText, type ModelKv } from '../../../unit/server/mvcc/list-model.ts';
+import { CompactedError, FutureRevisionError } from '../../../../src/server/mvcc/errors.ts';
 
 const opsPerSeed = 20_000;
 const seeds = [1, 2, 3, 4, 5];

@@ -2,9 +2,8 @@
 // resumable, bookmarkable, filtered rightly, and its former values are right (G-W-1 … G-W-10).
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import type { WatchDelivery, WatchOptions } from '../../../../src/server/mvcc/types.ts';
-import type { Watcher } from '../../../../src/server/mvcc/watcher.ts';
-import type { WatchStream } from '../../../../src/server/mvcc/watch-stream.ts';
+import type { WatchOptions } from '../../../../src/server/mvcc/types.ts';
+import type { Watcher, WatchDelivery, WatchStream } from '../../../../src/server/mvcc/watcher.ts';
 import type { KeyRange } from '../../../../src/store/backend.ts';
 import { bytes, decodeKv, Harness, watchOptions } from '../../../unit/server/mvcc/harness.ts';
 import { ListModel, type ModelVersion } from '../../../unit/server/mvcc/list-model.ts';

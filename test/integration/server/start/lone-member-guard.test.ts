@@ -1,8 +1,8 @@
 // When a member that is alone by its data learns from its callers that it was not, and whom it lets in.
 import { describe, expect, it } from 'vitest';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import type { RemoteClusterView } from '../../../../src/server/membership/remote-cluster.ts';
 import { LoneMemberGuard } from '../../../../src/server/start/lone-member-guard.ts';
+import type { ClusterMember } from '../../../../src/server/membership/member-json.ts';
 
 const member = (id: bigint, more: Partial<ClusterMember> = {}): ClusterMember => ({
   id,

@@ -9,8 +9,9 @@ import {
 import { Auth, Cluster, KV, Lease, Maintenance, type MethodDef, Watch } from '../../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import type { ResponseKind, ResponsesByKind } from '../../../../src/commands/printers/response-kinds.ts';
-import { makePrinter, type PrintOptions } from '../../../../src/commands/printers/printer.ts';
+import { makePrinter } from '../../../../src/commands/printers/printer.ts';
 import { written, type Written } from '../written.ts';
+import type { PrintOptions } from '../../../../src/commands/printers/print-options.ts';
 
 let said: Written;
 beforeEach(() => {

@@ -1,12 +1,13 @@
 // Everything that lists, in the formats that are our own: csv, grid, jsonl and yaml.
 import { afterEach, describe, expect, it } from 'vitest';
 import type { ResponseKind, ResponsesByKind } from '../../../../src/commands/printers/response-kinds.ts';
-import { makePrinter, type PrintOptions } from '../../../../src/commands/printers/printer.ts';
+import { makePrinter } from '../../../../src/commands/printers/printer.ts';
 import { AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, KV, Lease, Maintenance, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import fs from 'node:fs';
 import { replace } from '../../../support/command-line.ts';
+import type { PrintOptions } from '../../../../src/commands/printers/print-options.ts';
 
 const options = (more: Partial<PrintOptions> = {}): PrintOptions => ({
   hex: false,

@@ -3,9 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
 import { refuseCopiedDataDir } from '../../../../src/server/bootstrap/copied-data.ts';
 import type { BootstrapOptions } from '../../../../src/server/bootstrap/bootstrap-options.ts';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { computeClusterId, formatIdAsHex } from '../../../../src/server/membership/ids.ts';
-import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
+import { formatMemberJson, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import { configOf } from './harness.ts';
 

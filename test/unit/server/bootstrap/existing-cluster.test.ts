@@ -6,7 +6,6 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { bootstrap, type BootstrapResult } from '../../../../src/server/bootstrap/bootstrap.ts';
 import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
 import { type HostResolver, PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import {
   computeClusterId as makeClusterId,
   formatIdAsHex,
@@ -14,6 +13,7 @@ import {
 } from '../../../../src/server/membership/ids.ts';
 import { openAt } from '../offline/harness.ts';
 import { clock, configOf } from './harness.ts';
+import type { ClusterMember } from '../../../../src/server/membership/member-json.ts';
 
 const a: ClusterMember = {
   id: 0xan,

@@ -3,8 +3,12 @@ import { describe, expect, it } from 'vitest';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
 import { type ConfChange, ConfChangeType, type Entry, EntryType, type HardState } from '../../../../src/raft/types.ts';
 import { planForceNewCluster } from '../../../../src/server/bootstrap/force-new-cluster.ts';
-import { ClusterMembership, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { decodeMemberContext, encodeMemberContext } from '../../../../src/server/membership/member-json.ts';
+import { ClusterMembership } from '../../../../src/server/membership/cluster.ts';
+import {
+  decodeMemberContext,
+  encodeMemberContext,
+  type ClusterMember,
+} from '../../../../src/server/membership/member-json.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 
 const T = ConfChangeType;

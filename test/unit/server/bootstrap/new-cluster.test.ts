@@ -13,9 +13,8 @@ import {
 } from '../../../../src/server/bootstrap/new-cluster.ts';
 import { PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { computeClusterId, computeMemberId } from '../../../../src/server/membership/ids.ts';
-import { decodeMember } from '../../../../src/server/membership/member-json.ts';
+import { decodeMember, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import { openAt } from '../offline/harness.ts';
 import { clock, configOf } from './harness.ts';

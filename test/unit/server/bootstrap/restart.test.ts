@@ -8,8 +8,7 @@ import type { Entry, HardState, SnapshotMetadata } from '../../../../src/raft/ty
 import { bootstrap, type BootstrapResult } from '../../../../src/server/bootstrap/bootstrap.ts';
 import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
 import { PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
+import { formatMemberJson, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import { formatIdAsHex } from '../../../../src/server/membership/ids.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';

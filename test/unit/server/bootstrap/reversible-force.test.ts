@@ -4,8 +4,7 @@ import { InternalRaftRequest, PutRequest } from '../../../../src/api/gen/etcdser
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
 import { ConfChangeType, type Entry, EntryType } from '../../../../src/raft/types.ts';
 import { findRejoinableMembers } from '../../../../src/server/bootstrap/reversible-force.ts';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { encodeMemberContext } from '../../../../src/server/membership/member-json.ts';
+import { encodeMemberContext, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 
 const change = (type: ConfChangeType, nodeId: bigint): Entry => ({
   Type: EntryType.EntryConfChange,

@@ -8,9 +8,8 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import type { BootstrapOptions } from '../../../../src/server/bootstrap/bootstrap-options.ts';
 import { refuseUnsafeForce } from '../../../../src/server/bootstrap/unsafe-force.ts';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { formatIdAsHex } from '../../../../src/server/membership/ids.ts';
-import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
+import { formatMemberJson, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import { configOf } from './harness.ts';
 

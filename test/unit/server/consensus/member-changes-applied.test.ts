@@ -9,9 +9,13 @@ import { type ConfChange, ConfChangeType, type Entry } from '../../../../src/raf
 import type { MemberChangeCallback } from '../../../../src/server/consensus/facade.ts';
 import { LeaderTracker } from '../../../../src/server/consensus/leader-tracker.ts';
 import { MembershipChanger, type MembershipChangerOptions } from '../../../../src/server/consensus/member-changes.ts';
-import { ClusterMembership, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
+import { ClusterMembership } from '../../../../src/server/membership/cluster.ts';
 import { computeMemberId } from '../../../../src/server/membership/ids.ts';
-import { decodeMemberContext, encodeMemberContext } from '../../../../src/server/membership/member-json.ts';
+import {
+  decodeMemberContext,
+  encodeMemberContext,
+  type ClusterMember,
+} from '../../../../src/server/membership/member-json.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 

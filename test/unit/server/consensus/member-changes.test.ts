@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MembershipChanger, type MembershipChangerOptions } from '../../../../src/server/consensus/member-changes.ts';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
+import type { ClusterMember } from '../../../../src/server/membership/member-json.ts';
 
 const minute = 60_000;
 

@@ -3,9 +3,9 @@ import { beforeEach, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { HealthPages } from '../../../../src/server/http/health.ts';
-import { CompactedError, CorruptRowError } from '../../../../src/server/mvcc/types.ts';
 import { openEndedKeyRange } from '../../../../src/store/key-ranges.ts';
 import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
+import { CompactedError, CorruptRowError } from '../../../../src/server/mvcc/errors.ts';
 
 type Parts = ConstructorParameters<typeof HealthPages>;
 

@@ -6,13 +6,14 @@ import { describe, expect, it } from 'vitest';
 import { errors } from '../../../../src/api/status.ts';
 import { utf8Text } from '../../../../src/base/bytes.ts';
 import { ConfChangeType } from '../../../../src/raft/types.ts';
-import { ClusterMembership, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
+import { ClusterMembership } from '../../../../src/server/membership/cluster.ts';
 import { computeClusterId, formatIdAsHex, computeMemberId } from '../../../../src/server/membership/ids.ts';
 import {
   decodeMember,
   decodeMemberContext,
   encodeMemberContext,
   formatMemberJson,
+  type ClusterMember,
 } from '../../../../src/server/membership/member-json.ts';
 import {
   checkAddVoter,

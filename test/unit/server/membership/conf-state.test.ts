@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { ConfState } from '../../../../src/raft/types.ts';
-import { ClusterMembership, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
+import { ClusterMembership } from '../../../../src/server/membership/cluster.ts';
 import {
   confStateOfMembers,
   readStoredMembers,
@@ -10,7 +10,7 @@ import {
   confStateWithoutUnknownIds,
 } from '../../../../src/server/membership/conf-state.ts';
 import { formatIdAsHex } from '../../../../src/server/membership/ids.ts';
-import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
+import { formatMemberJson, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 
 const member = (id: bigint, isLearner = false): ClusterMember => ({

@@ -1,7 +1,7 @@
 // A row that cannot be read: who asks for it is told so, the member says whether it goes on, and all else goes on as before.
 import { describe, expect, test } from 'vitest';
 import { indexSweepVersionsPerStep } from '../../../../src/server/mvcc/index-sweep.ts';
-import { CorruptRowError, type RangeResult, type MvccReadError } from '../../../../src/server/mvcc/types.ts';
+import type { RangeResult } from '../../../../src/server/mvcc/types.ts';
 import { StoreCorruptError, type KeyRange, type RowScan, type RowScanOptions } from '../../../../src/store/backend.ts';
 import {
   bytes,
@@ -14,6 +14,7 @@ import {
   rangeText,
   watchOptions,
 } from './harness.ts';
+import { CorruptRowError, type MvccReadError } from '../../../../src/server/mvcc/errors.ts';
 
 interface Damage {
   readonly h: Harness;

@@ -1,7 +1,7 @@
 // A long read at an old revision is whole, though that revision is compacted while it runs: a compaction waits for the readers before it.
 import { expect, test } from 'vitest';
-import { CompactedError } from '../../../../src/server/mvcc/types.ts';
 import { everything, Harness, query } from './harness.ts';
+import { CompactedError } from '../../../../src/server/mvcc/errors.ts';
 
 test('a range that began before a compaction has every key', () => {
   const h = new Harness({ compactionBatchRows: 50 });

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { CompactedError, FutureRevisionError, type RangeResult } from '../../../../src/server/mvcc/types.ts';
+import type { RangeResult } from '../../../../src/server/mvcc/types.ts';
 import { bytes, everything, Harness, keyRange, prefix, query, rangeText } from './harness.ts';
+import { CompactedError, FutureRevisionError } from '../../../../src/server/mvcc/errors.ts';
 
 describe('revisions', () => {
   test('start at 1, and go up by one for a txn that changed something', () => {

@@ -2,8 +2,8 @@
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { pendingWatchBytesMax, pendingWatchChangesMax } from '../../../../src/server/mvcc/watch-notifier.ts';
 import { victimRetryMs, pendingProgressRequestsMax } from '../../../../src/server/mvcc/watch-hub.ts';
-import type { WatchStream } from '../../../../src/server/mvcc/watch-stream.ts';
 import { bytes, eventText, everything, Harness, keyRange, watchOptions } from './harness.ts';
+import type { WatchStream } from '../../../../src/server/mvcc/watcher.ts';
 
 let h: Harness;
 /** Events of each watcher, by its stream and id. */

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import type { WatchDelivery, WatchOptions } from '../../../../src/server/mvcc/types.ts';
-import type { WatchStream } from '../../../../src/server/mvcc/watch-stream.ts';
+import type { WatchOptions } from '../../../../src/server/mvcc/types.ts';
 import type { KeyRange } from '../../../../src/store/backend.ts';
 import { watchBatchRevisionsMax, catchUpWatchersPerPassMax } from '../../../../src/server/mvcc/catch-up.ts';
 import type { WatchableStore } from '../../../../src/server/mvcc/store.ts';
 import { bytes, eventText, everything, Harness, keyRange, prefix, watchOptions } from './harness.ts';
+import type { WatchDelivery, WatchStream } from '../../../../src/server/mvcc/watcher.ts';
 
 /** A stream whose receiver takes everything while `open`, and what it took, by watcher. */
 class Receiver {

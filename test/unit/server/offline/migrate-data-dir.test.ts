@@ -16,8 +16,11 @@ import {
   EntryType,
 } from '../../../../src/raft/types.ts';
 import { resolveDataDirPaths, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { decodeMember, encodeMemberContext } from '../../../../src/server/membership/member-json.ts';
+import {
+  decodeMember,
+  encodeMemberContext,
+  type ClusterMember,
+} from '../../../../src/server/membership/member-json.ts';
 import { encodeV2StoreSnapshot } from '../../../../src/server/membership/v2-snapshot.ts';
 import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';
 import { migrateFromEtcd, migrateToEtcd, readRaftState } from '../../../../src/server/offline/migrate-data-dir.ts';

@@ -1,7 +1,7 @@
 // Whose vote could cost acknowledged writes: a member's that came back without its data, while others may have more than this one.
 import { expect, it } from 'vitest';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { PeerDataLossDetector } from '../../../../src/server/peer/data-loss-detector.ts';
+import type { ClusterMember } from '../../../../src/server/membership/member-json.ts';
 
 /** Members 1 to `count`; those in `served` have served clients. */
 const list = (count: number, served: readonly number[]): ClusterMember[] =>

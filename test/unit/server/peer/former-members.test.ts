@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { createFormerClusterGuard } from '../../../../src/server/peer/former-members.ts';
+import type { ClusterMember } from '../../../../src/server/membership/member-json.ts';
 
 type List = readonly ClusterMember[];
 

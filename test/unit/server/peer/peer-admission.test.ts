@@ -2,7 +2,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import {
   withPeerDistrustChecks,
   PeerAdmission,
@@ -12,6 +11,7 @@ import {
   returningMemberAdmissionRule,
   type PeerDistrustReason,
 } from '../../../../src/server/peer/peer-admission.ts';
+import type { ClusterMember } from '../../../../src/server/membership/member-json.ts';
 
 const own = (...clientUrls: string[]): ClusterMember => ({
   id: 1n,

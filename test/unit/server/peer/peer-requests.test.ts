@@ -3,8 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { emptyKeyspaceCompactRev } from '../../../../src/server/consensus/peer-transport.ts';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
+import { formatMemberJson, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import type { PeerHttpResponse, PeerRequestOptions, PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import {
   fetchPeerHashKv,

@@ -3,10 +3,10 @@ import { beforeEach, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { type MemberId, noMemberId } from '../../../../src/raft/types.ts';
-import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { RemovalNoticeHandler } from '../../../../src/server/peer/removal-notices.ts';
 import { DivergedPeers } from '../../../../src/server/peer/diverged-peers.ts';
 import { clock } from '../bootstrap/harness.ts';
+import type { ClusterMember } from '../../../../src/server/membership/member-json.ts';
 
 const voters = (...ids: bigint[]): ClusterMember[] =>
   ids.map((id) => ({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false }));

@@ -10,7 +10,6 @@ import { createTokenProvider } from '../../../../src/server/auth/create-token-pr
 import { parseAuthTokenOptions } from '../../../../src/server/auth/token-options.ts';
 import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
 import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
-import { RowRepairPendingError } from '../../../../src/server/mvcc/types.ts';
 import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts';
 import type { ServerOptions } from '../../../../src/server/server.ts';
 import { CurrentStore } from '../../../../src/server/start/current-store.ts';
@@ -20,6 +19,7 @@ import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { configOf } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
+import { RowRepairPendingError } from '../../../../src/server/mvcc/errors.ts';
 
 const undo: CleanupStack = [];
 afterEach(async () => {

@@ -9,8 +9,9 @@ import { RangeRowCollector } from '../../../../src/store/range-row-collector.ts'
 import { VersionList } from '../../../../src/store/version-list.ts';
 import { openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { type SegmentScanWorker, SegmentScanner } from '../../../../src/store/revlog/segment-rows.ts';
-import type { LogBackend, LogBackendOptions } from '../../../../src/store/revlog/log-backend.ts';
+import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { type FakeClock } from '../../../support/fake-clock.ts';
+import type { LogBackendOptions } from '../../../../src/store/revlog/log-backend-options.ts';
 
 /** Turns the clock, with promises in between, until the promise is settled. */
 export async function settle<T>(clock: FakeClock, promise: Promise<T>): Promise<T> {

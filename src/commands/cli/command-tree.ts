@@ -1,0 +1,74 @@
+/** The description of flags and commands, whatever a running command is given. `spec.ts` binds it to `CommandInvocation`. */
+
+export type FlagType = 'bool' | 'string' | 'strings' | 'int' | 'uint' | 'duration' | 'seconds';
+
+export interface FlagSpec {
+  readonly name: string;
+  /** One letter, used with a single dash. */
+  readonly short?: string;
+  readonly type: FlagType;
+  /** The default as it would be typed; without it, the type's zero value. */
+  readonly default?: string;
+  readonly usage: string;
+  /** The placeholder for the value in help, such as `KEY`. */
+  readonly value?: string;
+  /** Omitted from help and completion. */
+  readonly hidden?: boolean;
+  /**
+   * A flag that etcdctl does not have; it does not exist when the program is called by etcd's
+   * names.
+   */
+  readonly tsetcdOnly?: boolean;
+  /** Values for completion, or the kind of values to ask a server for. */
+  readonly complete?: readonly string[] | ServerCompletionKind;
+}
+
+/** Kinds of values that completion reads from a server. */
+export type ServerCompletionKind = 'keys' | 'members' | 'users' | 'roles' | 'leases' | 'files' | 'contexts';
+
+export interface CommandExample {
+  readonly command: string;
+  readonly about: string;
+}
+
+export interface CommandNode<Invocation> {
+  readonly name: string;
+  /** The arguments as help shows them: `<key> [range_end]`. */
+  readonly args?: string;
+  readonly summary: string;
+  /** Paragraphs for `--help` and the manual page. */
+  readonly about?: readonly string[];
+  readonly examples?: readonly CommandExample[];
+  readonly flags?: readonly FlagSpec[];
+  /** Flags that subcommands accept, too. */
+  readonly persistentFlags?: readonly FlagSpec[];
+  readonly commands?: readonly CommandNode<Invocation>[];
+  /** The command's heading in the list of all commands. */
+  readonly group?: string;
+  readonly hidden?: boolean;
+  /** A command that etcdctl does not have. */
+  readonly tsetcdOnly?: boolean;
+  /** What to complete for each positional argument; the last one applies to all further ones. */
+  readonly complete?: readonly (readonly string[] | ServerCompletionKind | undefined)[];
+  /** Required flags, checked like in cobra. */
+  readonly required?: readonly string[];
+  /** Required number of arguments, checked like in cobra before `run`. */
+  readonly argCount?: number;
+  readonly validArgs?: readonly string[];
+  /** Does not parse flags; the command gets all arguments. */
+  readonly rawArgs?: boolean;
+  /** For completion: the flags of a command that parses its arguments itself, with descriptions. */
+  readonly rawFlags?: () => Promise<readonly { readonly value: string; readonly about: string }[]>;
+  /**
+   * Runs the command; resolves with the exit code, or nothing for 0. May throw the `RpcError` of a
+   * failed call, which ends the command with exit code 1. A group without this function prints its
+   * help.
+   */
+  readonly run?: (inv: Invocation) => Promise<number | void> | number | void;
+}
+
+/** A command with its parents. */
+export interface CommandNodePath<Invocation> {
+  readonly spec: CommandNode<Invocation>;
+  readonly parents: readonly CommandNode<Invocation>[];
+}

@@ -1,0 +1,60 @@
+/** The interface of the MVCC store for apply, services and maintenance. */
+import type { WriteTxn } from './write-txn.ts';
+import type { WatchHub } from './watch-hub.ts';
+import type { Histogram } from '../../base/metrics.ts';
+import type { ResumableRangeWalk } from './row-walk.ts';
+import type { Backend, KeyRange } from '../../store/backend.ts';
+import type { RangeQuery, RangeResult, HashResult, MvccStats } from './types.ts';
+import type { MvccReadError, ReportCorruptRow } from './errors.ts';
+
+export interface MvccStore {
+  readonly currentRev: number;
+  /** Whether a compaction is still deleting rows. */
+  readonly compacting: boolean;
+  /** −1 before any compaction. */
+  readonly compactRev: number;
+  /**
+   * Reads a range in one turn, for apply and for small reads. @throws CompactedError,
+   * FutureRevisionError
+   */
+  range(query: RangeQuery): RangeResult;
+  /**
+   * Reads a range in slices of about 2 ms, for services. `done` runs in this turn if the range is
+   * small. When `signal.cancelled` becomes true, the read ends without a result. The revision is
+   * fixed at the start; later compactions do not affect the read.
+   */
+  rangeSliced(
+    query: RangeQuery,
+    signal: { readonly cancelled: boolean },
+    done: (error: MvccReadError | undefined, result: RangeResult | undefined) => void,
+  ): void;
+  /** Reads a range row by row over any number of turns, at a revision other than 0. */
+  walk(range: KeyRange, rev: number): ResumableRangeWalk;
+  write(): WriteTxn;
+  /** Call this at the end of each turn that leaves a write transaction open. */
+  pauseWrite(): void;
+  /**
+   * Sets the compacted revision at once, and starts deleting rows in slices. `done` runs when the
+   * last row is deleted and the finished mark is committed. @throws CompactedError when rev ≤
+   * compacted, FutureRevisionError when rev > current
+   */
+  compact(rev: number, done: (hash: HashResult | undefined) => void): void;
+  /** Computes HashKV in slices; rev 0 = current. */
+  hashByRev(rev: number, done: (error: MvccReadError | undefined, result: HashResult | undefined) => void): void;
+  /** The hashes of the last compactions, at most 10, for comparison with peers. */
+  compactionHashes(): readonly HashResult[];
+  /** Computes the hash of the whole backend (Maintenance.Hash), in slices. */
+  hash(done: (hash: number) => void): void;
+  readonly watchers: WatchHub;
+  readonly compactionPauses: { readonly rows: Histogram; readonly index: Histogram };
+  readonly stats: MvccStats;
+  readonly damaged: ReportCorruptRow;
+  /**
+   * Call this after the backend's content was replaced by a received snapshot. Watchers become
+   * unsynced, and continue at their own revisions. `backend`: the new backend, if it is another
+   * object. With very many watchers this takes several turns; nothing may be written until `done`
+   * runs.
+   */
+  restore(backend?: Backend, done?: () => void): void;
+  close(): void;
+}

@@ -1,0 +1,15 @@
+import type { UnaryCall } from '../../wire/call.ts';
+import type { MethodDef } from '../../api/gen/methods.ts';
+import type { AuthInfo } from '../../api/proposal.ts';
+import type { MemberFacade } from '../consensus/facade.ts';
+import type { AuditLog } from '../observe/audit-log.ts';
+
+/** The parts of a call that permission checks need. */
+export type RpcCaller = Pick<UnaryCall, 'metadata' | 'peer' | 'fail' | 'user'>;
+
+/** What the admission of a call needs from `ServiceContext`. */
+export interface CallAuthorizer {
+  readonly member: MemberFacade;
+  readonly audit: AuditLog | undefined;
+  authorize<Req, Res>(caller: RpcCaller, method: MethodDef<Req, Res>, request: unknown): AuthInfo | undefined | false;
+}
