@@ -43,6 +43,7 @@ import { handleMetrics } from './methods/metrics.ts';
 import { handleCountKeys, handleListPrefix } from './methods/prefixes.ts';
 import { handleKeyHistory } from './methods/history.ts';
 import { handleGetKey, handleLeaseTtl, handleSaveKey } from './methods/keys.ts';
+import { handleKeyRowDetails, handleKeyRows } from './methods/key-rows.ts';
 import { handleListLeases, handleListLocks } from './methods/leases.ts';
 import { handleAdminOperation } from './methods/operations.ts';
 import type { ConsoleRequest } from './methods/request.ts';
@@ -50,6 +51,7 @@ import { handleSearch } from './methods/search.ts';
 import { handleCheckPermission, handleListUsers, resolveUserPermissions } from './methods/users.ts';
 import { handleDecodeValue, handleListProtoTypes } from './methods/values.ts';
 import {
+  type ConsoleContext,
   type ConsoleResponse,
   clusterBoundMethods,
   clusterIdentityHeader,
@@ -98,6 +100,7 @@ export interface ConsoleOptions {
    */
   guest?: ((request: HttpRequest) => ClusterAccess | undefined) | undefined;
   readonly program: string;
+  readonly context?: ConsoleContext | undefined;
 }
 
 type Method<M extends ConsoleMethodName> = (question: ConsoleRequest<M>) => Promise<ConsoleResponse<M> | undefined>;
@@ -105,6 +108,8 @@ type Method<M extends ConsoleMethodName> = (question: ConsoleRequest<M>) => Prom
 const methods: { readonly [M in Exclude<ConsoleMethodName, 'me' | 'ticket'>]: Method<M> } = {
   folder: handleListPrefix,
   counts: handleCountKeys,
+  rows: handleKeyRows,
+  details: handleKeyRowDetails,
   key: handleGetKey,
   render: handleDecodeValue,
   types: handleListProtoTypes,
@@ -381,7 +386,7 @@ export class WebConsole {
   }
 
   async #me(access: ClusterAccess, signal: AbortSignal): Promise<ConsoleResponse<'me'>> {
-    const { readOnly, program } = this.#options;
+    const { readOnly, program, context } = this.#options;
     const [visitor, clusterId] = await Promise.all([
       resolveUserPermissions(access, signal),
       fetchConnectedClusterId(access, signal),
@@ -392,6 +397,7 @@ export class WebConsole {
       ...(readOnly ? { writable: [] } : {}),
       readOnly,
       program,
+      context,
       endpoints: access.client.endpoints,
       clusterId,
     };
@@ -410,8 +416,14 @@ export class WebConsole {
 
 /** The cluster's reasons to refuse somebody who has to log in, or log in again. */
 const needLogin: ReadonlySet<string> = new Set(['authFailed', 'invalidAuthToken', 'userEmpty']);
-/** The cluster's refusals that have the code of a lost answer. Nothing was changed. */
-const refusals: ReadonlySet<string> = new Set(['unhealthy']);
+
+/** What the cluster's terse refusals mean, and what to do. */
+const hints: Readonly<Record<string, string>> = {
+  unhealthy:
+    'The change was refused because it could cost the quorum: a member is down, or has been connected for less than 5 seconds. Restart or remove the members that are down first.',
+  memberNotEnoughStarted:
+    'The change was refused because too few members would be left for a quorum. Start the members that are down first.',
+};
 
 const learnerText =
   'This endpoint is a learner, which only copies the data: others are needed to follow or change them. Start the console with the endpoint of a member that votes.';
@@ -439,11 +451,12 @@ function errorToFailure(
   if (error.message === errors.permissionDenied.message)
     return { status: 403, failure: { error: error.message, reason: 'denied' } };
   if (reason === 'notSupportedForLearner') return { status: 502, failure: { error: learnerText } };
+  if (reason in hints) return { status: 502, failure: { error: `${error.message}. ${hints[reason]}` } };
   let cause: Error = error;
   while (cause.cause instanceof Error) cause = cause.cause;
   const text = cause.message === error.message ? error.message : `${error.message}: ${cause.message}`;
   const isLost = error.code === Code.DeadlineExceeded || error.code === Code.Unavailable;
-  const isOpen = isWrite && isLost && !error.unsent && !refusals.has(reason);
+  const isOpen = isWrite && isLost && !error.unsent;
   return {
     status: 502,
     failure: isOpen ? { error: `${text}. ${unknownOutcomeSuffix}`, mayBeDone: true } : { error: text },

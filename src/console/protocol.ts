@@ -68,7 +68,24 @@ export interface CurrentUserInfo {
   readonly clusterId: string;
   readonly endpoints: readonly string[];
   readonly program: string;
+  readonly context?: ConsoleContext | undefined;
 }
+
+/** The context of the command line that names the cluster. */
+export interface ConsoleContext {
+  readonly name: string;
+  readonly protected: boolean;
+}
+
+/** A row of a prefix's table. */
+export interface KeyRow extends Pick<JsonKeyValue, 'key' | 'modRevision' | 'lease' | 'size'> {
+  readonly kind: ValueKind;
+  /** The beginning of a text; empty for other kinds. */
+  readonly preview: string;
+}
+
+/** Seconds left, by lease. */
+type LeaseTtls = Readonly<Record<string, number>>;
 
 export interface PrefixListEntry {
   /** The whole key, or the prefix of a folder with its separator. */
@@ -353,7 +370,8 @@ export type AuthChangeRequest =
       readonly password: string;
       readonly permission?: ConsolePermission | undefined;
     }
-  | { readonly what: 'delete-user'; readonly name: string }
+  /** With `withRole`, the role of the same name is deleted, too, unless another user has it. */
+  | { readonly what: 'delete-user'; readonly name: string; readonly withRole?: boolean | undefined }
   | { readonly what: 'set-password'; readonly name: string; readonly password: string }
   | { readonly what: 'give-role' | 'take-role'; readonly name: string; readonly role: string }
   | { readonly what: 'add-role'; readonly role: string; readonly permission?: ConsolePermission | undefined }
@@ -378,6 +396,24 @@ export interface ConsoleMethods {
   counts: {
     ask: { readonly ranges: readonly AccessRange[] };
     answer: { readonly counts: readonly KeyCountAtRevision[] };
+  };
+  /** The first keys of some ranges. `total` counts all their keys; `next` is the start of the next page. */
+  rows: {
+    ask: { readonly ranges: readonly AccessRange[]; readonly limit: number };
+    answer: {
+      readonly rows: readonly KeyRow[];
+      readonly total: number;
+      readonly next?: JsonBytes | undefined;
+      readonly ttls: LeaseTtls;
+    };
+  };
+  /** `written` has the time and user by revision, as far as the member knows them. */
+  details: {
+    ask: { readonly rows: readonly Pick<KeyRow, 'key' | 'modRevision' | 'lease'>[] };
+    answer: {
+      readonly written: Readonly<Record<number, Pick<KeyHistoryVersion, 'time' | 'user'>>>;
+      readonly ttls: LeaseTtls;
+    };
   };
   key: {
     ask: { readonly key: JsonBytes; readonly revision?: number | undefined };
@@ -455,10 +491,11 @@ export interface ConsoleMethods {
     };
     answer: FeedMessage;
   };
-  cluster: { ask: object; answer: ClusterOverview };
+  /** With `brief`, the connections between members that all answer are not checked. */
+  cluster: { ask: { readonly brief?: boolean | undefined }; answer: ClusterOverview };
   figures: { ask: object; answer: { readonly members: readonly MemberMetricsSample[] } };
   leases: {
-    ask: { readonly after?: string | undefined };
+    ask: { readonly after?: string | undefined; readonly limit?: number | undefined };
     answer: { readonly leases: readonly LeaseSummary[]; readonly total: number; readonly next?: string | undefined };
   };
   locks: {

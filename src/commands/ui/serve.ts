@@ -11,6 +11,7 @@ import type { ClientOptions } from '../../client/options.ts';
 import { WebConsole } from '../../console/console.ts';
 import { NetworkClusterAccess } from '../../console/network-access.ts';
 import page from '../../console/page.html';
+import type { ConsoleContext } from '../../console/protocol.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import { TlsFiles } from '../../host/tls/tls-files.ts';
 import { GrpcHandlerTable } from '../../wire/call.ts';
@@ -23,7 +24,7 @@ import { GrpcServer } from '../../wire/server-call.ts';
 const needsToken =
   'This address has no token, or one of another console. Open the address that the program has printed.';
 const needsUsers =
-  'This console is for users of the cluster, and the cluster has none. Add users and switch authentication on, or run "tsetcd ui" on your own machine, without --login and --public-url.';
+  'This console is for users of the cluster, and the cluster has none. Add users and enable authentication, or run "tsetcd ui" on your own machine, without --login and --public-url.';
 
 export interface ServeConsoleOptions {
   readonly client: ClientOptions;
@@ -38,6 +39,7 @@ export interface ServeConsoleOptions {
   readonly publicUrl: string;
   readonly open: boolean;
   readonly program: string;
+  readonly context: ConsoleContext | undefined;
   readonly warn: (text: string) => void;
 }
 
@@ -104,6 +106,7 @@ export async function serveConsole(
     open: (login, token) => own.as(login, token),
     withoutUsers: invites ? needsToken : needsUsers,
     program: options.program,
+    context: options.context,
   });
   const listener = new ClientListener({
     grpc: new GrpcServer({ table: new GrpcHandlerTable(), limits: defaultWireLimits, clock }),

@@ -1,8 +1,11 @@
 import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import { protectedContextForFlags } from '../cli/contexts.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { parseTcpAddress } from '../process/daemon.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { waitForAbort, createStopSignal } from '../process/signals.ts';
+import type { ConsoleContext } from '../../console/protocol.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { isHttpOrigin } from '../../base/origin.ts';
 
@@ -70,6 +73,7 @@ export const uiCommand: CommandSpec = {
       publicUrl,
       open: flags.bool('open'),
       program: inv.programName,
+      context: findContext(inv),
       warn: (text) => writeStderr(`${text}\n`),
     });
     if ('refused' in served) throw new CommandError(ExitCode.BadArgs, served.refused);
@@ -80,3 +84,17 @@ export const uiCommand: CommandSpec = {
     await served.close();
   },
 };
+
+/** The context that names the cluster: a protected one with the same endpoint, or the selected one. */
+function findContext({ flags, program }: CommandInvocation): ConsoleContext | undefined {
+  try {
+    const name = protectedContextForFlags(flags, program.env);
+    if (name !== undefined) return { name, protected: true };
+  } catch (error) {
+    // With its own endpoints, the console works without the file of contexts.
+    if (!(error instanceof CommandError)) throw error;
+    writeStderr(`cannot tell whether the cluster is protected: ${error.message}\n`);
+  }
+  // Endpoints on the command line may lead to another cluster than the context's.
+  return flags.context?.keepsLogin === true ? { name: flags.context.name, protected: false } : undefined;
+}

@@ -6,10 +6,11 @@ import { etcdErrorName } from '../../client/errors.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
 import { BadRequest, parseWireRange } from '../bytes.ts';
 import type { ConsoleResponse, ConsolePermission } from '../protocol.ts';
-import { type ConsoleRequest, requireStringField } from './request.ts';
+import { type ConsoleRequest, mapWithConcurrency, requireStringField } from './request.ts';
 import { permissionTypeNames } from './users.ts';
 
 const callOptions = { timeoutMs: clusterCallTimeoutMs };
+const callsAtOnce = 8;
 
 export async function handleAuthChange({
   access,
@@ -27,6 +28,7 @@ export async function handleAuthChange({
       return {};
     case 'delete-user':
       await client.call(Auth.userDelete, { name: named(ask.name, 'the name') }, callOptions);
+      if (ask.withRole === true) await deleteUnusedRole(access, ask.name);
       return {};
     case 'set-password':
       await client.call(
@@ -74,6 +76,14 @@ export async function handleAuthChange({
   }
 }
 
+async function deleteUnusedRole({ client }: ClusterAccess, role: string): Promise<void> {
+  const { users } = await client.call(Auth.userList, {}, callOptions);
+  const found = await mapWithConcurrency(users, callsAtOnce, (name) =>
+    client.call(Auth.userGet, { name }, callOptions),
+  );
+  if (!found.some(({ roles }) => roles.includes(role))) await client.call(Auth.roleDelete, { role }, callOptions);
+}
+
 /** As the command `auth enable` does, gives the user root the role root if it is missing. */
 async function enableAuth({ client }: ClusterAccess): Promise<void> {
   try {
@@ -116,8 +126,13 @@ async function addUser(
     await client.call(Auth.userAdd, { name, password }, callOptions);
     return;
   }
-  // An existing role is refused, since other users may have it, and must not get more rights.
-  await addRole(access, name, permission);
+  // An existing role is refused, since other users may have it, and must not get more permissions.
+  await addRole(access, name, permission).catch((error: unknown) => {
+    if (!(error instanceof RpcError) || etcdErrorName(error.status) !== 'roleAlreadyExist') throw error;
+    throw new BadRequest(
+      `a role named ${name} already exists: delete it first, or add the user without a key and grant it the role`,
+    );
+  });
   let isAdded = false;
   try {
     await client.call(Auth.userAdd, { name, password }, callOptions);

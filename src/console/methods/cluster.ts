@@ -97,6 +97,7 @@ function toMemberStatus(s: StatusResponse, tookMs: number): MemberStatus {
 
 export async function handleClusterState({
   access,
+  ask: { brief },
   clock,
   signal,
 }: ConsoleRequest<'cluster'>): Promise<ConsoleResponse<'cluster'>> {
@@ -132,7 +133,7 @@ export async function handleClusterState({
   }
   const leader = members.map((m) => m.status?.leader ?? '').find((id) => id !== '') ?? '';
   const isImpaired = members.some((m) => m.status === undefined || m.status.leader === '');
-  if (isImpaired || members.filter((m) => !m.learner).length >= partialPartitionVotersMin) {
+  if (isImpaired || (brief !== true && members.filter((m) => !m.learner).length >= partialPartitionVotersMin)) {
     const { latest, found: soon } = diagnoseMembers(access, known, members, clock);
     // The page does not wait for the whole check. Later answers contain the rest.
     const patience = new Promise<readonly MemberPresence[]>((resolve) =>

@@ -6,10 +6,12 @@ import { compareBytes, equalBytes, bytesToLatin1, utf8Text } from '../../base/by
 import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
 import { BadRequest, parseJsonBytes, idToHex, parseHexIdField, toJsonBytes } from '../bytes.ts';
 import type { ConsoleResponse, LeaseSummary, LockSummary, AdminOperation } from '../protocol.ts';
-import { mapWithConcurrency, requireArrayField, type ConsoleRequest } from './request.ts';
+import { mapWithConcurrency, requireArrayField, requireUintField, type ConsoleRequest } from './request.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
 
+/** Leases of a page: by default, and at most. */
 const pageSize = 100;
+const pageMax = 1_000;
 const atOnce = 16;
 /** Keys of a lease that an answer names. The others are counted. */
 const keysMax = 20;
@@ -50,12 +52,12 @@ export async function revokeLeaseIfUnchanged(
 
 export async function handleListLeases({
   access,
-  ask: { after },
+  ask: { after, limit = pageSize },
   signal,
 }: ConsoleRequest<'leases'>): Promise<ConsoleResponse<'leases'>> {
   const all = await sortedLeases(access, signal);
   const first = after === undefined ? 0 : all.findIndex((id) => id > parseHexIdField(after, 'the lease'));
-  const page = first < 0 ? [] : all.slice(first, first + pageSize);
+  const page = first < 0 ? [] : all.slice(first, first + Math.min(pageMax, requireUintField(limit, 'the limit')));
   const lines = await mapWithConcurrency(page, atOnce, async (id): Promise<LeaseSummary> => {
     const { TTL, grantedTTL, keys } = await fetchTimeToLive(access, id, signal);
     return {

@@ -3,13 +3,14 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { JsonBytes, CurrentUserInfo } from '../protocol.ts';
 import { RecentChangeLog } from './change-log.ts';
+import { ClusterBadge } from './views/cluster-health.tsx';
 import { ClusterView } from './views/cluster-view.tsx';
 import { ChangeFeedClient, type ChangeFeedProblem } from './feed.ts';
 import { KeysView } from './views/keys-view.tsx';
 import { LeasesView } from './views/leases-view.tsx';
 import { LiveChangesView } from './views/live-view.tsx';
 import { LoginPage, LoginForm } from './views/login.tsx';
-import { Dialog, Notice, useShortcuts } from './components.tsx';
+import { Dialog, Notice, usePolling, useShortcuts } from './components.tsx';
 import { usePageRoute, type ViewName, viewNames } from './route.ts';
 import {
   prefetchedResponse,
@@ -43,6 +44,9 @@ const permissionsRetryMs = 5_000;
 const permissionsRefreshMs = 30_000;
 /** While a dialog keeps the page at its former cluster, the page looks again after this time, ms. */
 const heldMs = 1_000;
+/** The cluster's health is read this often, ms: in its own view, and for the header alone. */
+const clusterPollMs = 2_000;
+const healthPollMs = 5_000;
 
 export function App(): JSX.Element {
   const [me, setMe] = useState(() => prefetchedResponse('me', {}));
@@ -142,7 +146,12 @@ interface ViewsProps {
 }
 
 function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
-  const [{ view, key }, go] = usePageRoute();
+  const [{ view, key, prefix }, go] = usePageRoute();
+  const brief = view !== 'cluster';
+  const cluster = usePolling(
+    (signal) => callConsoleApi('cluster', { brief }, signal),
+    brief ? healthPollMs : clusterPollMs,
+  );
   const [trouble, setTrouble] = useState<ChangeFeedProblem>();
   const [replaced, setReplaced] = useState(false);
   const ended = useSessionEnd(onRights);
@@ -181,10 +190,16 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
   return (
     <>
       <SkipLink />
-      <header class="top">
+      <header class={`top ${me.context?.protected === true ? 'protected' : ''}`}>
         <strong class="brand">{me.program}</strong>
         <ViewLinks current={view} onOpen={(one) => go({ view: one, key: undefined })} />
         <span class="space" />
+        <ClusterBadge
+          me={me}
+          state={cluster.error === undefined ? cluster.value : undefined}
+          trouble={trouble}
+          onOpen={() => go({ view: 'cluster', key: undefined })}
+        />
         <SessionInfo me={me} undoing={undo.begun} onLeave={onLeave} />
         <button type="button" class="plain" aria-label={t.theme} title={t.theme} onClick={toggleTheme}>
           ◐
@@ -225,12 +240,22 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
         )}
       </>
       <main id="content" tabIndex={-1}>
-        {/* A chosen key is a heading itself. */}
-        {!(view === 'keys' && key !== undefined) && <h1 class="unseen">{t.views[view]}</h1>}
-        {view === 'keys' && <KeysView me={me} feed={feed} chosen={key} onChoose={choose} onDeleted={undo.add} />}
+        {/* The chosen key or prefix is a heading itself. */}
+        {view !== 'keys' && <h1 class="unseen">{t.views[view]}</h1>}
+        {view === 'keys' && (
+          <KeysView
+            me={me}
+            feed={feed}
+            chosen={key}
+            prefix={prefix}
+            onPrefix={(next) => go({ view, key: undefined, prefix: next })}
+            onChoose={choose}
+            onDeleted={undo.add}
+          />
+        )}
         {view === 'live' && <LiveChangesView feed={feed} log={log} onChoose={choose} />}
         {view === 'leases' && <LeasesView me={me} onChoose={choose} />}
-        {view === 'cluster' && <ClusterView me={me} />}
+        {view === 'cluster' && <ClusterView me={me} cluster={cluster} />}
         {view === 'users' && <UsersView me={me} />}
       </main>
       {undo.bars}
@@ -348,7 +373,7 @@ function SkipLink(): JSX.Element {
 
 function ViewLinks({ current, onOpen }: { current: ViewName; onOpen: (view: ViewName) => void }): JSX.Element {
   return (
-    <nav>
+    <nav aria-label={t.title}>
       {viewNames.map((one) => (
         <a
           key={one}
@@ -374,13 +399,10 @@ interface SessionInfoProps {
   readonly onLeave: () => void;
 }
 
-/** Shows the cluster, the user, and whether the console is read-only. */
+/** Shows the user, and whether the console is read-only. */
 function SessionInfo({ me, undoing, onLeave }: SessionInfoProps): JSX.Element {
   return (
     <>
-      <span class="where quiet">
-        <bdi>{me.endpoints.join(', ')}</bdi>
-      </span>
       {me.readOnly && <span class="badge">{t.readOnly}</span>}
       {me.user !== '' && (
         <>

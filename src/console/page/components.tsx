@@ -5,6 +5,8 @@ import type { JsonBytes } from '../protocol.ts';
 import { toDisplaySegments } from './bytes.ts';
 import { t } from './texts.ts';
 
+const copyResultMs = 1_500;
+
 /** Shows bytes as text. No character in them hides or reverses the text around them. */
 export function EscapedBytes({ value, lines }: { value: JsonBytes; lines?: boolean }): JSX.Element {
   return (
@@ -51,6 +53,30 @@ export function ErrorNotice(props: {
         {t.again}
       </button>
     </Notice>
+  );
+}
+
+/** Copies a text. Browsers allow that only on pages with TLS or on the same machine. */
+export function CopyButton({ label, text }: { label: string; text: () => string }): JSX.Element {
+  const [result, setResult] = useState<string>();
+  const copy = async (): Promise<void> => navigator.clipboard.writeText(text());
+  const show = (outcome: string): void => {
+    setResult(outcome);
+    setTimeout(() => setResult(undefined), copyResultMs);
+  };
+  return (
+    <button
+      type="button"
+      class="plain copy"
+      onClick={() =>
+        void copy().then(
+          () => show(t.copied),
+          () => show(t.notCopied),
+        )
+      }
+    >
+      {result ?? label}
+    </button>
   );
 }
 
@@ -196,6 +222,12 @@ export function ConfirmDialog(props: {
   );
 }
 
+export interface Polled<T> {
+  readonly value: T | undefined;
+  readonly error: Error | undefined;
+  readonly reload: () => void;
+}
+
 /**
  * Repeats a question while the view is open. The last answer stays on the page until the next one
  * arrives.
@@ -207,7 +239,7 @@ export function usePolling<T>(
   load: (signal: AbortSignal) => Promise<T>,
   every: number | ((value: T | undefined) => number),
   about?: string | number,
-): { readonly value: T | undefined; readonly error: Error | undefined; readonly reload: () => void } {
+): Polled<T> {
   const [value, setValue] = useState<T>();
   const [error, setError] = useState<Error>();
   const [round, setRound] = useState(0);

@@ -77,3 +77,30 @@ export function ActionMenu({ label, items, place, onClose }: ActionMenuProps): J
     </div>
   );
 }
+
+/** A button that opens a menu below itself, by a click or the down arrow. */
+export function MenuButton({ label, items }: Pick<ActionMenuProps, 'label' | 'items'>): JSX.Element {
+  const [place, setPlace] = useState<ActionMenuProps['place']>();
+  const open = (event: Event & { readonly currentTarget: Element }): void => {
+    event.preventDefault();
+    const { left, bottom } = event.currentTarget.getBoundingClientRect();
+    setPlace({ x: left, y: bottom });
+  };
+  return (
+    <>
+      <button
+        type="button"
+        aria-haspopup="menu"
+        aria-label={label}
+        title={label}
+        onClick={open}
+        onKeyDown={(event) => event.key === 'ArrowDown' && open(event)}
+      >
+        ⋯
+      </button>
+      {place !== undefined && (
+        <ActionMenu label={label} items={items} place={place} onClose={() => setPlace(undefined)} />
+      )}
+    </>
+  );
+}

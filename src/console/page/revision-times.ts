@@ -42,3 +42,15 @@ export function revisionFirstSeenAt(revision: number): Date | undefined {
   const at = timestamps.find((mark) => mark.revision >= revision)?.at;
   return at === undefined ? undefined : new Date(at);
 }
+
+/**
+ * The time of a revision, with the date unless it is today; empty if it is unknown. The Swedish format
+ * is that of ISO 8601.
+ * @param time  ms since 1970, if a member knows it
+ */
+export function formatRevisionTime(revision: number, time: number | undefined): string {
+  const at = time === undefined ? revisionFirstSeenAt(revision) : new Date(time);
+  if (at === undefined) return '';
+  const clock = at.toTimeString().slice(0, 8);
+  return at.toDateString() === new Date().toDateString() ? clock : `${at.toLocaleDateString('sv')} ${clock}`;
+}

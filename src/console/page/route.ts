@@ -11,16 +11,19 @@ export const viewNames = Object.keys(t.views) as ViewName[];
 export interface PageRoute {
   readonly view: ViewName;
   readonly key: JsonBytes | undefined;
+  /** The prefix whose table is shown in place of a key. */
+  readonly prefix?: JsonBytes | undefined;
 }
 
 /**
- * Reads an address such as `#keys/config%2Fapp`. Keys that are not text follow a second slash, in
+ * Reads an address such as `#keys/config%2Fapp` or `#prefix/config%2F`. Keys that are not text follow a second slash, in
  * base64. Addresses written by hand may lack escapes.
  */
 export function parseRouteHash(hash: string): PageRoute {
   const [, view = '', text = ''] = /^#([^/]*)\/?(.*)$/s.exec(hash) ?? [];
   const [, base64] = /^\/([^/]+)$/.exec(text) ?? [];
   const key = (base64 === undefined ? undefined : decodeBinaryKey(unescaped(base64))) ?? unescaped(text);
+  if (view === 'prefix') return { view: 'keys', key: undefined, prefix: key };
   return {
     view: viewNames.includes(view as ViewName) ? (view as ViewName) : 'keys',
     key: key === '' ? undefined : key,
@@ -45,11 +48,12 @@ function decodeBinaryKey(base64: string): JsonBytes | undefined {
   return typeof bytes === 'string' ? undefined : bytes;
 }
 
-export function formatRouteHash({ view, key }: PageRoute): string {
-  if (key === undefined) return `#${view}`;
-  return typeof key === 'string'
-    ? `#${view}/${encodeURIComponent(key)}`
-    : `#${view}//${encodeURIComponent(toBase64(decodeJsonBytes(key)))}`;
+export function formatRouteHash({ view, key, prefix }: PageRoute): string {
+  const [name, bytes] = prefix === undefined ? [view, key] : ['prefix', prefix];
+  if (bytes === undefined) return `#${name}`;
+  return typeof bytes === 'string'
+    ? `#${name}/${encodeURIComponent(bytes)}`
+    : `#${name}//${encodeURIComponent(toBase64(decodeJsonBytes(bytes)))}`;
 }
 
 /** Lets the browser ask before it closes the page, as long as something would be lost. */

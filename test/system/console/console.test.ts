@@ -218,7 +218,8 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await expect.poll(() => left.textContent()).not.toBe(before);
     await page.getByRole('link', { name: 'Leases' }).click();
     await page.getByRole('heading', { name: exactly('lock') }).waitFor();
-    await page.getByRole('button', { name: 'Revoke' }).click();
+    await page.getByLabel(`Actions: ${ID.toString(16)}`).click();
+    await page.getByRole('menuitem', { name: 'Revoke' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Revoke' }).click();
     await expect.poll(() => client.getOne('leased')).toBeUndefined();
     await done(opened);
@@ -393,9 +394,14 @@ describe.skipIf(browserPath === undefined)('a cluster that loses a member', () =
       await page.getByText('The cluster is healthy.').waitFor();
       await cluster.member(2).stop('SIGKILL');
       await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is down' }).waitFor();
-      await page.locator('[data-kind="quorum-at-risk"]').waitFor();
+      const risk = page.locator('[data-kind="quorum-at-risk"]:not(.severe)');
+      await risk.getByText('2 of 3 members are up. If one more fails, writes stop.').waitFor();
+      // The header says so on every view.
+      await page.getByRole('link', { name: 'Keys' }).click();
+      await page.getByRole('button', { name: '2 of 3 members up' }).click();
       await cluster.member(1).stop('SIGKILL');
       await page.locator('[data-kind="no-leader"]').waitFor();
+      await page.getByRole('button', { name: 'No leader' }).waitFor();
       expect(problems).toEqual([]);
     } finally {
       await ui.stop();
@@ -430,9 +436,10 @@ describe.skipIf(browserPath === undefined)(
         await page.getByText('The cluster is healthy.').waitFor();
         await joined.stop('SIGKILL');
         await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is down' }).waitFor();
-        await page.getByLabel('Actions: m2').selectOption('Remove');
+        await page.getByLabel('Actions: m2').click();
+        await expect.poll(() => page.getByRole('menuitem').allTextContents()).toEqual(['Remove']);
+        await page.getByRole('menuitem', { name: 'Remove' }).click();
         await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
-        expect(await page.getByLabel('Actions: m2').getByText('Defragment').count()).toBe(0);
       } finally {
         await ui?.stop();
         await cluster.remove();
@@ -484,7 +491,7 @@ describe.skipIf(browserPath === undefined)('the console of a member itself', () 
       await row(page, 'a').waitFor();
       await page.getByRole('link', { name: 'Users' }).click();
       await page
-        .getByRole('heading', { name: exactly('root') })
+        .getByRole('cell', { name: exactly('root') })
         .first()
         .waitFor();
       await page.getByRole('link', { name: 'Cluster' }).click();
@@ -512,8 +519,8 @@ describe.skipIf(browserPath === undefined)('whatever people are called', () => {
       await page.getByRole('link', { name: 'Cluster' }).click();
       await page.getByRole('cell', { name }).first().waitFor();
       await page.getByRole('link', { name: 'Users' }).click();
-      await page.getByRole('heading', { name: '<script>alert(3)</script>' }).waitFor();
-      await page.getByRole('heading', { name: '<img src=x onerror=alert(2)>' }).waitFor();
+      await page.getByRole('cell', { name: '<script>alert(3)</script>', exact: true }).waitFor();
+      await page.getByRole('cell', { name: '<img src=x onerror=alert(2)>', exact: true }).waitFor();
       expect(await page.locator('img, svg, b').count()).toBe(0);
       expect(problems).toEqual([]);
     } finally {

@@ -153,7 +153,8 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
   it('download a backup', async () => {
     await begin();
     await page.getByRole('link', { name: 'Cluster' }).click();
-    await page.getByLabel('Actions:').selectOption('Download snapshot');
+    await page.getByLabel('Actions:').click();
+    await page.getByRole('menuitem', { name: 'Download snapshot' }).click();
     const [download] = await Promise.all([
       page.waitForEvent('download'),
       press('Download snapshot', page.getByRole('dialog')),

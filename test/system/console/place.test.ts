@@ -43,8 +43,8 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     const { page } = opened;
     await page.getByRole('link', { name: 'Cluster' }).click();
     await page.getByLabel('Actions:').focus();
-    // The first press opens the list.
-    for (const key of ['ArrowDown', 'ArrowDown', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
+    // The first press opens the menu, at its first item.
+    for (const key of ['ArrowDown', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
     await page.getByRole('dialog').getByRole('button', { name: 'Defragment' }).waitFor();
     await at.done(opened);
   });
@@ -131,7 +131,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     const { page } = opened;
     await page.setViewportSize({ width: 380, height: 800 });
     await page.getByRole('link', { name: 'Leases' }).click();
-    for (const name of ['services/payments/instance-0001', 'Revoke']) {
+    for (const name of ['services/payments/instance-0001', 'Actions:']) {
       const box = await page.getByRole('button', { name }).boundingBox();
       expect((box?.x ?? 0) + (box?.width ?? Infinity)).toBeLessThan(380);
     }

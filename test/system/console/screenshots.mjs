@@ -1,88 +1,179 @@
-// Pictures of the console, for the README and for looking at: `npm run build`, then `node test/system/console/screenshots.mjs [FOLDER]`. With a folder every
-// view is taken at three widths, light and dark; without one the two of the documentation are made anew.
-import { spawn } from 'node:child_process';
-import { mkdirSync } from 'node:fs';
+// Screenshots of the console: `npm run build`, then `node test/system/console/screenshots.mjs [DIRECTORY]`. With a directory, every
+// view is taken at three widths, light and dark; without one, those of the documentation are renewed.
+import { execFileSync, spawn } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { chromium } from 'playwright-core';
+import { freePorts } from '../../support/free-ports.mjs';
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '../../..');
-const { startMember } = await import(join(top, 'dist/server.js'));
-const folder = process.argv[2];
-const images = folder ?? join(top, 'docs/images');
+const { connect, rpc } = await import(join(top, 'dist/client.js'));
+const directory = process.argv[2];
+const images = directory ?? join(top, 'docs/images');
 mkdirSync(images, { recursive: true });
 
-const member = await startMember({ listen: true });
-const { client } = member;
-const limits = { requestsPerMinute: 600, burst: 50, trusted: ['10.0.0.0/8'] };
-for (const [key, value] of Object.entries({
-  'config/shop/currency': 'EUR',
-  'config/shop/limits.json': JSON.stringify({ ...limits, burst: 20 }),
-  'config/shop/theme': 'spring',
-  'config/mail/from': 'shop@example.org',
-  'config/mail/server': 'smtp.example.org:587',
-  'flags/new-checkout': 'on',
-  'flags/dark-mode': 'off',
-  'jobs/nightly/last': '2026-03-04T02:00:11Z',
-}))
-  await client.put(key, value);
-await client.put('config/shop/limits.json', JSON.stringify(limits));
-const lease = await client.grantLease(600);
-for (const [i, host] of ['web-1', 'web-2', 'web-3'].entries())
-  await client.put(`services/web/${host}`, `{"address":"10.0.0.${i + 1}:8080"}`, { lease: lease.ID });
-await client.put(`locks/import/${lease.ID.toString(16)}`, 'worker-7', { lease: lease.ID });
-
-const ui = spawn(process.execPath, [join(top, 'bin/tsetcd'), '--endpoints', member.endpoints[0], 'ui'], {
-  stdio: ['ignore', 'pipe', 'inherit'],
+const home = mkdtempSync(join(tmpdir(), 'tsetcd-screenshots-'));
+const program = join(top, 'bin/tsetcd');
+const options = { env: { ...process.env, XDG_CONFIG_HOME: home }, stdio: ['ignore', 'pipe', 'inherit'] };
+const urls = (await freePorts(6)).map((port) => `http://127.0.0.1:${port}`);
+const [endpoints, peers] = [urls.slice(0, 3), urls.slice(3)];
+const children = endpoints.map((url, i) => {
+  const flags = {
+    name: `infra-${i + 1}`,
+    'data-dir': join(home, String(i)),
+    'listen-client-urls': url,
+    'advertise-client-urls': url,
+    'listen-peer-urls': peers[i],
+    'initial-advertise-peer-urls': peers[i],
+    'initial-cluster': peers.map((peer, k) => `infra-${k + 1}=${peer}`).join(),
+    'log-level': 'fatal',
+  };
+  return spawn(
+    process.execPath,
+    [program, 'server', ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)],
+    options,
+  );
 });
-const url = await new Promise((resolve) => ui.stdout.once('data', (d) => resolve(String(d).trim())));
+const client = connect({ endpoints });
+
+async function fill() {
+  await client.put('flags/new-checkout', 'on', { timeoutMs: 60_000 });
+  const database = {
+    host: 'db-1.internal',
+    port: 5432,
+    user: 'shop',
+    password: 'hunter2',
+    pool: { min: 2, max: 20 },
+    tls: true,
+  };
+  for (const [key, value] of [
+    ['config/shop/database.json', JSON.stringify({ ...database, port: 5433 })],
+    ['config/shop/database.json', JSON.stringify(database)],
+    ['config/shop/currency', 'EUR'],
+    ['config/shop/limits.json', JSON.stringify({ requestsPerMinute: 600, burst: 50, trusted: ['10.0.0.0/8'] })],
+    ['config/shop/theme', 'spring'],
+    ['config/mail/from', 'shop@example.org'],
+    ['config/mail/password', 'correct horse'],
+    ['config/mail/server', 'smtp.example.org:587'],
+    ['config/payments/api-key', 'not-a-real-key'],
+    ['config/payments/retry.json', '{"attempts":5,"backoffMs":250,"jitter":true}'],
+    ['config/queue/url', 'amqp://shop:hunter2@mq.internal:5672'],
+    ['config/search/index.yaml', '# Rebuilt nightly\nshards: 4\nreplicas: 2\nlanguage: "en"\n'],
+    ['flags/dark-mode', 'off'],
+    ['jobs/nightly/last', '2026-03-04T02:00:11Z'],
+  ])
+    await client.put(key, value);
+  for (const [i, name] of ['web/web-1', 'web/web-2', 'web/web-3', 'api/api-1'].entries()) {
+    const { ID: lease } = await client.grantLease(600 * (i + 1));
+    await client.put(`services/${name}`, `{"address":"10.0.0.${i + 1}:8080"}`, { lease });
+    if (i < 2) await client.put(`locks/import/${lease.toString(16)}`, `worker-${i + 7}`, { lease });
+    if (i === 0) await client.put('config/shop/banner', 'Free shipping until noon', { lease });
+  }
+  for (const [user, role, prefix, permType] of [
+    ['ana', 'operators', 'config/', 2],
+    ['checkout', 'checkout', 'config/shop/', 0],
+    ['deploy', 'deploy', 'services/', 2],
+  ]) {
+    await client.call(rpc.Auth.userAdd, { name: user, password: 'x' });
+    await client.call(rpc.Auth.roleAdd, { name: role });
+    const perm = { permType, key: Buffer.from(prefix), rangeEnd: Buffer.from(`${prefix.slice(0, -1)}0`) };
+    await client.call(rpc.Auth.roleGrantPermission, { name: role, perm });
+    await client.call(rpc.Auth.userGrantRole, { user, role });
+  }
+}
+
+/** Starts a console for a new context, and opens it. */
+async function openConsole(browser, ...context) {
+  execFileSync(process.execPath, [program, 'context', 'add', ...context, `--endpoints=${endpoints}`], options);
+  const ui = spawn(process.execPath, [program, '--context', context[0], 'ui'], options);
+  children.push(ui);
+  const page = await browser.newPage({ deviceScaleFactor: directory === undefined ? 2 : 1 });
+  await page.goto(await new Promise((resolve) => ui.stdout.once('data', (d) => resolve(String(d).trim()))));
+  await page.locator('.row').nth(3).waitFor();
+  return page;
+}
+
+const go = (page, hash) => page.evaluate((to) => void (location.hash = to), hash);
+/** How to reach each view from the one before. */
+const views = {
+  async keys(page) {
+    for (const text of ['services/', 'config/']) await page.locator('.row', { hasText: text }).first().click();
+    await page.locator('.key-table').getByText('shop/theme').waitFor();
+  },
+  value: (page) => go(page, 'keys/config/shop/database.json'),
+  async history(page) {
+    await page.getByRole('tab', { name: 'History' }).click();
+    await page.locator('.history tbody button').first().click();
+  },
+  edit: (page) => page.getByRole('button', { name: 'Edit', exact: true }).click(),
+  async search(page) {
+    await page.keyboard.press('Escape');
+    await go(page, 'keys');
+    await page.getByLabel('in values too').check();
+    await page.getByLabel('Search', { exact: true }).fill('example');
+    await page.keyboard.press('Enter');
+  },
+  live: (page) => go(page, 'live'),
+  leases: (page) => go(page, 'leases'),
+  users: (page) => go(page, 'users'),
+  async cluster(page) {
+    await go(page, 'cluster');
+    await page.waitForTimeout(directory === undefined ? 55_000 : 5_000);
+  },
+};
+
+async function shoot(page, name, [width, height], colorScheme) {
+  await page.setViewportSize({ width, height });
+  await page.emulateMedia({ colorScheme });
+  await page.mouse.move(0, 0);
+  await page.waitForTimeout(500);
+  await page.screenshot({ path: join(images, `${name}.png`) });
+}
+
 const browser = await chromium.launch({
   executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium',
   args: ['--disable-background-networking'],
 });
-// Something to see in the plots.
-const load = setInterval(() => void client.put('jobs/nightly/beat', String(Date.now())), 20);
-
-async function shot(name, view, { width, height }, colorScheme) {
-  const context = await browser.newContext({
-    viewport: { width, height },
-    colorScheme,
-    deviceScaleFactor: folder === undefined ? 2 : 1,
-  });
-  const page = await context.newPage();
-  await page.goto(url);
-  await page.locator('.row').nth(3).waitFor();
-  if (view === 'keys' || view in opened) {
-    for (const text of ['config/', 'shop/', 'limits.json'])
-      await page.locator('.row', { hasText: text }).first().click();
-    await page.getByTestId('value').waitFor();
-    if (view in opened) await page.locator('.main').getByText(opened[view], { exact: true }).click();
+let load;
+try {
+  await fill();
+  // Something to see in Live and in the plots.
+  const work = () =>
+    Math.random() < 0.5 ? client.put('jobs/nightly/beat', String(Date.now())) : client.get('flags/dark-mode');
+  load = setInterval(() => void work().catch(() => undefined), 100);
+  const page = await openConsole(browser, 'staging');
+  const desktop = [1280, 720];
+  if (directory === undefined) {
+    await views.keys(page);
+    await page.waitForTimeout(1_000);
+    await shoot(page, 'console-keys', desktop, 'light');
+    const production = await openConsole(browser, 'production', '--protected');
+    await views.cluster(production);
+    await shoot(production, 'console-cluster', [1280, 860], 'dark');
   } else {
-    await page.evaluate((hash) => void (location.hash = hash), view);
-    await page.waitForTimeout(view === 'cluster' ? 12_000 : 1_500);
+    for (const [view, open] of Object.entries(views)) {
+      await page.setViewportSize({ width: desktop[0], height: desktop[1] });
+      await open(page);
+      for (const size of [
+        [1500, 850],
+        [900, 700],
+        [380, 740],
+      ])
+        for (const scheme of ['light', 'dark']) await shoot(page, `${view}-${size[0]}-${scheme}`, size, scheme);
+    }
+    children[0].kill('SIGKILL');
+    const production = await openConsole(browser, 'production', '--protected');
+    await views.cluster(production);
+    await shoot(production, 'member-down', desktop, 'light');
   }
-  await page.waitForTimeout(400);
-  await page.screenshot({ path: join(images, `${name}.png`) });
-  await context.close();
+} finally {
+  clearInterval(load);
+  await browser.close();
+  client.close();
+  await Promise.all(
+    children.map((child) => child.kill('SIGKILL') && new Promise((resolve) => child.once('exit', resolve))),
+  );
+  rmSync(home, { recursive: true, force: true });
 }
-
-const desk = { width: 1200, height: 700 };
-const sizes = [
-  { width: 1600, height: 900 },
-  { width: 900, height: 700 },
-  { width: 380, height: 740 },
-];
-/** What is open beside a key: the name of its button or tab. */
-const opened = { edit: 'Edit', history: 'History' };
-if (folder === undefined) {
-  await shot('console-keys', 'keys', desk, 'light');
-  await shot('console-cluster', 'cluster', desk, 'dark');
-} else {
-  for (const view of ['keys', ...Object.keys(opened), 'live', 'leases', 'cluster', 'users'])
-    for (const size of sizes)
-      for (const colour of ['light', 'dark']) await shot(`${view}-${size.width}-${colour}`, view, size, colour);
-}
-clearInterval(load);
-await browser.close();
-ui.kill();
-await member.close();

@@ -115,7 +115,7 @@ describe.skipIf(browserPath === undefined)('the time of a lease', () => {
       await member.start();
       await page.getByText(/expires in/).waitFor();
       await page.getByRole('link', { name: 'Leases' }).click();
-      await page.getByRole('cell', { name: /min/ }).waitFor();
+      await page.getByRole('cell', { name: /min/ }).first().waitFor();
       await member.stop('SIGKILL');
       await page.getByRole('cell', { name: 'unknown' }).waitFor();
     } finally {

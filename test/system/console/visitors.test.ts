@@ -633,11 +633,13 @@ describe.skipIf(browserPath === undefined)('an administrator', () => {
       expect(await yes.count()).toBe(0);
       await may('config/app');
       await page.getByText('No.', { exact: true }).waitFor();
-      await page.getByRole('button', { name: 'Delete' }).last().click();
+      await page.getByRole('table', { name: 'Roles' }).getByLabel('Actions: ann').click();
+      await page.getByRole('menuitem', { name: 'Delete' }).click();
       await dialog.getByText('All users who have this role lose').waitFor();
       await dialog.getByRole('button', { name: 'Delete' }).click();
-      await page.getByRole('button', { name: 'Grant permission' }).waitFor({ state: 'detached' });
-      await page.getByRole('button', { name: 'Delete' }).click();
+      await page.getByText('There are no roles.').waitFor();
+      await page.getByLabel('Actions: ann').click();
+      await page.getByRole('menuitem', { name: 'Delete' }).click();
       await dialog.getByRole('button', { name: 'Delete' }).click();
       await page.getByText('There are no users.').waitFor();
       expect(await client.call(rpc.Auth.userList, {})).toMatchObject({ users: [] });

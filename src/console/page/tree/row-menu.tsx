@@ -35,7 +35,7 @@ export function TreeRowMenu({ node, place, onAction, onJump, onClose }: TreeRowM
 /** Whether a folder has more than its first page. */
 const isLong = (node: KeyTreeNode): boolean => node.from !== undefined || (node.count ?? 0) > treeFirstPageSize;
 
-function buildMenuItems(node: KeyTreeNode, onAction: TreeRowMenuProps['onAction']): readonly MenuItem[] {
+export function buildMenuItems(node: KeyTreeNode, onAction: TreeRowMenuProps['onAction']): readonly MenuItem[] {
   const { key, folder, within } = node;
   const ranges = [treeNodeRange(node)];
   const items: MenuItem[] = [{ label: t.tree.export, run: () => void startDownload({ what: 'export', ranges }) }];

@@ -6,6 +6,8 @@ import { t } from '../texts.ts';
 
 export interface SelectionBarProps {
   readonly ranges: readonly AccessRange[];
+  /** The number to show, if it is not that of the ranges. */
+  readonly count?: number;
   /** The values that the page shows of these keys. Newer values are not deleted. */
   readonly seen?: readonly DisplayedKeyRevision[];
   /** Undefined if the user may not change anything. */
@@ -14,10 +16,16 @@ export interface SelectionBarProps {
 }
 
 /** Shows the actions for the selected folders and keys. */
-export function SelectionBar({ ranges, seen, onAction, onClear }: SelectionBarProps): JSX.Element {
+export function SelectionBar({
+  ranges,
+  count = ranges.length,
+  seen,
+  onAction,
+  onClear,
+}: SelectionBarProps): JSX.Element {
   return (
     <>
-      <span role="status">{t.tree.selected(ranges.length)}</span>
+      <span role="status">{t.tree.selected(count)}</span>
       <span class="space" />
       <button type="button" onClick={() => void startDownload({ what: 'export', ranges })}>
         {t.tree.export}

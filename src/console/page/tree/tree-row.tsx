@@ -27,6 +27,7 @@ export interface TreeRowProps {
   readonly chosen: boolean;
   readonly selected: boolean;
   readonly onClick: () => void;
+  readonly onToggle: () => void;
   readonly onSelect: (range: boolean) => void;
   /** Opens the menu of the row at a place in the window. */
   readonly onMenu: (place: { readonly x: number; readonly y: number }) => void;
@@ -41,6 +42,7 @@ export function TreeRow({
   chosen,
   selected,
   onClick,
+  onToggle,
   onSelect,
   onMenu,
 }: TreeRowProps): JSX.Element {
@@ -91,7 +93,15 @@ export function TreeRow({
         onMenu({ x: event.clientX, y: event.clientY });
       }}
     >
-      <span class="twist" aria-hidden="true">
+      <span
+        class="twist"
+        aria-hidden="true"
+        onClick={(event) => {
+          if (!node.folder) return;
+          event.stopPropagation();
+          onToggle();
+        }}
+      >
         {node.folder ? (node.open ? '▾' : '▸') : ''}
       </span>
       {!whole && (

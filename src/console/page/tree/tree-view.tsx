@@ -2,37 +2,39 @@
  * Shows the tree of keys. The page contains only the visible rows, so that a folder with 100,000
  * keys scrolls like one with ten.
  */
-import type { JSX, RefObject } from 'preact';
+import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { JsonBytes } from '../../protocol.ts';
 import { useActiveRow, useRowSelection } from './active-row.ts';
-import { jsonBytesMapKey } from '../bytes.ts';
+import { jsonBytesEqual, jsonBytesMapKey } from '../bytes.ts';
 import type { TreeSelection } from './selection.ts';
 import { t } from '../texts.ts';
 import type { KeyTreeRow, KeyTreeModel } from './tree-model.ts';
 import { sortedInsertionIndex, type KeyTreeNode } from './tree-node.ts';
 import { type SiblingPosition, treeRowHeightPx, TreeRow } from './tree-row.tsx';
+import { useVisibleRows } from './visible-rows.ts';
 
 /** Distance between the edge of the tree and a menu that a key opened, in pixels. */
 const menuIndent = 60;
-/** Rows that are drawn above and below the visible ones. */
-const overscanRows = 10;
 /** The next page is loaded when this many rows are left below the visible ones. */
 const loadAheadRows = 100;
 
 export interface TreeViewProps {
   readonly model: KeyTreeModel;
   readonly chosen: JsonBytes | undefined;
+  /** The prefix whose table is shown. */
+  readonly prefix: JsonBytes | undefined;
+  readonly onPrefix: (prefix: JsonBytes) => void;
   readonly selection: TreeSelection;
   readonly onChoose: (key: JsonBytes) => void;
   readonly onMenu: (node: KeyTreeNode, place: { readonly x: number; readonly y: number }) => void;
 }
 
-export function TreeView({ model, chosen, selection, onChoose, onMenu }: TreeViewProps): JSX.Element {
+export function TreeView({ model, chosen, prefix, onPrefix, selection, onChoose, onMenu }: TreeViewProps): JSX.Element {
   const box = useRef<HTMLDivElement>(null);
   useRedraw(model);
   const { rows } = model;
-  const [first, last] = useVisibleRows(box, rows.length);
+  const [first, last] = useVisibleRows(box, rows.length, treeRowHeightPx);
   useEffect(() => loadAround(model, first, last));
   const [active, setActive] = useActiveRow(rows);
   const select = useRowSelection(rows, selection);
@@ -46,12 +48,18 @@ export function TreeView({ model, chosen, selection, onChoose, onMenu }: TreeVie
     setActive(wanted);
     scrollToRow(box.current, wanted);
   });
+  const isShown = (node: KeyTreeNode): boolean =>
+    node.folder
+      ? prefix !== undefined && jsonBytesEqual(model.prefixOf(node), prefix)
+      : chosenId === jsonBytesMapKey(node.key);
   const choose = (row: KeyTreeRow | undefined): void => {
     if (row?.kind === 'more') void model.more(row.node);
     if (row?.kind === 'earlier') void model.jump(row.node, undefined);
     if (row?.kind !== 'node') return;
-    if (row.node.folder) toggle(model, row.node);
-    else onChoose(row.node.key);
+    if (!row.node.folder) return onChoose(row.node.key);
+    // An open folder stays open when the user only wants its table.
+    if (!row.node.open || isShown(row.node)) toggle(model, row.node);
+    onPrefix(model.prefixOf(row.node));
   };
   const onKeyDown = (event: KeyboardEvent): void => {
     const row = rows[active];
@@ -92,12 +100,13 @@ export function TreeView({ model, chosen, selection, onChoose, onMenu }: TreeVie
             position={positionOf(model, row)}
             prefix={row.node.parent === undefined ? '' : model.prefixOf(row.node.parent)}
             active={first + i === active}
-            chosen={row.kind === 'node' && !row.node.folder && chosenId === jsonBytesMapKey(row.node.key)}
+            chosen={row.kind === 'node' && isShown(row.node)}
             selected={row.kind === 'node' && selection.has(row.node)}
             onClick={() => {
               setActive(first + i);
               choose(row);
             }}
+            onToggle={() => toggle(model, row.node)}
             onSelect={(range) => select(first + i, range)}
             onMenu={(place) => {
               setActive(first + i);
@@ -130,31 +139,6 @@ function useRedraw(model: KeyTreeModel): void {
       model.onChange = undefined;
     };
   }, [model]);
-}
-
-/** Returns the first row to draw, and the one after the last. */
-function useVisibleRows(box: RefObject<HTMLDivElement | null>, count: number): readonly [number, number] {
-  const [view, setView] = useState({ top: 0, height: innerHeight });
-  useLayoutEffect(() => {
-    const element = box.current;
-    if (element === null) return;
-    // The first drawing has enough rows for the whole window. A smaller box needs no second one.
-    const measure = (): void =>
-      setView((before) => {
-        const [top, height] = [element.scrollTop, element.clientHeight];
-        return before.top === top && before.height >= height ? before : { top, height };
-      });
-    const observer = new ResizeObserver(measure);
-    observer.observe(element);
-    element.addEventListener('scroll', measure, { passive: true });
-    return () => {
-      observer.disconnect();
-      element.removeEventListener('scroll', measure);
-    };
-  }, []);
-  const first = Math.max(0, Math.floor(view.top / treeRowHeightPx) - overscanRows);
-  const last = Math.min(count, Math.ceil((view.top + view.height) / treeRowHeightPx) + overscanRows);
-  return [first, last];
 }
 
 /** Counts the visible folders, repeats reads that missed changes, and loads the next page. */

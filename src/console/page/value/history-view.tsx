@@ -6,7 +6,7 @@ import { formatByteSize } from '../bytes.ts';
 import { DiffView } from './diff-view.tsx';
 import { Dialog, Notice, usePolling } from '../components.tsx';
 import { WriteReview } from './write-review.tsx';
-import { revisionFirstSeenAt } from '../revision-times.ts';
+import { formatRevisionTime } from '../revision-times.ts';
 import { callConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
 
@@ -27,16 +27,6 @@ async function fetchVersionValue(name: JsonBytes, { type, value, revision }: Key
   const { pair } = await callConsoleApi('key', { key: name, revision });
   if (pair === undefined) throw new Error(t.history.gone(revision));
   return pair.value;
-}
-
-/**
- * The time of a version, with the date unless it is today. The Swedish format is that of ISO 8601.
- */
-function formatVersionTime({ time, revision }: KeyHistoryVersion): string {
-  const at = time === undefined ? revisionFirstSeenAt(revision) : new Date(time);
-  if (at === undefined) return '';
-  const clock = at.toTimeString().slice(0, 8);
-  return at.toDateString() === new Date().toDateString() ? clock : `${at.toLocaleDateString('sv')} ${clock}`;
 }
 
 export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProps): JSX.Element {
@@ -90,7 +80,7 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
                   </td>
                   <td>{type === 'put' ? t.history.put : t.history.delete}</td>
                   <td>{type === 'put' ? formatByteSize(size) : ''}</td>
-                  <td>{formatVersionTime(version)}</td>
+                  <td>{formatRevisionTime(revision, version.time)}</td>
                   {hasUsers && (
                     <td>
                       <bdi>{version.user}</bdi>

@@ -4,7 +4,7 @@ import { useRef, useState } from 'preact/hooks';
 import { type ConsoleParams, type JsonBytes, type JsonKeyValue, consoleRequestBytesMax } from '../../protocol.ts';
 import type { KeyAction } from '../batch/key-actions.tsx';
 import { encodeJsonBytes, formatByteSize } from '../bytes.ts';
-import { ActionMenu, type MenuItem, type ActionMenuProps } from '../menu.tsx';
+import { MenuButton, type MenuItem } from '../menu.tsx';
 import { Dialog, Notice } from '../components.tsx';
 import { WriteReview } from './write-review.tsx';
 import { startDownload } from '../api-client.ts';
@@ -35,7 +35,6 @@ function sentBytes(key: JsonBytes, value: JsonBytes): number {
 
 export function KeyMenu({ name, pair, readOnly, onAction, onWritten }: KeyMenuProps): JSX.Element {
   const input = useRef<HTMLInputElement>(null);
-  const [place, setPlace] = useState<ActionMenuProps['place']>();
   const [file, setFile] = useState<ChosenFile>();
   const read = async (): Promise<void> => {
     const [chosen] = input.current?.files ?? [];
@@ -62,23 +61,7 @@ export function KeyMenu({ name, pair, readOnly, onAction, onWritten }: KeyMenuPr
     );
   return (
     <>
-      {items.length > 0 && (
-        <button
-          type="button"
-          aria-haspopup="menu"
-          aria-label={t.key.more}
-          title={t.key.more}
-          onClick={(event) => {
-            const { left, bottom } = event.currentTarget.getBoundingClientRect();
-            setPlace({ x: left, y: bottom });
-          }}
-        >
-          ⋯
-        </button>
-      )}
-      {place !== undefined && (
-        <ActionMenu label={t.key.more} items={items} place={place} onClose={() => setPlace(undefined)} />
-      )}
+      {items.length > 0 && <MenuButton label={t.key.more} items={items} />}
       <input ref={input} type="file" hidden aria-label={t.key.upload} onChange={() => void read()} />
       {file !== undefined && (
         <Dialog wide title={file.title} onClose={close}>

@@ -7,9 +7,10 @@ import { jsonBytesMapKey, toDisplayString, jsonBytesEqual, formatByteSize, forma
 import { EditDialog } from './edit-dialog.tsx';
 import { HistoryView } from './history-view.tsx';
 import { KeyMenu } from './key-menu.tsx';
-import { EscapedBytes, Notice, usePolling, useClockSeconds, useShortcuts } from '../components.tsx';
+import { CopyButton, EscapedBytes, Notice, usePolling, useClockSeconds, useShortcuts } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import { detectLineEndings } from './editable-text.ts';
+import { formatRevisionTime } from '../revision-times.ts';
 import { t } from '../texts.ts';
 import { ValueView } from './value-view.tsx';
 
@@ -213,32 +214,27 @@ function Heading({ name }: { name: JsonBytes }): JSX.Element {
       <h1 class="mono">
         <EscapedBytes value={name} />
       </h1>
-      <CopyButton text={typeof name === 'string' ? name : toDisplayString(name)} />
+      <CopyButton label={t.copy} text={() => (typeof name === 'string' ? name : toDisplayString(name))} />
     </header>
   );
 }
 
-function CopyButton({ text }: { text: string }): JSX.Element {
-  const [copied, setCopied] = useState(false);
-  const copy = async (): Promise<void> => {
-    await navigator.clipboard.writeText(text);
-    setCopied(true);
-    setTimeout(() => setCopied(false), 1500);
-  };
-  return (
-    <button type="button" class="plain" onClick={() => void copy().catch(() => undefined)}>
-      {copied ? t.copied : t.copy}
-    </button>
-  );
-}
-
 function KeyMetadataList({ pair, ttl }: { pair: JsonKeyValue; ttl: number | undefined }): JSX.Element {
+  const { key, modRevision } = pair;
+  const { value } = usePolling(
+    (signal) => callConsoleApi('details', { rows: [{ key, modRevision, lease: '' }] }, signal),
+    0,
+    modRevision,
+  );
+  const written = value?.written[modRevision];
+  const time = formatRevisionTime(modRevision, written?.time);
   return (
     <p class="facts">
       <span>{formatByteSize(pair.size)}</span>
       <span>{t.key.version(pair.version)}</span>
       <span>{t.key.modified(pair.modRevision)}</span>
       <span>{t.key.created(pair.createRevision)}</span>
+      {time !== '' && <span>{t.key.written(time, written?.user ?? '')}</span>}
       {pair.lease !== '' && <LeaseTime key={pair.lease} lease={pair.lease} ttl={ttl} />}
     </p>
   );

@@ -5,8 +5,10 @@
 import type { JSX, TargetedClipboardEvent } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { sliceByDisplayOffsets } from '../bytes.ts';
-import { EscapedBytes, Notice } from '../components.tsx';
+import { Notice } from '../components.tsx';
 import { t } from '../texts.ts';
+import { HighlightedText } from './highlight.tsx';
+import type { TextLanguage } from './value-layout.ts';
 
 /** Longest time for adding pieces without a pause, ms. Nobody notices less. */
 const sliceMs = 10;
@@ -14,8 +16,11 @@ const sliceMs = 10;
 const initialChunks = 3;
 /** Most pieces of a text. Browsers do not show elements that are much higher. */
 const chunksMax = 2_000;
+/** Pieces that are highlighted. Each token is an element, and a megabyte would have too many. */
+const highlightedChunksMax = 5;
 
 interface RenderedChunks {
+  readonly language: TextLanguage;
   readonly elements: readonly JSX.Element[];
   /** The text of each element. */
   readonly texts: readonly string[];
@@ -23,10 +28,10 @@ interface RenderedChunks {
 }
 
 /** Reads the pieces only once: for another text, use another `key`. */
-export function LongText({ pieces }: { pieces: Iterable<string> }): JSX.Element {
+export function LongText({ pieces, language }: { pieces: Iterable<string>; language: TextLanguage }): JSX.Element {
   const [source] = useState(() => pieces[Symbol.iterator]());
   const [made, setMade] = useState(() =>
-    renderMoreChunks(source, { elements: [], texts: [], done: false }, (count) => count >= initialChunks),
+    renderMoreChunks(source, { language, elements: [], texts: [], done: false }, (count) => count >= initialChunks),
   );
   const { elements, texts, done } = made;
   const full = elements.length >= chunksMax;
@@ -59,19 +64,20 @@ function renderMoreChunks(
   before: RenderedChunks,
   isEnough: (count: number) => boolean,
 ): RenderedChunks {
+  const { language } = before;
   const elements = [...before.elements];
   const texts = [...before.texts];
   do {
     const { value, done } = source.next();
-    if (done === true) return { elements, texts, done };
+    if (done === true) return { language, elements, texts, done };
     texts.push(value);
     elements.push(
       <div key={elements.length} class="piece" style={{ '--lines': String(value.split('\n').length) }}>
-        <EscapedBytes value={value} lines />
+        <HighlightedText text={value} language={elements.length < highlightedChunksMax ? language : 'text'} lines />
       </div>,
     );
   } while (!isEnough(elements.length));
-  return { elements, texts, done: false };
+  return { language, elements, texts, done: false };
 }
 
 /**

@@ -2,9 +2,10 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { JsonBytes, JsonKeyValue, ServerDecodedFormat, ValueKind } from '../../protocol.ts';
-import { guessTextLanguage, formatValueChunks } from './value-layout.ts';
+import { guessTextLanguage, formatValueChunks, type ValueDisplayFormat } from './value-layout.ts';
 import { LongText } from './long-text.tsx';
-import { Notice } from '../components.tsx';
+import { maskSecrets, secretMask } from './secrets.ts';
+import { CopyButton, Notice } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
 
@@ -30,18 +31,31 @@ export function ValueView({ pair, kind }: { pair: JsonKeyValue; kind: ValueKind 
   const forms = useMemo(() => availableFormats(pair, kind), [pair]);
   const [form, setForm] = useState<Form>(forms[0] ?? 'text');
   const [proto, setProto] = useState(lastProto);
+  const [revealed, setRevealed] = useState(false);
+  const masked = useMemo(() => maskSecrets(pair.key, pair.value), [pair]);
+  const isMasked = !revealed && masked !== pair.value;
+  const { value } = pair;
   return (
     <div class="value">
-      <label class="inline">
-        {t.key.form}{' '}
-        <select value={form} onChange={(event) => setForm(event.currentTarget.value as Form)}>
-          {forms.map((one) => (
-            <option key={one} value={one}>
-              {t.key.forms[one]}
-            </option>
-          ))}
-        </select>
-      </label>
+      <div class="bar">
+        <label class="inline">
+          {t.key.form}{' '}
+          <select value={form} onChange={(event) => setForm(event.currentTarget.value as Form)}>
+            {forms.map((one) => (
+              <option key={one} value={one}>
+                {t.key.forms[one]}
+              </option>
+            ))}
+          </select>
+        </label>
+        <span class="space" />
+        {isMasked && (
+          <button type="button" class="plain" onClick={() => setRevealed(true)}>
+            {t.key.reveal}
+          </button>
+        )}
+        <CopyButton label={t.key.copyValue} text={() => (typeof value === 'string' ? value : value.base64)} />
+      </div>
       {form === 'proto' && (
         <ProtoPicker
           proto={proto}
@@ -51,13 +65,33 @@ export function ValueView({ pair, kind }: { pair: JsonKeyValue; kind: ValueKind 
           }}
         />
       )}
-      {form === 'proto' || form === 'kubernetes' ? (
+      {isMasked ? (
+        <div class="masked" title={t.key.revealHint} onClick={() => setRevealed(true)}>
+          {/* Other formats would show the bytes of the mask, or of the secret. */}
+          {masked !== secretMask && (form === 'json' || form === 'text' || form === 'yaml') ? (
+            <FormattedValue key={form} value={masked} form={form} />
+          ) : (
+            <FormattedValue value={secretMask} form="text" />
+          )}
+        </div>
+      ) : form === 'proto' || form === 'kubernetes' ? (
         <DecodedValueView value={pair.value} form={form} proto={proto} />
       ) : (
-        <LongText key={form} pieces={formatValueChunks(pair.value, form)} />
+        <FormattedValue key={form} value={value} form={form} />
       )}
     </div>
   );
+}
+
+function FormattedValue({ value, form }: { value: JsonBytes; form: ValueDisplayFormat }): JSX.Element {
+  const [language] = useState(() =>
+    form === 'json' || form === 'yaml'
+      ? form
+      : form === 'text' && typeof value === 'string'
+        ? guessTextLanguage(value)
+        : 'text',
+  );
+  return <LongText pieces={formatValueChunks(value, form)} language={language} />;
 }
 
 /** Shows bytes that only the server can decode. */
@@ -87,6 +121,7 @@ function DecodedValueView({
   return (
     <LongText
       key={json ?? text}
+      language={json === undefined ? 'text' : 'yaml'}
       pieces={json === undefined ? formatValueChunks(text, 'text') : formatValueChunks(json, 'yaml')}
     />
   );

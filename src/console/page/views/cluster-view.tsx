@@ -1,19 +1,18 @@
 /** Shows the members, their problems and remedies, and an administrator's operations. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ClusterOverview, HealthFinding, CurrentUserInfo, MemberOverview } from '../../protocol.ts';
+import type { ClusterOverview, HealthFinding, CurrentUserInfo, MemberOverview, MemberStatus } from '../../protocol.ts';
 import { formatNewMemberFlags } from '../../start-flags.ts';
 import { formatByteSize } from '../bytes.ts';
 import { type AdminOperationKind, type SelectedAdminOperation, AdminOperationDialog } from './operation-dialog.tsx';
-import { Notice, usePolling } from '../components.tsx';
+import { Notice, type Polled } from '../components.tsx';
 import { MetricsPlots, findSlowDisks, useMetricsHistory } from './plots.tsx';
-import { callConsoleApi } from '../api-client.ts';
+import { type Column, DataTable } from '../table/data-table.tsx';
+import { countVotersUp, isOutage } from './cluster-health.tsx';
 import { t } from '../texts.ts';
 
-const pollMs = 2_000;
-
-export function ClusterView({ me }: { me: CurrentUserInfo }): JSX.Element {
-  const { value: state, error, reload } = usePolling((signal) => callConsoleApi('cluster', {}, signal), pollMs);
+export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Polled<ClusterOverview> }): JSX.Element {
+  const { value: state, error, reload } = cluster;
   const figures = useMetricsHistory();
   const slow = findSlowDisks(figures.points);
   const [chosen, setChosen] = useState<SelectedAdminOperation>();
@@ -47,10 +46,25 @@ export function ClusterView({ me }: { me: CurrentUserInfo }): JSX.Element {
           ))}
         </ul>
       )}
-      <div class="bar">
-        <h2>{t.cluster.members}</h2>
-        <span class="quiet">{t.cluster.revision(state.revision)}</span>
-        <span class="space" />
+      <DataTable
+        title={t.cluster.members}
+        rows={state.members}
+        columns={memberColumns(state)}
+        nameOf={({ name, id }) =>
+          name === '' || state.members.some((m) => m.name === name && m.id !== id) ? id : name
+        }
+        actions={
+          !mayAct
+            ? undefined
+            : (member) =>
+                actionsOn(member, state.leader).map((what) => ({
+                  label: t.operations[what].label,
+                  danger: what === 'remove-member',
+                  run: () => setChosen({ what, member }),
+                }))
+        }
+        empty={t.loading}
+      >
         {mayAct && (
           <>
             <button type="button" onClick={() => setChosen({ what: 'compact' })}>
@@ -61,10 +75,9 @@ export function ClusterView({ me }: { me: CurrentUserInfo }): JSX.Element {
             </button>
           </>
         )}
-      </div>
-      <Members state={state} mayAct={mayAct} onAct={setChosen} />
+      </DataTable>
       <h2>{t.cluster.plots}</h2>
-      <p class="quiet">{t.cluster.plotAbout}</p>
+      <p class="quiet">{t.cluster.plotAbout(state.revision)}</p>
       <MetricsPlots {...figures} />
       {chosen !== undefined && (
         <AdminOperationDialog
@@ -94,13 +107,6 @@ function describeFinding(
     : t.presence[presence];
 }
 
-/** Returns how many voting members take part in the quorum, and how many there are. */
-function countVotersUp(members: readonly MemberOverview[]): readonly [number, number] {
-  const voters = members.filter((m) => !m.learner);
-  const up = voters.filter((m) => (m.presence === undefined ? m.status !== undefined : m.takesPart !== false));
-  return [up.length, voters.length];
-}
-
 interface FindingLineProps {
   readonly finding: HealthFinding;
   readonly member: MemberOverview | undefined;
@@ -113,13 +119,13 @@ function FindingLine({ finding, member, members, onAct }: FindingLineProps): JSX
   const name = member === undefined ? '' : member.name || member.id;
   const act = finding.kind === 'no-space' ? 'disarm' : finding.kind === 'corrupt' ? 'disarm-corrupt' : undefined;
   return (
-    <li class={finding.severe ? 'severe' : ''} data-kind={finding.kind}>
+    <li class={isOutage(finding) ? 'severe' : ''} data-kind={finding.kind}>
       <strong>
         {name !== '' && <bdi>{name}: </bdi>}
         {finding.kind === 'quorum-at-risk' && `${t.cluster.membersUp(...countVotersUp(members))} `}
         {text}
       </strong>{' '}
-      {finding.detail !== undefined && <bdi class="quiet">({finding.detail})</bdi>}
+      {finding.detail !== undefined && <bdi class="quiet">{finding.detail}</bdi>}
       <div>{remedy}</div>
       {finding.kind === 'unstarted' && member !== undefined && (
         <pre class="told">{formatNewMemberFlags(member, members)}</pre>
@@ -141,82 +147,62 @@ function roleOf(member: MemberOverview, leader: string): string {
   return member.id === leader ? t.cluster.leader : t.cluster.follower;
 }
 
-function Members(props: {
-  state: ClusterOverview;
-  mayAct: boolean;
-  onAct: (chosen: SelectedAdminOperation) => void;
-}): JSX.Element {
-  const { state, mayAct, onAct } = props;
+function memberColumns({ members, leader }: ClusterOverview): readonly Column<MemberOverview>[] {
   const { columns } = t.cluster;
-  const ahead = Math.max(0, ...state.members.map((m) => m.status?.raftIndex ?? 0));
-  return (
-    <div class="scroll">
-      <table class="members">
-        <thead>
-          <tr>
-            <th>{columns.name}</th>
-            <th>{columns.role}</th>
-            <th>{columns.version}</th>
-            <th>{columns.size}</th>
-            <th>{columns.lag}</th>
-            <th>{columns.address}</th>
-            {mayAct && <th>{columns.actions}</th>}
-          </tr>
-        </thead>
-        <tbody>
-          {state.members.map((m) => (
-            <MemberRow key={m.id} member={m} leader={state.leader} ahead={ahead} onAct={mayAct ? onAct : undefined} />
-          ))}
-        </tbody>
-      </table>
-    </div>
-  );
+  const newestIndex = Math.max(0, ...members.map((m) => m.status?.raftIndex ?? 0));
+  const lagOf = ({ status }: MemberOverview): number => Math.max(0, newestIndex - (status?.appliedIndex ?? 0));
+  return [
+    {
+      label: columns.name,
+      sortKey: ({ name, id }) => `${name} ${id}`,
+      cell: ({ name, id }) => (
+        <>
+          <strong>
+            <bdi>{name || '–'}</bdi>
+          </strong>{' '}
+          <code class="quiet second">{id}</code>
+        </>
+      ),
+    },
+    {
+      label: columns.role,
+      sortKey: (m) => roleOf(m, leader),
+      cell: (m) => (
+        <span class={`badge ${m.status === undefined ? 'down' : m.id === leader ? 'leader' : ''}`}>
+          {roleOf(m, leader)}
+        </span>
+      ),
+    },
+    { label: columns.version, sortKey: (m) => m.status?.version ?? '', cell: (m) => m.status?.version },
+    {
+      label: columns.size,
+      sortKey: (m) => m.status?.dbSize ?? 0,
+      cell: ({ status }) => status && <DatabaseSize {...status} />,
+    },
+    { label: columns.lag, sortKey: lagOf, cell: (m) => m.status && t.cluster.entries(lagOf(m)) },
+    {
+      label: columns.address,
+      sortKey: (m) => m.clientUrls.join(' '),
+      cell: (m) =>
+        m.clientUrls.map((url) => (
+          <bdi key={url} class="mono line">
+            {url}
+          </bdi>
+        )),
+    },
+  ];
 }
 
-interface MemberRowProps {
-  readonly member: MemberOverview;
-  readonly leader: string;
-  /** The newest log index of any member. */
-  readonly ahead: number;
-  readonly onAct: ((chosen: SelectedAdminOperation) => void) | undefined;
-}
-
-function MemberRow({ member, leader, ahead, onAct }: MemberRowProps): JSX.Element {
-  const { id, name, status, clientUrls } = member;
-  const { columns } = t.cluster;
+/** etcd reports its quota from 3.6 on. */
+function DatabaseSize({ dbSize, dbSizeInUse, quota }: MemberStatus): JSX.Element {
   return (
-    <tr class={status === undefined ? 'away' : ''}>
-      <td>
-        <bdi>{name === '' ? '–' : name}</bdi> <code class="quiet">{id}</code>
-      </td>
-      <td>
-        <span class={`badge ${id === leader ? 'leader' : ''}`}>{roleOf(member, leader)}</span>
-      </td>
-      <td data-column={columns.version}>{status?.version}</td>
-      <td data-column={columns.size}>
-        {status !== undefined && (
-          <>
-            {formatByteSize(status.dbSize)}{' '}
-            <span class="quiet">{t.cluster.inUse(formatByteSize(status.dbSizeInUse))}</span>
-          </>
-        )}
-      </td>
-      <td data-column={columns.lag}>
-        {status !== undefined && t.cluster.entries(Math.max(0, ahead - status.appliedIndex))}
-      </td>
-      <td class="mono wide">
-        {clientUrls.map((url) => (
-          <div key={url}>
-            <bdi>{url}</bdi>
-          </div>
-        ))}
-      </td>
-      {onAct !== undefined && (
-        <td class="acts">
-          <ActionPicker name={name} actions={actionsOn(member, leader)} onPick={(what) => onAct({ what, member })} />
-        </td>
-      )}
-    </tr>
+    <>
+      {formatByteSize(dbSize)} {quota > 0 && <meter aria-hidden="true" value={dbSize / quota} high={0.8} optimum={0} />}
+      <span class="quiet second">
+        {t.cluster.inUse(formatByteSize(dbSizeInUse))}
+        {quota > 0 && `, ${t.cluster.quota(formatByteSize(quota))}`}
+      </span>
+    </>
   );
 }
 
@@ -231,36 +217,4 @@ function actionsOn({ id, learner, status }: MemberOverview, leader: string): rea
     ...(learner ? (['promote-member'] as const) : mayLead ? (['move-leader'] as const) : []),
     'remove-member',
   ];
-}
-
-/** A list of operations. Choosing one opens its dialog, and resets the list. */
-function ActionPicker(props: {
-  name: string;
-  actions: readonly AdminOperationKind[];
-  onPick: (action: AdminOperationKind) => void;
-}): JSX.Element {
-  return (
-    <select
-      aria-label={`${t.cluster.columns.actions}: ${props.name}`}
-      value=""
-      onChange={(event) => {
-        const action = event.currentTarget.value as AdminOperationKind;
-        event.currentTarget.value = '';
-        props.onPick(action);
-      }}
-      onKeyDown={(event) => {
-        // The arrows of a closed list would choose its first operation, and never reach another.
-        if (event.altKey || (event.key !== 'ArrowDown' && event.key !== 'ArrowUp')) return;
-        event.preventDefault();
-        event.currentTarget.showPicker();
-      }}
-    >
-      <option value="">…</option>
-      {props.actions.map((action) => (
-        <option key={action} value={action}>
-          {t.operations[action].label}
-        </option>
-      ))}
-    </select>
-  );
 }

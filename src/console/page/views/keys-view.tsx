@@ -1,34 +1,41 @@
-/** Shows folders or search results on one side, and the chosen key on the other. */
+/** Shows folders or search results on one side, and the chosen key or the table of a prefix on the other. */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { JsonBytes, CurrentUserInfo, SearchQuery, DisplayedKeyRevision } from '../../protocol.ts';
 import { type KeyAction, parentKeyPrefix, useKeyActions } from '../batch/key-actions.tsx';
-import { jsonBytesMapKey, jsonBytesEqual } from '../bytes.ts';
+import { jsonBytesMapKey, jsonBytesEqual, jsonPrefixRange } from '../bytes.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { storedKeySeparator } from '../tree/separator.ts';
 import { JumpToKeyDialog } from '../tree/jump-dialog.tsx';
 import { KeyView, type KeyViewProps, type LatestKeyChange } from '../value/key-view.tsx';
-import { useShortcuts } from '../components.tsx';
+import { EscapedBytes, useShortcuts } from '../components.tsx';
+import { MenuButton } from '../menu.tsx';
+import { clipRanges } from '../table/key-rows.ts';
+import { KeyTable, type KeyTableProps } from '../table/key-table.tsx';
+import { Breadcrumbs } from '../tree/breadcrumbs.tsx';
+import { compileMatchPattern, MatchPattern } from '../value/highlight.tsx';
 import type { UndoableDeletion } from '../batch/delete-dialog.tsx';
-import { TreeRowMenu, type TreeRowMenuProps } from '../tree/row-menu.tsx';
+import { buildMenuItems, TreeRowMenu, type TreeRowMenuProps } from '../tree/row-menu.tsx';
 import { SearchForm, SearchView } from './search-view.tsx';
 import { SelectionBar } from '../tree/selection-bar.tsx';
 import { useTreeSelection } from '../tree/selection.ts';
 import { prefetchedResponse, callConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
 import { KeyTreeModel, type KeyTreeDataSource } from '../tree/tree-model.ts';
-import { isKeyInJsonRange, treeNodeRange, type KeyTreeNode } from '../tree/tree-node.ts';
+import { createTreeNode, isKeyInJsonRange, treeNodeRange, type KeyTreeNode } from '../tree/tree-node.ts';
 import { TreeView } from '../tree/tree-view.tsx';
 
 export interface KeysViewProps {
   readonly me: CurrentUserInfo;
   readonly feed: ChangeFeedClient;
   readonly chosen: JsonBytes | undefined;
+  readonly prefix: JsonBytes | undefined;
+  readonly onPrefix: (prefix: JsonBytes) => void;
   readonly onChoose: (key: JsonBytes | undefined) => void;
   readonly onDeleted: (deletion: UndoableDeletion) => void;
 }
 
-export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProps): JSX.Element {
+export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDeleted }: KeysViewProps): JSX.Element {
   const tree = useTree(me, feed);
   const writes = me.writable.length > 0;
   const selection = useTreeSelection(tree.model);
@@ -36,9 +43,12 @@ export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProp
   const [menu, setMenu] = useState<Pick<TreeRowMenuProps, 'node' | 'place'>>();
   const [jumping, setJumping] = useState<KeyTreeNode>();
   const look = (query: SearchQuery): void => setSearch({ id: Date.now(), query });
+  /** Counts the user's own changes of many keys. After each, the table starts afresh. */
+  const [changes, setChanges] = useState(0);
   const onDone = (): void => {
+    setChanges((n) => n + 1);
     selection.clear();
-    // Finds may have been deleted or renamed.
+    // Matches may have been deleted or renamed.
     if (search !== undefined) look(search.query);
   };
   const shown = useRef<DisplayedKeyRevision>(undefined);
@@ -50,26 +60,29 @@ export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProp
         ? { ...action, seen: [...(action.seen ?? []), shown.current] }
         : action,
     );
-  const create = (): void => start({ what: 'create', prefix: parentKeyPrefix(chosen, tree.model.separator) });
+  const create = (): void => start({ what: 'create', prefix: parentKeyPrefix(chosen ?? prefix, tree.model.separator) });
   useShortcuts((event) => {
     if (event.key !== 'n' || !writes || event.ctrlKey || event.metaKey) return;
     event.preventDefault();
     create();
   });
+  const pattern = useMemo(() => (search === undefined ? undefined : compileMatchPattern(search.query)), [search]);
   return (
-    <div class={`keys ${chosen === undefined ? '' : 'with-key'}`}>
+    <div class={`keys ${chosen !== undefined ? 'with-key' : prefix !== undefined ? 'with-prefix' : ''}`}>
       <div class="side">
         <SearchForm ranges={me.roots} onSearch={look} />
         {search !== undefined ? (
-          <SearchView
-            key={search.id}
-            query={search.query}
-            chosen={chosen}
-            onChoose={onChoose}
-            onAction={!writes ? undefined : start}
-            onSearch={look}
-            onBack={() => setSearch(undefined)}
-          />
+          <MatchPattern.Provider value={pattern}>
+            <SearchView
+              key={search.id}
+              query={search.query}
+              chosen={chosen}
+              onChoose={onChoose}
+              onAction={!writes ? undefined : start}
+              onSearch={look}
+              onBack={() => setSearch(undefined)}
+            />
+          </MatchPattern.Provider>
         ) : (
           <>
             <div class="bar">
@@ -86,6 +99,8 @@ export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProp
             <TreeView
               model={tree.model}
               chosen={chosen}
+              prefix={chosen === undefined ? (prefix ?? '') : undefined}
+              onPrefix={onPrefix}
               selection={selection}
               onChoose={onChoose}
               onMenu={(node, place) => setMenu({ node, place })}
@@ -94,14 +109,28 @@ export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProp
         )}
       </div>
       <div class="main">
-        <ChosenKey
-          chosen={chosen}
-          readOnly={!mayWrite(me, chosen)}
-          feed={feed}
-          onAction={start}
-          onShown={(seen) => (shown.current = seen)}
-          onLeave={() => onChoose(undefined)}
-        />
+        <Breadcrumbs path={chosen ?? prefix ?? ''} separator={tree.model.separator} onPrefix={onPrefix} />
+        {chosen === undefined ? (
+          <ChosenPrefix
+            key={changes}
+            me={me}
+            feed={feed}
+            prefix={prefix ?? ''}
+            onChoose={onChoose}
+            onAction={writes ? start : undefined}
+          />
+        ) : (
+          <MatchPattern.Provider value={search?.query.values === true ? pattern : undefined}>
+            <ChosenKey
+              chosen={chosen}
+              readOnly={!mayWrite(me, chosen)}
+              feed={feed}
+              onAction={start}
+              onShown={(seen) => (shown.current = seen)}
+              onLeave={() => onChoose(undefined)}
+            />
+          </MatchPattern.Provider>
+        )}
       </div>
       {menu !== undefined && (
         <TreeRowMenu
@@ -189,8 +218,26 @@ function TreeBar({ tree, onCreate }: { tree: Tree; onCreate: (() => void) | unde
   );
 }
 
+function ChosenPrefix({ me, ...props }: Omit<KeyTableProps, 'ranges'> & { me: CurrentUserInfo }): JSX.Element {
+  const { prefix, onAction } = props;
+  const within = jsonPrefixRange(prefix);
+  const ranges = clipRanges(me.roots, within);
+  const node = createTreeNode({ key: prefix, folder: true, parent: undefined, within, depth: 0 });
+  return (
+    <>
+      <div class="bar">
+        <h1 class={prefix === '' ? 'space' : 'space mono'}>
+          {prefix === '' ? t.tree.root : <EscapedBytes value={prefix} />}
+        </h1>
+        <MenuButton label={t.table.menu} items={buildMenuItems(node, onAction)} />
+      </div>
+      <KeyTable key={JSON.stringify([prefix, ranges])} ranges={ranges} {...props} />
+    </>
+  );
+}
+
 interface ChosenKeyProps {
-  readonly chosen: JsonBytes | undefined;
+  readonly chosen: JsonBytes;
   readonly readOnly: boolean;
   readonly feed: ChangeFeedClient;
   readonly onAction: (action: KeyAction) => void;
@@ -200,7 +247,6 @@ interface ChosenKeyProps {
 
 function ChosenKey({ chosen, readOnly, feed, onAction, onShown, onLeave }: ChosenKeyProps): JSX.Element {
   const change = useLatestKeyChange(chosen, feed);
-  if (chosen === undefined) return <p class="quiet centre">{t.key.none}</p>;
   return (
     <>
       <button type="button" class="back" onClick={onLeave}>

@@ -2,15 +2,19 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ConsoleResponse, JsonBytes, CurrentUserInfo } from '../../protocol.ts';
-import { jsonBytesMapKey, formatSecondsAsDuration } from '../bytes.ts';
+import { jsonBytesMapKey, formatSecondsAsDuration, toDisplayString } from '../bytes.ts';
 import { KeyNameList } from '../batch/key-name-list.tsx';
 import { EscapedBytes, ConfirmDialog, ErrorNotice, usePolling, useClockSeconds } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
+import { type Column, DataTable } from '../table/data-table.tsx';
 import { t } from '../texts.ts';
 
 const pollMs = 3_000;
 /** Each lease in an answer costs a call. This many calls per second do not burden a cluster. */
 const callsPerSecond = 20;
+/** Leases that the table sorts and filters at once, and up to how many it counts them down. */
+const pageLeases = 1_000;
+const countdownLeasesMax = 100;
 const pollIntervalMs = (calls: number): number => Math.max(pollMs, (1000 * calls) / callsPerSecond);
 
 type Lock = ConsoleResponse<'locks'>['locks'][number];
@@ -88,44 +92,48 @@ function KeyLink({ name, onChoose }: { name: JsonBytes; onChoose: OnChoose }): J
 function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose }): JSX.Element {
   const [after, setAfter] = useState<string>();
   const { value, error, reload } = usePolling(
-    async (signal) => ({ ...(await callConsoleApi('leases', { after }, signal)), at: performance.now() / 1000 }),
+    async (signal) => ({
+      ...(await callConsoleApi('leases', { after, limit: pageLeases }, signal)),
+      at: performance.now() / 1000,
+    }),
     (found) => pollIntervalMs(found?.leases.length ?? 0),
     after,
   );
   const [revoking, setRevoking] = useState<Lease>();
   const now = useClockSeconds();
-  // Leases do not end while the cluster has no leader, and nobody knows how they were renewed.
-  const age = error === undefined ? Math.max(0, now - (value?.at ?? 0)) : undefined;
+  // Leases may be renewed: a countdown from a rare reading would run out falsely.
+  const age = (value?.leases.length ?? 0) > countdownLeasesMax ? 0 : Math.max(0, now - (value?.at ?? 0));
+  // Leases do not expire while the cluster has no leader.
+  const formatTtl = ({ ttl }: Lease): string =>
+    ttl < 0 ? t.key.expired : error === undefined ? formatSecondsAsDuration(ttl - age) : t.leases.unknown;
+  const columns: readonly Column<Lease>[] = [
+    { label: t.leases.id, sortKey: ({ id }) => id, cell: ({ id }) => <code>{id}</code> },
+    { label: t.leases.left, sortKey: ({ ttl }) => ttl, cell: formatTtl },
+    {
+      label: t.leases.granted,
+      sortKey: ({ granted }) => granted,
+      cell: ({ granted }) => formatSecondsAsDuration(granted),
+    },
+    {
+      label: t.leases.keys,
+      sortKey: ({ keys }) => keys.map(toDisplayString).join(' '),
+      cell: (lease) => <LeaseKeys lease={lease} onChoose={onChoose} />,
+    },
+  ];
   return (
     <>
-      <h2>{t.leases.title}</h2>
       {error !== undefined && <ErrorNotice error={error} denied={t.leases.denied} onAgain={reload} />}
-      {value === undefined ? null : value.total === 0 ? (
-        <p class="quiet">{t.leases.none}</p>
-      ) : (
-        <div class="scroll leases">
-          <table>
-            <thead>
-              <tr>
-                <th>{t.leases.id}</th>
-                <th>{t.leases.left}</th>
-                <th>{t.leases.keys}</th>
-                <td />
-              </tr>
-            </thead>
-            <tbody>
-              {value?.leases.map((lease) => (
-                <LeaseRow
-                  key={lease.id}
-                  lease={lease}
-                  age={age}
-                  onChoose={onChoose}
-                  onRevoke={readOnly ? undefined : setRevoking}
-                />
-              ))}
-            </tbody>
-          </table>
-        </div>
+      {value !== undefined && (
+        <DataTable
+          title={t.leases.title}
+          rows={value.leases}
+          columns={columns}
+          nameOf={({ id }) => id}
+          actions={
+            readOnly ? undefined : (lease) => [{ label: t.leases.revoke, danger: true, run: () => setRevoking(lease) }]
+          }
+          empty={t.leases.none}
+        />
       )}
       {value !== undefined && (
         <p>
@@ -155,44 +163,16 @@ function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose 
   );
 }
 
-interface LeaseRowProps {
-  readonly lease: Lease;
-  /** Seconds since the lease was read; undefined if the cluster does not answer any more. */
-  readonly age: number | undefined;
-  readonly onChoose: OnChoose;
-  readonly onRevoke: ((lease: Lease) => void) | undefined;
-}
-
-function LeaseRow({ lease, age, onChoose, onRevoke }: LeaseRowProps): JSX.Element {
+function LeaseKeys({ lease: { keys, keyCount }, onChoose }: { lease: Lease; onChoose: OnChoose }): JSX.Element {
   return (
-    <tr>
-      <td class="mono">{lease.id}</td>
-      <td>
-        {lease.ttl < 0
-          ? t.key.expired
-          : age === undefined
-            ? t.leases.unknown
-            : formatSecondsAsDuration(lease.ttl - age)}{' '}
-        <span class="quiet">{t.leases.of(formatSecondsAsDuration(lease.granted))}</span>
-      </td>
-      <td>
-        {lease.keys.map((key) => (
-          <div key={jsonBytesMapKey(key)}>
-            <KeyLink name={key} onChoose={onChoose} />
-          </div>
-        ))}
-        {lease.keyCount > lease.keys.length && (
-          <span class="quiet">{t.leases.moreKeys(lease.keyCount - lease.keys.length)}</span>
-        )}
-      </td>
-      <td>
-        {onRevoke !== undefined && (
-          <button type="button" class="danger" onClick={() => onRevoke(lease)}>
-            {t.leases.revoke}
-          </button>
-        )}
-      </td>
-    </tr>
+    <>
+      {keys.map((key) => (
+        <div key={jsonBytesMapKey(key)}>
+          <KeyLink name={key} onChoose={onChoose} />
+        </div>
+      ))}
+      {keyCount > keys.length && <span class="quiet">{t.leases.moreKeys(keyCount - keys.length)}</span>}
+    </>
   );
 }
 

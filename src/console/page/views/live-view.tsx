@@ -12,6 +12,7 @@ import {
 } from '../change-log.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { EscapedBytes } from '../components.tsx';
+import { ValuePreview } from '../value/highlight.tsx';
 import { t } from '../texts.ts';
 
 /** The list is drawn this often while changes come, ms. */
@@ -41,12 +42,21 @@ export function LiveChangesView({
   return (
     <div class="live">
       <FilterBar filter={filter} onChange={choose} paused={paused} onPause={setPaused} rate={rate} />
-      {groups.length === 0 && <p class="quiet centre">{t.live.empty}</p>}
-      <ol aria-label={t.live.label}>
-        {groups.map((group) => (
-          <GroupLines key={group.id} group={group} onChoose={onChoose} />
-        ))}
-      </ol>
+      <div class="panel">
+        <div class="titles" aria-hidden="true">
+          {[t.history.time, t.history.revision, t.history.change, t.table.columns.key, t.table.columns.value].map(
+            (title) => (
+              <span key={title}>{title}</span>
+            ),
+          )}
+        </div>
+        {groups.length === 0 && <p class="quiet centre">{t.live.empty}</p>}
+        <ol aria-label={t.live.label}>
+          {groups.map((group) => (
+            <GroupLines key={group.id} group={group} onChoose={onChoose} />
+          ))}
+        </ol>
+      </div>
     </div>
   );
 }
@@ -150,7 +160,8 @@ function ChangeLine({ heard: { at, change }, onChoose }: { heard: ReceivedChange
       </button>
       {change.type === 'put' && (
         <span class="preview mono">
-          <EscapedBytes value={change.preview} /> <span class="quiet">{formatByteSize(change.size)}</span>
+          <ValuePreview name={change.key} value={change.preview} />{' '}
+          <span class="quiet">{formatByteSize(change.size)}</span>
         </span>
       )}
     </li>

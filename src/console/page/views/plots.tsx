@@ -18,6 +18,9 @@ const pointsMax = 300;
 const slowPoints = 30;
 const slowSyncMs = 10;
 const syncsMin = 10;
+/** The time axis spans at least this long, so that it has labels from the first sample on, seconds. */
+const windowSecondsMin = 60;
+const tickSeconds = [15, 30, 60, 120, 300, 600, 1_800, 3_600];
 const colours = ['--line-1', '--line-2', '--line-3', '--line-4', '--line-5'];
 
 type Values = Readonly<Record<PlotMetricName, number>>;
@@ -52,6 +55,8 @@ const plots: Readonly<Record<keyof typeof t.plots, Point>> = {
 };
 
 const timeOfDay = (seconds: number): string => new Date(seconds * 1000).toTimeString().slice(0, 8);
+
+const timeWindow = (first: number, last: number): [number, number] => [Math.min(first, last - windowSecondsMin), last];
 
 type Points = readonly (readonly MemberMetricsSample[])[];
 
@@ -128,11 +133,13 @@ function Plot({ name, points }: { name: keyof typeof plots; points: Points }): J
   const [pointed, setPointed] = useState<number>();
   const members = points.at(-1) ?? [];
   const ids = members.map((m) => m.id).join();
-  const times = points.slice(1).map((p) => (p[0]?.at ?? 0) / 1000);
+  const times = points.map((p) => (p[0]?.at ?? 0) / 1000);
   const rows = members.map(({ id }) =>
-    points.slice(1).map((now, i) => {
+    points.map((now, i) => {
       const one = now.find((m) => m.id === id);
-      const before = points[i]?.find((m) => m.id === id);
+      const before = points[i - 1]?.find((m) => m.id === id);
+      if (one?.values !== undefined && (name === 'size' || name === 'memory'))
+        return plots[name](one.values, one.values, 1);
       if (one?.values === undefined || before?.values === undefined || one.at <= before.at) return null;
       return plots[name](one.values, before.values, (one.at - before.at) / 1000);
     }),
@@ -143,12 +150,13 @@ function Plot({ name, points }: { name: keyof typeof plots; points: Points }): J
     const style = getComputedStyle(element);
     // A function, since the colours change with the theme.
     const colour = (variable: string) => (): string => style.getPropertyValue(variable);
-    const dots = { fill: colour('--paper') };
+    const dots = { fill: colour('--paper'), size: 4 };
     const axis = { stroke: colour('--quiet'), grid: { stroke: colour('--border'), width: 1 }, ticks: { show: false } };
     const made = new (loadPlotter())(
       {
         width: element.clientWidth,
         height: 140,
+        padding: [10, 28, 0, 0],
         legend: { show: false },
         cursor: { y: false, drag: { x: false, y: false }, points: { show: false } },
         hooks: { setCursor: [({ cursor }) => setPointed(cursor.idx ?? undefined)] },
@@ -163,12 +171,15 @@ function Plot({ name, points }: { name: keyof typeof plots; points: Points }): J
           })),
         ],
         axes: [
-          { ...axis, values: (_plot, shown) => shown.map(timeOfDay), space: 70, size: 30 },
-          { ...axis, size: 55 },
+          { ...axis, values: (_plot, shown) => shown.map(timeOfDay), space: 70, incrs: tickSeconds, size: 30 },
+          { ...axis, size: 48, space: 28 },
         ],
-        scales: { y: { range: (_plot, _min, max) => [0, Math.max(max, 1) * 1.1] } },
+        scales: {
+          x: { range: ({ data: [at] }) => timeWindow(at[0] ?? 0, at[at.length - 1] ?? 0) },
+          y: { range: (_plot, _min, max) => [0, Math.max(max, 1) * 1.1] },
+        },
       },
-      [[], ...members.map(() => [])],
+      [times, ...rows],
       element,
     );
     plot.current = made;
@@ -181,10 +192,7 @@ function Plot({ name, points }: { name: keyof typeof plots; points: Points }): J
       made.destroy();
     };
   }, [ids]);
-  useEffect(() => {
-    // A single point gives no scale for the time.
-    if (times.length > 1) plot.current?.setData([times, ...rows]);
-  }, [points]);
+  useEffect(() => plot.current?.setData([times, ...rows]), [points]);
   const at = pointed !== undefined && pointed < times.length ? pointed : times.length - 1;
   return (
     <figure>

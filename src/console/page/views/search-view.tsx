@@ -1,10 +1,11 @@
-/** The search form, and the finds as they arrive. */
+/** The search form, and the matches as they arrive. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { JsonBytes, AccessRange, SearchKind, SearchProgressMessage, SearchQuery } from '../../protocol.ts';
 import type { KeyAction } from '../batch/key-actions.tsx';
 import { jsonBytesMapKey, toDisplayString } from '../bytes.ts';
-import { EscapedBytes, Notice, useShortcuts } from '../components.tsx';
+import { MarkedBytes, ValuePreview } from '../value/highlight.tsx';
+import { Notice, useShortcuts } from '../components.tsx';
 import { SelectionBar } from '../tree/selection-bar.tsx';
 import { streamConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
@@ -172,11 +173,11 @@ export function SearchView({ query, chosen, onChoose, onAction, onSearch, onBack
               class={`link ${chosen !== undefined && jsonBytesMapKey(chosen) === jsonBytesMapKey(one.key) ? 'chosen' : ''}`}
               onClick={() => onChoose(one.key)}
             >
-              <EscapedBytes value={one.key} />
+              <MarkedBytes value={one.key} />
             </button>
             {one.excerpt !== undefined && (
               <div class="quiet mono">
-                <EscapedBytes value={one.excerpt} />
+                <ValuePreview name={one.key} value={one.excerpt} />
               </div>
             )}
           </li>

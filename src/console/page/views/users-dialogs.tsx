@@ -3,15 +3,17 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { AuthChangeRequest, ConsolePermission, AccessRange } from '../../protocol.ts';
 import { jsonPrefixRange } from '../bytes.ts';
-import { ConfirmDialog } from '../components.tsx';
+import { ConfirmDialog, Notice } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
+import { storedKeySeparator } from '../tree/separator.ts';
 
 /** What a dialog changes. Its fields supply the rest. */
 export type AuthDialogAction =
   | { readonly what: 'add-user' | 'add-role' }
   | { readonly what: 'set-password'; readonly name: string }
-  | { readonly what: 'delete-user'; readonly name: string }
+  /** `hasOwnRole`: the user is the only one with a role of its name, as the console creates them. */
+  | { readonly what: 'delete-user'; readonly name: string; readonly hasOwnRole: boolean }
   | { readonly what: 'give-role'; readonly name: string; readonly roles: readonly string[] }
   | { readonly what: 'take-role'; readonly name: string; readonly role: string }
   | { readonly what: 'delete-role'; readonly role: string }
@@ -25,11 +27,18 @@ interface FormValues {
   readonly role: string;
   readonly type: ConsolePermission['type'];
   readonly key: string;
+  readonly withRole: boolean;
 }
 
 /** Reads a key, or with `*` at the end a prefix. */
 export function parsePermissionRange(text: string): AccessRange {
   return text.endsWith('*') ? jsonPrefixRange(text.slice(0, -1)) : { start: text, single: true };
+}
+
+/** Warns about a key that was probably meant as a prefix or a glob. */
+export function PermissionKeyWarning({ text }: { text: string }): JSX.Element | null {
+  if (text.slice(0, -1).includes('*')) return <Notice>{t.users.literalStar}</Notice>;
+  return text.endsWith(storedKeySeparator()) ? <Notice>{t.users.singleKey(text)}</Notice> : null;
 }
 
 const dangerous: ReadonlySet<string> = new Set(['delete-user', 'delete-role', 'take-role', 'revoke']);
@@ -47,6 +56,7 @@ export function AuthChangeDialog({
     role: change.what === 'give-role' ? (change.roles[0] ?? '') : '',
     type: 'read',
     key: '',
+    withRole: change.what === 'delete-user' && change.hasOwnRole,
   });
   const fill = (part: Partial<FormValues>): void => setFilled((before) => ({ ...before, ...part }));
   const { title, about, button } = dialogTexts(change);
@@ -114,6 +124,16 @@ function Fields({ change, filled, onFill }: FieldsProps): JSX.Element {
           </select>
         </label>
       )}
+      {what === 'delete-user' && change.hasOwnRole && (
+        <label class="inline">
+          <input
+            type="checkbox"
+            checked={filled.withRole}
+            onChange={(event) => onFill({ withRole: event.currentTarget.checked })}
+          />
+          {t.users.withRole(change.name)}
+        </label>
+      )}
       {permits && (
         <>
           <label>
@@ -138,6 +158,7 @@ function Fields({ change, filled, onFill }: FieldsProps): JSX.Element {
               onInput={(event) => onFill({ key: event.currentTarget.value })}
             />
           </label>
+          <PermissionKeyWarning text={filled.key} />
         </>
       )}
     </>
@@ -170,7 +191,7 @@ function dialogTexts(change: AuthDialogAction): {
 
 function buildAuthRequest(
   change: AuthDialogAction,
-  { name, password, role, type, key }: FormValues,
+  { name, password, role, type, key, withRole }: FormValues,
 ): AuthChangeRequest {
   const permission = key === '' ? undefined : { type, range: parsePermissionRange(key) };
   switch (change.what) {
@@ -178,6 +199,8 @@ function buildAuthRequest(
       return { what: 'add-user', name, password, permission };
     case 'add-role':
       return { what: 'add-role', role: name, permission };
+    case 'delete-user':
+      return { what: 'delete-user', name: change.name, withRole };
     case 'set-password':
       return { ...change, password };
     case 'give-role':

@@ -5,9 +5,16 @@ import type { ConsoleResponse, CurrentUserInfo, AccessRange } from '../../protoc
 import { toDisplayString } from '../bytes.ts';
 import { ErrorNotice, Notice, usePolling } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
+import type { MenuItem } from '../menu.tsx';
+import { type Column, DataTable } from '../table/data-table.tsx';
 import { t } from '../texts.ts';
 import { isWholeKeyspace, isPrefixJsonRange } from '../tree/tree-node.ts';
-import { type AuthDialogAction, AuthChangeDialog, parsePermissionRange } from './users-dialogs.tsx';
+import {
+  type AuthDialogAction,
+  AuthChangeDialog,
+  parsePermissionRange,
+  PermissionKeyWarning,
+} from './users-dialogs.tsx';
 
 function rangeText(range: AccessRange): string {
   if (range.single === true) return toDisplayString(range.start);
@@ -36,9 +43,9 @@ export function UsersView({ me }: { me: CurrentUserInfo }): JSX.Element {
     <div class="page">
       {failed}
       {!value.enabled && <Notice>{t.users.off}</Notice>}
-      {value.users.length > 0 && <PermissionCheckForm users={value.users} change={change} />}
       <Users found={value} onChange={onChange} />
       <Roles found={value} onChange={onChange} />
+      {value.users.length > 0 && <PermissionCheckForm users={value.users} change={change} />}
       {change !== undefined && (
         <AuthChangeDialog
           change={change}
@@ -60,63 +67,65 @@ function Users({
   found: UsersResponse;
   onChange: OnChange;
 }): JSX.Element {
-  return (
-    <>
-      <div class="bar">
-        <h2>{t.users.users}</h2>
-        <span class="space" />
+  type User = UsersResponse['users'][number];
+  const roleBadges = ({ name, roles: own }: User): JSX.Element[] =>
+    own.map((role) => (
+      <span key={role} class="badge">
+        <bdi>{role}</bdi>
         {onChange !== undefined && (
-          <>
-            <button type="button" onClick={() => onChange({ what: 'switch', on: !enabled })}>
-              {enabled ? t.users.changes.off.title : t.users.changes.on.title}
-            </button>
-            <button type="button" onClick={() => onChange({ what: 'add-user' })}>
-              {t.users.changes['add-user'].title}
-            </button>
-          </>
+          <RevokeButton
+            label={t.users.changes['take-role'](name, role).title}
+            onClick={() => onChange({ what: 'take-role', name, role })}
+          />
         )}
-      </div>
-      {users.length === 0 && <p class="quiet">{t.users.noUsers}</p>}
-      <ul class="cards">
-        {users.map(({ name, roles: own }) => (
-          <li key={name}>
-            <h3>
-              <bdi>{name}</bdi>
-            </h3>
-            {own.map((role) => (
-              <span key={role} class="badge">
-                <bdi>{role}</bdi>
-                {onChange !== undefined && (
-                  <RevokeButton
-                    label={t.users.changes['take-role'](name, role).title}
-                    onClick={() => onChange({ what: 'take-role', name, role })}
-                  />
-                )}
-              </span>
-            ))}
-            {onChange !== undefined && (
-              <div class="bar small">
-                <button
-                  type="button"
-                  onClick={() => onChange({ what: 'give-role', name, roles: grantableRoles(own, roles) })}
-                  disabled={grantableRoles(own, roles).length === 0}
-                >
-                  {t.users.giveRole}
-                </button>
-                <button type="button" onClick={() => onChange({ what: 'set-password', name })}>
-                  {t.login.password}
-                </button>
-                <button type="button" class="danger" onClick={() => onChange({ what: 'delete-user', name })}>
-                  {t.tree.delete}
-                </button>
-              </div>
-            )}
-          </li>
-        ))}
-      </ul>
-    </>
+      </span>
+    ));
+  const actions = ({ name, roles: own }: User): readonly MenuItem[] => {
+    const grantable = grantableRoles(own, roles);
+    const hasOwnRole = name !== 'root' && own.includes(name) && holdersOf(name, users).length === 1;
+    return [
+      ...(grantable.length === 0
+        ? []
+        : [{ label: t.users.giveRole, run: () => onChange?.({ what: 'give-role', name, roles: grantable }) }]),
+      { label: t.users.setPassword, run: () => onChange?.({ what: 'set-password', name }) },
+      { label: t.tree.delete, danger: true, run: () => onChange?.({ what: 'delete-user', name, hasOwnRole }) },
+    ];
+  };
+  return (
+    <DataTable
+      title={t.users.users}
+      rows={users}
+      columns={[nameColumn, { label: t.users.roles, sortKey: (user) => user.roles.join(' '), cell: roleBadges }]}
+      nameOf={({ name }) => name}
+      actions={onChange && actions}
+      empty={t.users.noUsers}
+    >
+      {onChange !== undefined && (
+        <>
+          <button type="button" onClick={() => onChange({ what: 'switch', on: !enabled })}>
+            {enabled ? t.users.changes.off.title : t.users.changes.on.title}
+          </button>
+          <button type="button" onClick={() => onChange({ what: 'add-user' })}>
+            {t.users.changes['add-user'].title}
+          </button>
+        </>
+      )}
+    </DataTable>
   );
 }
+
+const nameColumn: Column<{ readonly name: string }> = {
+  label: t.cluster.columns.name,
+  sortKey: ({ name }) => name,
+  cell: ({ name }) => (
+    <strong>
+      <bdi>{name}</bdi>
+    </strong>
+  ),
+};
+
+const holdersOf = (role: string, users: UsersResponse['users']): readonly string[] =>
+  users.filter(({ roles }) => roles.includes(role)).map(({ name }) => name);
 
 /** Returns the roles that a user does not have yet. Root can always be given, but is never proposed. */
 function grantableRoles(own: readonly string[], roles: UsersResponse['roles']): readonly string[] {
@@ -132,52 +141,48 @@ function RevokeButton({ label, onClick }: { label: string; onClick: () => void }
   );
 }
 
-function Roles({ found: { roles }, onChange }: { found: UsersResponse; onChange: OnChange }): JSX.Element {
-  return (
-    <>
-      <div class="bar">
-        <h2>{t.users.roles}</h2>
-        <span class="space" />
+function Roles({ found: { roles, users }, onChange }: { found: UsersResponse; onChange: OnChange }): JSX.Element {
+  type Role = UsersResponse['roles'][number];
+  const permissionLines = ({ name: role, permissions }: Role): JSX.Element[] =>
+    permissions.map(({ type, range }, i) => (
+      <div key={i}>
+        <span class="badge">{t.users.types[type]}</span> <bdi class="mono">{rangeText(range)}</bdi>
         {onChange !== undefined && (
-          <button type="button" onClick={() => onChange({ what: 'add-role' })}>
-            {t.users.changes['add-role'].title}
-          </button>
+          <RevokeButton
+            label={t.users.changes.revoke(role, rangeText(range)).title}
+            onClick={() => onChange({ what: 'revoke', role, range, text: rangeText(range) })}
+          />
         )}
       </div>
-      <ul class="cards">
-        {roles.map(({ name: role, permissions }) => (
-          <li key={role}>
-            <h3>
-              <bdi>{role}</bdi>
-            </h3>
-            {role === 'root' && <div>{t.users.all}</div>}
-            {permissions.map(({ type, range }, i) => (
-              <div key={i}>
-                {t.users.types[type]}: <bdi class="mono">{rangeText(range)}</bdi>
-                {onChange !== undefined && (
-                  <RevokeButton
-                    label={t.users.changes.revoke(role, rangeText(range)).title}
-                    onClick={() => onChange({ what: 'revoke', role, range, text: rangeText(range) })}
-                  />
-                )}
-              </div>
-            ))}
-            {onChange !== undefined && (
-              <div class="bar small">
-                {role !== 'root' && (
-                  <button type="button" onClick={() => onChange({ what: 'grant', role })}>
-                    {t.users.allow}
-                  </button>
-                )}
-                <button type="button" class="danger" onClick={() => onChange({ what: 'delete-role', role })}>
-                  {t.tree.delete}
-                </button>
-              </div>
-            )}
-          </li>
-        ))}
-      </ul>
-    </>
+    ));
+  const holders = ({ name }: Role): string => holdersOf(name, users).join(', ');
+  const actions = ({ name: role }: Role): readonly MenuItem[] => [
+    ...(role === 'root' ? [] : [{ label: t.users.allow, run: () => onChange?.({ what: 'grant', role }) }]),
+    { label: t.tree.delete, danger: true, run: () => onChange?.({ what: 'delete-role', role }) },
+  ];
+  return (
+    <DataTable<Role>
+      title={t.users.roles}
+      rows={roles}
+      columns={[
+        nameColumn,
+        {
+          label: t.users.permissions,
+          sortKey: (role) => role.permissions.map(({ range }) => rangeText(range)).join(' '),
+          cell: (role) => [role.name === 'root' && t.users.all, permissionLines(role)],
+        },
+        { label: t.users.users, sortKey: holders, cell: (role) => <bdi>{holders(role)}</bdi> },
+      ]}
+      nameOf={({ name }) => name}
+      actions={onChange && actions}
+      empty={t.users.noRoles}
+    >
+      {onChange !== undefined && (
+        <button type="button" onClick={() => onChange({ what: 'add-role' })}>
+          {t.users.changes['add-role'].title}
+        </button>
+      )}
+    </DataTable>
   );
 }
 
@@ -210,7 +215,7 @@ function PermissionCheckForm({
   };
   return (
     <form
-      class="may"
+      class="may panel"
       onSubmit={(event) => {
         event.preventDefault();
         void submit();
@@ -244,6 +249,7 @@ function PermissionCheckForm({
           {t.users.ask}
         </button>
       </div>
+      <PermissionKeyWarning text={key} />
       {answer?.to === question && <Notice kind={answer.kind}>{answer.text}</Notice>}
     </form>
   );

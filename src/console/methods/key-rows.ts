@@ -1,0 +1,116 @@
+/** Reads the rows of a prefix's table, and the details that are only fetched for the visible ones. */
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { keyAfter } from '../../base/bytes.ts';
+import { fetchRevisionTimesAndUsers } from '../../client/revision-metadata.ts';
+import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
+import {
+  idToHex,
+  mergeOverlappingRanges,
+  parseHexIdField,
+  parseJsonBytes,
+  parseWireRange,
+  toJsonBytes,
+} from '../bytes.ts';
+import type { ConsoleResponse, KeyRow } from '../protocol.ts';
+import { readRangePages, readRangeWithStaleFallback } from '../reads.ts';
+import { detectValueKind } from '../values.ts';
+import { failFastWithoutLeader } from './cluster-health.ts';
+import { type ConsoleRequest, mapWithConcurrency, requireArrayField, requireUintField } from './request.ts';
+
+/** An answer ends at this many rows, bytes of values read, or leases, each of which costs a call. */
+const rowsMax = 10_000;
+const valueBytesMax = 8 * 1024 * 1024;
+const leasesMax = 500;
+const rangesMax = 1_000;
+/** Rows whose details one request may ask for: more than fit on a screen. */
+const detailsMax = 200;
+const callsAtOnce = 8;
+/** Bytes of a value that fill a table cell. */
+const previewBytes = 160;
+
+export async function handleKeyRows({ access, ask, signal }: ConsoleRequest<'rows'>): Promise<ConsoleResponse<'rows'>> {
+  const ranges = mergeOverlappingRanges(requireArrayField(ask.ranges, 'ranges', rangesMax).map(parseWireRange));
+  const limit = Math.min(rowsMax, requireUintField(ask.limit, 'the limit'));
+  const rows: KeyRow[] = [];
+  const leases = new Set<string>();
+  let [total, bytes] = [0, 0];
+  let last: Uint8Array | undefined;
+  const isFull = (): boolean => rows.length >= limit || bytes >= valueBytesMax || leases.size >= leasesMax;
+  for (const range of ranges) {
+    if (isFull()) {
+      total += (await readRangeWithStaleFallback(access, { ...range, countOnly: true }, signal)).count;
+      continue;
+    }
+    const before = total;
+    for await (const page of readRangePages(access, range, { keysOnly: false, signal })) {
+      total = before + page.total;
+      for (const kv of page.kvs) {
+        if (isFull()) break;
+        rows.push(toKeyRow(kv));
+        if (kv.lease !== 0n) leases.add(idToHex(kv.lease));
+        bytes += kv.value.length;
+        last = kv.key;
+      }
+      if (isFull()) break;
+    }
+  }
+  const next = last !== undefined && rows.length < total ? toJsonBytes(keyAfter(last)) : undefined;
+  return { rows, total, next, ttls: await fetchTtls(access, leases, signal) };
+}
+
+function toKeyRow({ key, value, modRevision, lease }: KeyValue): KeyRow {
+  const kind = detectValueKind(value);
+  // A streaming decoder leaves out a character that the cut divides.
+  const preview = kind === 'text' ? decodeHead(value) : '';
+  return {
+    key: toJsonBytes(key),
+    modRevision,
+    lease: lease === 0n ? '' : idToHex(lease),
+    size: value.length,
+    kind,
+    preview,
+  };
+}
+
+const decodeHead = (value: Uint8Array): string =>
+  value.length <= previewBytes
+    ? Buffer.from(value).toString()
+    : `${new TextDecoder().decode(value.subarray(0, previewBytes), { stream: true })}…`;
+
+/** Seconds left, by lease. The table is useful without them, so those that cannot be read are left out. */
+async function fetchTtls(
+  access: ClusterAccess,
+  leases: ReadonlySet<string>,
+  signal: AbortSignal,
+): Promise<Record<string, number>> {
+  const ttls: Record<string, number> = {};
+  if (leases.size === 0) return ttls;
+  const options = { timeoutMs: clusterCallTimeoutMs, signal };
+  const reading = mapWithConcurrency([...leases], callsAtOnce, async (lease) => {
+    ttls[lease] = (await access.client.leaseTimeToLive(parseHexIdField(lease, 'a lease'), options)).TTL;
+  });
+  await failFastWithoutLeader(access, options, reading).catch(() => undefined);
+  return ttls;
+}
+
+export async function handleKeyRowDetails({
+  access,
+  ask,
+  signal,
+}: ConsoleRequest<'details'>): Promise<ConsoleResponse<'details'>> {
+  const rows = (requireArrayField(ask.rows, 'rows', detailsMax) as readonly (Partial<KeyRow> | null)[]).map((row) => ({
+    key: parseJsonBytes(row?.key, 'a key'),
+    revision: requireUintField(row?.modRevision, 'a revision'),
+    lease: row?.lease ?? '',
+  }));
+  const options = { timeoutMs: clusterCallTimeoutMs, signal };
+  const written: Record<number, { time: number | undefined; user: string }> = {};
+  // The keys of one transaction share its time and user.
+  const byRevision = new Map(rows.map(({ revision, key }) => [revision, key]));
+  await mapWithConcurrency([...byRevision], callsAtOnce, async ([revision, key]) => {
+    const found = (await fetchRevisionTimesAndUsers(access.client, key, [revision], options)).get(revision);
+    if (found !== undefined) written[revision] = { time: found.time?.getTime(), user: found.user };
+  }).catch(() => undefined);
+  const leases = new Set(rows.map(({ lease }) => lease).filter((lease) => lease !== ''));
+  return { written, ttls: await fetchTtls(access, leases, signal) };
+}

@@ -1,0 +1,90 @@
+/** A table that sorts and filters its rows, each with a menu of actions. */
+import type { ComponentChildren, JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { MenuButton, type MenuItem } from '../menu.tsx';
+import { formatThousands, t } from '../texts.ts';
+import { FilterInput, SortHeader, type SortOrder, sortRows } from './sorting.tsx';
+
+/** Rows that are drawn until the user asks for all. */
+const initialRowsMax = 100;
+
+export interface Column<T> {
+  readonly label: string;
+  /** The filter searches the sort keys that are text. */
+  readonly sortKey: (row: T) => string | number;
+  readonly cell: (row: T) => ComponentChildren;
+}
+
+export interface DataTableProps<T> {
+  readonly title: string;
+  readonly rows: readonly T[];
+  readonly columns: readonly Column<T>[];
+  /** Unique among the rows. */
+  readonly nameOf: (row: T) => string;
+  /** Undefined if the user may not change anything. */
+  readonly actions: ((row: T) => readonly MenuItem[]) | undefined;
+  readonly empty: string;
+  /** Buttons beside the filter. */
+  readonly children?: ComponentChildren;
+}
+
+export function DataTable<T>({
+  title,
+  rows,
+  columns,
+  nameOf,
+  actions,
+  empty,
+  children,
+}: DataTableProps<T>): JSX.Element {
+  const [order, setOrder] = useState<SortOrder>({ column: columns[0]?.label ?? '', descending: false });
+  const [filter, setFilter] = useState('');
+  const [rowsMax, setRowsMax] = useState(initialRowsMax);
+  const contains = (key: string | number): boolean =>
+    typeof key === 'string' && key.toLowerCase().includes(filter.toLowerCase());
+  const matching = rows.filter((row) => columns.some(({ sortKey }) => contains(sortKey(row))));
+  const shown = sortRows(matching, columns.find(({ label }) => label === order.column)?.sortKey, order.descending);
+  return (
+    <section class="panel">
+      <div class="bar">
+        <h2>{title}</h2>
+        <span class="badge">{formatThousands(shown.length)}</span>
+        <span class="space" />
+        <FilterInput of={title} value={filter} onInput={setFilter} />
+        {children}
+      </div>
+      <table class="data" aria-label={title} hidden={shown.length === 0}>
+        <thead>
+          <tr>
+            {columns.map(({ label }) => (
+              <SortHeader key={label} label={label} order={order} onSort={setOrder} />
+            ))}
+            {actions !== undefined && <td />}
+          </tr>
+        </thead>
+        <tbody>
+          {shown.slice(0, rowsMax).map((row) => (
+            <tr key={nameOf(row)}>
+              {columns.map(({ label, cell }) => (
+                <td key={label} data-column={label}>
+                  {cell(row)}
+                </td>
+              ))}
+              {actions !== undefined && (
+                <td class="acts">
+                  <MenuButton label={t.table.actions(nameOf(row))} items={actions(row)} />
+                </td>
+              )}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {shown.length === 0 && <p class="quiet centre">{rows.length === 0 ? empty : t.table.noMatches}</p>}
+      {shown.length > rowsMax && (
+        <button type="button" class="plain" onClick={() => setRowsMax(Infinity)}>
+          {t.table.showAll(shown.length)}
+        </button>
+      )}
+    </section>
+  );
+}

@@ -1,0 +1,85 @@
+/** Loads the rows of a prefix's table in key order, as far as they are needed. */
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
+import type { AccessRange, ConsoleResponse, JsonBytes, JsonKeyRange } from '../../protocol.ts';
+import { callConsoleApi } from '../api-client.ts';
+import { compareJsonBytes, jsonBytesEqual } from '../bytes.ts';
+import type { ChangeFeedClient } from '../feed.ts';
+import { intersectJsonRanges, isKeyInJsonRange } from '../tree/tree-node.ts';
+
+/** Rows that a table holds. Browsers do not scroll elements that are much higher. */
+export const tableRowsMax = 100_000;
+const firstPageRows = 500;
+const pageRows = 10_000;
+/** A table that fits its first page is read again at most this often while its keys change, ms. */
+const refreshMs = 1_000;
+
+export interface KeyRows {
+  readonly loaded: ConsoleResponse<'rows'> | undefined;
+  readonly error: Error | undefined;
+  /** Keys have changed in a table that is too large to be read again for each change. */
+  readonly isStale: boolean;
+  readonly reload: () => void;
+}
+
+/** Returns the parts of `ranges` that lie within another range. */
+export function clipRanges(ranges: readonly AccessRange[], within: JsonKeyRange): readonly AccessRange[] {
+  return ranges.flatMap((range) => {
+    if (range.single === true) return isKeyInJsonRange(range.start, within) ? [range] : [];
+    const { start, end } = intersectJsonRanges(range, within);
+    return end === undefined || compareJsonBytes(start, end) < 0 ? [{ start, end }] : [];
+  });
+}
+
+/** @param needed  the number of rows, from the first key on, that the table wants to have */
+export function useKeyRows(ranges: readonly AccessRange[], feed: ChangeFeedClient, needed: number): KeyRows {
+  const [state, setState] = useState<{ readonly loaded: ConsoleResponse<'rows'>; readonly round: number }>();
+  const [error, setError] = useState<Error>();
+  const [round, setRound] = useState(0);
+  const [isChanged, setChanged] = useState(false);
+  const before = state?.round === round ? state.loaded : undefined;
+  const from: JsonBytes | undefined =
+    before === undefined ? '' : before.rows.length < Math.min(needed, tableRowsMax) ? before.next : undefined;
+  const reload = (): void => {
+    setChanged(false);
+    setRound((n) => n + 1);
+  };
+  useEffect(() => {
+    if (from === undefined) return undefined;
+    const stop = new AbortController();
+    const earlier = before?.rows ?? [];
+    const limit = before === undefined ? firstPageRows : Math.min(pageRows, tableRowsMax - earlier.length);
+    setError(undefined);
+    callConsoleApi('rows', { ranges: clipRanges(ranges, { start: from }), limit }, stop.signal).then(
+      ({ rows, total, next, ttls }) =>
+        setState({
+          round,
+          loaded: {
+            rows: earlier.concat(rows),
+            total: earlier.length + total,
+            next,
+            ttls: { ...before?.ttls, ...ttls },
+          },
+        }),
+      (problem: Error) => !stop.signal.aborted && setError(problem),
+    );
+    return () => stop.abort();
+  }, [round, JSON.stringify(from)]);
+  const isSmall = state !== undefined && state.loaded.next === undefined && state.loaded.total <= firstPageRows;
+  useLayoutEffect(
+    () =>
+      feed.listen(({ changes, skipped, opened }) => {
+        const isInside = (key: JsonBytes): boolean =>
+          ranges.some((range) =>
+            range.single === true ? jsonBytesEqual(range.start, key) : isKeyInJsonRange(key, range),
+          );
+        if (skipped > 0 || (opened === true && isSmall) || changes.some(({ key }) => isInside(key))) setChanged(true);
+      }),
+    [feed, isSmall],
+  );
+  useEffect(() => {
+    if (!isChanged || !isSmall || (before === undefined && error === undefined)) return undefined;
+    const timer = setTimeout(reload, refreshMs);
+    return () => clearTimeout(timer);
+  }, [isChanged, isSmall, before, error]);
+  return { loaded: state?.loaded, error, isStale: isChanged && state !== undefined && !isSmall, reload };
+}

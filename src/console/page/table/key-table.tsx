@@ -1,0 +1,253 @@
+/** The keys of a prefix as a table. Only the visible rows are in the page. */
+import type { JSX } from 'preact';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { AccessRange, ConsoleResponse, JsonBytes, KeyRow } from '../../protocol.ts';
+import { callConsoleApi } from '../api-client.ts';
+import type { KeyAction } from '../batch/key-actions.tsx';
+import { formatByteSize, formatSecondsAsDuration, jsonBytesMapKey, stripKeyPrefix, toDisplayString } from '../bytes.ts';
+import { Notice, usePolling } from '../components.tsx';
+import type { ChangeFeedClient } from '../feed.ts';
+import { formatRevisionTime } from '../revision-times.ts';
+import { t } from '../texts.ts';
+import { SelectionBar } from '../tree/selection-bar.tsx';
+import { useVisibleRows } from '../tree/visible-rows.ts';
+import { compileMatchPattern, MarkedBytes, MatchPattern, ValuePreview } from '../value/highlight.tsx';
+import { tableRowsMax, useKeyRows } from './key-rows.ts';
+import { FilterInput, SortHeader, type SortOrder, sortRows } from './sorting.tsx';
+
+/** The style sheet has the same number. */
+const rowHeightPx = 34;
+/** Keys that one deletion or export can name. A whole prefix needs no names. */
+const selectedMax = 10_000;
+/** Details are fetched when scrolling has paused this long, and TTLs again at the second interval, ms. */
+const scrollPauseMs = 100;
+const ttlRefreshMs = 3_000;
+
+type Details = ConsoleResponse<'details'>;
+const idOf = (row: KeyRow): string => jsonBytesMapKey(row.key);
+
+export interface KeyTableProps {
+  readonly prefix: JsonBytes;
+  /** The parts of the prefix that the user may read. For other ones, use another `key`. */
+  readonly ranges: readonly AccessRange[];
+  readonly feed: ChangeFeedClient;
+  readonly onChoose: (key: JsonBytes) => void;
+  /** Undefined if the user may not change anything. */
+  readonly onAction: ((action: KeyAction) => void) | undefined;
+}
+
+export function KeyTable({ prefix, ranges, feed, onChoose, onAction }: KeyTableProps): JSX.Element {
+  const { columns } = t.table;
+  const box = useRef<HTMLDivElement>(null);
+  const [order, setOrder] = useState<SortOrder>({ column: columns.key, descending: false });
+  const [filter, setFilter] = useState('');
+  const [first, last] = useVisibleRows(box, tableRowsMax, rowHeightPx);
+  // Any other order, and a filter, need all rows.
+  const inKeyOrder = order.column === columns.key && !order.descending && filter === '';
+  const { loaded, error, isStale, reload } = useKeyRows(ranges, feed, inKeyOrder ? last : Infinity);
+  const pattern = useMemo(() => compileMatchPattern({ text: filter, kind: 'contains', ignoreCase: true }), [filter]);
+  const rows = useMemo(() => arrangeRows(loaded, { prefix, order, pattern }), [loaded, order, pattern]);
+  const [total, count] = [loaded?.total ?? 0, loaded?.rows.length ?? 0];
+  const length = inKeyOrder ? Math.min(total, tableRowsMax) : rows.length;
+  const visible = rows.slice(first, last);
+  const details = useDetails(visible);
+  const hasUsers = Object.values(details?.written ?? {}).some(({ user }) => user !== '');
+  const selection = useRowSelection(rows, prefix !== '' && filter === '');
+  useEffect(() => box.current?.scrollTo(0, 0), [order, filter]);
+  return (
+    <MatchPattern.Provider value={pattern}>
+      <div class="bar tools">
+        <FilterInput of={t.views.keys} value={filter} onInput={setFilter} />
+        {selection.rows.length > 0 && (
+          <SelectionBar
+            ranges={selection.isWholePrefix ? ranges : selection.rows.map(({ key }) => ({ start: key, single: true }))}
+            count={selection.isWholePrefix ? total : selection.rows.length}
+            seen={selection.rows.map(({ key, modRevision }) => ({ key, revision: modRevision }))}
+            onAction={onAction}
+            onClear={() => selection.setAll(false)}
+          />
+        )}
+        {selection.rows.length === 0 && loaded !== undefined && (
+          <span class="quiet" role="status">
+            {t.table.count(filter === '' ? undefined : rows.length, total)}{' '}
+            {!inKeyOrder && count < Math.min(total, tableRowsMax)
+              ? t.table.loaded(count)
+              : total > tableRowsMax && t.table.truncated(tableRowsMax)}
+          </span>
+        )}
+      </div>
+      {selection.rows.length === selectedMax && !selection.isWholePrefix && (
+        <Notice>{t.table.selectedMax(selectedMax)}</Notice>
+      )}
+      {error !== undefined && (
+        <p class="quiet">
+          {error.message}{' '}
+          <button type="button" class="link" onClick={reload}>
+            {t.table.reload}
+          </button>
+        </p>
+      )}
+      {isStale && (
+        <Notice>
+          {t.table.stale}{' '}
+          <button type="button" class="link" onClick={reload}>
+            {t.table.reload}
+          </button>
+        </Notice>
+      )}
+      <div ref={box} class="panel key-table" tabIndex={0} role="group" aria-label={t.table.label}>
+        <table aria-rowcount={length + 1}>
+          <thead>
+            <tr aria-rowindex={1}>
+              <td>
+                <input
+                  type="checkbox"
+                  aria-label={t.table.selectAll}
+                  checked={selection.isAll}
+                  onChange={(event) => selection.setAll(event.currentTarget.checked)}
+                />
+              </td>
+              {Object.values(columns).map((label) => (
+                <SortHeader key={label} label={label} order={order} onSort={setOrder} />
+              ))}
+              {hasUsers && <th scope="col">{t.table.by}</th>}
+            </tr>
+          </thead>
+          <tbody
+            style={{ height: `${length * rowHeightPx}px`, paddingTop: `${Math.min(first, length) * rowHeightPx}px` }}
+          >
+            {visible.map((row, i) => {
+              const ttl = details?.ttls[row.lease] ?? loaded?.ttls[row.lease];
+              const written = details?.written[row.modRevision];
+              return (
+                <tr
+                  key={idOf(row)}
+                  aria-rowindex={first + i + 2}
+                  class={selection.has(row) ? 'selected' : ''}
+                  onClick={() => onChoose(row.key)}
+                >
+                  <td onClick={(event) => event.stopPropagation()}>
+                    <input
+                      type="checkbox"
+                      aria-label={t.table.select(toDisplayString(row.key))}
+                      checked={selection.has(row)}
+                      onClick={(event) => selection.toggle(row, event.shiftKey)}
+                    />
+                  </td>
+                  <td
+                    class="mono"
+                    tabIndex={0}
+                    title={toDisplayString(row.key)}
+                    onKeyDown={(event) => event.key === 'Enter' && onChoose(row.key)}
+                  >
+                    <MarkedBytes value={stripKeyPrefix(row.key, prefix) || row.key} />
+                  </td>
+                  <td class="mono">
+                    {row.kind === 'text' ? (
+                      <ValuePreview name={row.key} value={row.preview} />
+                    ) : (
+                      <span class="badge">{t.table.kinds[row.kind]}</span>
+                    )}
+                  </td>
+                  <td>{formatByteSize(row.size)}</td>
+                  <td>
+                    {row.lease === '' ? '–' : ttl === undefined ? t.leases.unknown : formatSecondsAsDuration(ttl)}
+                  </td>
+                  <td title={t.key.modified(row.modRevision)}>
+                    {formatRevisionTime(row.modRevision, written?.time) || t.key.modified(row.modRevision)}
+                  </td>
+                  {hasUsers && (
+                    <td>
+                      <bdi>{written?.user}</bdi>
+                    </td>
+                  )}
+                </tr>
+              );
+            })}
+          </tbody>
+        </table>
+        {length === 0 && error === undefined && (
+          <p class="quiet centre">
+            {loaded === undefined ? t.loading : total === 0 ? t.table.empty : t.table.noMatches}
+          </p>
+        )}
+      </div>
+    </MatchPattern.Provider>
+  );
+}
+
+/** Filters by name and value preview, and sorts. The rows arrive in key order. */
+function arrangeRows(
+  loaded: ConsoleResponse<'rows'> | undefined,
+  { prefix, order, pattern }: { prefix: JsonBytes; order: SortOrder; pattern: RegExp | undefined },
+): readonly KeyRow[] {
+  const { columns } = t.table;
+  const sortKeys: Record<string, (row: KeyRow) => string | number> = {
+    [columns.value]: (row) => row.preview,
+    [columns.size]: (row) => row.size,
+    [columns.ttl]: (row) => loaded?.ttls[row.lease] ?? Infinity,
+    [columns.modified]: (row) => row.modRevision,
+  };
+  const matches = ({ key, preview }: KeyRow): boolean =>
+    pattern === undefined || pattern.test(preview) || pattern.test(toDisplayString(stripKeyPrefix(key, prefix)));
+  return sortRows(loaded?.rows.filter(matches) ?? [], sortKeys[order.column], order.descending);
+}
+
+/** Fetches the time, user and current TTL of the visible rows. */
+function useDetails(visible: readonly KeyRow[]): Details | undefined {
+  const rows = visible.map(({ key, modRevision, lease }) => ({ key, modRevision, lease }));
+  const load = async (signal: AbortSignal): Promise<Details | undefined> => {
+    await new Promise((resolve) => setTimeout(resolve, scrollPauseMs));
+    return rows.length === 0 ? undefined : callConsoleApi('details', { rows }, signal);
+  };
+  return usePolling(load, rows.some(({ lease }) => lease !== '') ? ttlRefreshMs : 0, JSON.stringify(rows)).value;
+}
+
+interface RowSelection {
+  /** Rows that the filter hides are not among them. */
+  readonly rows: readonly KeyRow[];
+  readonly isAll: boolean;
+  /** The selection includes the keys that are not loaded. */
+  readonly isWholePrefix: boolean;
+  has(row: KeyRow): boolean;
+  /** With `extend`, selects all rows from the last toggled one. */
+  toggle(row: KeyRow, extend: boolean): void;
+  setAll(on: boolean): void;
+}
+
+/** @param isPrefix  the rows are all keys of a prefix, which "select all" then stands for */
+function useRowSelection(rows: readonly KeyRow[], isPrefix: boolean): RowSelection {
+  const [chosen, setChosen] = useState<ReadonlySet<string> | 'prefix'>(new Set());
+  const anchor = useRef('');
+  const isWholePrefix = chosen === 'prefix' && isPrefix;
+  const selected = useMemo(
+    () =>
+      (chosen === 'prefix' ? rows : chosen.size === 0 ? [] : rows.filter((row) => chosen.has(idOf(row)))).slice(
+        0,
+        selectedMax,
+      ),
+    [rows, chosen],
+  );
+  const ids = useMemo(() => new Set(selected.map(idOf)), [selected]);
+  // Keys that are created after a deletion of all must not be selected.
+  useEffect(() => {
+    if (rows.length === 0 && chosen === 'prefix') setChosen(new Set());
+  }, [rows]);
+  const has = (row: KeyRow): boolean => isWholePrefix || ids.has(idOf(row));
+  return {
+    rows: selected,
+    isAll: selected.length > 0 && selected.length === Math.min(rows.length, selectedMax),
+    isWholePrefix,
+    has,
+    toggle(row, extend) {
+      const [from, to] = [extend ? rows.findIndex((one) => idOf(one) === anchor.current) : -1, rows.indexOf(row)];
+      const next = new Set(ids);
+      if (from >= 0) for (const one of rows.slice(Math.min(from, to), Math.max(from, to) + 1)) next.add(idOf(one));
+      else if (has(row)) next.delete(idOf(row));
+      else next.add(idOf(row));
+      anchor.current = idOf(row);
+      setChosen(next);
+    },
+    setAll: (on) => setChosen(on && isPrefix ? 'prefix' : new Set(on ? rows.map(idOf) : [])),
+  };
+}

@@ -1,0 +1,66 @@
+/** The sort order of a table, and the column headers that change it. */
+import type { JSX } from 'preact';
+import { t } from '../texts.ts';
+
+export interface SortOrder {
+  /** The label of the column. */
+  readonly column: string;
+  readonly descending: boolean;
+}
+
+/** Sorts stably. Numbers within texts count by their value, so `m2` comes before `m10`. */
+export function sortRows<T>(
+  rows: readonly T[],
+  sortKey: ((row: T) => string | number) | undefined,
+  descending: boolean,
+): readonly T[] {
+  if (sortKey === undefined) return descending ? [...rows].reverse() : rows;
+  const compare = (a: string | number, b: string | number): number =>
+    typeof a === 'string' ? a.localeCompare(String(b), 'en', { numeric: true }) : a === b ? 0 : a - Number(b);
+  return [...rows].sort((a, b) => (descending ? -1 : 1) * compare(sortKey(a), sortKey(b)));
+}
+
+export function SortHeader({
+  label,
+  order,
+  onSort,
+}: {
+  label: string;
+  order: SortOrder;
+  onSort: (order: SortOrder) => void;
+}): JSX.Element {
+  const isSorted = order.column === label;
+  return (
+    <th scope="col" aria-sort={isSorted ? (order.descending ? 'descending' : 'ascending') : undefined}>
+      <button
+        type="button"
+        class="sort"
+        onClick={() => onSort({ column: label, descending: isSorted && !order.descending })}
+      >
+        {label}
+      </button>
+    </th>
+  );
+}
+
+export function FilterInput({
+  of,
+  value,
+  onInput,
+}: {
+  of: string;
+  value: string;
+  onInput: (text: string) => void;
+}): JSX.Element {
+  const label = t.table.filter(of.toLowerCase());
+  return (
+    <input
+      type="search"
+      class="filter"
+      aria-label={label}
+      placeholder={label}
+      value={value}
+      onInput={(event) => onInput(event.currentTarget.value)}
+    />
+  );
+}

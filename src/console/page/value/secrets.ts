@@ -1,0 +1,29 @@
+/**
+ * Masks what looks like a secret, so that a shared screen does not show it. This is a heuristic, not
+ * access control: the page has the whole value.
+ */
+import type { JsonBytes } from '../../protocol.ts';
+
+export const secretMask = '••••••••';
+
+const word = '(?:pass(?:word|wd|phrase)|secret|token|credentials?|(?:api|access|private|secret|signing)[-_.]?key)';
+/** `db/password`, `token.txt`, `tls.key`, and all keys below `secrets/`. */
+const secretKey = new RegExp(`${word}s?(?:\\.\\w+)?$|(?:${word}s|secret|credentials)[/:]|\\.key$`, 'i');
+/** A line of YAML, INI or an environment file. Its value runs to the end of the line. */
+const secretLine = new RegExp(`^([ \\t]*(?:- |export )?[\\w.-]*${word}[ \\t]*[:=][ \\t]*)\\S.*`, 'gim');
+/** A field of JSON. Objects, booleans and null are no secrets. */
+const secretField = new RegExp(`(${word}"\\s*:\\s*)(?:"(?:[^"\\\\]|\\\\.)+(?:"|$)|\\d[\\d.e+-]*)`, 'gi');
+/** A parameter of a URL or connection string, and the password before a URL's host. */
+const secretParameter = new RegExp(`(${word}=)[^\\s&;"\\\\]+|(://[^\\s:/@"]*:)[^\\s/@"\\\\]+(?=@|…$)`, 'gi');
+
+/** Returns the value with its secrets masked, or the value itself if it has none. Valid JSON stays valid. */
+export function maskSecrets(key: JsonBytes, value: JsonBytes): JsonBytes {
+  if (value === '') return value;
+  if (typeof key === 'string' && secretKey.test(key)) return secretMask;
+  if (typeof value !== 'string') return value;
+  if (value.includes('PRIVATE KEY-----')) return secretMask;
+  return value
+    .replace(secretLine, `$1${secretMask}`)
+    .replace(secretField, `$1"${secretMask}"`)
+    .replace(secretParameter, `$1$2${secretMask}`);
+}
