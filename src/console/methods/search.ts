@@ -5,6 +5,7 @@ import { mergeOverlappingRanges, toKeyMetadata, parseWireRange, type WireRange }
 import { globLiteralPrefix, matchesGlob, parseGlob } from '../../base/text/glob.ts';
 import type { KeyMetadata, SearchQuery } from '../protocol.ts';
 import { readRangePages } from '../reads.ts';
+import { maskSecrets } from '../secrets.ts';
 import { requireArrayField, type ConsoleRequest, requireStringField } from './request.ts';
 
 /** Finds of one search. Nobody reads more. */
@@ -14,7 +15,7 @@ const rangesMax = 1_000;
 /** Characters of a value that are sent before and after a find. */
 const contextChars = 40;
 
-type Matcher = (kv: KeyValue) => { readonly excerpt?: string } | undefined;
+type Matcher = (kv: KeyValue) => { readonly excerpt?: string; readonly secret?: true } | undefined;
 
 function compileMatcher(query: SearchQuery): Matcher {
   const { ignoreCase, kind } = query;
@@ -38,7 +39,8 @@ function compileMatcher(query: SearchQuery): Matcher {
     const value = utf8Text(kv.value);
     const at = fold(value).indexOf(wanted);
     if (at < 0) return undefined;
-    return { excerpt: value.slice(Math.max(0, at - contextChars), at + wanted.length + contextChars) };
+    const excerpt = value.slice(Math.max(0, at - contextChars), at + wanted.length + contextChars);
+    return (maskSecrets('', value) as string).includes(excerpt) ? { excerpt } : { excerpt, secret: true };
   };
 }
 

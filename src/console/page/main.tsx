@@ -1,7 +1,6 @@
 import { render } from 'preact';
 import { App } from './app.tsx';
 import { t } from './texts.ts';
-import { initTheme } from './theme.ts';
 
 /**
  * The first drawing waits this long for the first answers, ms, so that the page is not drawn empty
@@ -9,7 +8,6 @@ import { initTheme } from './theme.ts';
  */
 const prefetchWaitMs = 150;
 
-initTheme();
 document.title = t.title;
 void Promise.race([globalThis.firstAnswers, new Promise((resolve) => setTimeout(resolve, prefetchWaitMs))]).then(() =>
   render(<App />, document.body),

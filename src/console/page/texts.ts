@@ -120,6 +120,7 @@ export const englishTexts = {
     showAll: (n: number) => `Show all ${formatThousands(n)}`,
     empty: 'No key has this prefix.',
     noMatches: 'No row matches the filter.',
+    failed: (reason: string) => `The table could not be loaded: ${reason}. Retrying…`,
     stale: 'Keys may have changed since the table was loaded.',
     reload: 'Reload the table',
   },

@@ -1,16 +1,19 @@
 /** Light or dark: what the browser says, until the user chooses. */
 
-const dark = matchMedia('(prefers-color-scheme: dark)');
 const root = document.documentElement;
 
+/** Runs before the page has a body, so that it is never painted in the other theme. */
 export function initTheme(): void {
-  const chosen = localStorage.getItem('theme');
-  if (chosen !== null) root.dataset['theme'] = chosen;
+  const dark = matchMedia('(prefers-color-scheme: dark)');
+  const apply = (): void => {
+    root.dataset['theme'] = localStorage.getItem('theme') ?? (dark.matches ? 'dark' : 'light');
+  };
+  dark.addEventListener('change', apply);
+  apply();
 }
 
 export function toggleTheme(): void {
-  const isDark = root.dataset['theme'] === undefined ? dark.matches : root.dataset['theme'] === 'dark';
-  root.dataset['theme'] = isDark ? 'light' : 'dark';
+  root.dataset['theme'] = root.dataset['theme'] === 'dark' ? 'light' : 'dark';
   localStorage.setItem('theme', root.dataset['theme']);
 }
 
@@ -18,9 +21,5 @@ export function toggleTheme(): void {
 export function onThemeChange(listener: () => void): () => void {
   const observer = new MutationObserver(listener);
   observer.observe(root, { attributeFilter: ['data-theme'] });
-  dark.addEventListener('change', listener);
-  return () => {
-    observer.disconnect();
-    dark.removeEventListener('change', listener);
-  };
+  return () => observer.disconnect();
 }

@@ -1,6 +1,7 @@
 /** A real Chromium before the console of a cluster. */
 import { spawn } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { delimiter, join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { program } from '../../support/member.ts';
@@ -81,6 +82,13 @@ export async function openPage(browser: Browser, url: string, size = { width: 12
   });
   await page.goto(url);
   return { page, problems };
+}
+
+/** What axe finds in the page as it is now: each rule, with the elements that break it. */
+export async function accessibilityViolations(page: Page): Promise<string[][]> {
+  if ((await page.evaluate('typeof axe')) === 'undefined')
+    await page.evaluate(readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8'));
+  return page.evaluate('axe.run().then(({ violations }) => violations.map((v) => [v.id, ...v.nodes.map((n) => n.html)]))');
 }
 
 /** The row of a folder or key in the tree, by the name that it shows. */

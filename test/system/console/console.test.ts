@@ -1,7 +1,6 @@
 // The console in a real browser, before a member of ours and before a real etcd.
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -19,7 +18,7 @@ import {
   top,
 } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
-import { browserPath, exactly, openBrowser, openPage, row, startUi, type Ui, type Watched } from './browser.ts';
+import { accessibilityViolations, browserPath, exactly, openBrowser, openPage, row, startUi, type Ui, type Watched } from './browser.ts';
 
 const required = process.env['TSETCD_REQUIRE_REFERENCE'] === '1';
 if (required && browserPath === undefined) throw new Error('Chromium is not installed');
@@ -588,7 +587,6 @@ describe.skipIf(browserPath === undefined)('for everybody', () => {
       const member = await oneMember();
       const client = connect({ endpoints: [member.endpoint] });
       const ui = await startUi(member.endpoint);
-      const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
       try {
         const { ID } = await client.grantLease(600);
         await client.put('folder/leased', 'x', { lease: ID });
@@ -598,11 +596,7 @@ describe.skipIf(browserPath === undefined)('for everybody', () => {
         await row(page, 'leased').click();
         await value(page).waitFor();
         const look = async (view: string): Promise<void> => {
-          await page.evaluate(axe);
-          const found = (await page.evaluate('axe.run()')) as {
-            violations: { id: string; nodes: { html: string }[] }[];
-          };
-          expect(found.violations.map((v) => [view, v.id, ...v.nodes.map((n) => n.html)])).toEqual([]);
+          expect(await accessibilityViolations(page), view).toEqual([]);
         };
         await look('Keys');
         await page.getByRole('button', { name: 'Edit', exact: true }).click();

@@ -2,9 +2,9 @@
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import type { AccessRange, ConsoleResponse, JsonBytes, JsonKeyRange } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
-import { compareJsonBytes, jsonBytesEqual } from '../bytes.ts';
+import { compareJsonBytes } from '../bytes.ts';
 import type { ChangeFeedClient } from '../feed.ts';
-import { intersectJsonRanges, isKeyInJsonRange } from '../tree/tree-node.ts';
+import { intersectJsonRanges, isKeyInAccessRanges, isKeyInJsonRange } from '../tree/tree-node.ts';
 
 /** Rows that a table holds. Browsers do not scroll elements that are much higher. */
 export const tableRowsMax = 100_000;
@@ -12,6 +12,7 @@ const firstPageRows = 500;
 const pageRows = 10_000;
 /** A table that fits its first page is read again at most this often while its keys change, ms. */
 const refreshMs = 1_000;
+const retryMs = 5_000;
 
 export interface KeyRows {
   readonly loaded: ConsoleResponse<'rows'> | undefined;
@@ -65,20 +66,17 @@ export function useKeyRows(ranges: readonly AccessRange[], feed: ChangeFeedClien
     return () => stop.abort();
   }, [round, JSON.stringify(from)]);
   const isSmall = state !== undefined && state.loaded.next === undefined && state.loaded.total <= firstPageRows;
-  useLayoutEffect(
-    () =>
-      feed.listen(({ changes, skipped, opened }) => {
-        const isInside = (key: JsonBytes): boolean =>
-          ranges.some((range) =>
-            range.single === true ? jsonBytesEqual(range.start, key) : isKeyInJsonRange(key, range),
-          );
-        if (skipped > 0 || (opened === true && isSmall) || changes.some(({ key }) => isInside(key))) setChanged(true);
-      }),
-    [feed, isSmall],
-  );
+  useLayoutEffect(() => {
+    let heard = Infinity;
+    return feed.listen(({ changes, skipped, from: start = 0, revision }) => {
+      // A feed that was disconnected does not send what it has missed.
+      if (skipped > 0 || start > heard || changes.some(({ key }) => isKeyInAccessRanges(key, ranges))) setChanged(true);
+      heard = revision;
+    });
+  }, [feed]);
   useEffect(() => {
-    if (!isChanged || !isSmall || (before === undefined && error === undefined)) return undefined;
-    const timer = setTimeout(reload, refreshMs);
+    if (error === undefined && !(isChanged && isSmall && before !== undefined)) return undefined;
+    const timer = setTimeout(reload, error === undefined ? refreshMs : retryMs);
     return () => clearTimeout(timer);
   }, [isChanged, isSmall, before, error]);
   return { loaded: state?.loaded, error, isStale: isChanged && state !== undefined && !isSmall, reload };

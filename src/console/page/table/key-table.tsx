@@ -79,14 +79,7 @@ export function KeyTable({ prefix, ranges, feed, onChoose, onAction }: KeyTableP
       {selection.rows.length === selectedMax && !selection.isWholePrefix && (
         <Notice>{t.table.selectedMax(selectedMax)}</Notice>
       )}
-      {error !== undefined && (
-        <p class="quiet">
-          {error.message}{' '}
-          <button type="button" class="link" onClick={reload}>
-            {t.table.reload}
-          </button>
-        </p>
-      )}
+      {error !== undefined && <p class="quiet">{t.table.failed(error.message)}</p>}
       {isStale && (
         <Notice>
           {t.table.stale}{' '}

@@ -15,8 +15,9 @@ export function sortRows<T>(
   descending: boolean,
 ): readonly T[] {
   if (sortKey === undefined) return descending ? [...rows].reverse() : rows;
+  const collator = new Intl.Collator('en', { numeric: true });
   const compare = (a: string | number, b: string | number): number =>
-    typeof a === 'string' ? a.localeCompare(String(b), 'en', { numeric: true }) : a === b ? 0 : a - Number(b);
+    typeof a === 'string' ? collator.compare(a, String(b)) : a === b ? 0 : a - Number(b);
   return [...rows].sort((a, b) => (descending ? -1 : 1) * compare(sortKey(a), sortKey(b)));
 }
 

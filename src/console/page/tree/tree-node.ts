@@ -102,6 +102,9 @@ export function isKeyInJsonRange(key: JsonBytes, { start, end }: JsonKeyRange): 
   return compareJsonBytes(key, start) >= 0 && (end === undefined || compareJsonBytes(key, end) < 0);
 }
 
+export const isKeyInAccessRanges = (key: JsonBytes, ranges: readonly AccessRange[]): boolean =>
+  ranges.some((range) => (range.single === true ? jsonBytesEqual(range.start, key) : isKeyInJsonRange(key, range)));
+
 /** Returns the intersection of two ranges. A role may allow only a part of a folder. */
 export function intersectJsonRanges(a: JsonKeyRange, b: JsonKeyRange): JsonKeyRange {
   const start = compareJsonBytes(a.start, b.start) >= 0 ? a.start : b.start;

@@ -4,7 +4,7 @@ import { useContext, useState } from 'preact/hooks';
 import type { JsonBytes, SearchQuery } from '../../protocol.ts';
 import { EscapedBytes } from '../components.tsx';
 import { t } from '../texts.ts';
-import { maskSecrets } from './secrets.ts';
+import { maskSecrets, secretMask } from '../../secrets.ts';
 import type { TextLanguage } from './value-layout.ts';
 
 /** What `MarkedBytes` marks: an expression with one group, from `compileMatchPattern`. */
@@ -61,10 +61,11 @@ export function HighlightedText({
   return <>{[...parts, <MarkedBytes key="rest" value={text.slice(at)} lines={lines} />]}</>;
 }
 
-/** The beginning of a value on one line. A click reveals its secrets. */
-export function ValuePreview({ name, value }: { name: JsonBytes; value: JsonBytes }): JSX.Element {
+/** A part of a value on one line. A click reveals its secrets. */
+export function ValuePreview(props: { name: JsonBytes; value: JsonBytes; secret?: boolean | undefined }): JSX.Element {
+  const { name, value, secret = false } = props;
   const [revealed, setRevealed] = useState(false);
-  const shown = revealed ? value : maskSecrets(name, value);
+  const shown = revealed ? value : secret ? secretMask : maskSecrets(name, value);
   if (typeof shown !== 'string') return <EscapedBytes value={shown} />;
   const text = (
     <HighlightedText text={shown.replace(/\r?\n\s*/g, ' ')} language={/^\s*[[{]/.test(shown) ? 'json' : 'text'} />

@@ -4,7 +4,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { JsonBytes, JsonKeyValue, ServerDecodedFormat, ValueKind } from '../../protocol.ts';
 import { guessTextLanguage, formatValueChunks, type ValueDisplayFormat } from './value-layout.ts';
 import { LongText } from './long-text.tsx';
-import { maskSecrets, secretMask } from './secrets.ts';
+import { maskSecrets, secretMask } from '../../secrets.ts';
 import { CopyButton, Notice } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';

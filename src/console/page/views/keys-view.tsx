@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { JsonBytes, CurrentUserInfo, SearchQuery, DisplayedKeyRevision } from '../../protocol.ts';
 import { type KeyAction, parentKeyPrefix, useKeyActions } from '../batch/key-actions.tsx';
-import { jsonBytesMapKey, jsonBytesEqual, jsonPrefixRange } from '../bytes.ts';
+import { jsonBytesMapKey, jsonPrefixRange } from '../bytes.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { storedKeySeparator } from '../tree/separator.ts';
 import { JumpToKeyDialog } from '../tree/jump-dialog.tsx';
@@ -22,7 +22,7 @@ import { useTreeSelection } from '../tree/selection.ts';
 import { prefetchedResponse, callConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
 import { KeyTreeModel, type KeyTreeDataSource } from '../tree/tree-model.ts';
-import { createTreeNode, isKeyInJsonRange, treeNodeRange, type KeyTreeNode } from '../tree/tree-node.ts';
+import { createTreeNode, isKeyInAccessRanges, treeNodeRange, type KeyTreeNode } from '../tree/tree-node.ts';
 import { TreeView } from '../tree/tree-view.tsx';
 
 export interface KeysViewProps {
@@ -123,7 +123,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
           <MatchPattern.Provider value={search?.query.values === true ? pattern : undefined}>
             <ChosenKey
               chosen={chosen}
-              readOnly={!mayWrite(me, chosen)}
+              readOnly={!isKeyInAccessRanges(chosen, me.writable)}
               feed={feed}
               onAction={start}
               onShown={(seen) => (shown.current = seen)}
@@ -151,14 +151,6 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
       )}
       {dialog}
     </div>
-  );
-}
-
-/** Whether the visitor's roles allow to write this key. */
-function mayWrite({ writable }: CurrentUserInfo, key: JsonBytes | undefined): boolean {
-  return (
-    key !== undefined &&
-    writable.some((range) => (range.single === true ? jsonBytesEqual(range.start, key) : isKeyInJsonRange(key, range)))
   );
 }
 

@@ -20,6 +20,8 @@ const slowSyncMs = 10;
 const syncsMin = 10;
 /** The time axis spans at least this long, so that it has labels from the first sample on, seconds. */
 const windowSecondsMin = 60;
+/** The first samples are drawn as dots, since they make no line yet. */
+const dottedPointsMax = 2;
 const tickSeconds = [15, 30, 60, 120, 300, 600, 1_800, 3_600];
 const colours = ['--line-1', '--line-2', '--line-3', '--line-4', '--line-5'];
 
@@ -150,7 +152,7 @@ function Plot({ name, points }: { name: keyof typeof plots; points: Points }): J
     const style = getComputedStyle(element);
     // A function, since the colours change with the theme.
     const colour = (variable: string) => (): string => style.getPropertyValue(variable);
-    const dots = { fill: colour('--paper'), size: 4 };
+    const dots = { fill: colour('--paper'), show: ({ data }: uPlot) => data[0].length <= dottedPointsMax };
     const axis = { stroke: colour('--quiet'), grid: { stroke: colour('--border'), width: 1 }, ticks: { show: false } };
     const made = new (loadPlotter())(
       {

@@ -177,7 +177,7 @@ export function SearchView({ query, chosen, onChoose, onAction, onSearch, onBack
             </button>
             {one.excerpt !== undefined && (
               <div class="quiet mono">
-                <ValuePreview name={one.key} value={one.excerpt} />
+                <ValuePreview name={one.key} value={one.excerpt} secret={one.secret} />
               </div>
             )}
           </li>

@@ -11,6 +11,10 @@ it.each(['config/app', '/registry/pods', '50%', 'a b', '/abcd', { base64: '//79'
   },
 );
 
+it.each(['config/', '/', { base64: '//79' }])('lead back to the prefix %j', (prefix) => {
+  expect(parseRouteHash(formatRouteHash({ view: 'keys', key: undefined, prefix }))).toEqual({ view: 'keys', prefix });
+});
+
 it.each([
   ['', 'keys', undefined],
   ['#cluster', 'cluster', undefined],

@@ -2,7 +2,7 @@
  * Masks what looks like a secret, so that a shared screen does not show it. This is a heuristic, not
  * access control: the page has the whole value.
  */
-import type { JsonBytes } from '../../protocol.ts';
+import type { JsonBytes } from './protocol.ts';
 
 export const secretMask = '••••••••';
 

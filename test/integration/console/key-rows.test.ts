@@ -1,0 +1,45 @@
+// The rows of a prefix's table.
+import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { visit, type Visitor } from './visitor.ts';
+
+let visitor: Visitor;
+beforeAll(async () => {
+  visitor = await visit();
+});
+afterEach(() => visitor.member.client.delete('', { prefix: true }));
+afterAll(() => visitor.close());
+
+it('a page ends at its limit, and counts the keys of all ranges once', async () => {
+  for (const key of ['a/1', 'a/2', 'a/3', 'b', 'c/1', 'c/2']) await visitor.member.client.put(key, '');
+  const ranges = [{ start: 'c/' }, { start: 'a/', end: 'a0' }, { start: 'a/2', single: true }];
+  expect(await visitor.ask('rows', { ranges, limit: 2 })).toMatchObject({ rows: [{ key: 'a/1' }, { key: 'a/2' }], total: 5, next: 'a/2\0' });
+  const { rows, next } = await visitor.ask('rows', { ranges, limit: 5 });
+  expect([rows.map(({ key }) => key), next]).toEqual([['a/1', 'a/2', 'a/3', 'c/1', 'c/2'], undefined]);
+});
+
+it('a page ends early after large values, and has only their beginnings, in whole characters', async () => {
+  const { client } = visitor.member;
+  await client.put('binary', Buffer.from([0xff, 0]));
+  for (let i = 0; i < 10; i++) await client.put(`large/${i}`, '€'.repeat(400_000));
+  const { rows, total } = await visitor.ask('rows', { ranges: [{ start: '' }], limit: 100 });
+  expect([rows.length, total]).toEqual([8, 11]);
+  expect(rows.slice(0, 2)).toMatchObject([
+    { kind: 'binary', size: 2, preview: '' },
+    { kind: 'text', size: 1_200_000, preview: `${'€'.repeat(53)}…` },
+  ]);
+});
+
+it.each([
+  ['rows', { ranges: [{ start: '' }] }],
+  ['details', { rows: [null] }],
+  ['leases', { limit: -1 }],
+])('%s refuses %j', async (method, request) => {
+  expect((await visitor.post(method, request)).status).toBe(400);
+});
+
+it('a search says that an excerpt is secret, even if it lacks the name of its field', async () => {
+  await visitor.member.client.put('db', `{"password":"${'x'.repeat(60)}needle"}`);
+  const query = { ranges: [{ start: '' }], text: 'needle', kind: 'contains', values: true, ignoreCase: false } as const;
+  const [first] = await visitor.lines('search', query);
+  expect(first?.found).toMatchObject([{ excerpt: `${'x'.repeat(40)}needle"}`, secret: true }]);
+});

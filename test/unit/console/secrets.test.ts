@@ -1,0 +1,32 @@
+import { expect, it } from 'vitest';
+import { maskSecrets, secretMask } from '../../../src/console/secrets.ts';
+
+it.each(['db/password', 'DB_PASSWORD', '/registry/secrets/default/db', 'ci/token.txt', 'stripe/apiKey', 'tls/server.key'])(
+  'the whole value of %s is masked',
+  (key) => {
+    expect(maskSecrets(key, 'x')).toBe(secretMask);
+    expect(maskSecrets(key, { base64: '/w==' })).toBe(secretMask);
+  },
+);
+
+it.each([
+  ['{"user":"a","password":"b\\"c","port":1}', '{"user":"a","password":"*","port":1}'],
+  ['{"secretAccessKey": 1e5}', '{"secretAccessKey": "*"}'],
+  ['{"token":"cut off…', '{"token":"*"'],
+  ['user: a\n  db_password: correct horse\nport: 1', 'user: a\n  db_password: *\nport: 1'],
+  ['export API_KEY=abc\r\nA=1', 'export API_KEY=*\r\nA=1'],
+  ['{"url":"postgres://app:b@db:5432/x?token=c&d=e"}', '{"url":"postgres://app:*@db:5432/x?token=*&d=e"}'],
+  ['host=db password=b port=1', 'host=db password=* port=1'],
+  ['-----BEGIN EC PRIVATE KEY-----\nabc', '*'],
+])('the secrets in %j are masked', (value, masked) => {
+  expect(maskSecrets('config', value)).toBe(masked.replaceAll('*', secretMask));
+});
+
+it.each([
+  ['token-service/port', '80'],
+  ['db/password', ''],
+  ['config', '{"tokenTtl":60,"password":"","secret":{"name":"a"},"hint":"token: "}'],
+  ['config', 'http://db:5432/x'],
+])('%s with %j is left alone', (key, value) => {
+  expect(maskSecrets(key, value)).toBe(value);
+});
