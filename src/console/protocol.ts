@@ -186,7 +186,8 @@ export interface SearchQuery {
 
 export interface SearchProgressMessage {
   /** `secret`: the excerpt overlaps a secret, which may not be recognisable from the excerpt alone. */
-  readonly found?: readonly (KeyMetadata & { readonly excerpt?: string | undefined; readonly secret?: true })[] | undefined;
+  readonly found?:
+    readonly (KeyMetadata & { readonly excerpt?: string | undefined; readonly secret?: true })[] | undefined;
   readonly scanned: number;
   readonly total: number;
   /** Set on the last line: `all` keys were searched, or the answer is `full`. */

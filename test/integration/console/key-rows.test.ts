@@ -12,7 +12,11 @@ afterAll(() => visitor.close());
 it('a page ends at its limit, and counts the keys of all ranges once', async () => {
   for (const key of ['a/1', 'a/2', 'a/3', 'b', 'c/1', 'c/2']) await visitor.member.client.put(key, '');
   const ranges = [{ start: 'c/' }, { start: 'a/', end: 'a0' }, { start: 'a/2', single: true }];
-  expect(await visitor.ask('rows', { ranges, limit: 2 })).toMatchObject({ rows: [{ key: 'a/1' }, { key: 'a/2' }], total: 5, next: 'a/2\0' });
+  expect(await visitor.ask('rows', { ranges, limit: 2 })).toMatchObject({
+    rows: [{ key: 'a/1' }, { key: 'a/2' }],
+    total: 5,
+    next: 'a/2\0',
+  });
   const { rows, next } = await visitor.ask('rows', { ranges, limit: 5 });
   expect([rows.map(({ key }) => key), next]).toEqual([['a/1', 'a/2', 'a/3', 'c/1', 'c/2'], undefined]);
 });

@@ -88,7 +88,9 @@ export async function openPage(browser: Browser, url: string, size = { width: 12
 export async function accessibilityViolations(page: Page): Promise<string[][]> {
   if ((await page.evaluate('typeof axe')) === 'undefined')
     await page.evaluate(readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8'));
-  return page.evaluate('axe.run().then(({ violations }) => violations.map((v) => [v.id, ...v.nodes.map((n) => n.html)]))');
+  return page.evaluate(
+    'axe.run().then(({ violations }) => violations.map((v) => [v.id, ...v.nodes.map((n) => n.html)]))',
+  );
 }
 
 /** The row of a folder or key in the tree, by the name that it shows. */

@@ -18,7 +18,17 @@ import {
   top,
 } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
-import { accessibilityViolations, browserPath, exactly, openBrowser, openPage, row, startUi, type Ui, type Watched } from './browser.ts';
+import {
+  accessibilityViolations,
+  browserPath,
+  exactly,
+  openBrowser,
+  openPage,
+  row,
+  startUi,
+  type Ui,
+  type Watched,
+} from './browser.ts';
 
 const required = process.env['TSETCD_REQUIRE_REFERENCE'] === '1';
 if (required && browserPath === undefined) throw new Error('Chromium is not installed');

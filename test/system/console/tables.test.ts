@@ -39,7 +39,9 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     expect(await column(4)).toEqual(['1 B', '48 B', '9 B']);
     expect(await column(5)).toEqual([expect.stringContaining(' min '), '–', '–']);
     // Only tsetcd knows when a key was written.
-    await expect.poll(async () => (await column(6))[1], patient).toMatch(kind === 'etcd' ? /^revision 2$/ : /\d\d:\d\d:\d\d$/);
+    await expect
+      .poll(async () => (await column(6))[1], patient)
+      .toMatch(kind === 'etcd' ? /^revision 2$/ : /\d\d:\d\d:\d\d$/);
     await page.locator('.key-table .masked').last().click();
     await page.getByText('swordfish').waitFor();
     await at.client.put('app/new', 'arrived');
@@ -76,8 +78,13 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     const name = (i: number): string => String(i).padStart(6, '0');
     const largest = manyKeys - 300;
     for (let from = 0; from < manyKeys; from += 100) {
-      const puts = Array.from({ length: 100 }, (_, i) => op.put(`many/${name(from + i)}`, from + i === largest ? 'largest' : 'v'));
-      await at.client.txn().then(...puts).commit();
+      const puts = Array.from({ length: 100 }, (_, i) =>
+        op.put(`many/${name(from + i)}`, from + i === largest ? 'largest' : 'v'),
+      );
+      await at.client
+        .txn()
+        .then(...puts)
+        .commit();
     }
     await go('prefix/many/');
     await page.getByRole('cell', { name: name(0), exact: true }).waitFor();

@@ -147,7 +147,7 @@ describe.skipIf(browserPath === undefined)('a cluster that was set up anew', () 
       await member.stop();
       rmSync(member.options.dataDir, { recursive: true });
       await member.start();
-      await page.getByRole('alert').filter({ hasText: 'restored from a backup or set up anew' }).waitFor();
+      await page.getByRole('alert').filter({ hasText: 'restored from a backup or recreated' }).waitFor();
       await page.getByRole('button', { name: 'Reload the page' }).click();
       await page.getByText('There are no keys here.').waitFor();
       await client.put('fresh', '');

@@ -49,7 +49,7 @@ describe.skipIf(browserPath === undefined)('the feed', () => {
       await page.clock.fastForward(60_000);
       await row(page, 'c').waitFor();
       await page.locator('.banner').waitFor({ state: 'detached' });
-      expect(await page.evaluate(`[...said].join()`)).not.toContain('cannot be followed');
+      expect(await page.evaluate(`[...said].join()`)).not.toContain('The watch failed');
       expect(problems).toEqual([]);
     } finally {
       way.close(server);

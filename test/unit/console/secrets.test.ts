@@ -1,13 +1,17 @@
 import { expect, it } from 'vitest';
 import { maskSecrets, secretMask } from '../../../src/console/secrets.ts';
 
-it.each(['db/password', 'DB_PASSWORD', '/registry/secrets/default/db', 'ci/token.txt', 'stripe/apiKey', 'tls/server.key'])(
-  'the whole value of %s is masked',
-  (key) => {
-    expect(maskSecrets(key, 'x')).toBe(secretMask);
-    expect(maskSecrets(key, { base64: '/w==' })).toBe(secretMask);
-  },
-);
+it.each([
+  'db/password',
+  'DB_PASSWORD',
+  '/registry/secrets/default/db',
+  'ci/token.txt',
+  'stripe/apiKey',
+  'tls/server.key',
+])('the whole value of %s is masked', (key) => {
+  expect(maskSecrets(key, 'x')).toBe(secretMask);
+  expect(maskSecrets(key, { base64: '/w==' })).toBe(secretMask);
+});
 
 it.each([
   ['{"user":"a","password":"b\\"c","port":1}', '{"user":"a","password":"*","port":1}'],
