@@ -85,7 +85,7 @@ export function checkHealth(host: Host, options: ContainerOptions): Promise<stri
 
 export async function startHealthy(host: Host, options: ContainerOptions): Promise<Process> {
   const container = startContainer(host, options);
-  await eventually('the container to be healthy', () => !container.isRunning || checkHealth(host, options));
+  await eventually('the container to be healthy', async () => !container.isRunning || checkHealth(host, options));
   if (!container.isRunning) throw new Error(`the container has exited:\n${container.output}`);
   return container;
 }
