@@ -5,7 +5,7 @@ import { planChainRetention } from '../../../src/backup/retention/chain-retentio
 import { groupSegmentsByChain } from '../../../src/backup/continuous/chain.ts';
 import { retainedBackupNames, sortNewestFirst } from '../../../src/backup/retention/retention.ts';
 import { backupHistoryId } from '../../../src/backup/lineage/fingerprint.ts';
-import { BackupWorld, type Faults, Lost } from '../../support/backup-world.ts';
+import { BackupWorld, type Faults, Lost } from '../../support/backup/backup-world.ts';
 
 const steps = Number(process.env['TSETCD_BACKUP_STEPS'] ?? 1000);
 const stepsEach = 250;

@@ -11,7 +11,7 @@ import { BackupSecretKey } from '../../../src/backup/crypto/encrypted-file.ts';
 import { RealDisk } from '../../../src/host/disk/real-disk.ts';
 import { replace } from '../../support/command-line.ts';
 import { scratch } from '../../support/member.ts';
-import { choose, olderButFurther } from '../../support/restore-plans.ts';
+import { choose, olderButFurther } from '../../support/backup/restore-plans.ts';
 import { sleep } from '../../support/wait.mjs';
 
 const tmp = scratch();

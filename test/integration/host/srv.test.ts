@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { discoverClients, formatSrvAddress, lookupHost, lookupSrv } from '../../../src/host/srv.ts';
-import { DnsServer } from '../../support/dns.ts';
+import { DnsServer } from '../../support/net/dns.ts';
 
 let dns: DnsServer;
 const before = process.env.TSETCD_DNS_SERVERS;

@@ -16,7 +16,7 @@ import { ClientListener, type ClientListenerOptions } from '../../../src/wire/li
 import { GrpcServer } from '../../../src/wire/server-call.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
-import { hasTcpTable, probedConnections } from '../../support/tcp-table.ts';
+import { hasTcpTable, probedConnections } from '../../support/net/tcp-table.ts';
 
 const place = scratch();
 const authority = new Authority(`${place.dir}/ca`);

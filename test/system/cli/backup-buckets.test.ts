@@ -2,8 +2,8 @@
 import { beforeAll, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import { type MemberProcess, oneMember, program, type Ran, reference, run, scratch } from '../../support/member.ts';
-import { errorOf, S3Service } from '../../support/s3-service.ts';
-import { motoServer, s3Server, variables } from '../../support/s3.ts';
+import { errorOf, S3Service } from '../../support/backup/s3-service.ts';
+import { motoServer, s3Server, variables } from '../../support/backup/s3.ts';
 
 const place = scratch();
 let member: MemberProcess & { remove(): Promise<void> };

@@ -15,7 +15,7 @@ import {
   run,
   scratch,
 } from '../../support/member.ts';
-import { type S3Server, s3Server } from '../../support/s3.ts';
+import { type S3Server, s3Server } from '../../support/backup/s3.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);

@@ -6,9 +6,9 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
-import { Http2Proxy } from '../../support/http2-proxy.ts';
+import { Http2Proxy } from '../../support/net/http2-proxy.ts';
 import { oneMember, program, reference, run, scratch } from '../../support/member.ts';
-import { isInstalled, type RunningProxy, startSystemProxy } from '../../support/system-proxies.ts';
+import { isInstalled, type RunningProxy, startSystemProxy } from '../../support/net/system-proxies.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 120_000 });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import { startMember } from '../../../src/server/embed.ts';
-import { DnsServer } from '../../support/dns.ts';
+import { DnsServer } from '../../support/net/dns.ts';
 import { freePorts, MemberProcess, program, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 

@@ -16,7 +16,7 @@ import {
 } from '../../../src/backup/catalog.ts';
 import type { BackupStorage, StorageFileInfo } from '../../../src/backup/storage/storage.ts';
 import { BackupRunHeartbeat, cleanUpKilledBackupRuns } from '../../../src/backup/run-heartbeat.ts';
-import { choose, lastBefore, olderButFurther } from '../../support/restore-plans.ts';
+import { choose, lastBefore, olderButFurther } from '../../support/backup/restore-plans.ts';
 
 const stems = [
   'etcd-20260102T030405Z-0000000a',

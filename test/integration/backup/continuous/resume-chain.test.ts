@@ -31,7 +31,7 @@ import type { BackupEncryption } from '../../../../src/backup/crypto/encryption.
 import { DirectoryStorage } from '../../../../src/backup/storage/directory-storage.ts';
 import { BackupSecretKey } from '../../../../src/backup/crypto/encrypted-file.ts';
 import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
-import { MemoryPlace } from '../../../support/backup-place.ts';
+import { MemoryPlace } from '../../../support/backup/backup-place.ts';
 import { scratch } from '../../../support/member.ts';
 
 const there = scratch();

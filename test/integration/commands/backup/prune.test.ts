@@ -4,8 +4,8 @@ import * as backups from '../../../../src/backup/backups.ts';
 import { chainStateFileName, buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
 import type { MakeBackupOptions } from '../../../../src/backup/take-backup.ts';
-import { MemoryPlace } from '../../../support/backup-place.ts';
-import { ModelStore } from '../../../support/model-store.ts';
+import { MemoryPlace } from '../../../support/backup/backup-place.ts';
+import { ModelStore } from '../../../support/store/model-store.ts';
 import { pruneBackups } from '../../../../src/backup/retention/prune.ts';
 
 const hourMs = 3_600_000;

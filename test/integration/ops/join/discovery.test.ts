@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { discoverCluster } from '../../../../src/ops/join/discovery.ts';
-import { DnsServer } from '../../../support/dns.ts';
+import { DnsServer } from '../../../support/net/dns.ts';
 
 let dns: DnsServer;
 const former = process.env.TSETCD_DNS_SERVERS;

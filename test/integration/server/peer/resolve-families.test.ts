@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { createPeerDnsLookup } from '../../../../src/server/peer/resolve.ts';
-import { DnsServer } from '../../../support/dns.ts';
+import { DnsServer } from '../../../support/net/dns.ts';
 import { scratch } from '../../../support/member.ts';
 
 let place: ReturnType<typeof scratch>;

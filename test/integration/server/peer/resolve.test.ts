@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { dnsSearchNames, parseResolvConf, createPeerDnsLookup } from '../../../../src/server/peer/resolve.ts';
-import { DnsServer } from '../../../support/dns.ts';
+import { DnsServer } from '../../../support/net/dns.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 

@@ -7,7 +7,7 @@ import { RealClock } from '../../../../src/host/real-clock.ts';
 import { TcpGateway, type TcpGatewayTarget } from '../../../../src/server/proxy/tcp-gateway.ts';
 import { CountedClock } from '../../../support/counted.ts';
 import { freePorts } from '../../../support/member.ts';
-import { connectedTo, hasTcpTable, probedConnections } from '../../../support/tcp-table.ts';
+import { connectedTo, hasTcpTable, probedConnections } from '../../../support/net/tcp-table.ts';
 import { until } from '../../../support/wait.mjs';
 
 const ends: (() => unknown)[] = [];

@@ -19,7 +19,7 @@ import {
   newBackupId,
 } from '../../../../src/backup/catalog.ts';
 import type { StorageFileInfo } from '../../../../src/backup/storage/storage.ts';
-import { MemoryPlace } from '../../../support/backup-place.ts';
+import { MemoryPlace } from '../../../support/backup/backup-place.ts';
 import { random } from '../../../support/random.ts';
 import { pruneBackups } from '../../../../src/backup/retention/prune.ts';
 

@@ -22,7 +22,7 @@ import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-check
 import { DecryptionKeyRing } from '../../../../src/backup/crypto/key-ring.ts';
 import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { MemoryPlace } from '../../../support/backup-place.ts';
+import { MemoryPlace } from '../../../support/backup/backup-place.ts';
 import { random } from '../../../support/random.ts';
 
 const line = '0a1b2c3d';

@@ -9,7 +9,7 @@ import {
   formatSegmentName,
 } from '../../../../src/backup/continuous/segment.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
-import { MemoryPlace } from '../../../support/backup-place.ts';
+import { MemoryPlace } from '../../../support/backup/backup-place.ts';
 
 const line = '0000000a';
 const base = (revision: number): Manifest =>

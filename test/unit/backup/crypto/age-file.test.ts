@@ -6,7 +6,7 @@ import type { DiskFile } from '../../../../src/base/disk.ts';
 import { AgeEncryption, isAgeFile, openAgeFile } from '../../../../src/backup/crypto/age-file.ts';
 import { DecryptionKeyRing } from '../../../../src/backup/crypto/key-ring.ts';
 import { BackupSecretKey } from '../../../../src/backup/crypto/encrypted-file.ts';
-import { fileOf } from '../../../support/bytes-file.ts';
+import { fileOf } from '../../../support/store/bytes-file.ts';
 
 const chunk = 65536;
 let identity = '';

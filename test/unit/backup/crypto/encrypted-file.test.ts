@@ -5,7 +5,7 @@ import {
   SecretKeyDecryptingFile,
   SecretKeyEncryptingWriter,
 } from '../../../../src/backup/crypto/encrypted-file.ts';
-import { fileOf } from '../../../support/bytes-file.ts';
+import { fileOf } from '../../../support/store/bytes-file.ts';
 
 const secret = 'f'.repeat(64);
 const key = new BackupSecretKey(Buffer.from(`${secret}\n`));

@@ -8,8 +8,8 @@ import { RetainedRowSet } from '../../../../src/backup/differential/retained-row
 import { filterRemovableBackups, chooseBaseFullBackup } from '../../../../src/backup/differential/full-backup.ts';
 import type { BackupStorage } from '../../../../src/backup/storage/storage.ts';
 import type { Fingerprinter } from '../../../../src/backup/lineage/fingerprint.ts';
-import { MemoryPlace } from '../../../support/backup-place.ts';
-import { ModelStore } from '../../../support/model-store.ts';
+import { MemoryPlace } from '../../../support/backup/backup-place.ts';
+import { ModelStore } from '../../../support/store/model-store.ts';
 import { random } from '../../../support/random.ts';
 import { pruneBackups } from '../../../../src/backup/retention/prune.ts';
 

@@ -6,7 +6,7 @@ import {
   type FullBackupRef,
 } from '../../../../src/backup/differential/differential-backup.ts';
 import { RetainedRowSet } from '../../../../src/backup/differential/retained-rows.ts';
-import { fileOf } from '../../../support/bytes-file.ts';
+import { fileOf } from '../../../support/store/bytes-file.ts';
 
 const since: FullBackupRef = { name: 'etcd-20260102T030405Z-0000000a.db', bytes: 1, sha256: '', revision: 20 };
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { isFingerprint, type FingerprintedBackup, Fingerprinter } from '../../../../src/backup/lineage/fingerprint.ts';
-import { ModelStore } from '../../../support/model-store.ts';
+import { ModelStore } from '../../../support/store/model-store.ts';
 
 let marks = 0n;
 

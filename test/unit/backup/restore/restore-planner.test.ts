@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
 import { planRestore, RestoreGraph } from '../../../../src/backup/restore/restore-planner.ts';
-import { choose } from '../../../support/restore-plans.ts';
+import { choose } from '../../../support/backup/restore-plans.ts';
 
 const minute = 60_000;
 const start = Date.UTC(2026, 5, 1);

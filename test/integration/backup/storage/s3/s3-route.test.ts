@@ -8,7 +8,7 @@ import { S3HttpClient } from '../../../../../src/backup/storage/s3/s3-http.ts';
 import { loadTrustedCaCertificates, httpProxyForUrl } from '../../../../../src/backup/storage/s3/s3-route.ts';
 import { Authority, type Pair } from '../../../../support/certificates.ts';
 import { scratch } from '../../../../support/member.ts';
-import { S3Service } from '../../../../support/s3-service.ts';
+import { S3Service } from '../../../../support/backup/s3-service.ts';
 
 const tmp = scratch();
 let authority: Authority;

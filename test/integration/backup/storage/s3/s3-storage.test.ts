@@ -7,7 +7,7 @@ import type { S3Credentials } from '../../../../../src/backup/storage/s3/s3-cred
 import { resolveS3Settings } from '../../../../../src/backup/storage/s3/s3-settings.ts';
 import { RealDisk } from '../../../../../src/host/disk/real-disk.ts';
 import { nobody } from '../../../../support/nobody.ts';
-import { type Answer, type Asked, errorOf, S3Service, writtenMs } from '../../../../support/s3-service.ts';
+import { type Answer, type Asked, errorOf, S3Service, writtenMs } from '../../../../support/backup/s3-service.ts';
 
 const piece = 16 * 1024 * 1024;
 let service: S3Service;

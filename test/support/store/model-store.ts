@@ -2,14 +2,14 @@
  * A minimal store that a `Fingerprinter` can read like a snapshot: rows by revision, compactions, and the
  * position in the raft log.
  */
-import { encodeRevisionKey } from '../../src/store/bbolt/revision-key.ts';
-import { AlarmMember } from '../../src/api/gen/etcdserverpb.ts';
-import { Lease } from '../../src/api/gen/leasepb.ts';
-import { KeyValue } from '../../src/api/gen/mvccpb.ts';
-import type { BucketName, RevisionRow } from '../../src/store/backend.ts';
-import type { StoreContent } from '../../src/store/bbolt/bolt-store.ts';
-import { markerLeaseTtlSeconds } from '../../src/backup/lineage/containment-proof.ts';
-import type { Fingerprinter } from '../../src/backup/lineage/fingerprint.ts';
+import { encodeRevisionKey } from '../../../src/store/bbolt/revision-key.ts';
+import { AlarmMember } from '../../../src/api/gen/etcdserverpb.ts';
+import { Lease } from '../../../src/api/gen/leasepb.ts';
+import { KeyValue } from '../../../src/api/gen/mvccpb.ts';
+import type { BucketName, RevisionRow } from '../../../src/store/backend.ts';
+import type { StoreContent } from '../../../src/store/bbolt/bolt-store.ts';
+import { markerLeaseTtlSeconds } from '../../../src/backup/lineage/containment-proof.ts';
+import type { Fingerprinter } from '../../../src/backup/lineage/fingerprint.ts';
 
 interface StoredRow {
   readonly main: number;

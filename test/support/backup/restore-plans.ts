@@ -1,13 +1,13 @@
 /** Asks the restore planner single questions about a catalog. */
-import type { BackupCatalog, Manifest } from '../../src/backup/catalog.ts';
-import type { StorageFileInfo } from '../../src/backup/storage/storage.ts';
-import { findHigherRevisionPlan, findDivergedBackup } from '../../src/backup/restore/restore-advice.ts';
+import type { BackupCatalog, Manifest } from '../../../src/backup/catalog.ts';
+import type { StorageFileInfo } from '../../../src/backup/storage/storage.ts';
+import { findHigherRevisionPlan, findDivergedBackup } from '../../../src/backup/restore/restore-advice.ts';
 import {
   planRestore,
   RestoreGraph,
   type RestorePlan,
   type RestoreTarget,
-} from '../../src/backup/restore/restore-planner.ts';
+} from '../../../src/backup/restore/restore-planner.ts';
 
 /** The base of the best plan. */
 export const choose = (

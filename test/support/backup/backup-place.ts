@@ -2,9 +2,9 @@
  * A place for backups in memory, with its own clock. It can run full, refuse deletions, and be left
  * in the middle of a change when a process is killed.
  */
-import { BackupError } from '../../src/backup/backup-error.ts';
-import { partialFileSuffix, type BackupStorage, type StorageFileInfo } from '../../src/backup/storage/storage.ts';
-import { fileOf } from './bytes-file.ts';
+import { BackupError } from '../../../src/backup/backup-error.ts';
+import { partialFileSuffix, type BackupStorage, type StorageFileInfo } from '../../../src/backup/storage/storage.ts';
+import { fileOf } from '../store/bytes-file.ts';
 
 export class Killed extends Error {}
 

@@ -5,8 +5,8 @@
 import { spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts, httpGet, reference } from './member.ts';
-import { until } from './wait.mjs';
+import { freePorts, httpGet, reference } from '../member.ts';
+import { until } from '../wait.mjs';
 
 export interface S3Server {
   readonly endpoint: string;

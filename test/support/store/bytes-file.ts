@@ -1,4 +1,4 @@
-import type { DiskFile } from '../../src/base/disk.ts';
+import type { DiskFile } from '../../../src/base/disk.ts';
 
 /** A read-only file with this content. */
 export function fileOf(bytes: Uint8Array, path = 'x'): DiskFile {

@@ -1,22 +1,22 @@
 /** The real recorder of continuous backups, on a fake clock, between a `ModelStore` and a `MemoryPlace`. */
 import { setImmediate as turn } from 'node:timers/promises';
-import type { WatchRequest } from '../../src/api/gen/etcdserverpb.ts';
-import { Auth, KV, Lease, Maintenance } from '../../src/api/gen/methods.ts';
-import { Code, errors, RpcError, type Status } from '../../src/api/status.ts';
-import { RealDisk } from '../../src/host/disk/real-disk.ts';
-import { BackupError } from '../../src/backup/backup-error.ts';
-import * as backups from '../../src/backup/backups.ts';
-import type { Manifest } from '../../src/backup/catalog.ts';
-import { record, type RecorderSession } from '../../src/backup/continuous/recorder.ts';
-import type { RecorderState } from '../../src/backup/continuous/recorder-state.ts';
-import type { ChainBaseOptions } from '../../src/backup/take-backup.ts';
-import { markerLeaseTtlSeconds } from '../../src/backup/lineage/containment-proof.ts';
-import { rpcErrorToCommandError } from '../../src/commands/cli/rpc-failure.ts';
-import { CommandError, ExitCode } from '../../src/commands/process/exit.ts';
+import type { WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
+import { Auth, KV, Lease, Maintenance } from '../../../src/api/gen/methods.ts';
+import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
+import { RealDisk } from '../../../src/host/disk/real-disk.ts';
+import { BackupError } from '../../../src/backup/backup-error.ts';
+import * as backups from '../../../src/backup/backups.ts';
+import type { Manifest } from '../../../src/backup/catalog.ts';
+import { record, type RecorderSession } from '../../../src/backup/continuous/recorder.ts';
+import type { RecorderState } from '../../../src/backup/continuous/recorder-state.ts';
+import type { ChainBaseOptions } from '../../../src/backup/take-backup.ts';
+import { markerLeaseTtlSeconds } from '../../../src/backup/lineage/containment-proof.ts';
+import { rpcErrorToCommandError } from '../../../src/commands/cli/rpc-failure.ts';
+import { CommandError, ExitCode } from '../../../src/commands/process/exit.ts';
 import type { MemoryPlace } from './backup-place.ts';
-import { FakeClock } from './fake-clock.ts';
-import { keyLease, type ModelStore } from './model-store.ts';
-import { OperationError } from '../../src/base/operation-error.ts';
+import { FakeClock } from '../fake-clock.ts';
+import { keyLease, type ModelStore } from '../store/model-store.ts';
+import { OperationError } from '../../../src/base/operation-error.ts';
 
 /** Failed bases are retried after up to ten minutes, and some fail by chance. */
 const recoverySecondsMax = 7200;

@@ -6,8 +6,8 @@ import { spawn, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { freePorts, scratch } from './member.ts';
-import { until } from './wait.mjs';
+import { freePorts, scratch } from '../member.ts';
+import { until } from '../wait.mjs';
 
 export type SystemProxyKind = 'nginx' | 'haproxy';
 

@@ -4,30 +4,30 @@
  * place, the place keeps that backup, or one of a later state of the same history, forever. The real
  * recorder writes the changes, and each restore is started as a real member and written to.
  */
-import { manifestFileName, parseBackupFileName, type Manifest } from '../../src/backup/catalog.ts';
-import * as backups from '../../src/backup/backups.ts';
-import type { DecryptedBackup } from '../../src/backup/differential/backup-file.ts';
-import { DifferentialBackup, encodeDifferentialHeader } from '../../src/backup/differential/differential-backup.ts';
-import { RetainedRowSet } from '../../src/backup/differential/retained-rows.ts';
-import { groupSegmentsByChain, contiguousSegmentsAfter } from '../../src/backup/continuous/chain.ts';
-import { compactStoreContent } from '../../src/backup/restore/compacted-store.ts';
-import { BrokenChainError, readChangesToTarget } from '../../src/backup/restore/read-changes.ts';
-import { ReplayedStore } from '../../src/backup/restore/replayed-store.ts';
-import { parseSegmentName } from '../../src/backup/continuous/segment.ts';
-import { SegmentScratchFile } from '../../src/backup/restore/scratch-file.ts';
-import type { ChainBaseOptions } from '../../src/backup/take-backup.ts';
-import { planRestore, RestoreGraph, type RestorePlan } from '../../src/backup/restore/restore-planner.ts';
-import { RealDisk } from '../../src/host/disk/real-disk.ts';
-import type { Fingerprinter } from '../../src/backup/lineage/fingerprint.ts';
-import type { DiskFile } from '../../src/base/disk.ts';
+import { manifestFileName, parseBackupFileName, type Manifest } from '../../../src/backup/catalog.ts';
+import * as backups from '../../../src/backup/backups.ts';
+import type { DecryptedBackup } from '../../../src/backup/differential/backup-file.ts';
+import { DifferentialBackup, encodeDifferentialHeader } from '../../../src/backup/differential/differential-backup.ts';
+import { RetainedRowSet } from '../../../src/backup/differential/retained-rows.ts';
+import { groupSegmentsByChain, contiguousSegmentsAfter } from '../../../src/backup/continuous/chain.ts';
+import { compactStoreContent } from '../../../src/backup/restore/compacted-store.ts';
+import { BrokenChainError, readChangesToTarget } from '../../../src/backup/restore/read-changes.ts';
+import { ReplayedStore } from '../../../src/backup/restore/replayed-store.ts';
+import { parseSegmentName } from '../../../src/backup/continuous/segment.ts';
+import { SegmentScratchFile } from '../../../src/backup/restore/scratch-file.ts';
+import type { ChainBaseOptions } from '../../../src/backup/take-backup.ts';
+import { planRestore, RestoreGraph, type RestorePlan } from '../../../src/backup/restore/restore-planner.ts';
+import { RealDisk } from '../../../src/host/disk/real-disk.ts';
+import type { Fingerprinter } from '../../../src/backup/lineage/fingerprint.ts';
+import type { DiskFile } from '../../../src/base/disk.ts';
 import { Killed, MemoryPlace } from './backup-place.ts';
 import { ModelRecorder } from './backup-recorder.ts';
-import { fileOf } from './bytes-file.ts';
-import { ModelStore } from './model-store.ts';
-import { random } from './random.ts';
-import { startAndWrite } from './restored-member.ts';
-import { OperationError } from '../../src/base/operation-error.ts';
-import { pruneBackups } from '../../src/backup/retention/prune.ts';
+import { fileOf } from '../store/bytes-file.ts';
+import { ModelStore } from '../store/model-store.ts';
+import { random } from '../random.ts';
+import { startAndWrite } from '../restored-member.ts';
+import { OperationError } from '../../../src/base/operation-error.ts';
+import { pruneBackups } from '../../../src/backup/retention/prune.ts';
 
 const hourMs = 3_600_000;
 const silenceMs = 600_000;
