@@ -121,8 +121,7 @@ export const englishTexts = {
     empty: 'No key has this prefix.',
     noMatches: 'No row matches the filter.',
     failed: (reason: string) => `The table could not be loaded: ${reason}. Retrying…`,
-    stale: 'Keys may have changed since the table was loaded.',
-    reload: 'Reload the table',
+    stale: 'Keys may have changed: reload',
   },
 
   search: {

@@ -132,6 +132,22 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await expect.poll(() => column(4, table), patient).toEqual(['app/beat']);
   });
 
+  it('labels the time axis of its plots from the first sample on', async () => {
+    await page.evaluate(`{
+      labels = new Set();
+      const { fillText } = CanvasRenderingContext2D.prototype;
+      CanvasRenderingContext2D.prototype.fillText = function (text, ...rest) {
+        labels.add(text);
+        fillText.call(this, text, ...rest);
+      };
+    }`);
+    let samples = 0;
+    await page.route('**/api/figures', (route) => (samples++ === 0 ? route.continue() : undefined));
+    await go('cluster');
+    const times = (): Promise<number> => page.evaluate(`[...labels].filter((text) => /^..:..:..$/.test(text)).length`);
+    await expect.poll(times, patient).toBeGreaterThanOrEqual(2);
+  });
+
   it('deletes a user with its own role, and warns of a permission that is no prefix', async () => {
     await go('users');
     const dialog = page.getByRole('dialog');

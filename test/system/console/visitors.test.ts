@@ -407,6 +407,10 @@ describe.skipIf(browserPath === undefined)('a user', () => {
         await page.getByText('No role of ann lets it read keys').waitFor({ state: 'detached' });
         await page.getByRole('button', { name: 'Save' }).click();
         await page.getByTestId('value').filter({ hasText: 'another thought' }).waitFor();
+        // The key and the table of its prefix name who has changed it.
+        await page.getByText(/modified .* by ann/).waitFor();
+        await page.getByLabel('Breadcrumbs').getByText('All keys').click();
+        await page.getByRole('cell', { name: 'ann', exact: true }).waitFor();
       });
     } finally {
       await client.call(rpc.Auth.userDelete, { name: 'ann' });

@@ -75,19 +75,17 @@ export function KeyTable({ prefix, ranges, feed, onChoose, onAction }: KeyTableP
               : total > tableRowsMax && t.table.truncated(tableRowsMax)}
           </span>
         )}
+        {/* In the bar, it does not move the rows under the pointer. */}
+        {isStale && (
+          <button type="button" class="link" onClick={reload}>
+            {t.table.stale}
+          </button>
+        )}
       </div>
       {selection.rows.length === selectedMax && !selection.isWholePrefix && (
         <Notice>{t.table.selectedMax(selectedMax)}</Notice>
       )}
       {error !== undefined && <p class="quiet">{t.table.failed(error.message)}</p>}
-      {isStale && (
-        <Notice>
-          {t.table.stale}{' '}
-          <button type="button" class="link" onClick={reload}>
-            {t.table.reload}
-          </button>
-        </Notice>
-      )}
       <div ref={box} class="panel key-table" tabIndex={0} role="group" aria-label={t.table.label}>
         <table aria-rowcount={length + 1}>
           <thead>
