@@ -7,8 +7,6 @@ export interface Clock {
   mono(): number;
   /** Milliseconds since the Unix epoch; may jump. */
   wall(): number;
-  /** Undefined if the system does not tell it. */
-  sinceBoot?(): SystemUptime | undefined;
   /** Runs `fn` once after `ms`, unless cancelled. Does not keep the process alive. */
   after(ms: number, fn: () => void): Timer;
   /** Runs `fn` every `ms` until cancelled. Missed runs are not repeated. */
@@ -18,14 +16,6 @@ export interface Clock {
    * everything that arrives in one turn together.
    */
   defer(fn: () => void): void;
-}
-
-/** How long the machine has been running. Setting the wall clock does not change it. */
-export interface SystemUptime {
-  /** Names this start of the machine. */
-  readonly id: string;
-  /** Milliseconds, also those while the machine slept, which `mono` does not count. */
-  readonly ms: number;
 }
 
 export interface Timer {

@@ -1,38 +1,16 @@
 /** The system's clocks. */
-import { readFileSync } from 'node:fs';
-import { uptime } from 'node:os';
-import type { Clock, SystemUptime, Timer } from '../base/clock.ts';
+import type { Clock, Timer } from '../base/clock.ts';
 
 /** Node replaces a longer delay by 1 ms. */
 const timerMsMax = 2 ** 31 - 1;
 
-/** The system may round its running time down to seconds. */
-const uptimeStepMs = 1500;
-
 export class RealClock implements Clock {
-  #bootId: string | undefined;
-  #hasBootInfo = true;
-
   mono(): number {
     return performance.now();
   }
 
   wall(): number {
     return Date.now();
-  }
-
-  sinceBoot(): SystemUptime | undefined {
-    if (!this.#hasBootInfo) return undefined;
-    try {
-      this.#bootId ??= readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim();
-      const ms = uptime() * 1000;
-      // Some containers show how long they have been running themselves.
-      return ms < Number(process.hrtime.bigint() / 1_000_000n) - uptimeStepMs ? undefined : { id: this.#bootId, ms };
-    } catch {
-      // Other systems, and some sandboxes, do not tell it. Do not try again each second.
-      this.#hasBootInfo = false;
-      return undefined;
-    }
   }
 
   after(ms: number, fn: () => void): Timer {

@@ -50,8 +50,8 @@ export class Oracle {
   /** The term in which it was committed: that of the leader, who is the first to know. */
   readonly #committedIn: number[] = [];
   readonly #ids = new Set<bigint>();
-  /** By revision: when it was first there, and its user. */
-  readonly #written: { readonly atMs: number; readonly user: string }[] = [];
+  /** By revision: when it was first there, and the time and user in its entry. */
+  readonly #written: { readonly atMs: number; readonly time: number; readonly user: string }[] = [];
   readonly #leaderOf = new Map<number, Process>();
   readonly #promised = new Map<Machine, Promised>();
   readonly #watched = new Map<Process, Watched>();
@@ -117,7 +117,7 @@ export class Oracle {
         if (request.alarm?.action === AlarmRequest_AlarmAction.ACTIVATE)
           this.#fail(`an alarm was raised: ${request.alarm.alarm} for ${request.alarm.memberID.toString(16)}`);
         this.onEffect?.(effect);
-        this.#written[effect.rev] ??= { atMs: this.#world.now, user: request.header?.username ?? '' };
+        this.#written[effect.rev] ??= { atMs: this.#world.now, time: request.header?.time ?? 0, user: request.header?.username ?? '' };
       }
       // Called again with the same entry when it takes several turns.
       if (!applyNormal(entry, untilMs)) return false;
@@ -164,7 +164,7 @@ export class Oracle {
       if (written === undefined || told === undefined || told.time === 0) continue;
       known++;
       const lateMs = told.time * 1000 - 1_700_000_000_000 - written.atMs;
-      if (Math.abs(lateMs) > timeErrorMsMax || told.user !== written.user)
+      if (told.time < written.time || lateMs > timeErrorMsMax || told.user !== written.user)
         this.#fail(
           `${machine.name} remembers revision ${revision} ${lateMs} ms after it was written, by ${JSON.stringify(told.user)}`,
         );

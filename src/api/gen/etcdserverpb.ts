@@ -46,11 +46,12 @@ export interface RequestHeader {
   ID: bigint;
   username: string;
   authRevision: number;
+  time: number;
 }
 export const RequestHeader: ProtoCodec<RequestHeader> = /* @__PURE__ */ createProtoCodec<RequestHeader>({
   typeName: 'etcdserverpb.RequestHeader',
   create() {
-    return { ID: 0n, username: '', authRevision: 0 };
+    return { ID: 0n, username: '', authRevision: 0, time: 0 };
   },
   write(m, w) {
     if (m.ID !== undefined && m.ID !== 0n) {
@@ -64,6 +65,10 @@ export const RequestHeader: ProtoCodec<RequestHeader> = /* @__PURE__ */ createPr
     if (m.authRevision !== undefined && m.authRevision !== 0) {
       w.varint32(24);
       w.int64(m.authRevision);
+    }
+    if (m.time !== undefined && m.time !== 0) {
+      w.varint32(16000);
+      w.int64(m.time);
     }
   },
   read(r, end) {
@@ -80,6 +85,9 @@ export const RequestHeader: ProtoCodec<RequestHeader> = /* @__PURE__ */ createPr
           break;
         case 24:
           m.authRevision = r.uint64();
+          break;
+        case 16000:
+          m.time = r.uint64();
           break;
         default:
           r.skip(tag);

@@ -64,6 +64,7 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
     [1, 'ID', 'ID', 'bigUint64', '', 0, ''],
     [2, 'username', 'username', 'string', '', 0, ''],
     [3, 'auth_revision', 'authRevision', 'uint64', '', 0, ''],
+    [2000, 'time', 'time', 'uint64', '', 0, ''],
   ],
   'etcdserverpb.InternalRaftRequest': [
     [1, 'ID', 'ID', 'bigUint64', '', 0, ''],

@@ -29,6 +29,8 @@ function parseTimeQuery(text: string): TimeQuery {
 
 interface RevisionAtResult {
   readonly revision: number;
+  /** When that revision was written, if the member knows it. */
+  readonly written?: string | undefined;
   /** The beginning of the period that the member remembers. */
   readonly since: string;
   /** The time is in that period, but the member does not know for sure what was written before it. */
@@ -63,7 +65,7 @@ async function queryMember(
   }
   try {
     const answer: unknown = JSON.parse(text);
-    const { revision, since, inDoubt, isApart, isBehind, now } = answer as Partial<RevisionAtResult> & {
+    const { revision, written, since, inDoubt, isApart, isBehind, now } = answer as Partial<RevisionAtResult> & {
       readonly now?: string;
     };
     if (typeof revision !== 'number' || typeof since !== 'string') return undefined;
@@ -72,6 +74,7 @@ async function queryMember(
     const isNear = nowMs >= askedMs - clockSkewToleranceMs && nowMs <= Date.now() + clockSkewToleranceMs;
     return {
       revision,
+      written: /^[\d:.TZ-]+$/.exec(written ?? '')?.[0],
       since,
       inDoubt: inDoubt === true,
       isApart: isApart === true,
@@ -107,8 +110,8 @@ const isClockReliable = ({ aheadMs }: RevisionAtResult, query: string): boolean 
   query.startsWith('ago') || aheadMs === 0;
 
 /**
- * The newest revision at a given time. Says on standard error which one it is, and which moment was
- * understood: 14:30 may be that of yesterday, or of another time zone.
+ * The newest revision at a given time. Says on standard error which one it is, when it was
+ * written, and which moment was understood: 14:30 may be that of yesterday, or of another time zone.
  *
  * @param isTold  if false, it says nothing
  * @throws CommandError when no member remembers it
@@ -122,7 +125,9 @@ export async function findRevisionAtTime(inv: CommandInvocation, time: string, i
   const sound = answers.filter((a) => isClockReliable(a, query));
   const known = Math.max(0, ...sound.map((a) => a.revision));
   if (known > 0) {
-    if (isTold) writeStderr(`taking revision ${known}, the newest ${when}\n`);
+    const written = sound.find((a) => a.revision === known && a.written !== undefined)?.written;
+    const suffix = written === undefined ? '' : `; it was written at ${written}`;
+    if (isTold) writeStderr(`taking revision ${known}, the newest ${when}${suffix}\n`);
     return known;
   }
   const [other] = answers;

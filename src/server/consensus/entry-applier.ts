@@ -9,6 +9,7 @@ import {
   type DeleteRangeRequest,
   InternalRaftRequest,
   type PutRequest,
+  RequestHeader,
   type TxnRequest,
 } from '../../api/gen/etcdserverpb.ts';
 import { errors, type Status } from '../../api/status.ts';
@@ -51,9 +52,10 @@ export class EntryApplier {
    */
   #completion: ProposalCallback | undefined;
   #result: ApplyResult | undefined;
-  readonly #putFrame = emptyFrame();
-  readonly #txnFrame = emptyFrame();
-  readonly #deleteFrame = emptyFrame();
+  readonly #frameHeader = RequestHeader.create();
+  readonly #putFrame = emptyFrame(this.#frameHeader);
+  readonly #txnFrame = emptyFrame(this.#frameHeader);
+  readonly #deleteFrame = emptyFrame(this.#frameHeader);
   /** An entry that is applied over several turns. */
   #paused: { readonly request: InternalRaftRequest; readonly beganMs: number; begun: boolean } | undefined;
   readonly #pace: { untilMs: number; readonly isOver: () => boolean };
@@ -168,7 +170,8 @@ export class EntryApplier {
    * Returns a request that was proposed here, without decoding its entry again if the service has
    * decoded it. All requests of one kind share a frame object, since applying does not keep it.
    */
-  #proposedRequest({ field, message }: PendingProposal, data: Uint8Array): InternalRaftRequest {
+  #proposedRequest({ field, message, time }: PendingProposal, data: Uint8Array): InternalRaftRequest {
+    this.#frameHeader.time = time;
     if (message !== undefined)
       switch (field) {
         case raftRequestFieldNumber.put:
@@ -263,8 +266,8 @@ export class EntryApplier {
   }
 }
 
-function emptyFrame(): InternalRaftRequest {
-  return { ...InternalRaftRequest.create(), header: { ID: 0n, username: '', authRevision: 0 } };
+function emptyFrame(header: RequestHeader): InternalRaftRequest {
+  return { ...InternalRaftRequest.create(), header };
 }
 
 function hasNoSideEffect(request: InternalRaftRequest): boolean {

@@ -86,9 +86,11 @@ export interface MemberOptions {
   readonly keepsLog?: ReadyLoopOptions['keepsLog'];
   /**
    * Time in the newest request id that this member issued before its start, ms since 1970; 0 for a
-   * new member. When it is missing, ids do not contain the time of their request.
+   * new member. See `RequestIdGenerator`.
    */
   readonly newestIdMs?: number | undefined;
+  /** See `ProposalTrackerOptions.time`. Without it, requests get no time. */
+  readonly time?: (() => number) | undefined;
   readonly backend: Backend;
   readonly kv: MvccStore;
   readonly lessor: Lessor;
@@ -226,6 +228,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
       maxRequestBytes: config.maxRequestBytes,
       timeoutMs,
       mono: () => clock.mono(),
+      time: this.#options.time ?? (() => 0),
       wake,
       spans: this.#spans,
       mayBeDeposed: () => this.#mayBeDeposed(),
@@ -582,11 +585,6 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   /** Time in the newest request id, ms since 1970. */
   get newestIdMs(): number {
     return this.#ids.newestMs(this.clock.wall());
-  }
-
-  /** Time at which this member issued an id, ms since 1970; undefined for ids of other members. */
-  proposedAt(id: bigint): number | undefined {
-    return this.#ids.timeOf(id, this.clock.wall());
   }
 
   // Calls from the ready loop (`ReadyLoopHooks`).

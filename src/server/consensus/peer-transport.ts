@@ -70,10 +70,11 @@ export interface PeerTransport {
   /**
    * Asks a member when revisions were written, beginning with `from`. The answer has the format of
    * `src/store/times/times-file.ts`. It is `unknown` if the member runs etcd or an earlier version, which
-   * do not store times, and undefined if the member did not answer: it may do so later. If `from` is
-   * negative, the member is asked about its clock: see `RevisionTimes.encoded`.
+   * do not store times, and undefined if the member did not answer: it may do so later.
    */
   revisionTimes?(id: MemberId, from: number, done: (times: Buffer | 'unknown' | undefined) => void): void;
+  /** What the clocks of the members that answer probes show now, ms since 1970. */
+  peerClocks?(): readonly number[];
 
   // Requests that only the leader can answer, sent to it over HTTP.
   renewLease(leader: MemberId, id: bigint, done: (error: Status | undefined, ttl: number) => void): void;

@@ -2,7 +2,7 @@
  * Requests on their way through raft. Each is encoded once and proposed together with the others of
  * its turn. It can be found by its id until it is applied or times out.
  */
-import { writeVarint, writeVarint64 } from '../../base/varint.ts';
+import { varintSize, writeVarint, writeVarint64 } from '../../base/varint.ts';
 import { InternalRaftRequest, RequestHeader } from '../../api/gen/etcdserverpb.ts';
 import { Code, errors, type Status } from '../../api/status.ts';
 import { IntMap } from '../../base/int-map.ts';
@@ -28,6 +28,9 @@ const blockBytes = 64 << 10;
 /** Larger entries get memory of their own. */
 const blockShareMax = 4 << 10;
 
+/** The tag of `RequestHeader.time`: field 2000, a varint. It takes two bytes. */
+const timeTag = 2000 * 8;
+
 const droppedStatus: Status = { code: Code.Unknown, message: 'raft proposal dropped' };
 
 /** One proposal, from the call to its end. */
@@ -49,6 +52,8 @@ export class PendingProposal {
    */
   readonly field: number;
   message: unknown;
+  /** The time in the entry's header. */
+  time = 0;
 
   constructor(
     low: number,
@@ -75,6 +80,8 @@ export interface ProposalTrackerOptions {
   readonly maxRequestBytes: number;
   readonly timeoutMs: number;
   readonly mono: () => number;
+  /** The time that is stamped on a request, in seconds since 1970; 0 if it is unknown. */
+  readonly time: () => number;
   readonly wake: () => void;
   readonly spans: RaftTraceSpans;
   /** Whether this member still acts as the leader, but may have been replaced. Proposals wait meanwhile. */
@@ -122,13 +129,18 @@ export class ProposalTracker {
    */
   propose(request: RaftRequest, auth: AuthInfo | undefined, completion: ProposalCallback, onlyInTerm = 0): void {
     const low = this.#options.ids.nextLow();
-    const header = { ID: this.#options.ids.id(low), username: auth?.username ?? '', authRevision: auth?.revision ?? 0 };
-    this.#take(InternalRaftRequest.encode({ ...request, header }), low, onlyInTerm, completion, 0, undefined);
+    const time = this.#options.time();
+    const data = InternalRaftRequest.encode({ ...request, header: this.#makeHeader(low, time, auth) });
+    this.#take(data, low, time, onlyInTerm, completion, 0, undefined);
+  }
+
+  #makeHeader(low: number, time: number, auth: AuthInfo | undefined): RequestHeader {
+    return { ID: this.#options.ids.id(low), username: auth?.username ?? '', authRevision: auth?.revision ?? 0, time };
   }
 
   /**
    * See `MemberFacade.proposeEncoded`. The entry consists of the request under its field number,
-   * then `header` (field 100) with the id.
+   * then `header` (field 100) with the id and the time.
    */
   proposeEncoded(
     field: number,
@@ -138,12 +150,11 @@ export class ProposalTracker {
     message?: unknown,
   ): void {
     const low = this.#options.ids.nextLow();
+    const time = this.#options.time();
     const header =
-      auth === undefined || auth.username === ''
-        ? undefined
-        : RequestHeader.encode({ ID: this.#options.ids.id(low), username: auth.username, authRevision: auth.revision });
-    // Two tags of at most two bytes, two lengths of at most five, and an id of at most eleven.
-    const room = request.length + 14 + (header?.length ?? 11);
+      auth === undefined || auth.username === '' ? undefined : RequestHeader.encode(this.#makeHeader(low, time, auth));
+    // Two tags of at most two bytes, two lengths of at most five, an id of at most eleven, and a time of at most ten.
+    const room = request.length + 14 + (header?.length ?? 21);
     const share = room <= blockShareMax;
     if (share && this.#blockUsed + room > blockBytes) {
       this.#block = Buffer.allocUnsafeSlow(blockBytes);
@@ -166,10 +177,11 @@ export class ProposalTracker {
       const lengthAt = at++;
       out[at++] = 0x08;
       at = writeVarint64(out, at, low % 4294967296, this.#options.ids.high(low));
+      if (time > 0) at = writeVarint(out, writeVarint(out, at, timeTag), time);
       out[lengthAt] = at - lengthAt - 1;
     }
     if (share) this.#blockUsed = at;
-    this.#take(out.subarray(start, at), low, 0, completion, header === undefined ? field : 0, message);
+    this.#take(out.subarray(start, at), low, time, 0, completion, header === undefined ? field : 0, message);
   }
 
   /** Registers the id of a configuration change, whose entry raft builds. */
@@ -327,6 +339,7 @@ export class ProposalTracker {
   #take(
     data: Uint8Array,
     low: number,
+    time: number,
     onlyInTerm: number,
     completion: ProposalCallback,
     field: number,
@@ -336,7 +349,9 @@ export class ProposalTracker {
       completion.complete(errors.stopped, undefined);
       return;
     }
-    if (data.length > this.#options.maxRequestBytes) {
+    // The time does not count, so that the largest request is the same as in etcd.
+    const { maxRequestBytes } = this.#options;
+    if (data.length > maxRequestBytes && data.length - timeFieldBytes(time) > maxRequestBytes) {
       completion.complete(errors.requestTooLarge, undefined);
       return;
     }
@@ -347,6 +362,7 @@ export class ProposalTracker {
     }
     if (this.#nowMs < 0) this.#nowMs = this.#options.mono();
     const proposal = new PendingProposal(low, this.#nowMs, completion, data, onlyInTerm, field, message);
+    proposal.time = time;
     this.#dropSettled();
     this.#byStartTime.push(proposal);
     this.#pending++;
@@ -355,6 +371,8 @@ export class ProposalTracker {
     this.#options.wake();
   }
 }
+
+const timeFieldBytes = (time: number): number => (time > 0 ? varintSize(timeTag) + varintSize(time) : 0);
 
 /** Makes a completion from a function. */
 export function completionFromCallback(

@@ -1,9 +1,7 @@
 /**
  * Unique ids for requests and leases: bits 63…48 are the low 16 bits of the member id, 47…8 the low
  * 40 bits of Unix milliseconds, 7…0 a counter that carries over into the time. In etcd the time is
- * that of the member's start. Here it follows the clock, so that an id in the log tells when the
- * request was proposed. Ids that are ahead of the clock, as after a start, cannot tell that. They
- * use the upper half of the counter, and all others use the lower half.
+ * that of the member's start. Here it follows the clock.
  *
  * No id may be issued twice, even by a member that restarted: a caller could get the answer to an
  * earlier request. The clock may have been set back since then, and the last saved time may be too
@@ -26,10 +24,6 @@ const aheadMs = 10_000;
  * by up to this many ms.
  */
 const setBackMs = 600_000;
-/** The bit of the counter that marks an id as ahead of the clock. */
-const aheadBit = 128;
-/** Ids that are ahead by up to this many ms still tell the time. A burst of requests causes that. */
-const slackMs = 100;
 
 export class RequestIdGenerator {
   /** The upper 16 bits, at their position in the high word. */
@@ -41,7 +35,6 @@ export class RequestIdGenerator {
   readonly #followsClock: boolean;
   /** The latest time that the clock has shown, ms since 1970. */
   #clockMs: number;
-  #isAhead: boolean;
 
   /**
    * @param savedMs  the last saved value of `newestMs` before the start; 0 for a new member;
@@ -52,7 +45,6 @@ export class RequestIdGenerator {
     this.#followsClock = savedMs !== undefined;
     this.#clockMs = Math.max(wallMs, savedMs ?? 0);
     this.#idMs = Math.floor(firstMs(wallMs, savedMs));
-    this.#isAhead = savedMs !== 0;
   }
 
   /** Updates the time for later ids. It never goes back, so that no id is issued twice. */
@@ -63,7 +55,6 @@ export class RequestIdGenerator {
       this.#idMs = Math.floor(wallMs);
       this.#count = 0;
     }
-    this.#isAhead = this.#idMs > wallMs + slackMs;
   }
 
   /**
@@ -74,21 +65,9 @@ export class RequestIdGenerator {
     return this.#followsClock ? Math.max(this.#clockMs, this.#idMs + 1 - aheadMs) : wallMs + setBackMs;
   }
 
-  /**
-   * Time at which this member issued an id, ms since 1970, if that was in the 17 years around
-   * `nearMs`; undefined for ids of other members, and for those that were ahead of the clock.
-   */
-  timeOf(id: bigint, nearMs: number): number | undefined {
-    const low = this.lowOf(id);
-    if (low < 0 || !this.#followsClock || hasAheadBit(low)) return undefined;
-    const ms = Math.floor(nearMs / msRange) * msRange + Math.floor(low / 256);
-    return ms > nearMs + msRange / 2 ? ms - msRange : ms < nearMs - msRange / 2 ? ms + msRange : ms;
-  }
-
   /** The lower 48 bits of a new id. They identify a request within this member. */
   nextLow(): number {
-    let count = this.#count + 1;
-    if (hasAheadBit(count) !== this.#isAhead) count += aheadBit - (count % aheadBit);
+    const count = this.#count + 1;
     this.#idMs += count >> 8;
     this.#count = count & 255;
     return (this.#idMs % msRange) * 256 + this.#count;
@@ -110,8 +89,6 @@ export class RequestIdGenerator {
     return (high & 0xffff) * two32 + Number(id & 0xffffffffn);
   }
 }
-
-const hasAheadBit = (low: number): boolean => low % 256 >= aheadBit;
 
 /**
  * The time in the first id after a start. Two starts with the same saved time differ by the clock.

@@ -105,6 +105,11 @@ export class Peer implements RaftMessageTarget {
     this.#prober = new PeerProber({ peer: id, client, clock, log, onRoundTrip: (s) => metrics.roundTrip(id, s) });
   }
 
+  /** See `PeerProber.wallMs`. */
+  get wallMs(): number | undefined {
+    return this.#prober.wallMs;
+  }
+
   get link(): PeerReachability {
     return {
       reaches: this.#readers.every((r) => r.isOpen),
@@ -136,6 +141,8 @@ export class Peer implements RaftMessageTarget {
       writeTimeoutMs,
       onUp: () => {
         this.status.up();
+        // If the clock here is wrong, that should be known before the first write.
+        this.#prober.probe();
         log.info('established TCP streaming connection with remote peer', fields);
       },
       onDown: (error) => {

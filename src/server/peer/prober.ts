@@ -33,7 +33,8 @@ export class PeerProber {
   readonly #timers: Timer[] = [];
   #request: { cancel(): void } | undefined;
   #roundTripMs: number | undefined;
-  #driftMs = 0;
+  /** The peer's wall clock minus the monotonic clock here, ms. It stays right if the clock here is set. */
+  #wallOffsetMs: number | undefined;
   #error = '';
   #loggedMs: number;
 
@@ -41,9 +42,14 @@ export class PeerProber {
     this.#options = options;
     this.#loggedMs = options.clock.mono();
     this.#timers.push(
-      options.clock.every(intervalMs, () => this.#probe()),
+      options.clock.every(intervalMs, () => this.probe()),
       options.clock.every(unhealthyLogIntervalMs, () => this.#logStatus()),
     );
+  }
+
+  /** What the peer's clock shows now, ms since 1970; undefined if it did not answer the last probe in time. */
+  get wallMs(): number | undefined {
+    return this.#wallOffsetMs === undefined ? undefined : this.#options.clock.mono() + this.#wallOffsetMs;
   }
 
   stop(): void {
@@ -51,7 +57,8 @@ export class PeerProber {
     this.#request?.cancel();
   }
 
-  #probe(): void {
+  /** Does nothing while a probe is under way. */
+  probe(): void {
     const { clock, client } = this.#options;
     if (this.#request !== undefined) return;
     const start = clock.mono();
@@ -59,6 +66,7 @@ export class PeerProber {
       { method: 'GET', path: '/raft/probing', timeoutMs, bytesMax: responseBytesMax },
       (error, answer) => {
         this.#request = undefined;
+        this.#wallOffsetMs = undefined;
         const now = answer?.status === 200 ? parseProbeTime(answer.body.toString('utf8')) : undefined;
         if (error !== undefined || now === undefined) {
           this.#error = error?.message ?? `unexpected answer with status ${answer?.status ?? 0}`;
@@ -66,7 +74,8 @@ export class PeerProber {
         }
         const took = clock.mono() - start;
         this.#error = '';
-        this.#driftMs = clock.wall() - took / 2 - now;
+        // If this process was paused meanwhile, it is unknown when the peer read its clock.
+        if (took <= timeoutMs) this.#wallOffsetMs = now - (start + took / 2);
         this.#roundTripMs =
           this.#roundTripMs === undefined ? took : this.#roundTripMs * (1 - smoothing) + took * smoothing;
       },
@@ -88,10 +97,11 @@ export class PeerProber {
     if (this.#roundTripMs === undefined || now - this.#loggedMs < logIntervalMs) return;
     this.#loggedMs = now;
     onRoundTrip(this.#roundTripMs / 1000);
-    if (Math.abs(this.#driftMs) > driftMaxMs)
+    const driftMs = clock.wall() - (this.wallMs ?? clock.wall());
+    if (Math.abs(driftMs) > driftMaxMs)
       log.warn('prober found high clock drift', {
         'remote-peer-id': peer,
-        'clock-drift': `${this.#driftMs / 1000}s`,
+        'clock-drift': `${driftMs / 1000}s`,
         rtt: `${this.#roundTripMs}ms`,
       });
   }

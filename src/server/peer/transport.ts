@@ -409,6 +409,10 @@ export class HttpTransport implements PeerTransport {
       });
   }
 
+  peerClocks(): readonly number[] {
+    return [...this.#peers.values()].flatMap((peer) => peer.wallMs ?? []);
+  }
+
   revisionTimes(id: MemberId, from: number, done: (times: Buffer | 'unknown' | undefined) => void): void {
     const client = this.#peers.get(id)?.client;
     if (client === undefined) this.#clock.defer(() => done(undefined));

@@ -108,6 +108,7 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
         ? (entry) => entry.Index <= lastIndex || isForcedStartEntry(entry)
         : undefined,
     newestIdMs: times.newestIdMs,
+    time: () => times.clock.seconds(),
     backend,
     kv,
     lessor,
@@ -146,6 +147,7 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
     return term === undefined ? undefined : member.snapshotOf(index, term);
   };
   times.idMs = () => member.newestIdMs;
+  times.clock.peerClocks = () => transport.peerClocks?.() ?? [];
   side?.bind(member);
   damagedRows.bind(member, transport);
   return { member, raft, transport, side };

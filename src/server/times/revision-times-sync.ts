@@ -1,26 +1,19 @@
 /**
  * Maintains the times of revisions while the member runs. It asks other members for times that are
- * unknown here, because the revisions came with a snapshot or were written while this member was
- * down. It compares their clocks with the one here, which may have been set while the machine was
- * off. It removes the times of compacted revisions. All of this runs in slices, and nothing waits for
- * it.
+ * unknown here, usually because the revisions came with a snapshot, and removes the times of
+ * compacted revisions. Both run in slices, and nothing waits for them.
  */
-import { ProtoDecodeError } from '../../api/proto-io.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { Member } from '../consensus/member.ts';
 import type { PeerTransport } from '../consensus/peer-transport.ts';
 import { fillUnknownTimes, trimCompactedTimes } from '../../store/times/rebuild.ts';
-import { decodeRevisionTimes, readSenderClockMs } from '../../store/times/times-file.ts';
+import { decodeRevisionTimes } from '../../store/times/times-file.ts';
 import { RevisionTimesTable } from '../../store/times/times-table.ts';
-import { PeerClockComparison } from './clock-comparison.ts';
-import { isSameClock } from './clock-epochs.ts';
 import type { RevisionTimes } from './revision-times.ts';
 
 /** Interval of checks whether there is anything to do, ms. */
 const checkIntervalMs = 2000;
-/** The same while times are in doubt because the member has just started, ms. */
-const startupCheckIntervalMs = 100;
 /** Duration of the work in one turn, and the pause after it, ms. */
 const sliceMs = 1;
 const pauseMs = 5;
@@ -56,11 +49,6 @@ export class RevisionTimesSync {
   /** How often all were asked, and when they may be asked again, by the monotonic clock, ms. */
   #askRounds = 0;
   #askAtMs = -Infinity;
-  readonly #comparison: PeerClockComparison;
-  /** Members that were already asked about their clocks. */
-  readonly #compared = new Set<MemberId>();
-  /** Members that do not remember times, and since when they are connected: another version may run after that. */
-  readonly #unable = new Map<MemberId, number | undefined>();
   #gapsAsked = 0;
   #trimmedBytes = 0;
   #trimmedRev = 0;
@@ -69,7 +57,6 @@ export class RevisionTimesSync {
   constructor(options: RevisionTimesSyncOptions) {
     this.#options = options;
     this.#clock = options.member.clock;
-    this.#comparison = new PeerClockComparison(this.#clock, options.times);
     this.#scheduleCheck();
   }
 
@@ -85,8 +72,7 @@ export class RevisionTimesSync {
       this.#options.times.retrySave();
     }
     this.#check();
-    const isSoon = this.#comparison.from(this.#options.member.kv.compactRev) !== undefined;
-    this.#next = this.#clock.after(isSoon ? startupCheckIntervalMs : checkIntervalMs, () => this.#scheduleCheck());
+    this.#next = this.#clock.after(checkIntervalMs, () => this.#scheduleCheck());
   }
 
   #check(): void {
@@ -99,10 +85,7 @@ export class RevisionTimesSync {
       this.#askAtMs = -Infinity;
     }
     const { compactRev, compacting } = member.kv;
-    const from = this.#comparison.from(compactRev);
-    if (from !== undefined) this.#compare(from);
-    // While the clock here is wrong, the others could tell nothing: wait until it is corrected.
-    if (!this.#isBusy && !times.isApart && times.findMissing()) this.#fetchMissing(times.missingFrom as number);
+    if (times.findMissing()) this.#fetchMissing(times.missingFrom as number);
     const grown = times.table.bytes > 2 * this.#trimmedBytes + growthBytes;
     if (!this.#isBusy && grown && !compacting && compactRev > this.#trimmedRev) this.#trim(compactRev);
   }
@@ -111,87 +94,29 @@ export class RevisionTimesSync {
   #fetchMissing(from: number): void {
     const { transport, times } = this.#options;
     if (transport.revisionTimes === undefined || this.#clock.mono() < this.#askAtMs) return;
-    const { up, down } = this.#remainingPeers(this.#asked);
-    const [next] = up;
+    const left = this.#remainingPeers();
+    const next = left.find((id) => transport.activeSince(id) !== undefined);
     if (next === undefined) {
       if (this.#asked.size === 0) return;
       // The others may have learned the times meanwhile.
-      if (++this.#askRounds >= fetchRoundsMax && down.length === 0) times.missingFrom = undefined;
+      if (++this.#askRounds >= fetchRoundsMax && left.length === 0) times.missingFrom = undefined;
       this.#asked.clear();
       this.#askAtMs = this.#clock.mono() + fetchRetryMs * 2 ** (this.#askRounds - 1);
       return;
     }
     this.#isBusy = true;
     this.#asked.add(next);
-    const askedMs = this.#clock.mono();
     transport.revisionTimes(next, from, (body) => {
-      const nowMs = body instanceof Buffer ? readSenderClockMs(body) : 0;
-      // Earlier versions do not tell their time.
-      if (!(body instanceof Buffer) || (nowMs > 0 && !this.#comparison.isNear({ nowMs, askedMs })))
-        this.#isBusy = false;
-      else this.#fill(body);
+      if (body instanceof Buffer) this.#run(fillFromAnswer(times.table, body), times.table);
+      else this.#isBusy = false;
     });
-  }
-
-  #fill(body: Buffer): void {
-    const { times } = this.#options;
-    const { table, clock } = times;
-    this.#run(
-      (function* (): Generator<void, RevisionTimesTable, void> {
-        const other = new RevisionTimesTable();
-        yield* decodeRevisionTimes(body, other);
-        const full = yield* fillUnknownTimes(table, yield* times.withoutOtherClockTimes(other));
-        // The times are by the clock as it was.
-        return isSameClock(clock, times.clock) ? full : table;
-      })(),
-      table,
-    );
   }
 
   /** The other members that were not asked, the leader first. */
-  #remainingPeers(asked: ReadonlySet<MemberId>): {
-    readonly up: readonly MemberId[];
-    readonly down: readonly MemberId[];
-  } {
-    const { member, transport } = this.#options;
+  #remainingPeers(): readonly MemberId[] {
+    const { member } = this.#options;
     const all = new Set([member.leader, ...member.cluster.members().map((m) => m.id)]);
-    const left = [...all].filter((id) => id !== 0n && id !== member.memberId && !asked.has(id));
-    const isUp = (id: MemberId): boolean => transport.activeSince(id) !== undefined;
-    return { up: left.filter(isUp), down: left.filter((id) => !isUp(id)) };
-  }
-
-  /** Asks the other members one after another what their clocks show, until that is clear. */
-  #compare(from: number): void {
-    const { member, transport, times } = this.#options;
-    const members = member.cluster.members();
-    // Until the start is over, the member may not know the others.
-    if (!members.some(({ id }) => id === member.memberId)) return;
-    for (const [id, since] of this.#unable) if (transport.activeSince(id) !== since) this.#unable.delete(id);
-    const able = members.length - members.filter(({ id }) => this.#unable.has(id)).length;
-    const [next] = this.#remainingPeers(new Set([...this.#compared, ...this.#unable.keys()])).up;
-    if (next === undefined || transport.revisionTimes === undefined || this.#comparison.isConclusive(able)) {
-      const wrong = this.#comparison.end(transport.revisionTimes === undefined ? 1 : able);
-      this.#compared.clear();
-      if (wrong !== undefined) this.#run(times.without(wrong), times.table, () => times.forgotten(wrong));
-      return;
-    }
-    this.#isBusy = true;
-    this.#compared.add(next);
-    const askedMs = this.#clock.mono();
-    transport.revisionTimes(next, -from, (body) => {
-      this.#isBusy = false;
-      const nowMs = body instanceof Buffer ? readSenderClockMs(body) : 0;
-      if (body !== undefined && nowMs <= 0) this.#unable.set(next, transport.activeSince(next));
-      if (!(body instanceof Buffer) || nowMs <= 0) return;
-      const told = new RevisionTimesTable();
-      try {
-        // These are a few times only.
-        for (const _ of decodeRevisionTimes(body, told));
-        this.#comparison.add({ nowMs, askedMs, times: told });
-      } catch (error) {
-        if (!(error instanceof ProtoDecodeError)) throw error;
-      }
-    });
+    return [...all].filter((id) => id !== 0n && id !== member.memberId && !this.#asked.has(id));
   }
 
   #trim(compacted: number): void {
@@ -240,4 +165,10 @@ export class RevisionTimesSync {
     };
     slice();
   }
+}
+
+function* fillFromAnswer(table: RevisionTimesTable, body: Buffer): Generator<void, RevisionTimesTable, void> {
+  const other = new RevisionTimesTable();
+  yield* decodeRevisionTimes(body, other);
+  return yield* fillUnknownTimes(table, other);
 }

@@ -49,39 +49,41 @@ function* rebuildTimesTable(from: RevisionTimesTable, enter: RunTransform): Gene
   return into;
 }
 
-/** Replaces unknown times by those that another table knows. */
+/**
+ * Replaces unknown times by those that another table knows. Later times are raised to these, as
+ * they were on the members that knew them all along.
+ */
 export function fillUnknownTimes(
   from: RevisionTimesTable,
   other: RevisionTimesTable,
 ): Generator<void, RevisionTimesTable, void> {
+  let filledTime = 0;
   return rebuildTimesTable(from, function* (run, end, into) {
     if (run.time > 0) {
-      into.begin(run);
+      into.begin({ ...run, time: Math.max(run.time, filledTime) });
       return;
     }
     for (let first = run.first; first <= end;) {
       const found = other.stretch(first);
-      into.begin(
-        found === undefined ? { ...run, first } : { first, time: found.run.time, user: found.run.user ?? run.user },
-      );
+      const told = found?.run.time ?? 0;
+      if (told > 0) filledTime = Math.max(told, into.newestTime);
+      into.begin({ first, time: told > 0 ? filledTime : 0, user: found?.run.user ?? run.user });
       first = first < other.first ? other.first : (found?.last ?? end) + 1;
       yield;
     }
   });
 }
 
-/** Changes times or users. @param change  the new run, and the last revision for which it is right */
-export function mapTimesTableRuns(
+/** Makes the times of the revisions from `first` to `last`, both included, unknown. Their users stay. */
+export function clearTimes(
   from: RevisionTimesTable,
-  change: (run: RevisionTimeRun) => { readonly run: RevisionTimeRun; readonly last: number },
+  { first, last }: { readonly first: number; readonly last: number },
 ): Generator<void, RevisionTimesTable, void> {
-  return rebuildTimesTable(from, function* (run, end, into) {
-    for (let { first } = run; first <= end;) {
-      const changed = change({ ...run, first });
-      into.begin(changed.run);
-      first = changed.last + 1;
-      yield;
-    }
+  return rebuildTimesTable(from, (run, end, into) => {
+    if (run.first < first) into.begin(run);
+    if (run.first <= last && end >= first) into.begin({ ...run, first: Math.max(run.first, first), time: 0 });
+    if (end > last) into.begin({ ...run, first: Math.max(run.first, last + 1) });
+    return [];
   });
 }
 

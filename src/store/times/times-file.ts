@@ -301,23 +301,16 @@ function addRuns(bytes: Uint8Array, table: RevisionTimesTable): void {
   while (runs.next()) table.begin(runs);
 }
 
-/** The sender's clock in what `encodeRevisionTimes` made, ms since 1970; 0 if it did not tell, like earlier versions. */
-export const readSenderClockMs = (b: Buffer): number =>
-  b.length < headerBytes || b.readUInt32LE(36) !== crc32c(0, b, 0, 36) ? 0 : b.readDoubleLE(24);
-
 /**
  * Encodes the table for another member, in pieces: everything from this revision on, and a little
  * more.
- *
- * @param nowMs  the time on the clock here, ms since 1970, in place of that in a request id
  */
 export function* encodeRevisionTimes(
   table: RevisionTimesTable,
   from: number,
-  nowMs = 0,
 ): Generator<Uint8Array, void, void> {
   const contents = table.blocksFrom(from).map((block) => block.bytes);
   const end = contents.reduce((sum, content) => sum + frameHead + content.length, headerBytes);
-  yield encodeHeader(table.last, nowMs, end);
+  yield encodeHeader(table.last, 0, end);
   for (const content of contents) yield encodeFrame(content, true);
 }

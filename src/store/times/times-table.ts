@@ -34,11 +34,6 @@ export class RevisionTimesTable {
     return this.#blocks[0]?.first ?? Infinity;
   }
 
-  /** Whether the time of the newest revision is unknown. */
-  get isLatestTimeUnknown(): boolean {
-    return this.#time <= 0;
-  }
-
   /** The blocks that contain a revision or a later one. */
   blocksFrom(revision: number): readonly TimeRunBlock[] {
     return this.#blocks.slice(Math.max(0, lastUpTo(this.#blocks, revision)));
@@ -87,6 +82,7 @@ export class RevisionTimesTable {
     for (const block of this.#blocks.slice(0, Math.max(0, at))) {
       copy.#closedBytes += copy.#blocks.at(-1)?.bytes.length ?? 0;
       copy.#blocks.push(block);
+      if (block.newest > 0) copy.newestTime = block.newest;
     }
     // An impossible time, so that `begin` does not treat the next run as a continuation of the
     // previous one.
@@ -94,21 +90,6 @@ export class RevisionTimesTable {
     const runs = new TimeRunCursor(last?.bytes ?? new Uint8Array(0));
     while (runs.next() && runs.first <= revision) copy.begin(runs);
     copy.last = revision;
-    return copy;
-  }
-
-  /** A copy that contains only these revisions. Whole blocks are shared. Nothing can be added to it. */
-  within(first: number, last: number): RevisionTimesTable {
-    const copy = this.upTo(last);
-    const blocks = copy.#blocks;
-    const at = lastUpTo(blocks, first);
-    if (at < 0) return copy;
-    const old = blocks[at] as TimeRunBlock;
-    const block = new TimeRunBlock(old.number, first);
-    const runs = decodeRuns(old);
-    const from = lastUpTo(runs, first);
-    for (const run of runs.slice(from)) block.add({ ...run, first: Math.max(first, run.first) });
-    blocks.splice(0, at + 1, block);
     return copy;
   }
 
@@ -160,13 +141,6 @@ export class RevisionTimesTable {
       return isOpen ? behind - 1 : found;
     }
     return undefined;
-  }
-
-  /** The latest known time, in seconds since 1970; 0 if there is none. */
-  get latest(): number {
-    let latest = 0;
-    for (const block of this.#blocks) latest = Math.max(latest, block.newest);
-    return latest;
   }
 
   /** The earliest known time, in seconds since 1970; Infinity if there is none. */

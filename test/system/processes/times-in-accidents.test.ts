@@ -40,6 +40,11 @@ class Trial {
     this.#writeRandom = random(seed + 1);
   }
 
+  /** An entry of etcd has no time of its own, and gets that at which it arrives. */
+  get #delayMsMax(): number {
+    return this.#cluster.members.some(({ options }) => options.kind === 'etcd') ? 4000 : Infinity;
+  }
+
   #pick(below: number, from = this.#random): number {
     return Math.floor(from() * below);
   }
@@ -98,7 +103,7 @@ class Trial {
         break;
       case 5:
         // Nothing shows the member that it is told later and later.
-        for (let delayMs = 0; delayMs < ms; delayMs += 30) {
+        for (let delayMs = 0; delayMs < Math.min(ms, this.#delayMsMax); delayMs += 30) {
           for (const other of others) net?.delay(other, name, delayMs);
           await sleep(100);
         }
@@ -119,7 +124,7 @@ class Trial {
     const { members } = this.#cluster;
     for (const m of members) await m.ready();
     await this.#cluster.converged();
-    // Members compare their clocks, and ask each other for what they missed.
+    // Members ask each other for what they missed.
     for (let i = 0; i < 4 && (i === 0 || this.wrong.length > 0); i++) {
       await sleep(7000);
       this.wrong = [];

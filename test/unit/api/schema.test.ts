@@ -58,7 +58,14 @@ describe('proto/', () => {
     expect(want.size).toBeGreaterThan(150);
   });
 
-  it.each([...want.keys()])('%s', (name) => {
+  const header = '.etcdserverpb.RequestHeader';
+
+  it('adds only the time to the header of raft entries, far from the numbers that etcd uses', () => {
+    const { fields } = want.get(header) as { fields: object };
+    expect(have.get(header)).toEqual({ fields: { ...fields, time: [2000, 'uint64', false, ''] } });
+  });
+
+  it.each([...want.keys()].filter((name) => name !== header))('%s', (name) => {
     expect(have.get(name)).toEqual(want.get(name));
   });
 });

@@ -209,6 +209,14 @@ describe('a revision by its time', () => {
     });
   });
 
+  it('is named with the time at which it was written before keys are brought back', async () => {
+    a.pages['/revision?ago=600'] = () => '{"revision":5,"written":"2026-01-02T10:00:00.000Z","since":"2026-01-01"}';
+    expect(await commandLine(['rollback', 'k', '--to=10m', `--endpoints=${a.endpoint}`])).toMatchObject({
+      code: 0,
+      stderr: 'taking revision 5, the newest 10m ago; it was written at 2026-01-02T10:00:00.000Z\n',
+    });
+  });
+
   it('is not known to an etcd', async () => {
     expect(await get('--at=10m')).toMatchObject({
       code: 1,

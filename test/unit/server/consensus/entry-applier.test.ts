@@ -48,7 +48,11 @@ const keyOf = (request: InternalRaftRequest): string => {
     : Buffer.from(key).toString();
 };
 
+/** The times in the requests that were applied. */
+let times: (number | undefined)[];
+
 beforeEach(() => {
+  times = [];
   [now, log, alarms, effects, answers] = [0, [], 0, [], []];
   [lines, measured, cluster, mustWait] = [[], [], { version: undefined }, false];
   outcome = done();
@@ -65,6 +69,7 @@ beforeEach(() => {
     maxRequestBytes: 1 << 20,
     timeoutMs: 7000,
     mono: () => now,
+    time: () => 1_800_000_000 + now,
     wake: () => undefined,
     spans: {} as RaftTraceSpans,
     timeoutStatus: () => errors.timeout,
@@ -91,7 +96,10 @@ beforeEach(() => {
     },
     proposals,
     spans: {},
-    onApplied: (request: InternalRaftRequest, _result: ApplyResult, ms: number) => measured.push([keyOf(request), ms]),
+    onApplied: (request: InternalRaftRequest, _result: ApplyResult, ms: number) => {
+      measured.push([keyOf(request), ms]);
+      times.push(request.header?.time);
+    },
   } as unknown as EntryApplierOptions);
 });
 
@@ -214,6 +222,17 @@ describe('an entry', () => {
     proposals.feed();
     applier.apply(entryOf(log[0] as Uint8Array), Infinity);
     expect(claimed.mock.results[0]?.value).toMatchObject({ data: undefined, message: undefined });
+  });
+
+  it('has the time of its own proposal, decoded again or not', () => {
+    const put = { ...PutRequest.create(), key: Buffer.from('a') };
+    for (const message of [put, put, undefined]) {
+      now++;
+      proposals.proposeEncoded(raftRequestFieldNumber.put, PutRequest.encode(put), undefined, completion, message);
+    }
+    proposals.feed();
+    for (const data of log) applier.apply(entryOf(data), Infinity);
+    expect(times).toEqual([1_800_000_001, 1_800_000_002, 1_800_000_003]);
   });
 
   it('is not decoded again where the service has decoded it', () => {

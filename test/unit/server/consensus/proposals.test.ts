@@ -16,6 +16,8 @@ import { RequestIdGenerator } from '../../../../src/server/consensus/request-id.
 
 const result: ApplyResult = { error: undefined, rev: 2, body: [], whenCompacted: undefined };
 let now: number;
+/** The time that requests are stamped with. */
+let time: number;
 let raft: { state: StateType; lead: bigint; term: number };
 let log: Uint8Array[];
 let answers: (Status | ApplyResult | undefined)[];
@@ -29,6 +31,7 @@ let spans: string[];
 beforeEach(() => {
   [now, log, answers, wakes, spans] = [0, [], [], 0, []];
   verdict = () => 'ok';
+  time = 0;
   raft = { state: StateType.Leader, lead: 1n, term: 2 };
   const take = (...data: Uint8Array[]): StepResult => {
     const refused = data.map(verdict).find((result) => result !== 'ok');
@@ -44,6 +47,7 @@ beforeEach(() => {
     maxRequestBytes: 1 << 20,
     timeoutMs: 7000,
     mono: () => now,
+    time: () => time,
     wake: () => wakes++,
     spans: {
       proposed: (data: Uint8Array) => spans.push(`proposed ${data.length}`),
@@ -190,6 +194,7 @@ it('a request that travels as it came is the entry that decoding and encoding it
   // Small ones share memory: none may reach into the next.
   const sizes = Array.from({ length: 700 }, (_, i) => [0, 100, 127, 128, 4000, 5000, 20_000][i % 7] as number);
   for (const [i, size] of sizes.entries()) {
+    time = 1_800_000_000 * (i % 2);
     const put = { key: utf8Bytes(`k${i}`), value: new Uint8Array(size).fill(i) };
     proposals.proposeEncoded(
       raftRequestFieldNumber.put,
@@ -204,6 +209,7 @@ it('a request that travels as it came is the entry that decoding and encoding it
   for (const [i, data] of log.entries()) {
     const { header, put } = InternalRaftRequest.decode(data);
     ids.add(header?.ID ?? 0n);
+    expect(header?.time).toBe(1_800_000_000 * (i % 2));
     expect([header?.username, header?.authRevision]).toEqual(i % 3 === 0 ? ['u', 3] : ['', 0]);
     expect([String(put?.key), put?.value.length, put?.value.every((b) => b === (i & 255))]).toEqual([
       `k${i}`,
@@ -327,4 +333,17 @@ it('spans of sampled writes are told when an entry goes to raft, and when it wil
   now = 7000;
   proposals.expire();
   expect([answers.length, spans.slice(2)]).toEqual([3, [`dropped ${size}`]]);
+});
+
+it('the time on a request does not count towards its size', () => {
+  const max = 1 << 20;
+  gather('a', max - 100);
+  proposals.feed();
+  const overhead = (log[0]?.length ?? 0) - (max - 100);
+  time = 1_800_000_000;
+  gather('b', max - overhead);
+  gather('c', max - overhead + 1);
+  proposals.feed();
+  expect(answers).toEqual([errors.requestTooLarge]);
+  expect(log.map((data) => InternalRaftRequest.decode(data).header?.time)).toEqual([0, time]);
 });

@@ -5,13 +5,13 @@ it('an id is two bytes of the member, five of the moment it started and one that
   const ids = new RequestIdGenerator(0x1234_5678_9abc_def0n, 0xab_0123_4567_89 + 0.9, 0);
   const low = ids.nextLow();
   expect(ids.id(low).toString(16)).toBe('def0012345678901');
-  for (let i = 0; i < 127; i++) ids.nextLow();
+  for (let i = 0; i < 255; i++) ids.nextLow();
   expect(ids.id(ids.nextLow()).toString(16)).toBe('def0012345678a01');
 });
 
 it('counts on behind the last one of its 48 bits', () => {
   const ids = new RequestIdGenerator(1n, 2 ** 40 - 1, 0);
-  for (let i = 0; i < 127; i++) ids.nextLow();
+  for (let i = 0; i < 255; i++) ids.nextLow();
   expect([ids.nextLow(), ids.nextLow()]).toEqual([0, 1]);
 });
 
@@ -22,25 +22,15 @@ it('a member knows its own ids', () => {
   for (const bit of [48n, 49n, 62n, 63n]) expect(ids.lowOf(ids.id(low) ^ (1n << bit))).toBe(-1);
 });
 
-it('an id tells when its member gave it, and none is given twice when the clock goes back', () => {
+it('no id is given twice when the clock goes back', () => {
   const start = 1_790_000_000_000;
   const ids = new RequestIdGenerator(7n, start, 0);
   const given = new Set<number>();
-  for (const [wall, told] of [
-    [start, start],
-    [start + 5000, start + 5000],
-    [start + 4000, undefined],
-    [start + 3_600_000, start + 3_600_000],
-  ] as const) {
+  for (const wall of [start, start + 5000, start + 4000, start + 3_600_000]) {
     ids.advanceTime(wall);
-    for (let i = 0; i < 100; i++) {
-      const low = ids.nextLow();
-      expect(ids.timeOf(ids.id(low), wall)).toBe(told);
-      given.add(low);
-    }
+    for (let i = 0; i < 100; i++) given.add(ids.nextLow());
   }
   expect(given.size).toBe(400);
-  expect(new RequestIdGenerator(8n, start).timeOf(ids.id(ids.nextLow()), start)).toBeUndefined();
   // Later lives begin behind them, although the clock was set back, and although nothing has been saved since.
   const last = Math.max(...given);
   const saved = ids.newestMs(start);
@@ -49,19 +39,16 @@ it('an id tells when its member gave it, and none is given twice when the clock 
   );
   expect(Math.min(...firsts)).toBeGreaterThan(last);
   expect(new Set(firsts).size).toBe(firsts.length);
-  // Without knowing the newest one, ids are of another half than all of these, and do not tell the time. The life after it tells it again.
+  // Without knowing the newest one, ids are of another half than all of these. In the life after it, they follow the clock again.
   const blind = new RequestIdGenerator(7n, start);
   blind.advanceTime(start + 5000);
-  expect([blind.nextLow(), blind.timeOf(blind.id(1), start)]).toEqual([
-    ((start + 2 ** 39) % 2 ** 40) * 256 + 128,
-    undefined,
-  ]);
+  expect(blind.nextLow()).toBe(((start + 2 ** 39) % 2 ** 40) * 256 + 1);
   const after = new RequestIdGenerator(7n, start, blind.newestMs(start));
   after.advanceTime(start + 700_000);
-  expect(after.timeOf(after.id(after.nextLow()), start)).toBe(start + 700_000);
+  expect(after.nextLow()).toBe(((start + 700_000) % 2 ** 40) * 256 + 1);
 });
 
-it('ids that are ahead of the clock after a start tell no time, and all others do', () => {
+it('ids keep growing while the clock catches up with them after a start', () => {
   const start = 1_790_000_000_000;
   const ids = new RequestIdGenerator(7n, start, start - 1000);
   let last = 0;
@@ -71,9 +58,6 @@ it('ids that are ahead of the clock after a start tell no time, and all others d
       const low = ids.nextLow();
       expect(low).toBeGreaterThan(last);
       last = low;
-      const told = ids.timeOf(ids.id(low), wall);
-      if (wall < start + 10_000) expect(told).toBeUndefined();
-      else expect(Math.abs((told ?? 0) - wall)).toBeLessThan(100);
     }
   }
 });

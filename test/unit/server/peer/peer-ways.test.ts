@@ -38,6 +38,8 @@ class Stream {
 
 let clock: FakeClock;
 let posts: { readonly path: string; cancelled: boolean; done: (error: Error | undefined, answer: unknown) => void }[];
+/** Probes are asked like posts. */
+let probes: typeof posts;
 let dials: { readonly path: string; destroyed: boolean; readonly request: EventEmitter }[];
 let closed: number;
 let unreachable: bigint[];
@@ -46,12 +48,12 @@ let options: PeerOptions;
 
 beforeEach(() => {
   clock = new FakeClock();
-  [posts, dials, closed, unreachable, received] = [[], [], 0, [], []];
+  [posts, probes, dials, closed, unreachable, received] = [[], [], [], 0, [], []];
   const client = {
     url: 'http://b:1',
     ask: ({ path }: { path: string }, done: (typeof posts)[0]['done']) => {
       const post = { path, cancelled: false, done };
-      posts.push(post);
+      (path === '/raft/probing' ? probes : posts).push(post);
       return { cancel: () => (post.cancelled = true) };
     },
     open: (_url: string, { path }: { path: string }) => {
@@ -161,6 +163,8 @@ it('a stop ends streams both ways, posts, probes and connections, once', () => {
     [true],
     [true, true],
   ]);
+  // The first stream of a peer makes this member probe it at once.
+  expect(probes.map((p) => p.cancelled)).toEqual([true]);
   expect([closed, unreachable, clock.step()]).toEqual([1, [], false]);
 });
 

@@ -101,3 +101,22 @@ it('a stop ends the question and the next ones', () => {
   prober.stop();
   expect([cancelled, clock.step()]).toEqual([1, false]);
 });
+
+it("tells what the peer's clock shows, also after the clock here was set", () => {
+  expect(prober.wallMs).toBeUndefined();
+  prober.probe();
+  answer(-60_000, 100);
+  clock.now += 1000;
+  clock.wall = () => 0;
+  expect(prober.wallMs).toBe(clock.now + 60_000);
+});
+
+it('does not know the clock of a peer that fails to answer, or answers while this process is paused', () => {
+  for (const fail of [() => answer(0, 20_000), () => asked.shift()?.(new Error('refused'), undefined)]) {
+    prober.probe();
+    answer(0, 100);
+    prober.probe();
+    fail();
+    expect(prober.wallMs).toBeUndefined();
+  }
+});

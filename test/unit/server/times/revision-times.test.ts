@@ -1,10 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { SystemUptime } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { PeerClockComparison } from '../../../../src/server/times/clock-comparison.ts';
-import { type AppliedEntryTiming, RevisionTimes } from '../../../../src/server/times/revision-times.ts';
+import { RevisionTimes } from '../../../../src/server/times/revision-times.ts';
 import { decodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
 import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
 import { random } from '../../../support/random.ts';
@@ -15,8 +13,6 @@ class PassingClock extends FakeClock {
   isWrongBy = 0;
   /** Time that the monotonic clock has not counted. */
   asleep = 0;
-  knowsSleep = true;
-  boot = 'first';
 
   override wall(): number {
     return 1_700_000_000_000 + this.passed + this.isWrongBy;
@@ -24,16 +20,14 @@ class PassingClock extends FakeClock {
   override mono(): number {
     return super.mono() + this.passed - this.asleep;
   }
-  sinceBoot(): SystemUptime {
-    return { id: this.boot, ms: 5_000_000 + this.passed - (this.knowsSleep ? 0 : this.asleep) };
-  }
 }
 
 interface Entry {
   readonly revision: number;
   readonly user: string;
   readonly proposedMs: number;
-  readonly isOwn: boolean;
+  /** The time in its header; 0 in an entry of etcd. */
+  readonly time: number;
 }
 
 /** A member: its raft log, the store's last commit, and its times. */
@@ -52,14 +46,14 @@ class Life {
     return times;
   }
 
-  write(user: string, isOwn = true): void {
-    this.log.push({ revision: this.revision + 1, user, proposedMs: this.clock.wall(), isOwn });
+  write(user: string, time = this.times.clock.seconds()): void {
+    this.log.push({ revision: this.revision + 1, user, proposedMs: this.clock.wall(), time });
     this.apply(this.log.at(-1) as Entry, false);
   }
 
-  apply({ revision, user, proposedMs, isOwn }: Entry, isLate: boolean): void {
-    const request = { ...InternalRaftRequest.create(), header: { ID: 1n, username: user, authRevision: 0 } };
-    const entry: AppliedEntryTiming = { isLate, proposedAt: () => (isOwn ? proposedMs : undefined) };
+  apply({ revision, user, time }: Entry, isLate: boolean): void {
+    const request = { ...InternalRaftRequest.create(), header: { ID: 1n, username: user, authRevision: 0, time } };
+    const entry = { isLate };
     this.revision = revision;
     this.times.applied(revision, request, entry);
     // An entry that writes nothing.
@@ -83,12 +77,6 @@ class Life {
   }
 }
 
-/** There are no other members to compare the clock with. */
-function compareAlone({ clock, times }: Life): void {
-  const comparison = new PeerClockComparison(clock, times);
-  while (comparison.from(0) !== undefined) comparison.end(1);
-}
-
 describe('times of revisions', () => {
   it.each([1, 2, 3, 4])('stay what they were over stops and kills: seed %i', (seed) => {
     const next = random(seed);
@@ -99,10 +87,7 @@ describe('times of revisions', () => {
       life.clock.passed += pick(700);
       life.write(['', 'root', 'ann'][pick(3)] as string);
       if (pick(5) === 0) life.commit();
-      if (pick(50) === 0) {
-        life.kill(pick(10_000_000));
-        compareAlone(life);
-      }
+      if (pick(50) === 0) life.kill(pick(10_000_000));
     }
     for (const { revision, user, proposedMs } of life.log)
       expect(life.times.of(revision), String(revision)).toEqual({ time: Math.floor(proposedMs / 1000), user });
@@ -116,6 +101,36 @@ describe('times of revisions', () => {
     }
   });
 
+  it('are the same on all members, however late they apply an entry and whatever their clocks show', () => {
+    const [proposer, slow, restarted] = [new Life(), new Life(), new Life()];
+    for (const aheadSeconds of [0, 4, 1, 2, 9]) proposer.write('ann', 1_700_000_000 + aheadSeconds);
+    slow.clock.passed = 10_000;
+    restarted.clock.isWrongBy = -3_600_000;
+    for (const entry of proposer.log) {
+      slow.apply(entry, false);
+      restarted.apply(entry, true);
+    }
+    for (const { times } of [proposer, slow, restarted])
+      expect([2, 3, 4, 5, 6].map((revision) => times.of(revision).time - 1_700_000_000)).toEqual([0, 4, 4, 4, 9]);
+  });
+
+  it('do not decrease over a restart', () => {
+    const life = new Life();
+    life.write('ann');
+    life.commit();
+    life.clock.isWrongBy = -60_000;
+    life.kill(1000);
+    life.write('ann');
+    expect(life.times.of(3).time).toBe(1_700_000_000);
+  });
+
+  it('of a request of etcd are those at which it is applied', () => {
+    const life = new Life();
+    life.clock.passed = 7000;
+    life.write('bob', 0);
+    expect(life.times.of(2)).toEqual({ time: 1_700_000_007, user: 'bob' });
+  });
+
   it('are not saved after the end, when a store that is given up still commits', () => {
     const life = new Life();
     life.write('ann');
@@ -126,11 +141,11 @@ describe('times of revisions', () => {
     expect(() => life.times.save()).not.toThrow();
   });
 
-  it('of a request of another member, read from the log after a kill, are unknown, and its user is known', () => {
+  it('of a request of etcd, read from the log after a kill, are unknown, and its user is known', () => {
     const life = new Life();
     life.write('ann');
     life.commit();
-    life.write('bob', false);
+    life.write('bob', 0);
     life.kill(60_000);
     life.write('ann');
     expect([2, 3, 4].map((r) => life.times.of(r))).toMatchObject([
@@ -145,10 +160,10 @@ describe('times of revisions', () => {
     const revoke = (revision: number, username: string): void => {
       const request = {
         ...InternalRaftRequest.create(),
-        header: { ID: 1n, username, authRevision: 0 },
+        header: { ID: 1n, username, authRevision: 0, time: 0 },
         leaseRevoke: { ID: 7n },
       };
-      life.times.applied(revision, request, { isLate: false, proposedAt: () => undefined });
+      life.times.applied(revision, request, { isLate: false });
     };
     life.write('root');
     revoke(3, 'root');
@@ -192,16 +207,17 @@ it('answers which revision there was at a time', () => {
   const start = life.clock.wall() / 1000;
   const since = new Date(start * 1000).toISOString();
   const now = new Date(start * 1000 + 60_000).toISOString();
+  const written = new Date(start * 1000 + 10_000).toISOString();
   life.clock.passed = 10_000;
   life.write('');
   life.clock.passed = 60_000;
   life.write('');
-  expect(answer('ago=0')).toEqual({ revision: 3, since, now });
-  expect(answer('ago=1')).toEqual({ revision: 2, since, now });
+  expect(answer('ago=0')).toEqual({ revision: 3, written: now, since, now });
+  expect(answer('ago=1')).toEqual({ revision: 2, written, since, now });
   expect(answer('ago=50')).toEqual({ revision: 1, since, now });
-  expect(answer('ago=49')).toEqual({ revision: 2, since, now });
+  expect(answer('ago=49')).toEqual({ revision: 2, written, since, now });
   expect(answer(`at=${start - 5}`)).toEqual({ revision: 0, since, now });
-  expect(answer(`at=${start + 63}`)).toEqual({ revision: 3, since, now });
+  expect(answer(`at=${start + 63}`)).toEqual({ revision: 3, written: now, since, now });
   expect(answer(`at=${start + 3600}`)).toEqual({ revision: 0, since, now, inDoubt: true });
   for (const wrong of ['', 'ago=', 'ago=-1', 'ago=x', 'at=1e99']) expect(answer(wrong), wrong).toBeUndefined();
 });
@@ -231,11 +247,6 @@ describe('a member alone', () => {
     life.clock.passed += 600_000;
     life.write('ann');
     expect(ago(life, 5, 15)).toEqual([10, undefined]);
-    life.commit();
-    life.clock.boot = 'second';
-    life.kill(60_000);
-    for (let round = 0; round < 3; round++) compareAlone(life);
-    expect(ago(life, 0.5, 5, 15)).toEqual([11, 10, undefined]);
   });
 
   it('knows that a store from etcd was unchanged from the start until the first write', () => {
@@ -249,73 +260,64 @@ describe('a member alone', () => {
     expect(ago(life, 5, 15)).toEqual([10, undefined]);
   });
 
-  it.each([3_600_000, -3_600_000])(
-    'knows what was written before and after its clock was wrong for a while: by %i ms',
-    (wrongMs) => {
-      expect(ago(hour(wrongMs, 41, 46), 1, 10, 14, 17, 19, 21, 30, 50)).toEqual([
-        60,
-        51,
-        47,
-        undefined,
-        undefined,
-        40,
-        31,
-        11,
-      ]);
-    },
-  );
-
-  it.each([3_600_000, -3_600_000])(
-    'does not know how long ago it wrote what a clock showed that was corrected: by %i ms',
-    (wrongMs) => {
-      const life = hour(wrongMs, 1, 46);
-      expect(ago(life, 1, 14, 17, 50)).toEqual([60, 47, undefined, undefined]);
-      // Behind it was only if the machine was not paused.
-      expect(life.times.of(31).time).toBe(wrongMs > 0 ? 0 : 1_700_000_000 + 1800 - 3600);
-    },
-  );
-
-  it.each([true, false])('leaves a doubt after its machine was paused, unless that knows it: %s', (knowsSleep) => {
-    const life = hour(0, 0, 0);
-    life.clock.knowsSleep = knowsSleep;
-    life.clock.passed += 3_600_000;
-    life.clock.asleep = 3_600_000;
-    life.write('ann');
-    expect(ago(life, 70, 90)).toEqual(knowsSleep ? [51, 31] : [undefined, undefined]);
+  it('refuses times after its clock was ahead, while that time is still to come', () => {
+    expect(ago(hour(3_600_000, 41, 46), 1, 10, 19, 21, 30, 50)).toEqual([undefined, undefined, undefined, 40, 31, 11]);
   });
 
-  it.each([
-    ['was right', 0, [61, 53, 13]],
-    ['was behind, since nobody could know that', -600_000, [61, 61, 23]],
-    ['was ahead, but then leaves a doubt', 600_000, [61, undefined, undefined]],
-  ])('takes its clock to have been right until its machine was off: %s', (_, wrongMs, known) => {
-    const life = hour(wrongMs, 1, 0);
-    life.clock.isWrongBy = 0;
-    life.clock.boot = 'second';
-    life.kill(60_000);
-    life.clock.passed += 60_000;
-    expect(ago(life, 0.5, 10, 50), 'before it knows that it is alone').toEqual([61, undefined, undefined]);
-    compareAlone(life);
-    expect(ago(life, 0.5, 10, 50)).toEqual(known);
+  it('knows what was written before and after its clock was behind for a while', () => {
+    expect(ago(hour(-3_600_000, 41, 46), 1, 10, 14, 21, 30, 50)).toEqual([60, 51, 47, 40, 31, 11]);
+  });
+
+  it('knows what was written before its machine was paused', () => {
+    const life = hour(0, 0, 0);
+    life.clock.passed += 3_600_000;
+    life.clock.asleep = 3_600_000;
+    expect(ago(life, 30, 70, 90)).toEqual([61, 51, 31]);
+  });
+
+  it('refuses a time before revisions whose times are unknown', () => {
+    const life = hour(0, 0, 0);
+    life.committed += 5;
+    life.kill(600_000);
+    expect(ago(life, 5, 20)).toEqual([undefined, 51]);
   });
 });
 
-it('tells other members times by the clock as it is now, and none that are in doubt', () => {
-  const life = new Life();
-  const told = (): number[] => {
-    const table = new RevisionTimesTable();
-    const steps = decodeRevisionTimes(Buffer.concat([...life.times.encoded(1)]), table);
-    while (steps.next().done !== true);
-    return [2, 3, 4].map((revision) => table.find(revision)?.time ?? -1);
-  };
-  life.clock.isWrongBy = 600_000;
-  life.write('ann');
-  life.clock.passed = 10_000;
-  life.write('ann');
-  life.clock.isWrongBy = 0;
-  life.clock.passed = 20_000;
-  life.write('bob');
-  expect(told()).toEqual([0, 0, 1_700_000_020]);
-  life.clock.isWrongBy = 600_000;
-  expect(told()).toEqual([1_700_000_600, 1_700_000_610, 0]);
+describe('a member of a cluster', () => {
+  /** A member whose clock is wrong by the first of these, and whose peers' clocks by the others. */
+  function among(wrongMs: number, ...peersWrongMs: number[]): Life {
+    const life = hour(0, 0, 0);
+    life.clock.passed += 60_000;
+    const nowMs = life.clock.wall();
+    life.clock.isWrongBy = wrongMs;
+    life.times.clock.peerClocks = () => peersWrongMs.map((ms) => nowMs + ms);
+    life.write('ann');
+    return life;
+  }
+  const stamp = (life: Life): number | undefined => life.log.at(-1)?.time;
+  const right = 1_700_000_000 + 61 * 60;
+
+  it('stamps its own time while most clocks are close to it', () => {
+    const life = among(3000, 0, 3_600_000);
+    expect([stamp(life), ...ago(life, 10)]).toEqual([right + 3, 52]);
+  });
+
+  it.each([3_600_000, -3_600_000])('stamps the time of the majority if its clock is off by %i ms', (wrongMs) => {
+    const life = among(wrongMs, 0, 1000);
+    expect([stamp(life), ...ago(life, 10)]).toEqual([right, undefined]);
+  });
+
+  it('stamps no time if there is no majority, and says why it does not answer', () => {
+    const life = among(3_600_000, 0);
+    expect([stamp(life), life.times.of(62).time]).toEqual([0, 0]);
+    expect(life.times.answer(new URLSearchParams('ago=600'))).toContain('"inDoubt":true,"isApart":true');
+  });
+});
+
+it.each([1, -1])('tells other members its times, and earlier versions that ask with a sign of %i', (sign) => {
+  const life = hour(0, 0, 0);
+  const table = new RevisionTimesTable();
+  const steps = decodeRevisionTimes(Buffer.concat([...life.times.encoded(sign * 60)]), table);
+  while (steps.next().done !== true);
+  expect(table.find(61)).toMatchObject({ time: 1_700_003_600, user: 'ann' });
 });

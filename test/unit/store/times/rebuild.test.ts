@@ -67,6 +67,14 @@ it('unknown times are filled from a member that has forgotten those of the first
   expect([29, 30, 45, 46].map((revision) => result.find(revision)?.time)).toEqual([0, 1000, 1000, 0]);
 });
 
+it('times never decrease around those that are filled in', () => {
+  const [table, other] = [new RevisionTimesTable(), new RevisionTimesTable()];
+  for (const [i, time] of [1000, 0, 0, 1002, 1009].entries()) table.add(i + 1, time, '');
+  for (const [i, time] of [999, 999, 1004].entries()) other.add(i + 1, time, '');
+  const result = finished(fillUnknownTimes(table, other), () => undefined);
+  expect([1, 2, 3, 4, 5].map((revision) => result.find(revision)?.time)).toEqual([1000, 1000, 1004, 1004, 1009]);
+});
+
 it.each([5, 6, 7])('what a compaction removed is forgotten, what is left stays known: seed %i', (seed) => {
   const next = random(seed);
   const pick = (below: number): number => Math.floor(next() * below);

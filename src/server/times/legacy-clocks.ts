@@ -1,0 +1,81 @@
+/**
+ * Reads `revision-clocks`, in which earlier versions noted by which clock they took the times of
+ * revisions. Times that it casts doubt on become unknown, and the member then removes the file.
+ *
+ *     {"format":1,"stretches":[{"first":2,"boot":"…","offsetMs":1798057552898}, …]}
+ */
+import { type Disk, DiskError } from '../../base/disk.ts';
+import type { Log } from '../../base/log.ts';
+import { clearTimes } from '../../store/times/rebuild.ts';
+import type { RevisionTimesTable } from '../../store/times/times-table.ts';
+import { clockSkewToleranceMs } from './cluster-clock.ts';
+
+/** The file's name in the directory `member`. */
+export const legacyClocksFileName = 'revision-clocks';
+/** Earlier versions wrote 200 stretches of some 100 bytes at most. */
+const fileBytesMax = 64 * 1024;
+
+/** The revisions from `first` up to the next stretch have their times from one clock. */
+interface ClockStretch {
+  readonly first: number;
+  /** Names a start of the machine; `many` if the times were not confirmed. */
+  readonly boot: string;
+  /** The time on the clock when the machine started, ms since 1970. It changes when the clock is set. */
+  readonly offsetMs: number;
+}
+
+export function clearDoubtfulTimes(
+  table: RevisionTimesTable,
+  { disk, log, dir }: { readonly disk: Disk; readonly log: Log; readonly dir: string },
+): RevisionTimesTable {
+  const stretches = readStretches(disk, log, `${dir}/${legacyClocksFileName}`);
+  let result = table;
+  for (const [i, stretch] of stretches.entries()) {
+    if (!isDoubtful(stretch, stretches)) continue;
+    const steps = clearTimes(result, { first: stretch.first, last: (stretches[i + 1]?.first ?? Infinity) - 1 });
+    let step = steps.next();
+    while (step.done !== true) step = steps.next();
+    result = step.value;
+  }
+  return result;
+}
+
+/**
+ * A clock counts as right as it was last set. One that only moved forward casts no doubt on earlier
+ * times, since a pause of a virtual machine looks the same.
+ */
+function isDoubtful({ first, boot, offsetMs }: ClockStretch, all: readonly ClockStretch[]): boolean {
+  if (boot === 'many') return true;
+  const sameBoot = all.filter((other) => other.boot === boot);
+  const aheadMs = offsetMs - (sameBoot.at(-1)?.offsetMs ?? offsetMs);
+  if (Math.abs(aheadMs) <= clockSkewToleranceMs) return false;
+  return aheadMs > 0 || sameBoot.some((other) => other.first < first && other.offsetMs > offsetMs + clockSkewToleranceMs);
+}
+
+function readStretches(disk: Disk, log: Log, path: string): readonly ClockStretch[] {
+  try {
+    const stat = disk.stat(path);
+    if (stat === undefined || stat.bytes > fileBytesMax) return [];
+    const bytes = Buffer.alloc(stat.bytes);
+    const file = disk.open(path, { write: false });
+    try {
+      file.read(bytes, 0);
+    } finally {
+      file.close();
+    }
+    const content = JSON.parse(bytes.toString()) as { format?: unknown; stretches?: unknown } | null;
+    return content?.format === 1 && Array.isArray(content.stretches) ? content.stretches.filter(isClockStretch) : [];
+  } catch (error) {
+    if (!(error instanceof DiskError || error instanceof SyntaxError)) throw error;
+    log.warn('it is unknown when the clock was set; times of earlier revisions may be wrong', {
+      path,
+      error: error.message,
+    });
+    return [];
+  }
+}
+
+function isClockStretch(value: unknown): value is ClockStretch {
+  const { first, boot, offsetMs } = (value ?? {}) as Partial<Record<keyof ClockStretch, unknown>>;
+  return typeof boot === 'string' && Number.isSafeInteger(first) && Number.isFinite(offsetMs);
+}
