@@ -461,6 +461,8 @@ export class StoreCorruptError extends Error {
   readonly key: Uint8Array | undefined;
   /** Bytes of the damaged record, if the index knows them. */
   readonly size: number | undefined;
+  /** Bytes of the corrupt range, if it may hold other records than the named row; Infinity if its end is lost. */
+  readonly lostBytes: number | undefined;
 
   constructor(options: {
     path: string;
@@ -469,6 +471,7 @@ export class StoreCorruptError extends Error {
     revision?: Revision | undefined;
     key?: Uint8Array | undefined;
     size?: number;
+    lostBytes?: number | undefined;
   }) {
     super(`${options.path}: offset ${options.offset}: ${options.what}`);
     this.path = options.path;
@@ -477,6 +480,7 @@ export class StoreCorruptError extends Error {
     this.revision = options.revision;
     this.key = options.key;
     this.size = options.size;
+    this.lostBytes = options.lostBytes;
   }
 }
 

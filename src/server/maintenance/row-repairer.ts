@@ -1,5 +1,6 @@
 /**
- * Fetches damaged rows of a member in a cluster from the others, and repairs them.
+ * Fetches damaged rows of a member in a cluster from the others, and repairs them: while it runs,
+ * and before its store can be opened (`start/startup-repair.ts`).
  *
  * Reads of such a row are refused meanwhile. Whatever must not go on without the row waits: an
  * entry whose effect depends on it, a watcher's event, a compaction.
@@ -15,8 +16,8 @@ const rowsMax = 100;
 /** Pause before a row that no member has sent is requested again, ms. */
 const retryMs = 500;
 /**
- * How often a row is requested. If members have answered and none has the row, it is lost: this
- * member stops when it needs it.
+ * How often a row is requested after the first refusal, before it is lost: this member then stops
+ * when it needs it. A member that has just started may still be about to apply the row.
  */
 const triesMax = 20;
 /** Time after which a lost row is requested again, ms. */
@@ -38,6 +39,7 @@ interface PendingRowRepair {
   readonly fields: LogFields;
   /** A member answered that it has no such row, or sent another. */
   isRefused: boolean;
+  triesSinceRefusal: number;
   isLost: boolean;
 }
 
@@ -81,28 +83,28 @@ export class PeerRowRepairer {
     if (this.#rows.size >= rowsMax) return true;
     const fields = { path, offset, revision: revision.main };
     this.#options.log.warn('a row is damaged; fetching it from another member', { ...fields, error: error.message });
-    const row = { error, revision, store, fields, isRefused: false, isLost: false };
+    const row = { error, revision, store, fields, isRefused: false, triesSinceRefusal: 0, isLost: false };
     this.#rows.set(place, row);
     // Deferred, since this may be in the middle of applying an entry.
-    this.#options.clock.defer(() => this.#requestRow(place, row, 1));
+    this.#options.clock.defer(() => this.#requestRow(place, row));
     return true;
   }
 
-  #requestRow(place: string, row: PendingRowRepair, tries: number): void {
+  #requestRow(place: string, row: PendingRowRepair): void {
     if (this.#closed || this.#rows.get(place) !== row) return;
     const { clock, log, store } = this.#options;
     if (store() !== row.store) {
       this.#rows.delete(place);
       return;
     }
-    if (tries > triesMax && row.isRefused) {
+    if (row.isRefused && ++row.triesSinceRefusal >= triesMax) {
       row.isLost = true;
       log.error('no other member has the damaged row; replace this member, or write or delete the key', row.fields);
       clock.after(lostRowRetryMs, () => this.#rows.delete(place));
       return;
     }
     this.#transport?.row(row.revision, (copy) => this.#applyCopy(place, row, copy));
-    clock.after(retryMs, () => this.#requestRow(place, row, tries + 1));
+    clock.after(retryMs, () => this.#requestRow(place, row));
   }
 
   #applyCopy(place: string, row: PendingRowRepair, copy: Uint8Array | undefined): void {

@@ -2,7 +2,7 @@
  * Counts and reports damaged data that a tool skips (`--skip-corrupt`). Each damage counts once,
  * however often the store is read.
  */
-import type { BucketName, StoreCorruptError } from '../../store/backend.ts';
+import { type BucketName, StoreCorruptError } from '../../store/backend.ts';
 import type { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
 
 export type StoreCorruption = StoreCorruptError | BoltFormatError;
@@ -34,12 +34,20 @@ export class SkippedCorruptionReporter {
     this.#report(`entries of ${bucket}; check them`);
   }
 
-  /** @param row  what is known of the row */
-  readonly leftOut = (damage: StoreCorruption, row = ''): void => {
+  readonly leftOut = (damage: StoreCorruption): void => {
     const { message } = damage;
     if (this.#seen.has(message)) return;
     this.#seen.add(message);
-    if (this.#seen.size <= shownMax) this.#report(message + row);
+    if (this.#seen.size <= shownMax) this.#report(message + (damage instanceof StoreCorruptError ? describeLoss(damage) : ''));
     else if (this.#seen.size === shownMax + 1) this.#report('and more');
   };
+}
+
+/** Names the row with which a corrupt range begins, and says if that is not all. */
+function describeLoss({ key, revision, lostBytes }: StoreCorruptError): string {
+  const name = key === undefined ? '' : `key ${JSON.stringify(Buffer.from(key).toString('utf8'))}, `;
+  const row = revision === undefined ? '' : ` (${name}revision ${revision.main})`;
+  if (lostBytes === undefined) return row;
+  const range = lostBytes === Infinity ? 'all from there on' : `${lostBytes} bytes`;
+  return `${row}; ${range}, which may have held other writes and deletions`;
 }

@@ -6,7 +6,6 @@ import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../store/revlog/log-backend.ts';
 import { parseSegmentName } from '../../store/revlog/format.ts';
 import { resolveDatabasePath } from '../bootstrap/database-file.ts';
-import { maskCorruptRows, openStoreMaskingCorruption } from './mask-corruption.ts';
 import { OfflineToolError } from './errors.ts';
 import { OverlayDisk } from './overlay-disk.ts';
 import { refuseNonSnapshotBackup } from './snapshot-file.ts';
@@ -76,24 +75,26 @@ async function openRevisionLog(tool: OfflineToolContext, dir: string, locked: bo
   const lock = locked ? undefined : await lockMember(tool, dir);
   const overlay = new OverlayDisk(tool.disk, tool.clock);
   try {
-    const options = {
+    // Without `--skip-corrupt`, the store and its scans throw at the first corrupt record.
+    const skip = tool.salvage?.leftOut;
+    const backend = openBackend({
       ...defaultBackendOptions,
       disk: overlay,
       clock: tool.clock,
       log: tool.storageLog,
       dir,
-      opensDamaged: tool.salvage !== undefined,
-    };
-    const backend = openStoreMaskingCorruption(overlay, dir, () => openBackend(options), tool.salvage);
+      opensDamaged: skip !== undefined,
+      onTruncated: skip,
+    });
     reportTornTail(tool, backend);
-    if (tool.salvage !== undefined) maskCorruptRows(overlay, backend, tool.salvage);
+    for (const bucket of backend.incompleteAtOpen) tool.salvage?.incomplete(bucket);
     const view = backend.view();
     return {
       path: dir,
       kind: 'revision log',
       sizeBytes: backend.sizeBytes,
       buckets: [...bucketNames, 'key'].sort(),
-      rows: () => view.rows(),
+      rows: () => view.rows(skip === undefined ? {} : { onCorrupt: skip }),
       entries: (bucket) => view.entries(bucket),
       walk: (bucket) => view.entries(bucket),
       walkAny: (bucket) => view.entries(bucket as BucketName),
@@ -114,8 +115,9 @@ async function openRevisionLog(tool: OfflineToolContext, dir: string, locked: bo
 /** A member gets these writes from its WAL again; a tool that reads only the store does not. */
 function reportTornTail({ salvage, storageLog }: OfflineToolContext, { tornAtOpen, lastMain }: LogBackend): void {
   if (tornAtOpen === undefined) return;
-  const { path, offset, bytes } = tornAtOpen;
-  const what = `the last ${bytes} bytes are an unfinished or corrupt commit; the store ends at revision ${lastMain}, without later writes`;
+  const { path, offset, bytes, wasDurable } = tornAtOpen;
+  const cause = wasDurable ? 'the last commit is damaged' : `the last ${bytes} bytes are an unfinished or corrupt commit`;
+  const what = `${cause}; the store ends at revision ${lastMain}, without later writes`;
   if (salvage !== undefined) salvage.leftOut(new StoreCorruptError({ path, offset, what }));
   else
     storageLog.warn('the last commit of the store is unfinished or corrupt, and was dropped', {

@@ -27,17 +27,15 @@ export class PeerRowFetcher {
     this.#clients = members.map(({ peerUrls }) => new PeerClient({ urls: peerUrls, dialMs, lookup, tls }));
   }
 
-  /**
-   * The answer of each member: false when it has no such row, undefined when it does not answer.
-   */
-  ask(revision: Revision): Promise<(Buffer | false | undefined)[]> {
+  /** Like `PeerTransport.row`, but a row is only refused if no member has it: they may all be starting. */
+  row(revision: Revision, each: (copy: Uint8Array | undefined) => void): void {
     const { own, timeoutMs } = this.#options;
-    return Promise.all(
-      this.#clients.map(
-        (client) =>
-          new Promise<Buffer | false | undefined>((done) => fetchPeerRow(client, { own, revision, timeoutMs }, done)),
-      ),
-    );
+    let refusals = 0;
+    for (const client of this.#clients)
+      fetchPeerRow(client, { own, revision, timeoutMs }, (copy) => {
+        if (copy instanceof Buffer) each(copy);
+        else if (copy === false && ++refusals === this.#clients.length) each(undefined);
+      });
   }
 
   close(): void {

@@ -8,24 +8,20 @@ import { etcdServerVersion } from '../../base/version.ts';
 import { StoreCorruptError } from '../../store/backend.ts';
 import { repairRowOffline } from '../../store/revlog/repair/row-repair.ts';
 import type { DataDirPaths } from '../bootstrap/data-dir.ts';
+import { PeerRowRepairer, type RepairableStore } from '../maintenance/row-repairer.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import type { PeerDialTls } from '../peer/peer-client.ts';
 import type { ServerOptions } from '../server.ts';
 import { readWalIdentity } from '../wal/identity.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 
-/** Pause before the members are asked again, ms. */
-const retryMs = 1000;
+/** Interval of checks whether all rows are repaired, ms. */
+const pollMs = 100;
 /**
  * Longest wait for members that do not answer, ms: after a power failure they start at the same
  * time.
  */
 const waitMsMax = 5 * 60_000;
-/**
- * For how long all members must answer that they have no such row before it counts as lost, ms. One
- * that has just started may still be about to apply it.
- */
-const lostRowGraceMs = 10_000;
 /** Time between two calls of `onLongStart`, and between two lines in the log, ms. */
 const reportIntervalMs = 20_000;
 /** Timeout of a request, in addition to two election timeouts, ms. */
@@ -59,7 +55,7 @@ export interface StartupRepairOptions {
   readonly tls: PeerDialTls | undefined;
 }
 
-/** Returns false if no member has the rows. The store must not be open. */
+/** Returns false if no member has the rows. The store must not be open. @throws DiskError */
 export async function repairStartupRowsFromPeers(
   { server, paths, tls }: StartupRepairOptions,
   { rows, members }: StartupRepairError,
@@ -81,33 +77,31 @@ export async function repairStartupRowsFromPeers(
     timeoutMs: requestBaseMs + 2 * config.electionMs,
     tls,
   });
+  const missing = new Set(rows);
+  /** Copies that wait to be written. That happens below, so that an error of the disk ends the start. */
+  const copies: Parameters<RepairableStore['repairRow']>[] = [];
+  const store: RepairableStore = { lostRows: () => [], repairRow: (...copy) => void copies.push(copy) };
+  const repairer = new PeerRowRepairer({ clock, log, store: () => store });
+  repairer.bind(source);
   const until = clock.mono() + waitMsMax;
-  let tellAt = clock.mono();
-  /** The last time at which a member did not answer, or had the row. */
-  let hopeMs = clock.mono();
+  let reportAt = clock.mono();
   try {
-    for (const row of rows) {
-      const fields = { path: row.path, offset: row.offset, revision: row.revision?.main };
-      for (;;) {
-        if (clock.mono() >= tellAt) {
-          log.warn('the start needs a damaged row; fetching it from another member', fields);
-          server.onLongStart?.();
-          tellAt = clock.mono() + reportIntervalMs;
-        }
-        const answers = row.revision === undefined ? [] : await source.ask(row.revision);
-        if (answers.some((copy) => copy instanceof Buffer && repairRowOffline(disk, row, copy))) break;
-        const now = clock.mono();
-        if (answers.includes(undefined)) hopeMs = now;
-        if (now - hopeMs >= lostRowGraceMs || now >= until) {
-          log.error('no other member has the damaged row', fields);
-          return false;
-        }
-        await new Promise<void>((resolve) => clock.after(retryMs, resolve));
+    while (missing.size > 0) {
+      if (clock.mono() >= until || ![...missing].every((row) => repairer.fetch(row))) return false;
+      if (clock.mono() >= reportAt) {
+        log.warn('the start needs damaged rows; waiting for other members', { rows: missing.size });
+        server.onLongStart?.();
+        reportAt = clock.mono() + reportIntervalMs;
       }
-      log.info('repaired a damaged row with the copy of another member', fields);
+      await new Promise<void>((resolve) => clock.after(pollMs, resolve));
+      for (const [row, copy, done] of copies.splice(0)) {
+        if (missing.has(row) && repairRowOffline(disk, row, copy)) missing.delete(row);
+        done(missing.has(row) ? 'unfit' : 'repaired');
+      }
     }
     return true;
   } finally {
+    repairer.close();
     source.close();
   }
 }

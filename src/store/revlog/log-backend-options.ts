@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Disk, DiskError } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
-import type { BackendOptions } from '../backend.ts';
+import type { BackendOptions, StoreCorruptError } from '../backend.ts';
 import type { IndexRebuildNeededError } from '../index/page-format.ts';
 import type { SegmentScanWorker } from './segment-rows.ts';
 
@@ -33,6 +33,11 @@ export interface LogBackendOptions extends BackendOptions {
    * damaged log throws an error.
    */
   readonly opensDamaged?: boolean;
+  /**
+   * With `opensDamaged`: also opens the store if a rewritten segment has lost its end, and reports
+   * that here. Nothing tells which rows were lost with it.
+   */
+  readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;
   /** Starts a thread that helps to read the whole log when the index has to be built anew. */
   readonly startSegmentHelper?: () => SegmentScanWorker;
   /** Maximum number of finished segments with an open descriptor; default: `openSegmentsMin`. */

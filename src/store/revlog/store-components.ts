@@ -83,7 +83,8 @@ export class StoreComponents {
     if (stat !== undefined && !stat.isDirectory) throw new BackendFormatError(dir, 'not a revision log directory');
     if (stat === undefined) makeDirsDurably(disk, dir, 0o700);
     this.readers = new SegmentReaderPool(disk, options.openSegmentsMax);
-    const opened = openLogFiles({ disk, dir, log, readers: this.readers, opensDamaged: options.opensDamaged === true });
+    const { opensDamaged = false, onTruncated } = options;
+    const opened = openLogFiles({ disk, dir, log, readers: this.readers, opensDamaged, onTruncated });
     // Check this before anything is created, so that the next start finds the same.
     if (opened.fresh && disk.stat(`${dir}/${checkpointFileName}`) !== undefined)
       throw new StoreCorruptError({ path: dir, offset: 0, what: 'there is an index, but no revision log' });

@@ -18,8 +18,8 @@ import {
   rowValueStart,
   revlogRecordType,
 } from '../format.ts';
-import type { LogSegmentFile } from '../log-file.ts';
-import { identifyCorruptRow, isSingleCorruptRecord, findNextIntactRecord } from '../repair/salvage.ts';
+import type { LogSegmentFile, RowDirectory } from '../log-file.ts';
+import { identifyCorruptRow, scanCorruptRange } from '../repair/salvage.ts';
 import type { SkippableCorruptRanges } from '../repair/skippable-ranges.ts';
 
 /**
@@ -312,18 +312,22 @@ export class LogScan implements RowScan {
     const row = this.#corruptError(at);
     const main = row.revision?.main ?? this.#from;
     const read = (from: number, to: number): Buffer => this.#store.readByteRange(file, from, to);
-    const next = findNextIntactRecord(read, this.#store.directoryOf(file), damaged, this.#end);
+    const directory = (): RowDirectory => this.#store.directoryOf(file);
+    const { next, isSingleRecord } = scanCorruptRange(read, directory, { offset: damaged, end: this.#end });
     const isUnwanted = main < this.#from || this.#snapshot.isDead(file, damaged);
     // After an unwanted row, the damaged place may contain further rows, which would be missed.
     const missed =
       main < this.#to &&
-      !(isUnwanted && isSingleCorruptRecord(read(damaged, next))) &&
+      !(isUnwanted && isSingleRecord) &&
       !this.#store.rowless.has(file, damaged, next);
     const what = 'record with a wrong checksum';
-    const error =
-      isUnwanted || row.revision === undefined
-        ? new StoreCorruptError({ path: file.path, offset: damaged, what, size: next - damaged })
-        : row;
+    const size = next - damaged;
+    const { path, revision, key } = row;
+    const error = new StoreCorruptError(
+      isUnwanted || revision === undefined
+        ? { path, offset: damaged, what, size, lostBytes: size }
+        : { path, offset: damaged, what: row.what, revision, key, lostBytes: isSingleRecord ? undefined : size },
+    );
     if (missed && this.#onCorrupt === undefined) throw error;
     this.#offset = next;
     this.#block = undefined;

@@ -32,7 +32,7 @@ import {
   walkSegmentRecords,
 } from '../log-file.ts';
 import { isDurableBeyond, findFirstCommitRecord } from './recovery.ts';
-import { findReplayResumeOffset } from '../repair/salvage.ts';
+import { scanCorruptRangeAtOpen } from '../repair/salvage.ts';
 import type { SegmentReaderPool } from '../segment-readers.ts';
 
 export interface OpenLogResult {
@@ -56,6 +56,8 @@ export interface OpenLogOptions {
   readonly readers: SegmentReaderPool;
   /** Opens the log although a file is damaged; only the damaged records are lost. */
   readonly opensDamaged: boolean;
+  /** See the store's option of this name. */
+  readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;
 }
 
 interface Segment {
@@ -308,16 +310,7 @@ function loadRows(place: OpenLogOptions, f: LogSegmentFile, next: LogSegmentFile
     if (expected.segment !== f.last || expected.offset > f.file.size())
       throw new StoreCorruptError({ path: f.path, offset: f.file.size(), what: 'segment cut short' });
     f.end = expected.offset;
-  } else {
-    const footer = place.opensDamaged ? findFooterOffset(f) : undefined;
-    if (footer === undefined)
-      throw new StoreCorruptError({
-        path: f.path,
-        offset: Math.max(0, f.file.size() - 1),
-        what: 'segment without a trailer',
-      });
-    f.end = footer;
-  }
+  } else f.end = findEndWithoutTrailer(place, f);
   rebuildRowStats(f, place.opensDamaged);
   f.sealed = true;
   place.log.warn('a log segment had no readable trailer; its rows were counted anew', { path: f.path });
@@ -329,7 +322,7 @@ function rebuildRowStats(f: LogSegmentFile, opensDamaged: boolean): void {
   f.rowBytes = 0;
   f.setDirectory(new RowDirectory());
   const passOver: CorruptRecordHandler = (_b, _at, offset) =>
-    findReplayResumeOffset(f, offset, f.end, { from: f.lastMain, to: Infinity });
+    scanCorruptRangeAtOpen(f, offset, f.end, { from: f.lastMain, to: Infinity }).next;
   const each = (b: Buffer, at: number, offset: number): void => {
     if (isRowRecordType(b[at + 8] as number))
       f.noteRow(rowMainRevision(b, at), rowSubRevision(b, at), offset, b.readUInt32LE(at + 4));
@@ -337,27 +330,25 @@ function rebuildRowStats(f: LogSegmentFile, opensDamaged: boolean): void {
   walkSegmentRecords(f, headerRecordBytes, f.end, true, each, opensDamaged ? passOver : undefined);
 }
 
-/**
- * Finds the end of the rows in a rewritten file whose trailer is unreadable; undefined if the file
- * was truncated.
- */
-function findFooterOffset(f: LogSegmentFile): number | undefined {
+/** Finds the end of the rows in a rewritten file whose trailer is unreadable. @throws StoreCorruptError */
+function findEndWithoutTrailer({ opensDamaged, onTruncated }: OpenLogOptions, f: LogSegmentFile): number {
+  const { path } = f;
   const size = f.file.size();
-  let end: number | undefined;
+  const what = 'segment without a trailer';
+  let footer: number | undefined;
+  let intactEnd = Math.min(headerRecordBytes, size);
+  const each = (b: Buffer, at: number, offset: number): void => {
+    if (b[at + 8] === revlogRecordType.footer) footer ??= offset;
+    intactEnd = offset + b.readUInt32LE(at + 4);
+  };
   const passOver: CorruptRecordHandler = (_b, _at, offset) =>
-    findReplayResumeOffset(f, offset, size, { from: 0, to: Infinity });
+    scanCorruptRangeAtOpen(f, offset, size, { from: 0, to: Infinity }).next;
   f.setDirectory(new RowDirectory());
-  walkSegmentRecords(
-    f,
-    headerRecordBytes,
-    size,
-    true,
-    (b, at, offset) => {
-      if (b[at + 8] === revlogRecordType.footer) end ??= offset;
-    },
-    passOver,
-  );
-  return end;
+  if (opensDamaged) walkSegmentRecords(f, headerRecordBytes, size, true, each, passOver);
+  if (footer !== undefined) return footer;
+  if (onTruncated === undefined) throw new StoreCorruptError({ path, offset: Math.max(0, size - 1), what });
+  onTruncated(new StoreCorruptError({ path, offset: intactEnd, what, lostBytes: Infinity }));
+  return intactEnd;
 }
 
 function checkEnds(files: readonly LogSegmentFile[]): void {

@@ -39,8 +39,7 @@ import { WasmRowCopier } from '../row-copier.ts';
 import { RowRecordReader } from './row-reader.ts';
 import {
   firstCorruptRowBytes,
-  isSingleCorruptRecord,
-  findReplayResumeOffset,
+  scanCorruptRangeAtOpen,
   identifyRowByNeighbors,
   looksLikeCommitRecord,
 } from '../repair/salvage.ts';
@@ -70,6 +69,19 @@ export interface TornTail {
   readonly path: string;
   readonly offset: number;
   readonly bytes: number;
+  /** Whether the commit that was cut off had been durable. Otherwise, a crash may have interrupted it. */
+  readonly wasDurable: boolean;
+}
+
+interface ReplayRange {
+  readonly from: number;
+  readonly to: number;
+  /** False if the checksums were just verified. Default: true. */
+  readonly verifyChecksums?: boolean;
+  /** Whether the file's row statistics and directory are rebuilt. */
+  readonly countRows?: boolean;
+  /** Whether all other records are skipped. */
+  readonly rowsOnly?: boolean;
 }
 
 export class LogReplay {
@@ -169,7 +181,7 @@ export class LogReplay {
     for (const file of log.files) {
       if (file === tail || file.last < start.segment) continue;
       const from = file.first === start.segment ? start.offset : headerRecordBytes;
-      this.#read(file, from, file.end, false, true);
+      this.#read(file, { from, to: file.end });
     }
     this.#readTail(tail, tail.first === start.segment ? start.offset : headerRecordBytes);
   }
@@ -177,12 +189,13 @@ export class LogReplay {
   #readTail(tail: LogSegmentFile, from: number): void {
     const { disk, dir, options, state, checkpoints, commits } = this.#parts;
     const passOver: CorruptRecordHandler = (_b, _at, offset) =>
-      findReplayResumeOffset(tail, offset, tail.file.size(), { from: 0, to: Infinity });
+      scanCorruptRangeAtOpen(tail, offset, tail.file.size(), { from: 0, to: Infinity }).next;
     const found = findLogTail(tail, from, this.#knownDurable, options.opensDamaged === true ? passOver : undefined);
     this.#mainMax = found.commit?.lastMain ?? 0;
     tail.sealed = false;
     tail.end = found.end;
-    if (found.isTorn) this.torn = { path: tail.path, offset: found.end, bytes: found.cutBytes };
+    if (found.isTorn || found.lostCommit)
+      this.torn = { path: tail.path, offset: found.end, bytes: found.cutBytes, wasDurable: found.lostCommit };
     if (found.lostCommit) this.#saveTruncatedTail(tail, found.end, found.cutBytes);
     if (tail.file.size() > found.end) {
       tail.file.truncate(found.end);
@@ -198,7 +211,7 @@ export class LogReplay {
     tail.file.sync();
     disk.syncDir(dir);
     if (from === headerRecordBytes) resetRows(tail);
-    this.#read(tail, from, found.end, true, found.isDamaged);
+    this.#read(tail, { from, to: found.end, countRows: true, verifyChecksums: found.isDamaged });
     // The very first commit never became durable.
     if (found.commit === undefined && found.end === headerRecordBytes && tail.first === 1)
       state.imageSegment = state.imageDurable = 1;
@@ -297,7 +310,7 @@ export class LogReplay {
     for (const [i, file] of files.entries()) {
       const rows = shared?.takeScanResult(i);
       const from = rows === undefined ? headerRecordBytes : this.#takeRows(file, rows);
-      const walk = (): void => this.#read(file, from, file.end, false, true);
+      const walk = (): void => this.#read(file, { from, to: file.end });
       if (uncached && from < file.end) file.uncached(walk);
       else walk();
       if (!file.original) this.#markFooterDead(file);
@@ -320,7 +333,7 @@ export class LogReplay {
     for (const { file, to } of parts) {
       // Less than all rows of the file.
       Object.assign(this.#last, { main: 0, sub: 0 });
-      this.#read(file, headerRecordBytes, to, false, true, true);
+      this.#read(file, { from: headerRecordBytes, to, rowsOnly: true });
     }
     Object.assign(this.#last, last);
   }
@@ -351,16 +364,13 @@ export class LogReplay {
     options.log.info('rebuilding the index from the revision log', { path: dir, ...progress });
   }
 
-  /**
-   * `note`: count the file's rows again. `check`: verify checksums, unless that was just done.
-   * `rowsOnly`: pass over all other records.
-   */
-  #read(file: LogSegmentFile, from: number, to: number, note: boolean, check: boolean, rowsOnly = false): void {
-    const takeDamaged: CorruptRecordHandler = (b, at, offset) => this.#applyCorrupt(file, b, at, offset, to, note);
+  #read(file: LogSegmentFile, range: ReplayRange): void {
+    const { from, to, verifyChecksums = true, countRows = false, rowsOnly = false } = range;
+    const takeDamaged: CorruptRecordHandler = (b, at, offset) => this.#applyCorrupt(file, b, at, offset, to, countRows);
     const take = (b: Buffer, at: number, offset: number): void => {
-      if (!rowsOnly || isRowRecordType(b[at + 8] as number)) this.#apply(file, b, at, offset, note);
+      if (!rowsOnly || isRowRecordType(b[at + 8] as number)) this.#apply(file, b, at, offset, countRows);
     };
-    walkSegmentRecords(file, from, to, check, take, takeDamaged, this.#building?.copier);
+    walkSegmentRecords(file, from, to, verifyChecksums, take, takeDamaged, this.#building?.copier);
   }
 
   /**
@@ -373,16 +383,16 @@ export class LogReplay {
     at: number,
     offset: number,
     end: number,
-    note: boolean,
+    countRows: boolean,
   ): number | undefined {
     if (this.#parts.options.opensDamaged !== true) return undefined;
     const { path } = file;
     const before = this.#last;
-    const mainMax = note ? this.#mainMax : file.lastMain;
-    const next = findReplayResumeOffset(file, offset, end, { from: before.main, to: mainMax });
+    const mainMax = countRows ? this.#mainMax : file.lastMain;
+    const range = scanCorruptRangeAtOpen(file, offset, end, { from: before.main, to: mainMax });
+    const { next, bytes: place } = range;
     // A later commit contains everything that this one did.
     if (looksLikeCommitRecord(b, at) && b.readUInt32LE(at + 4) === next - offset) return next;
-    const place = readFileRange(file, b, { at, offset, bytes: next - offset });
     // What follows the record does not belong to its key.
     const record = correctSingleByteError(place.subarray(0, firstCorruptRowBytes(place)));
     const row = identifyRowByNeighbors(file, record, 0, { before, next, end, mainMax });
@@ -405,9 +415,9 @@ export class LogReplay {
       sub,
       isTombstone,
       { key, lease, version: 0, createRevision: 0 },
-      note,
+      countRows,
     );
-    if (!isSingleCorruptRecord(place))
+    if (!range.isSingleRecord)
       this.#reportLostBytes(file, record.length < place.length ? offset + record.length : offset, next);
     return next;
   }
@@ -420,11 +430,11 @@ export class LogReplay {
     this.#lostUpTo = file.last;
   }
 
-  #apply(file: LogSegmentFile, b: Buffer, at: number, offset: number, note: boolean): void {
+  #apply(file: LogSegmentFile, b: Buffer, at: number, offset: number, countRows: boolean): void {
     const { index } = this.#parts;
     const type = b[at + 8] as number;
     if (isRowRecordType(type) && this.#building !== undefined)
-      this.#loadRow(this.#building.row.readRow(b, at, file.first, offset), file, note);
+      this.#loadRow(this.#building.row.readRow(b, at, file.first, offset), file, countRows);
     else if (isRowRecordType(type)) {
       const fields = readKeyValueFields(rowValue(b, at));
       this.#applyRow(
@@ -435,7 +445,7 @@ export class LogReplay {
         rowSubRevision(b, at),
         type === revlogRecordType.tombstone,
         fields,
-        note,
+        countRows,
       );
     } else if (type === revlogRecordType.kills) this.#applyKills(b, at);
     else if (type === revlogRecordType.change) {
@@ -448,8 +458,8 @@ export class LogReplay {
   }
 
   /** Like `#applyRow`, for a new index. */
-  #loadRow(row: RowRecordReader, file: LogSegmentFile, note: boolean): void {
-    this.#noteRow(file, row, note);
+  #loadRow(row: RowRecordReader, file: LogSegmentFile, countRows: boolean): void {
+    this.#noteRow(file, row, countRows);
     this.#building?.load.addRow(row);
   }
 
@@ -476,10 +486,10 @@ export class LogReplay {
     sub: number,
     tombstone: boolean,
     row: KeyValueFields,
-    note: boolean,
+    countRows: boolean,
   ): void {
     const { key, lease, version, createRevision } = row;
-    this.#noteRow(file, { main, sub, tombstone, version, offset, size }, note);
+    this.#noteRow(file, { main, sub, tombstone, version, offset, size }, countRows);
     const segment = file.first;
     if (this.#building === undefined)
       this.#parts.index.append(key, main, sub, tombstone, segment, offset, size, lease, version, createRevision);
@@ -496,9 +506,9 @@ export class LogReplay {
       offset,
       size,
     }: Pick<RowRecordReader, 'main' | 'sub' | 'tombstone' | 'version' | 'offset' | 'size'>,
-    note: boolean,
+    countRows: boolean,
   ): void {
-    if (note) file.noteRow(main, sub, offset, size);
+    if (countRows) file.noteRow(main, sub, offset, size);
     this.#last.main = main;
     this.#last.sub = sub;
     this.#versions++;
@@ -599,16 +609,4 @@ function resetRows(f: LogSegmentFile): void {
   f.rows = 0;
   f.rowBytes = 0;
   f.setDirectory(new RowDirectory());
-}
-
-/** Bytes of a file, from a buffer that has them at `at` if it is long enough. */
-function readFileRange(
-  file: LogSegmentFile,
-  b: Buffer,
-  { at, offset, bytes }: { readonly at: number; readonly offset: number; readonly bytes: number },
-): Buffer {
-  if (at + bytes <= b.length) return b.subarray(at, at + bytes);
-  const whole = Buffer.alloc(bytes);
-  file.read(whole, offset);
-  return whole;
 }

@@ -1,4 +1,8 @@
-/** Recovers the readable parts of a damaged record, and finds the next intact one. */
+/**
+ * The scanner for corrupt records: finds where a corrupt range ends, and which row it began with.
+ * Replays, scans and rewrites all use it. What happens then is up to their callers, who refuse the
+ * store, skip the range (`server/offline/store.ts`) or repair it (`server/maintenance/row-repairer.ts`).
+ */
 import { StoreCorruptError, type Revision } from '../../backend.ts';
 import {
   commitRecordMagic,
@@ -26,12 +30,32 @@ export type SegmentRangeReader = (from: number, to: number) => Buffer;
  */
 export type LogRecordPredicate = (b: Buffer, offset: number) => boolean;
 
+export interface CorruptRange {
+  /** Offset of the next intact record, or the end of the data. */
+  readonly next: number;
+  readonly bytes: Buffer;
+  /** Whether the range is exactly one record. Otherwise it may have held any number of them. */
+  readonly isSingleRecord: boolean;
+}
+
+/** Measures the corrupt range that begins with the record at `offset` of a file whose data ends at `end`. */
+export function scanCorruptRange(
+  read: SegmentRangeReader,
+  directory: () => RowDirectory,
+  { offset, end }: { readonly offset: number; readonly end: number },
+  isOwn?: LogRecordPredicate,
+): CorruptRange {
+  const next = findNextIntactRecord(read, loadRowDirectory(directory), offset, end, isOwn);
+  const bytes = read(offset, next);
+  return { next, bytes, isSingleRecord: isSingleCorruptRecord(bytes) };
+}
+
 /**
  * Finds the next intact record after the damaged one at `damaged`; returns `end` if there is none.
  * If the damaged record's length is right, it follows directly. Otherwise every byte is tried, up
  * to the next row in the directory.
  */
-export function findNextIntactRecord(
+function findNextIntactRecord(
   read: SegmentRangeReader,
   directory: RowDirectory,
   damaged: number,
@@ -69,7 +93,7 @@ function differInOneByte(a: number, b: number): boolean {
  * Length of the damaged record that seems to fill `place`. A wrong byte in its length can lead to
  * the start of a later record, often so if rows have equal sizes. The checksum then fits a shorter one.
  */
-export function inferCorruptRecordLength(place: Buffer): number {
+function inferCorruptRecordLength(place: Buffer): number {
   for (let unit = 1; unit <= place.length; unit *= 256) {
     const lowest = place.length - (Math.floor(place.length / unit) % 256) * unit;
     for (let length = lowest; length < place.length; length += unit)
@@ -84,22 +108,21 @@ export function inferCorruptRecordLength(place: Buffer): number {
 }
 
 /**
- * Finds the record at which a replay continues after a damaged one. That is the next record or, if
- * the length is damaged, too, the next row with a plausible revision or the next commit that
- * contains its own position.
+ * Like `scanCorruptRange`, while a store is opened. If the record's length is corrupt, too, the range
+ * ends at the next row with a plausible revision or the next commit that contains its own position.
  */
-export function findReplayResumeOffset(
+export function scanCorruptRangeAtOpen(
   f: LogSegmentFile,
   damaged: number,
   end: number,
   mains: { readonly from: number; readonly to: number },
-): number {
+): CorruptRange {
   const read = (from: number, to: number): Buffer => {
     const b = Buffer.alloc(to - from);
     f.read(b, from);
     return b;
   };
-  return findNextIntactRecord(read, loadRowDirectory(f), damaged, end, (b, offset) => {
+  const isOwn: LogRecordPredicate = (b, offset) => {
     if (b[8] === revlogRecordType.commit) return decodeCommitRecord(b, 0)?.at.offset === offset;
     return (
       isRowRecordType(b[8] as number) &&
@@ -107,7 +130,8 @@ export function findReplayResumeOffset(
       rowMainRevision(b, 0) >= mains.from &&
       rowMainRevision(b, 0) <= mains.to
     );
-  });
+  };
+  return scanCorruptRange(read, () => f.directory(), { offset: damaged, end }, isOwn);
 }
 
 /**
@@ -138,9 +162,9 @@ function compareRevisions(a: Revision, b: Revision): number {
 /**
  * The directory from memory or the footer. Rebuilding it from the file would stop at the damage.
  */
-function loadRowDirectory(f: LogSegmentFile): RowDirectory {
+function loadRowDirectory(load: () => RowDirectory): RowDirectory {
   try {
-    return f.directory();
+    return load();
   } catch (error) {
     if (!(error instanceof StoreCorruptError)) throw error;
     return new RowDirectory();
@@ -158,7 +182,7 @@ function looksLikeRow(read: SegmentRangeReader, offset: number, end: number): bo
  * Whether a damaged place contains a single record: its length fits, or is the only thing that is
  * wrong.
  */
-export function isSingleCorruptRecord(place: Buffer): boolean {
+function isSingleCorruptRecord(place: Buffer): boolean {
   if (place.length < recordHeaderBytes) return false;
   if (place.readUInt32LE(4) === place.length) return true;
   const b = Buffer.from(place);

@@ -36,7 +36,7 @@ import {
 } from '../format.ts';
 import { LogSegmentFile, RowDirectory } from '../log-file.ts';
 import { type LogSnapshot, SnapshotExpiredError } from '../recovery/log-scan.ts';
-import { isSingleCorruptRecord, findNextIntactRecord } from '../repair/salvage.ts';
+import { scanCorruptRange } from '../repair/salvage.ts';
 import type { StoreContext } from '../store-context.ts';
 
 /** Bytes read and copied in one slice: less than 1 ms with checksums. */
@@ -208,9 +208,9 @@ class SegmentRewrite {
     const { log } = this.#parts;
     if (!this.#job.snapshot.isDead(file, offset)) throw corruptRecordError(file, offset);
     const read = (from: number, to: number): Buffer => log.readByteRange(file, from, to);
-    const next = findNextIntactRecord(read, log.directoryOf(file), offset, file.end);
+    const { next, isSingleRecord } = scanCorruptRange(read, () => log.directoryOf(file), { offset, end: file.end });
     // A shorter record is no row, and only shares its mark with the next one.
-    if (next - offset < rowRecordBytesMin || !isSingleCorruptRecord(read(offset, next)))
+    if (next - offset < rowRecordBytesMin || !isSingleRecord)
       throw corruptRecordError(file, offset);
     this.#rows++;
     this.#corruptAt ??= offset;

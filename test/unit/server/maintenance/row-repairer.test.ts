@@ -52,8 +52,11 @@ it('waits as long as nobody answers, and gives up when nobody has the row; a min
   for (let i = 0; i < 100; i++) clock.step();
   expect([asked.length, rows.fetch(damage(5))]).toEqual([100, true]);
   asked[0]?.each(undefined);
+  // The member that refused may have just started.
+  for (let i = 0; i < 19; i++) clock.step();
+  expect([asked.length, rows.fetch(damage(5))]).toEqual([119, true]);
   clock.step();
-  expect([asked.length, rows.fetch(damage(5))]).toEqual([100, false]);
+  expect([asked.length, rows.fetch(damage(5))]).toEqual([119, false]);
   // Too late: the member may be stopping for it.
   asked[1]?.each(copy);
   expect(lines.at(-1)).toContain('no other member has the damaged row');

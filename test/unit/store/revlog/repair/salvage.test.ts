@@ -5,7 +5,7 @@ import { encodeRowRecord, rowRecordBytes } from '../../../../../src/store/revlog
 import { RowDirectory } from '../../../../../src/store/revlog/log-file.ts';
 import {
   identifyCorruptRow,
-  findNextIntactRecord,
+  scanCorruptRange,
   findIntactRow,
 } from '../../../../../src/store/revlog/repair/salvage.ts';
 
@@ -97,7 +97,7 @@ describe('behind a damaged record', () => {
   const offsets = rows.map((_, i) => rows.slice(0, i).reduce((sum, r) => sum + r.length, 0));
   const whole = Buffer.concat(rows);
   const next = (b: Buffer, damaged: number, directory = new RowDirectory(), isOwn?: () => boolean): number =>
-    findNextIntactRecord((from, to) => b.subarray(from, to), directory, damaged, b.length, isOwn);
+    scanCorruptRange((from, to) => b.subarray(from, to), () => directory, { offset: damaged, end: b.length }, isOwn).next;
 
   it('the next one follows, by its length or when that is wrong by its bytes', () => {
     for (const [i, offset] of offsets.entries()) {
@@ -148,6 +148,7 @@ it('the search behind a damaged row does not checksum its value again and again,
     bytesRead += to - from;
     return log.subarray(from, to);
   };
-  expect(findNextIntactRecord(read, new RowDirectory(), 0, log.length)).toBe(damaged.length);
-  expect(bytesRead).toBeLessThan(2 * log.length);
+  expect(scanCorruptRange(read, () => new RowDirectory(), { offset: 0, end: log.length }).next).toBe(damaged.length);
+  // Once for the search, and once for the range that it found.
+  expect(bytesRead).toBeLessThan(3 * log.length);
 });
