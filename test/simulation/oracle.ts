@@ -117,7 +117,11 @@ export class Oracle {
         if (request.alarm?.action === AlarmRequest_AlarmAction.ACTIVATE)
           this.#fail(`an alarm was raised: ${request.alarm.alarm} for ${request.alarm.memberID.toString(16)}`);
         this.onEffect?.(effect);
-        this.#written[effect.rev] ??= { atMs: this.#world.now, time: request.header?.time ?? 0, user: request.header?.username ?? '' };
+        this.#written[effect.rev] ??= {
+          atMs: this.#world.now,
+          time: request.header?.time ?? 0,
+          user: request.header?.username ?? '',
+        };
       }
       // Called again with the same entry when it takes several turns.
       if (!applyNormal(entry, untilMs)) return false;

@@ -38,7 +38,8 @@ export class SkippedCorruptionReporter {
     const { message } = damage;
     if (this.#seen.has(message)) return;
     this.#seen.add(message);
-    if (this.#seen.size <= shownMax) this.#report(message + (damage instanceof StoreCorruptError ? describeLoss(damage) : ''));
+    if (this.#seen.size <= shownMax)
+      this.#report(message + (damage instanceof StoreCorruptError ? describeLoss(damage) : ''));
     else if (this.#seen.size === shownMax + 1) this.#report('and more');
   };
 }

@@ -116,7 +116,9 @@ async function openRevisionLog(tool: OfflineToolContext, dir: string, locked: bo
 function reportTornTail({ salvage, storageLog }: OfflineToolContext, { tornAtOpen, lastMain }: LogBackend): void {
   if (tornAtOpen === undefined) return;
   const { path, offset, bytes, wasDurable } = tornAtOpen;
-  const cause = wasDurable ? 'the last commit is damaged' : `the last ${bytes} bytes are an unfinished or corrupt commit`;
+  const cause = wasDurable
+    ? 'the last commit is damaged'
+    : `the last ${bytes} bytes are an unfinished or corrupt commit`;
   const what = `${cause}; the store ends at revision ${lastMain}, without later writes`;
   if (salvage !== undefined) salvage.leftOut(new StoreCorruptError({ path, offset, what }));
   else

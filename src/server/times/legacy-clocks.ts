@@ -49,7 +49,9 @@ function isDoubtful({ first, boot, offsetMs }: ClockStretch, all: readonly Clock
   const sameBoot = all.filter((other) => other.boot === boot);
   const aheadMs = offsetMs - (sameBoot.at(-1)?.offsetMs ?? offsetMs);
   if (Math.abs(aheadMs) <= clockSkewToleranceMs) return false;
-  return aheadMs > 0 || sameBoot.some((other) => other.first < first && other.offsetMs > offsetMs + clockSkewToleranceMs);
+  return (
+    aheadMs > 0 || sameBoot.some((other) => other.first < first && other.offsetMs > offsetMs + clockSkewToleranceMs)
+  );
 }
 
 function readStretches(disk: Disk, log: Log, path: string): readonly ClockStretch[] {

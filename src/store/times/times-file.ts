@@ -305,10 +305,7 @@ function addRuns(bytes: Uint8Array, table: RevisionTimesTable): void {
  * Encodes the table for another member, in pieces: everything from this revision on, and a little
  * more.
  */
-export function* encodeRevisionTimes(
-  table: RevisionTimesTable,
-  from: number,
-): Generator<Uint8Array, void, void> {
+export function* encodeRevisionTimes(table: RevisionTimesTable, from: number): Generator<Uint8Array, void, void> {
   const contents = table.blocksFrom(from).map((block) => block.bytes);
   const end = contents.reduce((sum, content) => sum + frameHead + content.length, headerBytes);
   yield encodeHeader(table.last, 0, end);

@@ -316,10 +316,7 @@ export class LogScan implements RowScan {
     const { next, isSingleRecord } = scanCorruptRange(read, directory, { offset: damaged, end: this.#end });
     const isUnwanted = main < this.#from || this.#snapshot.isDead(file, damaged);
     // After an unwanted row, the damaged place may contain further rows, which would be missed.
-    const missed =
-      main < this.#to &&
-      !(isUnwanted && isSingleRecord) &&
-      !this.#store.rowless.has(file, damaged, next);
+    const missed = main < this.#to && !(isUnwanted && isSingleRecord) && !this.#store.rowless.has(file, damaged, next);
     const what = 'record with a wrong checksum';
     const size = next - damaged;
     const { path, revision, key } = row;
@@ -340,7 +337,10 @@ export class LogScan implements RowScan {
 
   #corruptError(at: number): StoreCorruptError {
     const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
-    const mains = { from: file.firstMain, to: file.lastMain };
+    // If the trailer was lost together with the last rows, `lastMain` does not count them.
+    const next = this.#snapshot.files[this.#fileIndex + 1]?.file;
+    const nextMain = file.original && next?.original === true && next.rows > 0 ? next.firstMain : 0;
+    const mains = { from: file.firstMain, to: Math.max(file.lastMain, nextMain) };
     const row = identifyCorruptRow(this.#block as Buffer, at, mains);
     const what =
       row.revision === undefined

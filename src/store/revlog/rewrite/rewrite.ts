@@ -210,8 +210,7 @@ class SegmentRewrite {
     const read = (from: number, to: number): Buffer => log.readByteRange(file, from, to);
     const { next, isSingleRecord } = scanCorruptRange(read, () => log.directoryOf(file), { offset, end: file.end });
     // A shorter record is no row, and only shares its mark with the next one.
-    if (next - offset < rowRecordBytesMin || !isSingleRecord)
-      throw corruptRecordError(file, offset);
+    if (next - offset < rowRecordBytesMin || !isSingleRecord) throw corruptRecordError(file, offset);
     this.#rows++;
     this.#corruptAt ??= offset;
     return next;

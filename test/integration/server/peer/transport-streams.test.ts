@@ -106,8 +106,8 @@ const streamOf = (id: bigint): Stream => {
 describe('a peer', () => {
   it('is asked for both streams, and hears every third of the time after which a link counts as dead', async () => {
     const stream = streamOf(other);
-    await until('both questions', () => paths.length === 2);
-    expect(paths.sort()).toEqual(['/raft/stream/message/1', '/raft/stream/msgapp/1']);
+    await until('both questions and the probe', () => paths.length === 3);
+    expect(paths.sort()).toEqual(['/raft/probing', '/raft/stream/message/1', '/raft/stream/msgapp/1']);
     const beats = [999, 1000, 1999, 2000].map((ms) => {
       while (clock.step(ms - clock.now));
       clock.now = ms;

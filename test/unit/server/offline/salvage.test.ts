@@ -253,6 +253,14 @@ describe('a salvage', () => {
     ]);
   });
 
+  it('names the last row of a segment that lost its end within that row', async () => {
+    const disk = await closed({ segmentBytes: 8192 });
+    damage(disk, (file) => file.fill(0, file.lastIndexOf('key1') + 40));
+    const { lost, lines } = await salvaged(disk);
+    expect(lost).toHaveLength(1);
+    expect(lines).toEqual([expect.stringContaining(`(key "${keyOf(lost[0] as number)}", revision ${lost[0]})`)]);
+  });
+
   it('names a bucket that lost entries', async () => {
     const disk = await closed();
     disk.unlink(`${dir}/index.ckpt`);

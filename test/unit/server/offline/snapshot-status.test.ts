@@ -40,8 +40,7 @@ it('a hundred damages are told one by one, each once; of the rest only that ther
   const lines: string[] = [];
   const salvage = new SkippedCorruptionReporter((line) => lines.push(line));
   const damage = (page: number): BoltFormatError => new BoltFormatError({ path: '/db', page, what: 'bad' });
-  for (let round = 0; round < 2; round++)
-    for (let page = 1; page <= 103; page++) salvage.leftOut(damage(page));
+  for (let round = 0; round < 2; round++) for (let page = 1; page <= 103; page++) salvage.leftOut(damage(page));
   expect(lines).toHaveLength(101);
   expect([lines[0], lines[1], lines[99], lines[100]]).toEqual([
     '/db: page 1: bad',

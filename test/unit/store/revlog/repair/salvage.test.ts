@@ -3,11 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { KeyValue } from '../../../../../src/api/gen/mvccpb.ts';
 import { encodeRowRecord, rowRecordBytes } from '../../../../../src/store/revlog/format.ts';
 import { RowDirectory } from '../../../../../src/store/revlog/log-file.ts';
-import {
-  identifyCorruptRow,
-  scanCorruptRange,
-  findIntactRow,
-} from '../../../../../src/store/revlog/repair/salvage.ts';
+import { identifyCorruptRow, scanCorruptRange, findIntactRow } from '../../../../../src/store/revlog/repair/salvage.ts';
 
 function recordOf(
   main: number,
@@ -97,7 +93,12 @@ describe('behind a damaged record', () => {
   const offsets = rows.map((_, i) => rows.slice(0, i).reduce((sum, r) => sum + r.length, 0));
   const whole = Buffer.concat(rows);
   const next = (b: Buffer, damaged: number, directory = new RowDirectory(), isOwn?: () => boolean): number =>
-    scanCorruptRange((from, to) => b.subarray(from, to), () => directory, { offset: damaged, end: b.length }, isOwn).next;
+    scanCorruptRange(
+      (from, to) => b.subarray(from, to),
+      () => directory,
+      { offset: damaged, end: b.length },
+      isOwn,
+    ).next;
 
   it('the next one follows, by its length or when that is wrong by its bytes', () => {
     for (const [i, offset] of offsets.entries()) {
