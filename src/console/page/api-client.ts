@@ -234,6 +234,16 @@ export async function callConsoleApi<M extends ConsoleMethodName>(
   return (await (await post(method, question, signal)).json()) as ConsoleResponse<M>;
 }
 
+/** Sends a request that nobody waits for. It fails instead of interrupting the user with a login. */
+export async function callInBackground<M extends ConsoleMethodName>(
+  method: M,
+  question: ConsoleParams<M>,
+  signal: AbortSignal,
+): Promise<ConsoleResponse<M>> {
+  const sender = { token: currentToken(), cluster: currentClusterIdentity() };
+  return (await (await postOnce(method, question, sender, signal)).json()) as ConsoleResponse<M>;
+}
+
 export async function login(name: string, password: string): Promise<void> {
   await requestToken('login', { name, password }, saveLoginToken);
   announceLoginToTabs(name);

@@ -15,6 +15,7 @@ import { usePageRoute, type ViewName, viewNames } from './route.ts';
 import {
   prefetchedResponse,
   callConsoleApi,
+  callInBackground,
   clearPrefetchedRequests,
   logout,
   onPermissionsChange,
@@ -149,7 +150,7 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
   const [{ view, key, prefix }, go] = usePageRoute();
   const brief = view !== 'cluster';
   const cluster = usePolling(
-    (signal) => callConsoleApi('cluster', { brief }, signal),
+    (signal) => (brief ? callInBackground : callConsoleApi)('cluster', { brief }, signal),
     brief ? healthPollMs : clusterPollMs,
   );
   const [trouble, setTrouble] = useState<ChangeFeedProblem>();

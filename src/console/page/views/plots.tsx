@@ -152,7 +152,7 @@ function Plot({ name, points }: { name: keyof typeof plots; points: Points }): J
     const style = getComputedStyle(element);
     // A function, since the colours change with the theme.
     const colour = (variable: string) => (): string => style.getPropertyValue(variable);
-    const dots = { fill: colour('--paper'), show: ({ data }: uPlot) => data[0].length <= dottedPointsMax };
+    const dots = { show: ({ data }: uPlot) => data[0].length <= dottedPointsMax };
     const axis = { stroke: colour('--quiet'), grid: { stroke: colour('--border'), width: 1 }, ticks: { show: false } };
     const made = new (loadPlotter())(
       {
@@ -169,7 +169,7 @@ function Plot({ name, points }: { name: keyof typeof plots; points: Points }): J
             stroke: colour(colourOf(i)),
             width: 1.5,
             spanGaps: true,
-            points: dots,
+            points: { ...dots, fill: colour(colourOf(i)) },
           })),
         ],
         axes: [
