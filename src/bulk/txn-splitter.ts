@@ -73,9 +73,13 @@ export class BatchedKeyReader {
    * The revision at which all keys are read: the newest one at the first look-up, or a later one
    * when that is compacted.
    */
-  revision = 0;
+  revision: number;
+  readonly #isFixed: boolean;
 
-  constructor(caller: RpcCaller) {
+  /** @param fixedRevision  reads at this revision only, and fails when it is compacted */
+  constructor(caller: RpcCaller, fixedRevision = 0) {
+    this.revision = fixedRevision;
+    this.#isFixed = fixedRevision !== 0;
     this.#caller = caller;
   }
 
@@ -98,7 +102,7 @@ export class BatchedKeyReader {
       if (revision === 0) this.revision = answer.header?.revision ?? 0;
       return answer;
     } catch (error) {
-      if (revision === 0 || findEtcdErrorName(error) !== 'compacted') throw error;
+      if (revision === 0 || this.#isFixed || findEtcdErrorName(error) !== 'compacted') throw error;
       this.revision = 0;
       return this.#read(keys);
     }

@@ -1,12 +1,26 @@
 /** Turns what a page asks for into a plan: the changes of many keys at one revision. */
+import { createHash } from 'node:crypto';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import { bytesToLatin1, compareBytes, emptyBytes, hasPrefix, prefixEnd } from '../base/bytes.ts';
+import { bytesToLatin1, compareBytes, emptyBytes, hasPrefix, prefixEnd, utf8Bytes } from '../base/bytes.ts';
 import type { SortedKeyValues } from '../bulk/key-value-diff.ts';
 import { type KeyConflict, modRevisionGuard, planWrite, type ReversibleChange } from '../bulk/planned-change.ts';
 import { planCopyOrMove } from '../bulk/transfer.ts';
+import { BatchedKeyReader, type RpcCaller } from '../bulk/txn-splitter.ts';
+import { planRollback } from '../bulk/undo.ts';
+import { clusterCallTimeoutMs } from './access.ts';
+import type { Job } from './jobs.ts';
 import { BadRequest, mergeOverlappingRanges, parseJsonBytes, parseWireRange, type WireRange } from './bytes.ts';
-import { type ConsoleRequest, requireArrayField, requireUintField } from './methods/request.ts';
-import type { CopyMoveBatch, DeleteBatch, DisplayedKeyRevision, KeyBatchOperation } from './protocol.ts';
+import { type ConsoleRequest, requireArrayField, requireStringField, requireUintField } from './methods/request.ts';
+import {
+  type CopyMoveBatch,
+  type DeleteBatch,
+  type DisplayedKeyRevision,
+  type ImportBatch,
+  importFileBytesMax,
+  type KeyBatchOperation,
+  type PlanNote,
+  type RollbackBatch,
+} from './protocol.ts';
 import { readRangePages } from './reads.ts';
 
 /** Ranges of one request. */
@@ -16,11 +30,13 @@ export interface PlanContext extends Pick<ConsoleRequest, 'access' | 'clock' | '
   readonly revision: number;
   /** The plan is only counted, so deletions need no values. */
   readonly keysOnly?: boolean | undefined;
+  readonly onNote?: (note: PlanNote) => void;
 }
 
 export interface BatchPlanner {
   /** Equal for requests that have the same plan at the same revision. */
   readonly identity: unknown;
+  /** Empty if only the plan knows its keys. */
   readonly reads: readonly WireRange[];
   readonly writes: readonly WireRange[];
   plan(context: PlanContext): AsyncIterable<ReversibleChange | KeyConflict>;
@@ -34,8 +50,35 @@ export function parseBatch(batch: KeyBatchOperation | undefined): BatchPlanner {
     case 'copy':
     case 'move':
       return parseCopyOrMove(batch);
+    case 'rollback':
+      return parseRollback(batch);
+    case 'import':
+      return parseImport(batch);
+    case 'put':
+      return parsePut(parseJsonBytes(batch.key, 'the key'));
     default:
       throw new BadRequest('there is no such change');
+  }
+}
+
+export const planId = (batch: KeyBatchOperation, revision: number): string =>
+  JSON.stringify([revision, batch?.what, parseBatch(batch).identity]);
+
+/** Returns a batch without the content of its file. It has the same plan id. */
+export function summarizeBatch(batch: KeyBatchOperation): KeyBatchOperation {
+  return batch.what === 'import' ? { ...batch, content: { sha256: digestContent(batch) } } : batch;
+}
+
+/** Lists the changes that a job may have made: from memory, or else from the history. */
+export async function* listSentChanges(
+  job: Job,
+  context: Omit<PlanContext, 'revision'>,
+): AsyncGenerator<ReversibleChange, void> {
+  const { batch, revision } = job.spec;
+  let position = 0;
+  for await (const change of job.recorded?.values() ?? parseBatch(batch).plan({ ...context, revision })) {
+    if (position++ === job.cursor) return;
+    if (change.sign !== '!' && !job.skipped.has(bytesToLatin1(change.key))) yield change;
   }
 }
 
@@ -55,7 +98,7 @@ function parseDeletion(batch: DeleteBatch): BatchPlanner {
         yield { ...planWrite(kv.key, kv), compare: [guard] };
       }
   }
-  return { identity: batch.ranges, reads: ranges, writes: ranges, plan };
+  return { identity: [batch.ranges, batch.seen ?? []], reads: ranges, writes: ranges, plan };
 }
 
 function parseCopyOrMove(batch: CopyMoveBatch): BatchPlanner {
@@ -74,10 +117,80 @@ function parseCopyOrMove(batch: CopyMoveBatch): BatchPlanner {
   };
 }
 
-/** The keys with a prefix; with `one`, that key alone. */
-const keyRange = (key: Uint8Array, one = false): WireRange => ({ key, rangeEnd: one ? emptyBytes : prefixEnd(key) });
+function parseRollback(batch: RollbackBatch): BatchPlanner {
+  const prefix = parseJsonBytes(batch.prefix, 'the prefix');
+  const to = requireUintField(batch.to, 'the revision');
+  if (to === 0) throw new BadRequest('a revision is a number from 1 on');
+  const plan: BatchPlanner['plan'] = (context) => {
+    if (to > context.revision)
+      throw new BadRequest(`revision ${to} does not exist yet: the newest is ${context.revision}`);
+    const sides = { present: readSorted(context, prefix), past: readSorted({ ...context, revision: to }, prefix) };
+    return planRollback(createCaller(context), sides, (note) => context.onNote?.(note));
+  };
+  return { identity: [batch.prefix, to], reads: [keyRange(prefix)], writes: [keyRange(prefix)], plan };
+}
 
-const readSorted = (context: PlanContext, prefix: Uint8Array, one = false): SortedKeyValues => ({
+function digestContent({ content }: ImportBatch): string {
+  if (typeof content === 'object' && content !== null && 'sha256' in content) return content.sha256;
+  return createHash('sha256').update(parseJsonBytes(content, 'the file')).digest('hex');
+}
+
+function parseImport(batch: ImportBatch): BatchPlanner {
+  const name = requireStringField(batch.name, 'the name of the file');
+  const to = utf8Bytes(requireStringField(batch.prefix, 'the prefix'));
+  const overwrite = batch.overwrite === true;
+  async function* plan(context: PlanContext): AsyncGenerator<ReversibleChange, void> {
+    const content = parseJsonBytes(batch.content, 'the file');
+    if (content.length > importFileBytesMax) throw new BadRequest('the file is too large: use tsetcd import');
+    const { openKeyValueFile } = await import('../bulk/formats/key-value-file.ts');
+    const { chooseImportAction, readImportBatches, refuseDuplicateKeys, replaceKeyPrefix } =
+      await import('../bulk/import-plan.ts');
+    const file = await openKeyValueFile(name, content);
+    try {
+      await refuseDuplicateKeys(file);
+      const prefixes = { from: to.length === 0 ? emptyBytes : (file.prefix ?? emptyBytes), to };
+      const reader = new BatchedKeyReader(createCaller(context), context.revision);
+      for await (const entries of readImportBatches(file)) {
+        const renamed = entries.map((entry) => ({ ...entry, key: replaceKeyPrefix(entry.key, prefixes) }));
+        const found = await reader.find(renamed.map(({ key }) => key));
+        for (const [i, entry] of renamed.entries()) {
+          const action = chooseImportAction(entry, found[i], overwrite);
+          if (action === 'unchanged') continue;
+          if (action === 'in the way') context.onNote?.('exists');
+          else if (entry.lease !== 0n) context.onNote?.('hasLease');
+          else yield planWrite(entry.key, found[i], { value: entry.value });
+        }
+      }
+    } finally {
+      file.close();
+    }
+  }
+  const identity = [name, digestContent(batch), batch.prefix, overwrite];
+  return { identity, reads: to.length === 0 ? [] : [keyRange(to)], writes: [keyRange(to)], plan };
+}
+
+/** The console keeps no saved values: the history has them. */
+function parsePut(key: Uint8Array): BatchPlanner {
+  async function* plan(context: PlanContext): AsyncGenerator<ReversibleChange, void> {
+    const [before] = await new BatchedKeyReader(createCaller(context), context.revision).find([key]);
+    const [after] = await new BatchedKeyReader(createCaller(context), context.revision + 1).find([key]);
+    if (after !== undefined) yield planWrite(key, before, { value: after.value, lease: after.lease });
+  }
+  return { identity: bytesToLatin1(key), reads: [keyRange(key, true)], writes: [keyRange(key, true)], plan };
+}
+
+const createCaller = ({ access, signal }: PlanContext): RpcCaller => ({
+  commandTimeoutMs: clusterCallTimeoutMs,
+  call: (method, request) => access.client.call(method, request, { timeoutMs: clusterCallTimeoutMs, signal }),
+});
+
+/** The keys with a prefix; with `one`, that key alone. gRPC does not accept an empty key. */
+const keyRange = (key: Uint8Array, one = false): WireRange => ({
+  key: key.length === 0 ? new Uint8Array(1) : key,
+  rangeEnd: one ? emptyBytes : prefixEnd(key),
+});
+
+export const readSorted = (context: PlanContext, prefix: Uint8Array, one = false): SortedKeyValues => ({
   prefix,
   pairs: readKeyValues(context, keyRange(prefix, one)),
 });

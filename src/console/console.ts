@@ -12,6 +12,7 @@ import { isIP } from 'node:net';
 import { Code, errors, RpcError } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
+import { OperationError } from '../base/operation-error.ts';
 import { utf8Text } from '../base/bytes.ts';
 import type { Client } from '../client/client.ts';
 import { etcdErrorName, WatchCanceledError } from '../client/errors.ts';
@@ -29,13 +30,14 @@ import { DownloadTickets } from './downloads.ts';
 import { parseHostHeader, isForwardedByProxy, waitForResponseDrain } from './http.ts';
 import { LoginVerifier } from './login-verifier.ts';
 import { BatchRunScheduler } from './batch-runs.ts';
+import { handleApplyBatch, handleForgetBatch, handlePlanBatch, handleStopBatch } from './methods/batch.ts';
 import {
-  handleApplyBatch,
-  handleForgetBatch,
+  handleCompare,
+  handleJobDiff,
   handleListInterrupted,
-  handlePlanBatch,
-  handleStopBatch,
-} from './methods/batch.ts';
+  handleListRecent,
+  handleRevisionAt,
+} from './methods/changes.ts';
 import { handleAuthChange } from './methods/administer.ts';
 import { handleClusterState } from './methods/cluster.ts';
 import { handleChangeFeed } from './methods/feed.ts';
@@ -120,6 +122,10 @@ const methods: { readonly [M in Exclude<ConsoleMethodName, 'me' | 'ticket'>]: Me
   stop: handleStopBatch,
   interrupted: handleListInterrupted,
   forget: handleForgetBatch,
+  recent: handleListRecent,
+  jobDiff: handleJobDiff,
+  compare: handleCompare,
+  revisionAt: handleRevisionAt,
   history: handleKeyHistory,
   search: handleSearch,
   feed: handleChangeFeed,
@@ -437,6 +443,7 @@ function errorToFailure(
   isWrite: boolean,
 ): { readonly status: number; readonly failure: ConsoleErrorResponse } | undefined {
   if (error instanceof BadRequest) return { status: 400, failure: { error: error.message, reason: error.reason } };
+  if (error instanceof OperationError) return { status: 400, failure: { error: error.message } };
   if (error instanceof ClusterMismatchError)
     return { status: 409, failure: { error: error.message, reason: 'other-cluster' } };
   if (error instanceof WatchCanceledError && error.reason === 'permissionDenied')

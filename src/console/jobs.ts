@@ -16,6 +16,8 @@ import type { JobState, JobSummary } from './protocol.ts';
 /** Jobs that are kept, of all users and of one. */
 const jobsMax = 1_000;
 const userJobsMax = 200;
+/** Memory for the requests of all jobs, which may contain files, bytes. */
+const requestBytesMax = 32 * 1024 * 1024;
 /** Memory for the changes of all jobs, bytes. Larger jobs can be undone until a compaction. */
 const recordedBytesMax = 64 * 1024 * 1024;
 /** Memory that a recorded change takes besides its keys and values, bytes. */
@@ -27,12 +29,15 @@ export interface JobSpec extends Pick<JobSummary, 'id' | 'batch' | 'revision'> {
   readonly plan: string;
   /** The cluster that its page showed: its id, or a proof of its store. */
   readonly cluster: string;
+  /** When it began, ms since 1970. */
+  readonly time: number;
   /** The keys that it may write. */
   readonly ranges: readonly WireRange[];
 }
 
 export class Job {
   readonly spec: JobSpec;
+  readonly requestBytes: number;
   state: JobState = 'planned';
   /** How many changes of the plan were sent. An undo leaves the keys of later ones to others. */
   cursor = 0;
@@ -49,6 +54,7 @@ export class Job {
 
   constructor(spec: JobSpec) {
     this.spec = spec;
+    this.requestBytes = JSON.stringify(spec.batch).length + spec.plan.length;
   }
 
   get isActive(): boolean {
@@ -87,14 +93,19 @@ export class JobStore {
     return this.of(user).find(({ spec }) => spec.plan === plan);
   }
 
-  /** Adds a job. Above a limit it replaces the oldest one, if possible one that is not offered. */
+  /** Adds a job. Above a limit it replaces the oldest ones, first those that are not offered. */
   add(spec: JobSpec): Job {
     this.remove(this.find(spec.user, spec.plan));
-    const own = this.of(spec.user);
-    const full = own.length >= userJobsMax ? own : this.all.length >= jobsMax ? this.all : [];
-    const idle = full.filter(({ isActive }) => !isActive);
-    this.remove(idle.find(({ isOffered }) => !isOffered) ?? idle[0]);
     const job = new Job(spec);
+    for (;;) {
+      const own = this.of(spec.user);
+      const bytes = this.all.reduce((sum, one) => sum + one.requestBytes, job.requestBytes);
+      const full =
+        own.length >= userJobsMax ? own : this.all.length >= jobsMax || bytes > requestBytesMax ? this.all : [];
+      const idle = full.filter(({ isActive }) => !isActive);
+      if (idle.length === 0) break;
+      this.remove(idle.find(({ isOffered }) => !isOffered) ?? idle[0]);
+    }
     this.all = [...this.all, job];
     return job;
   }

@@ -23,6 +23,9 @@ export const sessionTokenHeader = 'x-console-token';
 /** Largest question, bytes: twice the largest value that a server accepts by default, in base64. */
 export const consoleRequestBytesMax = 8 * 1024 * 1024;
 
+/** Largest file to import, bytes. The console may run inside a member, which does nothing else while it parses one. */
+export const importFileBytesMax = 1024 * 1024;
+
 /** Text where the bytes are UTF-8, else base64. */
 export type JsonBytes = string | { readonly base64: string };
 
@@ -312,8 +315,43 @@ export interface DeleteBatch {
   readonly seen?: readonly DisplayedKeyRevision[] | undefined;
 }
 
-/** A change of many keys. */
-export type KeyBatchOperation = DeleteBatch | CopyMoveBatch;
+/** Makes the keys with a prefix what they were at the revision `to`. */
+export interface RollbackBatch {
+  readonly what: 'rollback';
+  readonly prefix: JsonBytes;
+  readonly to: number;
+}
+
+export interface ImportBatch {
+  readonly what: 'import';
+  readonly name: string;
+  /** The file. In the summary of a job, its digest stands for it. */
+  readonly content: JsonBytes | { readonly sha256: string };
+  /** Replaces the prefix of an export, and is prepended to the keys of other files. Empty keeps all names. */
+  readonly prefix: string;
+  /** Otherwise keys that exist are skipped. */
+  readonly overwrite: boolean;
+}
+
+/** A change that is planned at a revision. `put` is the write that `save` made at the next revision. */
+export type KeyBatchOperation =
+  DeleteBatch | CopyMoveBatch | RollbackBatch | ImportBatch | { readonly what: 'put'; readonly key: JsonBytes };
+
+/** What a plan says about some keys: the notes of a rollback, and why an import skips a key. */
+export type PlanNote = 'ended' | 'foreign' | 'lock' | 'keepsLease' | 'leased' | 'exists' | 'hasLease';
+
+export interface KeyDiff {
+  readonly key: JsonBytes;
+  readonly change: 'added' | 'changed' | 'removed';
+  /** Absent if they are too large. */
+  readonly values?: { readonly before: JsonBytes; readonly after: JsonBytes } | undefined;
+}
+
+export interface KeyDiffList {
+  /** The first keys that differ. */
+  readonly keys: readonly KeyDiff[];
+  readonly counts: Readonly<Record<KeyDiff['change'], number>>;
+}
 
 export interface BatchPlan {
   /** The plan describes the keys at this revision. Keys that are written later are not changed. */
@@ -325,6 +363,10 @@ export interface BatchPlan {
   /** The number of keys that exist with other values. While there are any, nothing is written. */
   readonly conflicts: number;
   readonly inTheWay: readonly JsonBytes[];
+  /** The number of keys for each note. */
+  readonly notes: Readonly<Partial<Record<PlanNote, number>>>;
+  /** Set if it was requested. */
+  readonly diff?: KeyDiffList | undefined;
 }
 
 export interface BatchProgressMessage {
@@ -361,6 +403,13 @@ export interface JobSummary {
   readonly state: JobState;
   /** The number of changed keys. If it was interrupted, a few more may be changed. */
   readonly done: number;
+}
+
+export interface RecentChange extends JobSummary {
+  /** Milliseconds since 1970. */
+  readonly time: number;
+  /** Its history is compacted: it has no diff and no undo any more. */
+  readonly isCompacted: boolean;
 }
 
 /** A change of users, roles or permissions. */
@@ -455,7 +504,10 @@ export interface ConsoleMethods {
   /** The remaining seconds of a lease; -1 if it has expired. */
   left: { ask: { readonly lease: string }; answer: { readonly ttl: number } };
   /** Lists the changes that would be made. With `asOf`, it uses the keys as an earlier plan did. */
-  plan: { ask: KeyBatchOperation & { readonly asOf?: number | undefined }; answer: BatchPlan };
+  plan: {
+    ask: KeyBatchOperation & { readonly asOf?: number | undefined; readonly withDiff?: boolean };
+    answer: BatchPlan;
+  };
   /** Makes the changes that were planned at a revision. With `back`, takes back those that were made. */
   carryOut: {
     ask: {
@@ -469,13 +521,20 @@ export interface ConsoleMethods {
   };
   /** Stops a change of many keys that a page of the same user has begun. */
   stop: { ask: { readonly id: string }; answer: object };
-  /**
-   * Changes of this user that can be finished or undone: interrupted ones, and the ended deletions
-   * with these ids.
-   */
-  interrupted: { ask: { readonly own: readonly string[] }; answer: { readonly changes: readonly JobSummary[] } };
+  /** Changes of this user that were interrupted, or whose end no page has seen. */
+  interrupted: { ask: object; answer: { readonly changes: readonly JobSummary[] } };
   /** The user does not want to finish or undo this change. */
   forget: { ask: Pick<JobSummary, 'batch' | 'revision'>; answer: object };
+  /** The changes of this user, the newest first. */
+  recent: { ask: object; answer: { readonly changes: readonly RecentChange[] } };
+  jobDiff: { ask: Pick<JobSummary, 'batch' | 'revision'>; answer: KeyDiffList };
+  /** Compares two prefixes at one revision. The keys are named without their prefix. */
+  compare: {
+    ask: { readonly left: JsonBytes; readonly right: JsonBytes };
+    answer: KeyDiffList & { readonly same: number };
+  };
+  /** The newest revision at a time, in seconds since 1970. */
+  revisionAt: { ask: { readonly second: number }; answer: { readonly revision: number } };
   history: {
     ask: { readonly key: JsonBytes };
     answer: { readonly versions: readonly KeyHistoryVersion[]; readonly compacted: number; readonly more: boolean };

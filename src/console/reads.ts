@@ -72,6 +72,16 @@ export async function readRangeWithStaleFallback(
   return answer;
 }
 
+/** @param key  one that the visitor may read; empty for the first possible key */
+export async function readCurrentRevision(
+  access: ClusterAccess,
+  key: Uint8Array,
+  signal: AbortSignal,
+): Promise<number> {
+  const request = { key: key.length === 0 ? new Uint8Array(1) : key, countOnly: true };
+  return (await readRangeWithStaleFallback(access, request, signal)).header?.revision ?? 0;
+}
+
 /** Whether a read was not answered, or only a learner could answer it. */
 function isWithoutQuorum(error: unknown): boolean {
   if (!(error instanceof RpcError)) return false;

@@ -94,11 +94,13 @@ function* asUtf8(fd: number, encoding: string): Generator<Uint8Array, void> {
 }
 
 /**
- * @param name  a file, or `-` for standard input. The descriptor always returns UTF-8 with newlines
+ * Returns a descriptor that always reads UTF-8 with newlines.
+ * @param name  a file, or `-` for standard input; with `content`, only a name for messages
  */
-export function openInputAsUtf8(name: string): number {
-  let fd = name === '-' ? spoolToTempFile(readChunks(0)) : openSync(name, 'r');
-  if (name !== '-' && !fstatSync(fd).isFile()) {
+export function openInputAsUtf8(name: string, content?: Uint8Array): number {
+  const chunks = content !== undefined ? [content] : name === '-' ? readChunks(0) : undefined;
+  let fd = chunks === undefined ? openSync(name, 'r') : spoolToTempFile(chunks);
+  if (chunks === undefined && !fstatSync(fd).isFile()) {
     const source = fd;
     try {
       fd = spoolToTempFile(readChunks(source));

@@ -176,12 +176,15 @@ async function readContent(fd: number, name: string): Promise<KeyValueFileConten
   }
 }
 
-/** @param name  a file, or `-` for standard input. @throws OperationError */
-export async function openKeyValueFile(name: string): Promise<KeyValueFile> {
+/**
+ * @param name  a file, or `-` for standard input. With `content`, it is not opened, and only suggests the format
+ * @throws OperationError
+ */
+export async function openKeyValueFile(name: string, content?: Uint8Array): Promise<KeyValueFile> {
   const shown = name === '-' ? 'standard input' : name;
   let opened: number | undefined;
   try {
-    const fd = (opened = openInputAsUtf8(name));
+    const fd = (opened = openInputAsUtf8(name, content));
     return { ...(await readContent(fd, shown)), name: shown, bytes: fstatSync(fd).size, close: () => closeSync(fd) };
   } catch (error) {
     if (opened !== undefined) closeSync(opened);

@@ -1,8 +1,15 @@
 import { Lease } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { asBuffer, compareBytes, equalBytes, hasPrefix } from '../../base/bytes.ts';
+import { compareBytes } from '../../base/bytes.ts';
 import type { KeptLease } from '../../client/lease.ts';
 import { type PlannedChange, planWrite } from '../../bulk/planned-change.ts';
+import {
+  chooseImportAction,
+  type ImportAction,
+  readImportBatches,
+  refuseDuplicateKeys,
+  replaceKeyPrefix,
+} from '../../bulk/import-plan.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
 import { promptYesNo, confirmationFlags, requiredConfirmationPrompt } from '../cli/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -17,22 +24,6 @@ import { RevisionGuardedWriter } from './guarded-writes.ts';
 import { ConflictingKeys } from './apply-plan.ts';
 import { KeyChangePlan } from './key-change-plan.ts';
 import type { FileKeyValue } from '../../bulk/formats/records.ts';
-import type { ProgressIndicator } from '../../ops/reporter.ts';
-
-/** Keys that are read at a time while the changes are planned. */
-const lookupBatchKeys = 100;
-/**
- * Maximum number of bytes of the pairs that are planned at a time, unless a single one is larger.
- */
-const lookupBatchBytes = 768 * 1024;
-
-/**
- * Maximum number of keys of an unsorted file that are remembered to find duplicates; well below the
- * limit of a Set.
- */
-const rememberedKeys = 10_000_000;
-
-type ImportAction = 'create' | 'change' | 'unchanged' | 'in the way';
 
 interface ImportSettings {
   readonly overwrite: boolean;
@@ -40,23 +31,6 @@ interface ImportSettings {
   readonly leases: 'new' | 'none' | 'skip';
   /** Converts a key to its name at the destination. */
   readonly rename: (key: Uint8Array) => Uint8Array;
-}
-
-async function* batches(file: KeyValueFile, meter: ProgressIndicator): AsyncGenerator<FileKeyValue[], void> {
-  let batch: FileKeyValue[] = [];
-  let bytes = 0;
-  for await (const { entry, at } of file.read()) {
-    const size = entry.key.length + entry.value.length;
-    if (batch.length > 0 && (batch.length === lookupBatchKeys || bytes + size > lookupBatchBytes)) {
-      yield batch;
-      batch = [];
-      bytes = 0;
-    }
-    batch.push(entry);
-    bytes += size;
-    meter.update(at, file.bytes);
-  }
-  if (batch.length > 0) yield batch;
 }
 
 /** The planned changes of an import. */
@@ -77,28 +51,19 @@ class ImportPlan {
 
   /** Plans some pairs, and reports the result for each to `see`. */
   async add(batch: readonly FileKeyValue[], see: (fate: ImportAction, key: Uint8Array) => void): Promise<void> {
-    const { rename, leases } = this.#settings;
+    const { rename, leases, overwrite } = this.#settings;
     const wanted = batch
       .filter((e) => leases !== 'skip' || e.lease === 0n)
       .map((entry) => ({ entry, key: rename(entry.key) }));
     this.#skipped += batch.length - wanted.length;
     const found = await this.#lookUps.find(wanted.map(({ key }) => key));
     for (const [i, { key, entry }] of wanted.entries()) {
-      const fate = this.#chooseAction(entry, found[i]);
+      const fate = chooseImportAction(entry, found[i], overwrite);
       this.#counts[fate]++;
       see(fate, key);
       if (fate === 'in the way') this.inTheWay.add(key);
       else if (fate !== 'unchanged') this.#plan(key, entry, found[i]);
     }
-  }
-
-  #chooseAction(entry: FileKeyValue, now: KeyValue | undefined): ImportAction {
-    if (now === undefined) return 'create';
-    const { overwrite } = this.#settings;
-    // A key with a lease would be deleted some day, although it has none in the file.
-    const goes = overwrite && now.lease !== 0n && entry.lease === 0n;
-    if (equalBytes(now.value, entry.value) && !goes) return 'unchanged';
-    return overwrite ? 'change' : 'in the way';
   }
 
   #plan(key: Uint8Array, { value, lease: named, ttlSeconds }: FileKeyValue, now: KeyValue | undefined): void {
@@ -168,29 +133,6 @@ class LeaseRemapper {
   }
 }
 
-/**
- * Refuses a file that contains a key twice, since one of the values would be lost.
- * @throws CommandError
- */
-async function refuseDuplicateKeys(file: KeyValueFile): Promise<void> {
-  const seen = new Map<string, number>();
-  for await (const { entry, line } of file.read()) {
-    const key = asBuffer(entry.key).toString('latin1');
-    const before = seen.get(key);
-    if (before !== undefined)
-      throw new CommandError(
-        ExitCode.InvalidInput,
-        `${file.name}:${line}: key ${quoteIfUnprintable(entry.key)} stands in line ${before} already`,
-      );
-    if (seen.size === rememberedKeys)
-      throw new CommandError(
-        ExitCode.InvalidInput,
-        `${file.name}: more than ${rememberedKeys} keys that are not in order: sort the file`,
-      );
-    seen.set(key, line);
-  }
-}
-
 function parseImportSettings(inv: CommandInvocation, prefix: Uint8Array | undefined): ImportSettings {
   const leases = inv.flags.string('leases');
   if (leases !== 'new' && leases !== 'none' && leases !== 'skip')
@@ -203,14 +145,7 @@ function parseImportSettings(inv: CommandInvocation, prefix: Uint8Array | undefi
   if (inv.flags.given('to')) {
     if (prefix === undefined) throw badArgsError('--to needs a file that says which prefix was exported');
     const to = argumentToBytes(inv.flags.string('to'));
-    rename = (key) => {
-      if (!hasPrefix(key, prefix))
-        throw new CommandError(
-          ExitCode.InvalidInput,
-          `key ${quoteIfUnprintable(key)} does not begin with the exported prefix`,
-        );
-      return Buffer.concat([to, key.subarray(prefix.length)]);
-    };
+    rename = (key) => replaceKeyPrefix(key, { from: prefix, to });
   }
   return { overwrite, skipExisting, leases, rename };
 }
@@ -225,7 +160,7 @@ async function makePlan(inv: CommandInvocation, settings: ImportSettings, file: 
   let last: Uint8Array = new Uint8Array(0);
   let ordered = true;
   try {
-    for await (const batch of batches(file, meter)) {
+    for await (const batch of readImportBatches(file, (at) => meter.update(at, file.bytes))) {
       for (const { key } of batch) {
         ordered &&= compareBytes(last, key) < 0;
         last = key;

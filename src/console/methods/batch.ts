@@ -3,32 +3,28 @@
  * write compares the revision of its key, so that nobody else's write is lost.
  */
 import { randomUUID } from 'node:crypto';
-import { bytesToLatin1 } from '../../base/bytes.ts';
+import { bytesToLatin1, emptyBytes } from '../../base/bytes.ts';
 import { batchChanges } from '../../bulk/change-batcher.ts';
 import { GuardedChangeWriter } from '../../bulk/guarded-writer.ts';
 import type { KeyConflict, ReversibleChange } from '../../bulk/planned-change.ts';
 import type { RpcCaller } from '../../bulk/txn-splitter.ts';
 import { invertPlan } from '../../bulk/undo.ts';
 import { clusterCallTimeoutMs, effectiveUserName } from '../access.ts';
-import { parseBatch, type PlanContext } from '../batch-plans.ts';
+import { listSentChanges, parseBatch, planId } from '../batch-plans.ts';
 import { type BatchRun, rangesOverlap } from '../batch-runs.ts';
 import { BadRequest, parseJsonBytes, parseWireRange, toJsonBytes } from '../bytes.ts';
 import { ClusterMismatchError, isConnectedToOtherCluster } from '../cluster-identity.ts';
 import { type Job, type JobSpec, stateAfterRun } from '../jobs.ts';
-import type { ConsoleResponse, JobSummary, JsonBytes, KeyBatchOperation } from '../protocol.ts';
-import { readRangeWithStaleFallback } from '../reads.ts';
-import { type ConsoleRequest, requireArrayField, requireStringField, requireUintField } from './request.ts';
-import { rangesCover, resolveUserPermissions } from './users.ts';
+import { KeyDiffCollector } from '../key-diffs.ts';
+import type { ConsoleResponse, JsonBytes, KeyBatchOperation, PlanNote } from '../protocol.ts';
+import { readCurrentRevision } from '../reads.ts';
+import { type ConsoleRequest, requireStringField, requireUintField } from './request.ts';
+import { resolveUserPermissions } from './users.ts';
 
 /** Keys that a plan names. */
 const namedMax = 100;
 /** Skipped keys that a run names, and that a job remembers. */
 const skippedMax = 10_000;
-/** Jobs that a page asks for by their ids. */
-const ownMax = 100;
-
-const planId = (batch: KeyBatchOperation, revision: number): string =>
-  JSON.stringify([revision, parseBatch(batch).identity]);
 
 export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<ConsoleResponse<'plan'>> {
   const { access, ask, clock, runs, signal } = request;
@@ -37,17 +33,26 @@ export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<
   let revision = ask.asOf === undefined ? 0 : requireUintField(ask.asOf, 'the revision');
   if (revision === 0) {
     // The visitor may lack the permission to read other keys than those of the batch.
-    const key = planner.reads[0]?.key ?? new Uint8Array(1);
-    revision = (await readRangeWithStaleFallback(access, { key, countOnly: true }, signal)).header?.revision ?? 0;
+    const [range] =
+      planner.reads.length > 0
+        ? planner.reads
+        : (await resolveUserPermissions(access, signal)).roots.map(parseWireRange);
+    revision = await readCurrentRevision(access, range?.key ?? emptyBytes, signal);
     runs.jobs.forgetUndosAfter(revision);
   }
   const plan = { revision, total: 0, keys: [] as JsonBytes[], conflicts: 0, inTheWay: [] as JsonBytes[] };
-  for await (const { sign, key } of planner.plan({ access, clock, signal, revision, keysOnly: true })) {
-    if (sign === '!') {
-      if (++plan.conflicts <= namedMax) plan.inTheWay.push(toJsonBytes(key));
-    } else if (++plan.total <= namedMax) plan.keys.push(toJsonBytes(movedKeyName(ask, key)));
+  const notes: Partial<Record<PlanNote, number>> = {};
+  const onNote = (note: PlanNote): void => void (notes[note] = (notes[note] ?? 0) + 1);
+  const diffs = ask.withDiff === true ? new KeyDiffCollector() : undefined;
+  for await (const change of planner.plan({ access, clock, signal, revision, keysOnly: diffs === undefined, onNote })) {
+    if (change.sign === '!') {
+      if (++plan.conflicts <= namedMax) plan.inTheWay.push(toJsonBytes(change.key));
+      continue;
+    }
+    if (++plan.total <= namedMax) plan.keys.push(toJsonBytes(movedKeyName(ask, change.key)));
+    diffs?.addChange(change);
   }
-  return plan;
+  return { ...plan, notes, diff: diffs?.list };
 }
 
 /** Returns the new name of a moved key, so that visitors notice a missing `/` in what they typed. */
@@ -67,7 +72,7 @@ export async function handleApplyBatch(request: ConsoleRequest<'carryOut'>): Pro
   const spec = { id, user: effectiveUserName(access), plan: planId(batch, revision), cluster, batch, revision, ranges };
   const what = ask.back === true ? 'back' : batch.what;
   await runs.run({ ...spec, what, page: signal, clock, send }, async (run) =>
-    runJob(request, await findOrAddJob(request, spec), run),
+    runJob(request, await findOrAddJob(request, { ...spec, time: clock.wall() }), run),
   );
   return undefined;
 }
@@ -83,6 +88,8 @@ async function findOrAddJob({ access, ask, runs, signal }: ConsoleRequest<'carry
       'outdated',
     );
   const known = runs.jobs.find(spec.user, spec.plan);
+  // An undo that had nothing to restore leaves the plan valid.
+  if (known?.state === 'undone' && !isUndo) return runs.jobs.add(spec);
   if (known !== undefined && !(await isConnectedToOtherCluster(access, known.spec.cluster, signal))) return known;
   if (known !== undefined && isUndo) throw new ClusterMismatchError();
   // A page can undo a job that the console has forgotten, or that never reached it.
@@ -123,7 +130,7 @@ async function runJob(request: ConsoleRequest<'carryOut'>, job: Job, run: BatchR
   const context = { access, clock, signal, revision: job.spec.revision };
   const plan = isUndo
     ? invertPlan(caller, listSentChanges(job, context), (revision) => runs.jobs.isUndoRevision(revision))
-    : parseBatch(request.ask.batch).plan(context);
+    : parseBatch(job.spec.batch).plan(context);
   const changes = omitConflicts(plan, ({ key }) => {
     if (!isUndo) throw new BadRequest('a key is in the way that has another value');
     skipped.push(key);
@@ -142,6 +149,8 @@ async function runJob(request: ConsoleRequest<'carryOut'>, job: Job, run: BatchR
     }
     if (writer.refusal !== undefined) throw writer.refusal;
     isReported = await report(true);
+    // It can be tried again when the later changes of its keys are undone.
+    if (isUndo && lost > 0 && countDone() === 0) written = 'none';
   } catch (error) {
     written = countDone() + writer.unanswered > 0 ? 'some' : 'none';
     // Without a line, the page takes it that nothing was written.
@@ -165,40 +174,9 @@ async function* omitConflicts(
   }
 }
 
-/** Lists the changes that a job may have made: from memory, or else from the history. */
-async function* listSentChanges(job: Job, context: PlanContext): AsyncGenerator<ReversibleChange, void> {
-  let position = 0;
-  for await (const change of job.recorded?.values() ?? parseBatch(job.spec.batch).plan(context)) {
-    if (position++ === job.cursor) return;
-    if (change.sign !== '!' && !job.skipped.has(bytesToLatin1(change.key))) yield change;
-  }
-}
-
 export async function handleStopBatch({ access, ask, runs }: ConsoleRequest<'stop'>): Promise<ConsoleResponse<'stop'>> {
   await runs.stop(effectiveUserName(access), requireStringField(ask.id, 'the id'));
   return {};
-}
-
-/** Names only keys that the visitor may still read, and jobs of the cluster that is reached now. */
-export async function handleListInterrupted(
-  request: ConsoleRequest<'interrupted'>,
-): Promise<ConsoleResponse<'interrupted'>> {
-  const { access, ask, runs, signal } = request;
-  const own = requireArrayField(ask.own, 'ids', ownMax);
-  const jobs = runs.jobs
-    .of(effectiveUserName(access))
-    .filter((job) => job.isOffered || (job.state === 'done' && own.includes(job.spec.id)));
-  if (jobs.length === 0) return { changes: [] };
-  const { roots, unsure } = await resolveUserPermissions(access, signal);
-  if (unsure === true) throw new BadRequest('the cluster does not say now what you may read');
-  const readable = roots.map(parseWireRange);
-  const changes: JobSummary[] = [];
-  for (const { spec, state, done } of jobs) {
-    const isReadable = parseBatch(spec.batch).reads.every((range) => rangesCover(readable, range));
-    if (isReadable && !(await isConnectedToOtherCluster(access, spec.cluster, signal)))
-      changes.push({ id: spec.id, batch: spec.batch, revision: spec.revision, state, done });
-  }
-  return { changes };
 }
 
 export function handleForgetBatch({ access, ask, runs }: ConsoleRequest<'forget'>): Promise<ConsoleResponse<'forget'>> {

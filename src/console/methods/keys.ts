@@ -1,8 +1,10 @@
 /** Reads a key, and writes it if nobody else has written it meanwhile. */
+import { randomUUID } from 'node:crypto';
 import { KV, Lease } from '../../api/gen/methods.ts';
 import { compare, op } from '../../client/client.ts';
 import { mayWriteHaveApplied } from '../../client/retry.ts';
-import { clusterCallTimeoutMs } from '../access.ts';
+import { clusterCallTimeoutMs, effectiveUserName } from '../access.ts';
+import { parseBatch, planId } from '../batch-plans.ts';
 import { BadRequest, parseJsonBytes, parseHexIdField, toJsonKeyValue } from '../bytes.ts';
 import { readRangeWithStaleFallback } from '../reads.ts';
 import { detectValueKind } from '../values.ts';
@@ -45,7 +47,8 @@ export async function handleLeaseTtl({
   return { ttl: TTL };
 }
 
-export async function handleSaveKey({ access, ask }: ConsoleRequest<'save'>): Promise<ConsoleResponse<'save'>> {
+export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<ConsoleResponse<'save'>> {
+  const { access, ask } = request;
   const name = parseJsonBytes(ask.key, 'the key');
   if (name.length === 0) throw new BadRequest('a key has at least one character');
   const value = parseJsonBytes(ask.value, 'the value');
@@ -69,6 +72,7 @@ export async function handleSaveKey({ access, ask }: ConsoleRequest<'save'>): Pr
       .commit(options);
     saved = succeeded;
     const revision = header?.revision ?? 0;
+    if (saved) recordSave(request, revision);
     const found = responses[0]?.responseRange?.kvs[0];
     return found === undefined ? { saved, revision } : { saved, revision, pair: toJsonKeyValue(found) };
   } catch (error) {
@@ -80,4 +84,11 @@ export async function handleSaveKey({ access, ask }: ConsoleRequest<'save'>): Pr
     if (granted !== undefined && !saved && !mayHaveLease)
       await client.call(Lease.leaseRevoke, { ID: granted.ID }, options).catch(() => undefined);
   }
+}
+
+/** Adds a write to the recent changes, as a job that was planned at the revision before it. */
+function recordSave({ access, ask, clock, cluster, runs }: ConsoleRequest<'save'>, written: number): void {
+  const [batch, revision] = [{ what: 'put', key: ask.key } as const, written - 1];
+  const spec = { id: randomUUID(), user: effectiveUserName(access), plan: planId(batch, revision), batch, revision };
+  runs.jobs.addDone({ ...spec, cluster, time: clock.wall(), ranges: parseBatch(batch).writes }).done = 1;
 }

@@ -32,6 +32,7 @@ import {
 import { clearRevisionTimes } from './revision-times.ts';
 import { t } from './texts.ts';
 import { toggleTheme } from './theme.ts';
+import { RecentChangesView } from './batch/recent-view.tsx';
 import { useUndoBars } from './batch/undo-bar.tsx';
 import { UsersView } from './views/users-view.tsx';
 import { ConsoleRequestError } from './request-error.ts';
@@ -257,6 +258,7 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
         {view === 'live' && <LiveChangesView feed={feed} log={log} onChoose={choose} />}
         {view === 'leases' && <LeasesView me={me} onChoose={choose} />}
         {view === 'cluster' && <ClusterView me={me} cluster={cluster} />}
+        {view === 'changes' && <RecentChangesView undo={undo} />}
         {view === 'users' && <UsersView me={me} />}
       </main>
       {undo.bars}

@@ -10,7 +10,14 @@ const plural = (n: number, one: string, many = `${one}s`): string => `${formatTh
 
 export const englishTexts = {
   title: 'etcd console',
-  views: { keys: 'Keys', live: 'Live', leases: 'Leases & locks', cluster: 'Cluster', users: 'Users' },
+  views: {
+    keys: 'Keys',
+    live: 'Live',
+    leases: 'Leases & locks',
+    cluster: 'Cluster',
+    users: 'Users',
+    changes: 'Recent changes',
+  },
   readOnly: 'read-only',
   noRights: (user: string) => `No role of ${user} lets it read keys. An administrator can grant one under Users.`,
   skip: 'Skip to the content',
@@ -209,6 +216,14 @@ export const englishTexts = {
     deleted: 'Somebody deleted this key after you had begun. Nothing was written.',
     expired:
       'This key no longer exists: its lease expired, or somebody deleted it. Nothing was written. If you create it again, it stays until it is deleted.',
+    merge: 'Merge',
+    merged: (conflicts: number) =>
+      conflicts === 0
+        ? 'Both changes are merged. Nothing is written until you review and save.'
+        : `${plural(conflicts, 'conflict')}: both of you changed the same lines. Keep the right ones, and remove the markers.`,
+    markers: 'The text still has conflict markers (<<<<<<< and >>>>>>>).',
+    blankInName: 'The key begins or ends with whitespace.',
+    brokenJson: 'The key ends in .json, but this value is not valid JSON.',
     takeTheirs: 'Discard mine',
     overwrite: 'Write mine over it',
     create: 'Create it again',
@@ -389,12 +404,18 @@ export const englishTexts = {
           : `The deletion stopped halfway: ${plural(n, 'key')} deleted, perhaps more.`,
       copy: (n: number) => `The copy stopped halfway: ${plural(n, 'key')} copied, perhaps more.`,
       move: (n: number) => `The renaming stopped halfway: ${plural(n, 'key')} renamed, perhaps more.`,
+      rollback: (n: number) => `The restore stopped halfway: ${plural(n, 'key')} restored, perhaps more.`,
+      import: (n: number) => `The import stopped halfway: ${plural(n, 'key')} imported, perhaps more.`,
+      put: () => 'The key may be saved.',
     },
     notBack: 'The undo stopped halfway: not all keys are back.',
     finished: {
       delete: (n: number) => `${plural(n, 'key')} deleted`,
       copy: (n: number) => `${plural(n, 'key')} copied.`,
       move: (n: number) => `${plural(n, 'key')} renamed.`,
+      rollback: (n: number) => `${plural(n, 'key')} restored.`,
+      import: (n: number) => `${plural(n, 'key')} imported.`,
+      put: () => 'The key was saved.',
     },
     notFinished:
       'The history was compacted meanwhile, so this cannot be finished here. Begin again for the remaining keys.',
@@ -404,8 +425,86 @@ export const englishTexts = {
       delete: (n: number) => `Another page deletes keys: ${formatThousands(n)} so far.`,
       copy: (n: number) => `Another page copies keys: ${formatThousands(n)} so far.`,
       move: (n: number) => `Another page renames keys: ${formatThousands(n)} so far.`,
+      rollback: (n: number) => `Another page restores keys: ${formatThousands(n)} so far.`,
+      import: (n: number) => `Another page imports keys: ${formatThousands(n)} so far.`,
+      put: () => 'Another page saves a key.',
       back: (n: number) => `Another page takes a change back: ${plural(n, 'key')} so far.`,
     },
+  },
+
+  changes: {
+    about: 'Your changes to keys since this console started. An undo skips keys that somebody has changed since.',
+    none: 'You have not changed any keys from this console yet.',
+    earlier: 'Earlier deletions and changes',
+    actions: {
+      put: 'Saved',
+      delete: 'Deleted',
+      copy: 'Copied',
+      move: 'Renamed',
+      rollback: 'Restored',
+      import: 'Imported',
+    },
+    states: {
+      planned: 'waiting',
+      running: 'running',
+      interrupted: 'interrupted',
+      undoing: 'undoing',
+      'undo-interrupted': 'partly undone',
+      undone: 'undone',
+    },
+    toRevision: (revision: string) => `to revision ${revision}, `,
+    compacted: 'History compacted',
+    diff: 'Diff',
+    preview: 'Preview',
+    kinds: { added: 'created', changed: 'changed', removed: 'deleted' },
+    planned: { added: 'to create', changed: 'to change', removed: 'to delete' },
+    tooLarge: 'The values are too large to show here.',
+    undone: (done: number, skipped: number) =>
+      `Undone for ${plural(done, 'key')}.${skipped === 0 ? '' : ` Skipped ${plural(skipped, 'key')}: changed since, lease expired, or part of a lock.`}`,
+    notes: {
+      ended: (n: number) => `Skips ${plural(n, 'key')} whose lease has expired.`,
+      foreign: (n: number) => `Skips ${plural(n, 'key')} whose lease also has keys that you may not read.`,
+      lock: (n: number) => `Skips ${plural(n, 'key')} of locks or elections.`,
+      keepsLease: (n: number) => `Keeps the current lease of ${plural(n, 'key')}: the earlier lease cannot be used.`,
+      leased: (n: number) => `Deletes ${plural(n, 'key')} with a live lease, which a running program may depend on.`,
+      exists: (n: number) => `Skips ${plural(n, 'existing key')} with another value.`,
+      hasLease: (n: number) =>
+        `Skips ${plural(n, 'key')} with a lease. The command tsetcd import can grant new leases.`,
+    },
+  },
+
+  restore: {
+    menu: 'Restore this prefix to…',
+    title: 'Restore a prefix',
+    prefix: 'Prefix (empty for all keys)',
+    button: 'Restore',
+    about: 'Writes the keys as they were then, and deletes those that were created since. This can be undone.',
+    time: 'Time',
+    revision: 'or revision',
+    noTarget: 'Enter a time in the past, or a revision.',
+    chosen: (revision: number) => `Restores the keys to revision ${formatThousands(revision)}.`,
+    compacted: 'That revision is compacted: choose a later one, or restore a backup.',
+  },
+
+  import: {
+    menu: 'Import a file…',
+    title: 'Import a file',
+    button: 'Import',
+    file: 'File: an export, JSON, YAML, CSV or .env',
+    prefix: 'Prefix (optional): replaces the prefix of an export, and is prepended to the keys of other files',
+    overwrite: 'Overwrite existing keys',
+    noFile: 'Choose a file.',
+    tooLarge: (max: string) => `The console imports files up to ${max}. Use the command tsetcd import.`,
+  },
+
+  compare: {
+    menu: 'Compare with…',
+    button: 'Compare',
+    other: 'Other prefix',
+    only: (prefix: string) => `only in ${prefix}`,
+    different: 'different',
+    legend: (same: number, left: string, right: string) =>
+      `${plural(same, 'key')} with equal values. In a diff, − is ${left} and + is ${right}`,
   },
 
   remove: {
@@ -637,7 +736,7 @@ export const englishTexts = {
       ['m', 'actions for a prefix or key'],
       ['e', 'edit the key'],
       ['n', 'new key'],
-      ['1 – 5', 'change the view'],
+      ['1 – 6', 'change the view'],
       ['?', 'this list'],
     ],
   },

@@ -127,7 +127,7 @@ describe('a deletion', () => {
     await deleted;
     const done = keys - (await left());
     expect(done).toBeGreaterThan(0);
-    const [found] = (await visitor.ask('interrupted', { own: [] })).changes;
+    const [found] = (await visitor.ask('interrupted', {})).changes;
     expect(found).toMatchObject({ id: 'mine', batch: deletion, revision, done });
     expect((await visitor.lines('carryOut', { batch: deletion, revision, back: true })).at(-1)).toMatchObject({
       done,

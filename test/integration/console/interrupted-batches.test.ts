@@ -6,12 +6,8 @@ import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
 import { Client, op } from '../../../src/client/client.ts';
 import type { ClusterAccess } from '../../../src/console/access.ts';
 import { BatchRunScheduler } from '../../../src/console/batch-runs.ts';
-import {
-  handleApplyBatch,
-  handleForgetBatch,
-  handleListInterrupted,
-  handlePlanBatch,
-} from '../../../src/console/methods/batch.ts';
+import { handleApplyBatch, handleForgetBatch, handlePlanBatch } from '../../../src/console/methods/batch.ts';
+import { handleListInterrupted, handleListRecent } from '../../../src/console/methods/changes.ts';
 import type { ConsoleRequest } from '../../../src/console/methods/request.ts';
 import type {
   ConsoleParams,
@@ -68,8 +64,8 @@ class Served {
     return last;
   }
 
-  async interrupted(access = this.access, own: readonly string[] = []): Promise<readonly JobSummary[]> {
-    return (await handleListInterrupted(this.question<'interrupted'>({ own }, access))).changes;
+  async interrupted(access = this.access): Promise<readonly JobSummary[]> {
+    return (await handleListInterrupted(this.question<'interrupted'>({}, access))).changes;
   }
 
   async plan(batch: KeyBatchOperation): Promise<number> {
@@ -209,12 +205,12 @@ it('a deletion whose page goes during the last transaction can be undone', async
   expect(served.runs.unfinished).toEqual([{ keys: ['d/'], revision }]);
 });
 
-it('a deletion that has ended is offered to the tab that began it', async () => {
+it('a deletion that has ended is not offered again, but is among the recent changes', async () => {
   await fill();
   const served = new Served();
   await served.carryOut({ batch: deletion, revision: await served.plan(deletion), id: 'mine' });
   expect(await served.interrupted()).toEqual([]);
-  const [change] = await served.interrupted(visitor.access, ['mine']);
+  const [change] = (await handleListRecent(served.question<'recent'>({}, visitor.access))).changes;
   expect(change).toMatchObject({ id: 'mine', done: keys, state: 'done' });
 });
 

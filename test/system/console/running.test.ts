@@ -161,8 +161,8 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
     await bar.getByText('6,000 keys deleted').waitFor(patient);
     expect(await count(client)).toBe(0);
     await page.reload();
-    await bar.getByText('6,000 keys deleted').waitFor();
-    await bar.getByRole('button', { name: 'Undo' }).click();
+    await page.getByRole('link', { name: 'Recent changes' }).click();
+    await page.getByRole('main').getByRole('button', { name: 'Undo' }).first().click();
     await bar.getByText('6,000 keys brought back').waitFor(patient);
     expect(await count(client)).toBe(all);
     await page.context().close();

@@ -3,7 +3,16 @@ import { planWrite } from '../../../src/bulk/planned-change.ts';
 import { type Job, JobStore, stateAfterRun } from '../../../src/console/jobs.ts';
 
 const add = (jobs: JobStore, id: string, user = ''): Job =>
-  jobs.add({ id, user, plan: id, cluster: '', batch: { what: 'delete', ranges: [] }, revision: 1, ranges: [] });
+  jobs.add({
+    id,
+    user,
+    plan: id,
+    cluster: '',
+    batch: { what: 'delete', ranges: [] },
+    revision: 1,
+    time: 0,
+    ranges: [],
+  });
 
 it.each([
   ['planned', false, 'none', 'planned'],

@@ -47,37 +47,15 @@ export function useUntrackedBatches(feed: ChangeFeedClient): readonly RunningBat
 const shownBatches = new Set<string>();
 /** The event that is sent to the window when a change is not shown any more. */
 const batchHiddenEvent = 'console-change-left';
-/** The name under which this tab keeps the ids of its last deletions, so that it finds them when it is loaded again. */
-const deletionsStorageKey = 'deletions';
-const deletionsMax = 3;
 /** Pause before the server is asked again after a failure, ms. */
 const retryMs = 5_000;
-
-const ownDeletions = (): readonly string[] => sessionStorage.getItem(deletionsStorageKey)?.match(/\S+/g) ?? [];
-
-/** Notes a deletion that begins, so that this tab can undo it even when it is loaded again. */
-export function rememberDeletionForUndo(id: string): void {
-  const others = ownDeletions().filter((one) => one !== id);
-  sessionStorage.setItem(deletionsStorageKey, [...others, id].slice(-deletionsMax).join(' '));
-}
-
-/** The user has closed the bar of a change. */
-export function dismissJob({ id, batch, revision }: JobSummary): void {
-  const others = ownDeletions().filter((one) => one !== id);
-  sessionStorage.setItem(deletionsStorageKey, others.join(' '));
-  // Without an answer, another page offers it again.
-  callConsoleApi('forget', { batch, revision }).catch(() => undefined);
-}
 
 /** The dialog of a change has closed: if it is interrupted, it gets a bar. */
 export function markBatchDialogClosed(id: string): void {
   if (shownBatches.delete(id)) dispatchEvent(new Event(batchHiddenEvent));
 }
 
-/**
- * Calls `onChanges` with the interrupted changes of this user that no part of this page shows, and
- * with the deletions that this tab could undo before it was loaded again.
- */
+/** Calls `onChanges` with the interrupted changes of this user that no part of this page shows. */
 export function useInterruptedBatches(
   feed: ChangeFeedClient,
   onChanges: (changes: readonly JobSummary[]) => void,
@@ -90,14 +68,13 @@ export function useInterruptedBatches(
     let timer: ReturnType<typeof setTimeout> | undefined;
     const look = (): void => {
       clearTimeout(timer);
-      callConsoleApi('interrupted', { own: ownDeletions() }, gone.signal).then(
+      callConsoleApi('interrupted', {}, gone.signal).then(
         ({ changes }) => latest.current(changes.filter(({ id }) => !shownBatches.has(id))),
         () => {
           if (!gone.signal.aborted) timer = setTimeout(look, retryMs);
         },
       );
     };
-    if (ownDeletions().length > 0) look();
     const stop = feed.listen(({ interrupted = [] }) => {
       if (interrupted.join() === told) return;
       told = interrupted.join();

@@ -4,14 +4,14 @@ import { useEffect, useState } from 'preact/hooks';
 import type { BatchPlan, JsonBytes, CopyMoveBatch } from '../../protocol.ts';
 import { markBatchDialogClosed, formatBatchProgress, useBatchRunner } from './batch.ts';
 import { toDisplayString } from '../bytes.ts';
-import { KeyNameList } from './key-name-list.tsx';
+import { KeyNameList, SkippedKeys } from './key-name-list.tsx';
 import { MissingSeparatorWarning } from '../tree/missing-separator.tsx';
 import { Dialog, Notice } from '../components.tsx';
 import { useNavigationGuard } from '../route.ts';
 import { callConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
 
-/** Names that are shown of keys in the way, or of skipped ones. */
+/** Names that are shown of conflicting keys. */
 const shownMax = 20;
 
 export interface CopyMoveDialogProps {
@@ -110,12 +110,7 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
             {returning ? t.transfer.returned(state?.done ?? 0) : halfway(state?.done ?? 0, plan?.total ?? 0)}
           </Notice>
         )}
-        {isOver && state.lost > 0 && (
-          <>
-            <Notice kind="bad">{returning ? t.transfer.notBack(state.lost) : t.transfer.left(state.lost)}</Notice>
-            <KeyNameList keys={state.lostKeys.slice(0, shownMax)} total={state.lost} />
-          </>
-        )}
+        <SkippedKeys state={state} text={returning ? t.transfer.notBack : t.transfer.left} />
         <footer>
           <button type="button" onClick={close}>
             {writing ? t.batch.stop : begun ? t.close : t.cancel}

@@ -8,9 +8,9 @@ import type {
   JobSummary,
   DisplayedKeyRevision,
 } from '../../protocol.ts';
-import { rememberDeletionForUndo, formatBatchProgress, useBatchRunner } from './batch.ts';
+import { formatBatchProgress, useBatchRunner } from './batch.ts';
 import { toDisplayString } from '../bytes.ts';
-import { KeyNameList } from './key-name-list.tsx';
+import { KeyNameList, SkippedKeys } from './key-name-list.tsx';
 import { Dialog, Notice, usePolling } from '../components.tsx';
 import { useNavigationGuard } from '../route.ts';
 import { callConsoleApi } from '../api-client.ts';
@@ -48,7 +48,6 @@ export function DeleteKeysDialog({ ranges, seen, onClose }: DeleteKeysDialogProp
   });
   const close = (): void => onClose(!begun || (isOver && state.done === 0) ? undefined : summarize(state));
   const remove = async (): Promise<void> => {
-    rememberDeletionForUndo(id);
     const last = await run({ batch, revision });
     if (last?.lost === 0) onClose(summarize(last));
   };
@@ -80,12 +79,7 @@ export function DeleteKeysDialog({ ranges, seen, onClose }: DeleteKeysDialogProp
         )}
         {error !== undefined && <Notice kind="bad">{error.message}</Notice>}
         {failure !== '' && <Notice kind="bad">{failure.includes('compacted') ? t.batch.compacted : failure}</Notice>}
-        {isOver && state.lost > 0 && (
-          <>
-            <Notice kind="bad">{t.remove.left(state.lost)}</Notice>
-            <KeyNameList keys={state.lostKeys.slice(0, quickMax)} total={state.lost} />
-          </>
-        )}
+        <SkippedKeys state={state} text={t.remove.left} />
         <footer>
           <button type="button" onClick={close}>
             {busy ? t.batch.stop : isOver ? t.close : t.cancel}

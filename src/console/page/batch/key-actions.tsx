@@ -1,15 +1,19 @@
 /** Runs actions on keys and folders from all views, with one dialog at a time. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { AccessRange, JsonBytes } from '../../protocol.ts';
+import type { AccessRange, JobSummary, JsonBytes } from '../../protocol.ts';
 import { jsonPrefixRange, jsonBytesEqual } from '../bytes.ts';
 import { type UndoableDeletion, DeleteKeysDialog, type DeleteKeysDialogProps } from './delete-dialog.tsx';
 import { EditDialog } from '../value/edit-dialog.tsx';
 import { CopyMoveDialog, type CopyMoveDialogProps } from './copy-move-dialog.tsx';
+import { CompareDialog } from './compare-dialog.tsx';
+import { ImportDialog } from './import-dialog.tsx';
+import { RestoreDialog } from './restore-dialog.tsx';
 import { isKeyInJsonRange } from '../tree/tree-node.ts';
 
 export type KeyAction =
-  | { readonly what: 'create'; readonly prefix: string }
+  | { readonly what: 'create' | 'import'; readonly prefix: string }
+  | { readonly what: 'restore' | 'compare'; readonly prefix: JsonBytes }
   | ({ readonly what: 'delete' } & Omit<DeleteKeysDialogProps, 'onClose'>)
   | ({ readonly what: 'copy' | 'move' } & Omit<CopyMoveDialogProps, 'what' | 'onClose'>);
 
@@ -26,22 +30,25 @@ export interface KeyActionsOptions {
   readonly onChoose: (key: JsonBytes | undefined) => void;
   /** Called after many keys were written or deleted. */
   readonly onDone: () => void;
-  /** Called with a deletion that can be undone. */
-  readonly onDeleted: (deletion: UndoableDeletion) => void;
+  /** Called with a deletion, restore or import, whose undo is offered at once. */
+  readonly onDeleted: (job: JobSummary) => void;
 }
 
 export function useKeyActions({ chosen, onChoose, onDone, onDeleted }: KeyActionsOptions): KeyActions {
   const [action, start] = useState<KeyAction>();
   const close = (): void => start(undefined);
   const removed = (done: UndoableDeletion | undefined): void => {
-    close();
-    if (done === undefined) return;
-    onDeleted(done);
-    onDone();
+    applied(done);
     const isGone = ({ start: from, end, single }: AccessRange): boolean =>
       chosen !== undefined &&
       (single === true ? jsonBytesEqual(from, chosen) : isKeyInJsonRange(chosen, { start: from, end }));
-    if (done.batch.ranges.some(isGone)) onChoose(undefined);
+    if (done?.batch.ranges.some(isGone) === true) onChoose(undefined);
+  };
+  const applied = (job: JobSummary | undefined): void => {
+    close();
+    if (job === undefined) return;
+    onDeleted(job);
+    onDone();
   };
   return {
     start,
@@ -58,6 +65,9 @@ export function useKeyActions({ chosen, onChoose, onDone, onDeleted }: KeyAction
           />
         )}
         {action?.what === 'delete' && <DeleteKeysDialog {...action} onClose={removed} />}
+        {action?.what === 'import' && <ImportDialog prefix={action.prefix} onClose={applied} />}
+        {action?.what === 'restore' && <RestoreDialog prefix={action.prefix} onClose={applied} />}
+        {action?.what === 'compare' && <CompareDialog prefix={action.prefix} onClose={close} />}
         {(action?.what === 'copy' || action?.what === 'move') && (
           <CopyMoveDialog
             {...action}

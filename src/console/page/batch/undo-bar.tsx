@@ -1,24 +1,17 @@
 /**
- * Shows after a deletion how many keys are gone, and offers to undo it. Also shows changes of many
- * keys that other pages have begun, and offers to finish or undo those that were interrupted.
+ * Shows after a deletion, restore or import how many keys it changed, and offers to undo it. Also
+ * shows changes of many keys that other pages have begun, and offers to finish or undo those that were interrupted.
  */
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
-import type { JobSummary, RunningBatch } from '../../protocol.ts';
-import {
-  dismissJob,
-  rememberDeletionForUndo,
-  formatBatchProgress,
-  useBatchRunner,
-  useInterruptedBatches,
-  useUntrackedBatches,
-} from './batch.ts';
+import { useEffect, useState } from 'preact/hooks';
+import type { JobSummary, JsonBytes, KeyBatchOperation, RunningBatch } from '../../protocol.ts';
+import { formatBatchProgress, useBatchRunner, useInterruptedBatches, useUntrackedBatches } from './batch.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { EscapedBytes } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import { formatThousands, t } from '../texts.ts';
 
-/** Deletions of this page that can be undone at the same time. A further one replaces the oldest. */
+/** Changes of this page that have a bar at the same time. Earlier ones are in the recent changes. */
 const offeredMax = 3;
 
 interface UndoOffer {
@@ -27,12 +20,18 @@ interface UndoOffer {
   readonly isOwn: boolean;
   /** `begun`: the user undoes or finishes it, and that has not ended. */
   readonly state: 'offered' | 'begun' | 'over';
+  /** Set if the bar begins with the undo. It then replaces another bar of the same change. */
+  readonly undoAt?: number;
 }
 
 export interface UndoBars {
   readonly bars: JSX.Element;
-  /** Adds the bar of a deletion. */
-  readonly add: (deletion: JobSummary) => void;
+  /** Adds the bar of a change. */
+  readonly add: (change: JobSummary) => void;
+  /** Undoes a change in a bar, which stays when the user opens another view. */
+  readonly start: (change: JobSummary) => void;
+  /** Changes when a bar has begun or ended a run. */
+  readonly version: number;
   /** An undo has begun, and not all its keys are back. */
   readonly begun: boolean;
 }
@@ -44,6 +43,7 @@ export interface UndoBars {
 export function useUndoBars(feed: ChangeFeedClient): UndoBars {
   const unfollowed = useUntrackedBatches(feed);
   const [offers, setOffers] = useState<readonly UndoOffer[]>([]);
+  const [version, setVersion] = useState(0);
   useInterruptedBatches(feed, (changes) =>
     setOffers((before) => {
       const kept = before.filter(
@@ -63,23 +63,40 @@ export function useUndoBars(feed: ChangeFeedClient): UndoBars {
         { change, isOwn: true, state: 'offered' },
       ];
     });
-  const note = (id: string, state: UndoOffer['state']): void =>
+  const start = (change: JobSummary): void =>
+    setOffers((before) => [
+      ...before.filter((one) => one.change.id !== change.id && one.state !== 'over'),
+      { change, isOwn: true, state: 'begun', undoAt: performance.now() },
+    ]);
+  const note = (id: string, state: UndoOffer['state']): void => {
     setOffers((before) => before.map((one) => (one.change.id === id ? { ...one, state } : one)));
-  const close = (job: JobSummary): void => {
-    setOffers((before) => before.filter(({ change }) => change.id !== job.id));
-    dismissJob(job);
+    setVersion((n) => n + 1);
+  };
+  const close = ({ id, batch, revision }: JobSummary): void => {
+    setOffers((before) => before.filter(({ change }) => change.id !== id));
+    // Without an answer, another page offers it again.
+    callConsoleApi('forget', { batch, revision }).catch(() => undefined);
+    setVersion((n) => n + 1);
   };
   return {
     add,
+    start,
+    version,
     begun: offers.some(({ state }) => state === 'begun'),
     bars: (
       <div class="undos">
         {unfollowed.map((running) => (
           <RunningBar key={running.id} running={running} />
         ))}
-        {offers.map(({ change }) => (
+        {offers.filter(({ isOwn }) => isOwn).length >= offeredMax && (
+          <div class="undo" role="status">
+            <a href="#changes">{t.changes.earlier}</a>
+          </div>
+        )}
+        {offers.map(({ change, undoAt }) => (
           <OfferBar
-            key={change.id}
+            key={`${change.id} ${undoAt}`}
+            undoesAtOnce={undoAt !== undefined}
             change={change}
             onBegun={(begun) => note(change.id, begun ? 'begun' : 'over')}
             onClose={() => close(change)}
@@ -114,29 +131,31 @@ function RunningBar({ running }: { running: RunningBatch }): JSX.Element {
 }
 
 interface OfferBarProps {
+  readonly undoesAtOnce: boolean;
   readonly change: JobSummary;
   /** Called with true when the user undoes or finishes the change, and with false when that has ended. */
   readonly onBegun: (begun: boolean) => void;
   readonly onClose: () => void;
 }
 
-function OfferBar({ change, onBegun, onClose }: OfferBarProps): JSX.Element {
+function OfferBar({ change, undoesAtOnce, onBegun, onClose }: OfferBarProps): JSX.Element {
   const { batch, revision } = change;
   const { state, error, busy, run } = useBatchRunner();
   /** Whether the user undoes the change, or finishes it. */
-  const [undoing, setUndoing] = useState(change.state === 'undo-interrupted');
+  const [undoing, setUndoing] = useState(undoesAtOnce || change.state === 'undo-interrupted');
   const isOver = !busy && state?.end === true;
   const isBack = isOver && undoing;
   const isWhole = change.state === 'done' || (isOver && !undoing);
   const carryOut = async (back: boolean): Promise<void> => {
     setUndoing(back);
     onBegun(true);
-    if (batch.what === 'delete') rememberDeletionForUndo(change.id);
     if ((await run({ batch, revision, back }))?.end === true) onBegun(false);
   };
+  useEffect(() => void (undoesAtOnce && carryOut(true)), []);
   const textOf = (): string => {
     const { done, lost } = state ?? { done: 0, lost: 0 };
     if (busy) return formatBatchProgress(state, undoing ? t.remove.undoing(done) : t.batch.soFar(done));
+    if (isBack && batch.what !== 'delete' && batch.what !== 'move') return t.changes.undone(done, lost);
     if (isBack) return t.remove.back(done) + (lost > 0 ? ` ${t.remove.notBack(lost)}` : '');
     if (isOver) return t.batch.finished[batch.what](done) + (lost > 0 ? ` ${t.remove.left(lost)}` : '');
     if (undoing) return t.batch.notBack;
@@ -171,9 +190,16 @@ function errorText(error: string, { batch }: JobSummary, undoing: boolean, done:
   return undoing ? t.batch.notUndone : t.batch.notFinished;
 }
 
-/** The keys or folders of a change. */
-function BatchKeyNames({ batch }: Pick<JobSummary, 'batch'>): JSX.Element {
-  const names = batch.what === 'delete' ? batch.ranges.slice(0, 1).map(({ start }) => start) : [batch.from, batch.to];
+function listKeyNames(batch: KeyBatchOperation): readonly JsonBytes[] {
+  if (batch.what === 'delete') return batch.ranges.slice(0, 1).map(({ start }) => start);
+  if (batch.what === 'import') return batch.prefix === '' ? [batch.name] : [batch.name, batch.prefix];
+  if (batch.what === 'rollback') return [batch.prefix === '' ? t.tree.root : batch.prefix];
+  return batch.what === 'put' ? [batch.key] : [batch.from, batch.to];
+}
+
+/** The keys or prefixes of a change. */
+export function BatchKeyNames({ batch }: Pick<JobSummary, 'batch'>): JSX.Element {
+  const names = listKeyNames(batch);
   const more = batch.what === 'delete' ? batch.ranges.length - 1 : 0;
   return (
     <>

@@ -7,13 +7,14 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { JsonBytes, JsonKeyValue } from '../../protocol.ts';
 import { toDisplayString } from '../bytes.ts';
 import type { TextEditor } from '../editor.ts';
-import { findJsonSyntaxError, guessTextLanguage, type TextLanguage } from './value-layout.ts';
+import { findJsonSyntaxError, guessTextLanguage, intendedLanguage, type TextLanguage } from './value-layout.ts';
 import { type KeyExpiry, KeyExpiryFields, parseKeyExpiry } from './key-expiry-fields.tsx';
 import { Dialog, Notice } from '../components.tsx';
 import { useNavigationGuard } from '../route.ts';
 import { WriteReview } from './write-review.tsx';
 import { isWriteAwaitingLogin } from '../session.ts';
-import { toEditableText } from './editable-text.ts';
+import { type EditableText, toEditableText } from './editable-text.ts';
+import { hasConflictMarkers, mergeTexts } from './text-merge.ts';
 import { TextField } from './text-field.tsx';
 import { t } from '../texts.ts';
 import { findYamlSyntaxError } from './yaml-check.ts';
@@ -29,7 +30,13 @@ export interface EditDialogProps {
 }
 
 export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialogProps): JSX.Element {
-  const original = typeof pair?.value === 'string' ? pair.value : value;
+  /** The version that the text is based on: after a merge, that of the other writer. */
+  const [base, setBase] = useState(pair);
+  /** The number of conflicts of the last merge. */
+  const [conflicts, setConflicts] = useState<number>();
+  /** Somebody else has written the key, and the user has not merged that. */
+  const [isOutdated, setOutdated] = useState(false);
+  const original = typeof base?.value === 'string' ? base.value : value;
   const [language, setLanguage] = useState<TextLanguage>(() => guessTextLanguage(original));
   /** The user has chosen the language. */
   const [isChosen, setChosen] = useState(false);
@@ -56,17 +63,22 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
       // The user may continue to write while a long text is checked.
       do {
         text = editor.current?.text ?? '';
-        const problem = await syntaxError(text, language, stop.signal);
-        // A text that only looks like YAML, such as a list of remarks, had errors before.
-        const isOther =
-          problem !== undefined && !isChosen && (await syntaxError(form.text, language, stop.signal)) !== undefined;
-        if (problem !== undefined && !isOther) throw new Error(t.edit.invalid(t.edit.checks[language], problem));
+        if ((conflicts ?? 0) > 0 && hasConflictMarkers(text)) throw new Error(t.edit.markers);
+        const isGuessed = !isChosen && language === 'text';
+        const checked = isGuessed ? intendedLanguage(key, text) : language;
+        const problem = await syntaxError(text, checked, stop.signal);
+        if (problem === undefined) continue;
+        // A text that only looks like YAML or JSON, such as a list of remarks, had errors before.
+        const lookedAlike = !isChosen && original !== '' && (!isGuessed || intendedLanguage(key, original) === checked);
+        if (lookedAlike && (await syntaxError(form.text, checked, stop.signal)) !== undefined) continue;
+        if (isGuessed) speak(checked);
+        throw new Error(t.edit.invalid(t.edit.checks[checked], problem));
       } while (text !== (editor.current?.text ?? ''));
     } finally {
       setChecking((now) => (now === stop ? undefined : now));
     }
     stop.signal.throwIfAborted();
-    const stored = editor.current?.changed === true ? form.stored(text) : original;
+    const stored = editor.current?.changed === true || base !== pair ? form.stored(text) : original;
     if (pair !== undefined && stored === original) throw new Error(t.edit.same);
     parseKeyExpiry(life);
     setReviewed(stored);
@@ -78,6 +90,18 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
     setChosen(true);
     setForm(changed);
     editor.current?.replace(changed.text, next);
+  };
+  const merge = (theirs: JsonKeyValue): void => {
+    const layOut = (text: JsonBytes | undefined): EditableText =>
+      toEditableText(typeof text === 'string' ? text : '', language);
+    const next = layOut(theirs.value);
+    const merged = mergeTexts({ base: layOut(original).text, mine: layOut(reviewed).text, theirs: next.text });
+    editor.current?.replace(merged.text, language);
+    setForm(next);
+    setBase(theirs);
+    setConflicts(merged.conflicts);
+    setOutdated(false);
+    setReviewed(undefined);
   };
   const mustStay = (): boolean => {
     const isChanged = editor.current?.changed === true || name !== prefix;
@@ -109,10 +133,15 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
       {reviewed !== undefined && (
         <WriteReview
           name={key}
-          seen={pair}
+          seen={base}
+          stale={isOutdated}
+          onMerge={pair === undefined ? undefined : merge}
           value={reviewed}
           life={pair === undefined ? parseKeyExpiry(life) : undefined}
-          onBack={() => setReviewed(undefined)}
+          onBack={(hadConflict) => {
+            setOutdated(isOutdated || hadConflict);
+            setReviewed(undefined);
+          }}
           onSent={setSent}
           onDone={() => onClose(key)}
         />
@@ -137,6 +166,9 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
               onInput={(event) => setName(event.currentTarget.value)}
             />
           </label>
+        )}
+        {conflicts !== undefined && (
+          <Notice kind={conflicts === 0 ? 'good' : 'info'}>{t.edit.merged(conflicts)}</Notice>
         )}
         <TextField
           label={t.edit.value}

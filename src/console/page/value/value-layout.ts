@@ -23,6 +23,16 @@ export function guessTextLanguage(text: string): TextLanguage {
   return /^(---\s*$|[\w./-]+:(\s|$))/m.test(text) && text.trim().includes('\n') ? 'yaml' : 'text';
 }
 
+/** The language that the extension of a key promises. */
+export function languageByName(key: JsonBytes): TextLanguage | undefined {
+  const name = typeof key === 'string' ? key.trim() : '';
+  return /\.json$/i.test(name) ? 'json' : /\.ya?ml$/i.test(name) ? 'yaml' : undefined;
+}
+
+/** The language that a value is meant to have, even with errors. `{{` begins a template, `[name]` a section. */
+export const intendedLanguage = (key: JsonBytes, text: string): TextLanguage =>
+  languageByName(key) ?? (/^\s*(\{(?!\{)|\[\s*["{[])/.test(text) ? 'json' : 'text');
+
 export function findJsonSyntaxError(text: string): string | undefined {
   try {
     JSON.parse(text);

@@ -7,7 +7,9 @@ import { useEffect, useState } from 'preact/hooks';
 import type { ConsoleParams, JsonBytes, JsonKeyValue } from '../../protocol.ts';
 import { jsonBytesEqual } from '../bytes.ts';
 import { DiffView } from './diff-view.tsx';
-import { Notice, useUnmountSignal } from '../components.tsx';
+import { detectLineEndings } from './editable-text.ts';
+import { findJsonSyntaxError, languageByName } from './value-layout.ts';
+import { EscapedBytes, Notice, useUnmountSignal } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
 import { ConsoleRequestError } from '../request-error.ts';
@@ -21,7 +23,9 @@ export interface WriteReviewProps {
   readonly life?: Pick<ConsoleParams<'save'>, 'ttl' | 'lease'> | undefined;
   /** The page may show an old value: read the current one first. */
   readonly stale?: boolean;
-  readonly onBack?: () => void;
+  readonly onBack?: (hadConflict: boolean) => void;
+  /** Offers to merge with a text that somebody else has written. */
+  readonly onMerge?: ((theirs: JsonKeyValue) => void) | undefined;
   /** Called when the value may be stored from now on, and when it is certain that it is not. */
   readonly onSent?: (mayBeStored: boolean) => void;
   /** `theirs`: the user keeps what somebody else wrote. */
@@ -40,6 +44,7 @@ export function WriteReview({
   life,
   stale = false,
   onBack,
+  onMerge,
   onSent,
   onDone,
 }: WriteReviewProps): JSX.Element {
@@ -77,8 +82,25 @@ export function WriteReview({
       setTheirs({ pair });
     }
   };
+  const other = theirs?.pair;
+  const isMergeable =
+    onMerge !== undefined && typeof other?.value === 'string' && detectLineEndings(other.value) !== 'mixed';
+  const isBrokenJson =
+    typeof value === 'string' && languageByName(name) === 'json' && findJsonSyntaxError(value) !== undefined;
   return (
     <>
+      {seen === undefined && (
+        <p>
+          {t.edit.name}:{' '}
+          <code>
+            <EscapedBytes value={name} />
+          </code>
+        </p>
+      )}
+      {seen === undefined && typeof name === 'string' && name !== name.trim() && (
+        <Notice kind="bad">{t.edit.blankInName}</Notice>
+      )}
+      {isBrokenJson && <Notice kind="bad">{t.edit.brokenJson}</Notice>}
       {theirs !== undefined && <Notice kind="bad">{conflictText(seen, theirs)}</Notice>}
       {!(stale && waiting) && <DiffView before={there?.value ?? ''} after={value} />}
       {error !== '' && <Notice kind="bad">{error}</Notice>}
@@ -89,8 +111,13 @@ export function WriteReview({
           </button>
         )}
         {onBack !== undefined && (
-          <button type="button" onClick={onBack}>
+          <button type="button" onClick={() => onBack(theirs !== undefined)}>
             {t.edit.back}
+          </button>
+        )}
+        {isMergeable && (
+          <button type="button" class="primary" onClick={() => onMerge(other)}>
+            {t.edit.merge}
           </button>
         )}
         <button

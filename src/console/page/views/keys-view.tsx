@@ -1,7 +1,7 @@
 /** Shows folders or search results on one side, and the chosen key or the table of a prefix on the other. */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { JsonBytes, CurrentUserInfo, SearchQuery, DisplayedKeyRevision } from '../../protocol.ts';
+import type { JobSummary, JsonBytes, CurrentUserInfo, SearchQuery, DisplayedKeyRevision } from '../../protocol.ts';
 import { type KeyAction, parentKeyPrefix, useKeyActions } from '../batch/key-actions.tsx';
 import { jsonBytesMapKey, jsonPrefixRange } from '../bytes.ts';
 import type { ChangeFeedClient } from '../feed.ts';
@@ -14,8 +14,7 @@ import { clipRanges } from '../table/key-rows.ts';
 import { KeyTable, type KeyTableProps } from '../table/key-table.tsx';
 import { Breadcrumbs } from '../tree/breadcrumbs.tsx';
 import { compileMatchPattern, MatchPattern } from '../value/highlight.tsx';
-import type { UndoableDeletion } from '../batch/delete-dialog.tsx';
-import { buildMenuItems, TreeRowMenu, type TreeRowMenuProps } from '../tree/row-menu.tsx';
+import { buildMenuItems, type PrefixActions, TreeRowMenu, type TreeRowMenuProps } from '../tree/row-menu.tsx';
 import { SearchForm, SearchView } from './search-view.tsx';
 import { SelectionBar } from '../tree/selection-bar.tsx';
 import { useTreeSelection } from '../tree/selection.ts';
@@ -32,7 +31,7 @@ export interface KeysViewProps {
   readonly prefix: JsonBytes | undefined;
   readonly onPrefix: (prefix: JsonBytes) => void;
   readonly onChoose: (key: JsonBytes | undefined) => void;
-  readonly onDeleted: (deletion: UndoableDeletion) => void;
+  readonly onDeleted: (job: JobSummary) => void;
 }
 
 export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDeleted }: KeysViewProps): JSX.Element {
@@ -60,6 +59,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
         ? { ...action, seen: [...(action.seen ?? []), shown.current] }
         : action,
     );
+  const compare = (left: JsonBytes): void => start({ what: 'compare', prefix: left });
   const create = (): void => start({ what: 'create', prefix: parentKeyPrefix(chosen ?? prefix, tree.model.separator) });
   useShortcuts((event) => {
     if (event.key !== 'n' || !writes || event.ctrlKey || event.metaKey) return;
@@ -113,6 +113,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
         {chosen === undefined ? (
           <ChosenPrefix
             key={changes}
+            onCompare={compare}
             me={me}
             feed={feed}
             prefix={prefix ?? ''}
@@ -136,6 +137,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
         <TreeRowMenu
           {...menu}
           onAction={!writes ? undefined : start}
+          onCompare={compare}
           onJump={setJumping}
           onClose={() => setMenu(undefined)}
         />
@@ -210,7 +212,9 @@ function TreeBar({ tree, onCreate }: { tree: Tree; onCreate: (() => void) | unde
   );
 }
 
-function ChosenPrefix({ me, ...props }: Omit<KeyTableProps, 'ranges'> & { me: CurrentUserInfo }): JSX.Element {
+type ChosenPrefixProps = Omit<KeyTableProps, 'ranges'> & PrefixActions & { readonly me: CurrentUserInfo };
+
+function ChosenPrefix({ me, onCompare, ...props }: ChosenPrefixProps): JSX.Element {
   const { prefix, onAction } = props;
   const within = jsonPrefixRange(prefix);
   const ranges = clipRanges(me.roots, within);
@@ -221,7 +225,7 @@ function ChosenPrefix({ me, ...props }: Omit<KeyTableProps, 'ranges'> & { me: Cu
         <h1 class={prefix === '' ? 'space' : 'space mono'}>
           {prefix === '' ? t.tree.root : <EscapedBytes value={prefix} />}
         </h1>
-        <MenuButton label={t.table.menu} items={buildMenuItems(node, onAction)} />
+        <MenuButton label={t.table.menu} items={buildMenuItems(node, { onAction, onCompare })} />
       </div>
       <KeyTable key={JSON.stringify([prefix, ranges])} ranges={ranges} {...props} />
     </>

@@ -1,0 +1,98 @@
+/** Shows changes without making any: the jobs of a user, their diffs, and the difference of two prefixes. */
+import { KV } from '../../api/gen/methods.ts';
+import { diffKeyValues } from '../../bulk/key-value-diff.ts';
+import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
+import { parseEndpoint } from '../../client/options.ts';
+import { httpGetText } from '../../wire/fetch-text.ts';
+import { clusterCallTimeoutMs, effectiveUserName } from '../access.ts';
+import { listSentChanges, parseBatch, planId, readSorted, summarizeBatch } from '../batch-plans.ts';
+import { BadRequest, parseJsonBytes, parseWireRange } from '../bytes.ts';
+import { isConnectedToOtherCluster } from '../cluster-identity.ts';
+import type { Job } from '../jobs.ts';
+import { KeyDiffCollector } from '../key-diffs.ts';
+import type { ConsoleResponse, JobSummary } from '../protocol.ts';
+import { readCurrentRevision } from '../reads.ts';
+import { type ConsoleRequest, mapWithConcurrency, requireUintField } from './request.ts';
+import { rangesCover, resolveUserPermissions } from './users.ts';
+
+/** Jobs that are checked against the cluster at a time. */
+const checksAtOnce = 8;
+
+type VisitorContext = Pick<ConsoleRequest, 'access' | 'runs' | 'signal'>;
+
+/** Returns the visitor's jobs in the cluster that is reached now, unless they name keys that the visitor may no longer read. */
+async function listVisibleJobs(visitor: VisitorContext, isWanted: (job: Job) => boolean): Promise<readonly Job[]> {
+  const { access, runs, signal } = visitor;
+  const jobs = runs.jobs.of(effectiveUserName(access)).filter(isWanted);
+  if (jobs.length === 0) return [];
+  const { roots, unsure } = await resolveUserPermissions(access, signal);
+  if (unsure === true) throw new BadRequest('the cluster does not say now what you may read');
+  const readable = roots.map(parseWireRange);
+  const isVisible = await mapWithConcurrency(jobs, checksAtOnce, async ({ spec }) => {
+    const isReadable = parseBatch(spec.batch).reads.every((range) => rangesCover(readable, range));
+    return isReadable && !(await isConnectedToOtherCluster(access, spec.cluster, signal));
+  });
+  return jobs.filter((_, i) => isVisible[i]);
+}
+
+function summarizeJob({ spec: { id, batch, revision }, state, done }: Job): JobSummary {
+  return { id, batch: summarizeBatch(batch), revision, state, done };
+}
+
+export async function handleListInterrupted(request: VisitorContext): Promise<ConsoleResponse<'interrupted'>> {
+  return { changes: (await listVisibleJobs(request, (job) => job.isOffered)).map(summarizeJob) };
+}
+
+export async function handleListRecent(request: ConsoleRequest<'recent'>): Promise<ConsoleResponse<'recent'>> {
+  const { access, signal } = request;
+  const options = { timeoutMs: clusterCallTimeoutMs, signal };
+  const jobs = await listVisibleJobs(request, ({ done, state }) => done > 0 || state === 'interrupted');
+  const changes = await mapWithConcurrency(jobs.toReversed(), checksAtOnce, async (job) => {
+    const { batch, revision, time } = job.spec;
+    const key = parseBatch(batch).reads[0]?.key ?? new Uint8Array(1);
+    const oldest = { key, revision: batch.what === 'rollback' ? batch.to : revision, countOnly: true };
+    const read = access.client.call(KV.range, { ...oldest, serializable: true }, options);
+    // Other errors are reported when the diff is opened.
+    const isCompacted = (await read.catch(findEtcdErrorName)) === 'compacted' && job.recorded === undefined;
+    return { ...summarizeJob(job), time, isCompacted };
+  });
+  return { changes };
+}
+
+export async function handleJobDiff(request: ConsoleRequest<'jobDiff'>): Promise<ConsoleResponse<'jobDiff'>> {
+  const plan = planId(request.ask.batch, request.ask.revision);
+  const [job] = await listVisibleJobs(request, ({ spec }) => spec.plan === plan);
+  if (job === undefined) throw new BadRequest('the console no longer knows this change');
+  const diffs = new KeyDiffCollector();
+  for await (const change of listSentChanges(job, request)) diffs.addChange(change);
+  return diffs.list;
+}
+
+export async function handleCompare(request: ConsoleRequest<'compare'>): Promise<ConsoleResponse<'compare'>> {
+  const { access, ask, signal } = request;
+  const [left, right] = [parseJsonBytes(ask.left, 'the first prefix'), parseJsonBytes(ask.right, 'the second prefix')];
+  const context = { ...request, revision: await readCurrentRevision(access, left, signal) };
+  const diffs = new KeyDiffCollector();
+  let same = 0;
+  for await (const diff of diffKeyValues(readSorted(context, left), readSorted(context, right))) {
+    if (diff === undefined) same++;
+    else diffs.add(diff.key, { before: diff.old?.value, after: diff.new?.value });
+  }
+  return { ...diffs.list, same };
+}
+
+/** Asks the members for the newest revision at a time, as `rollback --to` does. */
+export async function handleRevisionAt(request: ConsoleRequest<'revisionAt'>): Promise<ConsoleResponse<'revisionAt'>> {
+  const { access, ask } = request;
+  const second = requireUintField(ask.second, 'the time');
+  const { tls } = access.network;
+  for (const endpoint of access.client.endpoints) {
+    const { address, secure, unix } = parseEndpoint(endpoint, tls !== undefined);
+    if (unix) continue;
+    const revision = await httpGetText(`${secure ? 'https' : 'http'}://${address}/revision?at=${second}`, tls)
+      .then((text) => (JSON.parse(text) as { readonly revision?: unknown }).revision)
+      .catch(() => undefined);
+    if (typeof revision === 'number' && revision > 0) return { revision };
+  }
+  throw new BadRequest('No member knows the revision at that time (etcd stores no times). Enter a revision instead.');
+}

@@ -1,0 +1,33 @@
+/** Imports a file of keys. The server reads it, with the readers of `tsetcd import`. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { type ImportBatch, importFileBytesMax } from '../../protocol.ts';
+import { formatByteSize, toBase64 } from '../bytes.ts';
+import { t } from '../texts.ts';
+import { PrefixField } from './prefix-field.tsx';
+import { PreviewDialog, type PreviewDialogProps } from './preview-dialog.tsx';
+
+export function ImportDialog(props: { prefix: string; onClose: PreviewDialogProps['onClose'] }): JSX.Element {
+  const [file, setFile] = useState<File>();
+  const [prefix, setPrefix] = useState(props.prefix);
+  const [overwrite, setOverwrite] = useState(false);
+  const readBatch = async (): Promise<ImportBatch> => {
+    if (file === undefined) throw new Error(t.import.noFile);
+    if (file.size > importFileBytesMax) throw new Error(t.import.tooLarge(formatByteSize(importFileBytesMax)));
+    const content = { base64: toBase64(new Uint8Array(await file.arrayBuffer())) };
+    return { what: 'import', name: file.name, content, prefix, overwrite };
+  };
+  return (
+    <PreviewDialog title={t.import.title} button={t.import.button} readBatch={readBatch} onClose={props.onClose}>
+      <label>
+        {t.import.file}
+        <input type="file" onInput={(event) => setFile(event.currentTarget.files?.[0])} />
+      </label>
+      <PrefixField label={t.import.prefix} value={prefix} onInput={setPrefix} />
+      <label class="inline">
+        <input type="checkbox" checked={overwrite} onInput={(event) => setOverwrite(event.currentTarget.checked)} />
+        {t.import.overwrite}
+      </label>
+    </PreviewDialog>
+  );
+}

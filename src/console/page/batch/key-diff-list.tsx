@@ -1,0 +1,48 @@
+/** Lists the differences of many keys. Each key opens to the diff of its value. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { KeyDiff, KeyDiffList } from '../../protocol.ts';
+import { jsonBytesMapKey } from '../bytes.ts';
+import { EscapedBytes } from '../components.tsx';
+import { formatThousands, t } from '../texts.ts';
+import { DiffView } from '../value/diff-view.tsx';
+
+export interface KeyDiffsProps {
+  readonly diffs: KeyDiffList;
+  readonly labels?: Readonly<Record<KeyDiff['change'], string>>;
+}
+
+export function KeyDiffs({ diffs: { keys, counts }, labels = t.changes.kinds }: KeyDiffsProps): JSX.Element {
+  const kinds = (['added', 'changed', 'removed'] as const).filter((kind) => counts[kind] > 0);
+  const more = counts.added + counts.changed + counts.removed - keys.length;
+  if (kinds.length === 0) return <p role="status">{t.diff.same}</p>;
+  return (
+    <div class="key-diffs">
+      <p role="status">{kinds.map((kind) => `${formatThousands(counts[kind])} ${labels[kind]}`).join(', ')}</p>
+      <ul class="names">
+        {keys.map((diff) => (
+          <KeyDiffRow key={jsonBytesMapKey(diff.key)} diff={diff} label={labels[diff.change]} />
+        ))}
+        {more > 0 && <li class="quiet">{t.batch.more(formatThousands(more))}</li>}
+      </ul>
+    </div>
+  );
+}
+
+/** Values may be secrets, and take time to compare: they are shown only on request. */
+function KeyDiffRow({ diff: { key, change, values }, label }: { diff: KeyDiff; label: string }): JSX.Element {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <li>
+      <details onToggle={(event) => setOpen(event.currentTarget.open)}>
+        <summary>
+          <span class={`badge ${change}`}>{label}</span>{' '}
+          <span class="mono">
+            <EscapedBytes value={key} />
+          </span>
+        </summary>
+        {isOpen && (values === undefined ? <p class="quiet">{t.changes.tooLarge}</p> : <DiffView {...values} />)}
+      </details>
+    </li>
+  );
+}

@@ -1,0 +1,71 @@
+/** Lists what this user has changed from the console, each change with its diff and its undo. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { JobSummary, RecentChange } from '../../protocol.ts';
+import { callConsoleApi } from '../api-client.ts';
+import { Notice, usePolling } from '../components.tsx';
+import { formatThousands, t } from '../texts.ts';
+import { KeyDiffs } from './key-diff-list.tsx';
+import { BatchKeyNames, type UndoBars } from './undo-bar.tsx';
+
+/** Pause before the list is read again, for the changes of other tabs, ms. */
+const refreshMs = 15_000;
+
+export function RecentChangesView({ undo }: { undo: UndoBars }): JSX.Element {
+  const { value, error } = usePolling((signal) => callConsoleApi('recent', {}, signal), refreshMs, undo.version);
+  return (
+    <div class="page recent">
+      <p class="quiet">{t.changes.about}</p>
+      {error !== undefined && <Notice kind="bad">{error.message}</Notice>}
+      {value?.changes.length === 0 && <p class="quiet centre">{t.changes.none}</p>}
+      <ul class="cards">
+        {value?.changes.map((change) => (
+          <ChangeRow key={change.id} change={change} onUndo={() => undo.start(change)} />
+        ))}
+      </ul>
+    </div>
+  );
+}
+
+function ChangeRow({ change, onUndo }: { change: RecentChange; onUndo: () => void }): JSX.Element {
+  const { batch, state, done, time, isCompacted } = change;
+  const [isOpen, setOpen] = useState(false);
+  const status = state === 'done' ? undefined : t.changes.states[state];
+  const isUndoable = state === 'done' || state === 'interrupted' || state === 'undo-interrupted';
+  return (
+    <li>
+      <div class="bar">
+        <time class="quiet" dateTime={new Date(time).toISOString()}>
+          {new Date(time).toLocaleString()}
+        </time>
+        <strong>{t.changes.actions[batch.what]}</strong>
+        <BatchKeyNames batch={batch} />
+        <span class="quiet">
+          {batch.what === 'rollback' && t.changes.toRevision(formatThousands(batch.to))}
+          {batch.what !== 'put' && t.tree.count(done)}
+        </span>
+        {status !== undefined && <span class="badge">{status}</span>}
+        <span class="space" />
+        {isCompacted ? (
+          <span class="quiet">{t.changes.compacted}</span>
+        ) : (
+          <span class="bar">
+            <button type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+              {t.changes.diff}
+            </button>
+            <button type="button" disabled={!isUndoable} onClick={onUndo}>
+              {t.remove.undo}
+            </button>
+          </span>
+        )}
+      </div>
+      {isOpen && !isCompacted && <ChangeDiff change={change} />}
+    </li>
+  );
+}
+
+function ChangeDiff({ change: { batch, revision } }: { change: JobSummary }): JSX.Element {
+  const { value, error } = usePolling((signal) => callConsoleApi('jobDiff', { batch, revision }, signal), 0);
+  if (error !== undefined) return <Notice kind="bad">{error.message}</Notice>;
+  return value === undefined ? <p class="quiet">{t.loading}</p> : <KeyDiffs diffs={value} />;
+}

@@ -1,0 +1,79 @@
+/** Merges two edits of one text, line by line. */
+import { diffArrays } from 'diff';
+
+/** Longest comparison, ms. After it, the whole text counts as changed. */
+const timeoutMs = 1_000;
+const markers = { mine: '<<<<<<< mine', between: '=======', theirs: '>>>>>>> theirs' } as const;
+
+/** Replaces the lines `[from, to)` of the base. */
+interface Hunk {
+  readonly side: 'mine' | 'theirs';
+  readonly from: number;
+  readonly to: number;
+  readonly lines: readonly string[];
+}
+
+export interface MergedText {
+  /** Where both sides changed the same lines differently, it has both versions between markers. */
+  readonly text: string;
+  readonly conflicts: number;
+}
+
+export const hasConflictMarkers = (text: string): boolean =>
+  text.split('\n').some((line) => line === markers.mine || line === markers.theirs);
+
+/** Unlike in git, changes of adjacent lines do not conflict: in a value, they are separate fields. */
+export function mergeTexts(texts: Readonly<Record<'base' | Hunk['side'], string>>): MergedText {
+  const base = texts.base.split('\n');
+  const hunks = [...findHunks(base, texts.mine, 'mine'), ...findHunks(base, texts.theirs, 'theirs')];
+  hunks.sort((a, b) => a.from - b.from || a.to - b.to);
+  const parts: (readonly string[])[] = [];
+  let conflicts = 0;
+  let at = 0;
+  for (let first = hunks.shift(); first !== undefined; first = hunks.shift()) {
+    const { from } = first;
+    let { to } = first;
+    const group = [first];
+    // Two insertions at one position overlap, too: their order is unknown.
+    for (let next = hunks[0]; next !== undefined && (next.from < to || next.to === from); next = hunks[0]) {
+      group.push(...hunks.splice(0, 1));
+      to = Math.max(to, next.to);
+    }
+    const apply = (side: Hunk['side']): readonly string[] => {
+      let position = from;
+      const lines = group.flatMap((hunk) => {
+        if (hunk.side !== side) return [];
+        const kept = base.slice(position, hunk.from);
+        position = hunk.to;
+        return kept.concat(hunk.lines);
+      });
+      return lines.concat(base.slice(position, to));
+    };
+    const [mine, theirs] = [apply('mine'), apply('theirs')];
+    parts.push(base.slice(at, from));
+    if (group.length === 1 || JSON.stringify(mine) === JSON.stringify(theirs)) parts.push(apply(first.side));
+    else {
+      parts.push([markers.mine], mine, [markers.between], theirs, [markers.theirs]);
+      conflicts++;
+    }
+    at = to;
+  }
+  return { text: [...parts, base.slice(at)].flat().join('\n'), conflicts };
+}
+
+function findHunks(base: string[], edited: string, side: Hunk['side']): Hunk[] {
+  const lines = edited.split('\n');
+  const changes = diffArrays(base, lines, { timeout: timeoutMs });
+  if (changes === undefined) return [{ side, from: 0, to: base.length, lines }];
+  const hunks: Hunk[] = [];
+  let at = 0;
+  for (const { added, removed, value } of changes) {
+    const from = at;
+    if (!added) at += value.length;
+    if (!added && !removed) continue;
+    const last = hunks.at(-1);
+    if (last?.to === from) hunks[hunks.length - 1] = { ...last, to: at, lines: added ? value : last.lines };
+    else hunks.push({ side, from, to: at, lines: added ? value : [] });
+  }
+  return hunks;
+}

@@ -1,0 +1,148 @@
+// Recent changes, restores, imports and comparisons: each preview is what is written, and each job can be undone.
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { utf8Text } from '../../../src/base/bytes.ts';
+import type {
+  BatchPlan,
+  BatchProgressMessage,
+  ImportBatch,
+  JobSummary,
+  KeyBatchOperation,
+  RecentChange,
+} from '../../../src/console/protocol.ts';
+import { visit, type Visitor } from './visitor.ts';
+
+let visitor: Visitor;
+beforeAll(async () => {
+  visitor = await visit();
+});
+afterEach(() => visitor.member.client.delete('', { prefix: true }));
+afterAll(() => visitor.close());
+
+/** Resolves to the last revision. */
+async function put(pairs: Readonly<Record<string, string>>): Promise<number> {
+  let revision = 0;
+  for (const [key, value] of Object.entries(pairs))
+    revision = (await visitor.member.client.put(key, value)).header?.revision ?? 0;
+  return revision;
+}
+async function all(): Promise<Record<string, string>> {
+  const { kvs } = await visitor.member.client.get('', { prefix: true });
+  return Object.fromEntries(kvs.map(({ key, value }) => [utf8Text(key), utf8Text(value)]));
+}
+const preview = (batch: KeyBatchOperation): Promise<BatchPlan> => visitor.ask('plan', { ...batch, withDiff: true });
+const apply = async (batch: KeyBatchOperation, { revision }: BatchPlan): Promise<BatchProgressMessage | undefined> =>
+  (await visitor.lines('carryOut', { batch, revision })).at(-1);
+const undo = async ({ batch, revision }: JobSummary): Promise<BatchProgressMessage | undefined> =>
+  (await visitor.lines('carryOut', { batch, revision, back: true })).at(-1);
+async function newest(): Promise<RecentChange> {
+  const [change] = (await visitor.ask('recent', {})).changes;
+  if (change === undefined) throw new Error('no change is listed');
+  return change;
+}
+async function save(key: string, value: string): Promise<RecentChange> {
+  const expected = (await visitor.member.client.getOne(key))?.modRevision ?? 0;
+  await visitor.ask('save', { key, value, expected });
+  return newest();
+}
+
+describe('saved values', () => {
+  it('have a diff, and are undone from the newest to the oldest', async () => {
+    const [created, first, second] = [await save('k', '1'), await save('k', '2'), await save('k', '3')];
+    expect((await visitor.ask('jobDiff', first)).keys).toEqual([
+      { key: 'k', change: 'changed', values: { before: '1', after: '2' } },
+    ]);
+    expect(await undo(first)).toMatchObject({ done: 0, lostKeys: ['k'] });
+    expect(await all()).toEqual({ k: '3' });
+    for (const change of [second, first, created]) expect(await undo(change)).toMatchObject({ done: 1, lost: 0 });
+    expect(await all()).toEqual({});
+    expect(await newest()).toMatchObject({ state: 'undone' });
+  });
+
+  it('stay undoable when the undo had to skip their key', async () => {
+    const first = await save('k', '1');
+    await save('k', '2');
+    await undo(first);
+    expect((await visitor.ask('recent', {})).changes[1]).toMatchObject({ id: first.id, state: 'done' });
+  });
+
+  it('are listed to their user only, and without an undo after a compaction', async () => {
+    expect(await save('k', '1')).toMatchObject({ isCompacted: false });
+    const authorization = `Bearer ${visitor.served.invite({ ...visitor.access, user: 'ann' })}`;
+    expect((await visitor.post('recent', {}, { authorization })).text).toBe('{"changes":[]}');
+    await visitor.member.client.compact(await put({ other: '' }));
+    expect(await newest()).toMatchObject({ isCompacted: true });
+    await expect(undo(await newest())).rejects.toThrow('compacted');
+  });
+});
+
+it('a restore skips locks and later writes, and is undone', async () => {
+  const { client } = visitor.member;
+  const to = await put({ 'p/changed': '1', 'p/deleted': '2', 'p/raced': '3', q: '4' });
+  const { ID: lease } = await client.grantLease(600);
+  const lock = `p/lock/${lease.toString(16)}`;
+  await client.put(lock, '', { lease });
+  await client.delete('p/deleted');
+  await put({ 'p/changed': 'x', 'p/new': 'x', 'p/raced': 'x', q: 'x' });
+  const batch = { what: 'rollback', prefix: 'p/', to } as const;
+  const plan = await preview(batch);
+  expect(plan).toMatchObject({ notes: { lock: 1 }, diff: { counts: { added: 1, changed: 2, removed: 1 } } });
+  await put({ 'p/raced': 'later' });
+  const before = await all();
+  expect(await apply(batch, plan)).toMatchObject({ done: 3, lostKeys: ['p/raced'] });
+  expect(await all()).toEqual({ 'p/changed': '1', 'p/deleted': '2', 'p/raced': 'later', [lock]: '', q: 'x' });
+  expect(await undo(await newest())).toMatchObject({ done: 3, lost: 0 });
+  expect(await all()).toEqual(before);
+  await expect(preview({ ...batch, to: 1e9 })).rejects.toThrow('does not exist yet');
+});
+
+describe('an import', () => {
+  const file = (name: string, content: string, more?: Partial<ImportBatch>): ImportBatch => ({
+    what: 'import',
+    name,
+    content,
+    prefix: '',
+    overwrite: false,
+    ...more,
+  });
+
+  it('overwrites only on request, and is undone without its file', async () => {
+    await put({ 'p/B': 'old', 'p/C': '3' });
+    const batch = file('app.env', 'B=2\nA=1\nC=3\n', { prefix: 'p/' });
+    expect(await preview(batch)).toMatchObject({ keys: ['p/A'], notes: { exists: 1 } });
+    await apply({ ...batch, overwrite: true }, await preview({ ...batch, overwrite: true }));
+    expect(await all()).toEqual({ 'p/A': '1', 'p/B': '2', 'p/C': '3' });
+    const job = await newest();
+    expect(JSON.stringify(job)).not.toContain('B=2');
+    expect((await visitor.ask('jobDiff', job)).counts).toEqual({ added: 1, changed: 1, removed: 0 });
+    await undo(job);
+    expect(await all()).toEqual({ 'p/B': 'old', 'p/C': '3' });
+  });
+
+  it('writes nothing when the revision of its preview is compacted', async () => {
+    const batch = file('a.yaml', 'k: mine', { overwrite: true });
+    const plan = await preview(batch);
+    await visitor.member.client.compact(await put({ k: 'unseen' }));
+    await expect(apply(batch, plan)).rejects.toThrow('compacted');
+    expect(await all()).toEqual({ k: 'unseen' });
+  });
+
+  it.each([
+    ['a.env', 'A=1\nB=2\nA=3\n', /400.*a\.env:3/],
+    ['a.json', '{"a": ', /400.*a\.json:1/],
+    ['package.json', '', /400.*the file is empty/],
+    ['large.env', `A=${'x'.repeat(1024 * 1024)}`, /400.*too large/],
+  ])('of a bad file %s is refused', async (name, content, message) => {
+    await expect(preview(file(name, content))).rejects.toThrow(message);
+  });
+});
+
+it('a comparison counts all keys, and names the first ones without their prefix', async () => {
+  await put({ 'a/left': '', 'a/same': '1', 'a/x': '1', 'b/right': '', 'b/same': '1', 'b/x': '2' });
+  const { keys, same } = await visitor.ask('compare', { left: 'a/', right: 'b/' });
+  expect(keys.map(({ key, change }) => [key, change])).toEqual([
+    ['left', 'removed'],
+    ['right', 'added'],
+    ['x', 'changed'],
+  ]);
+  expect(same).toBe(1);
+});
