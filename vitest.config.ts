@@ -31,6 +31,23 @@ const files = readdirSync(path('test'), { recursive: true, encoding: 'utf8' })
   .map((file) => `test/${file.replaceAll('\\', '/')}`)
   .map((file) => ({ file, mode: chooseMode(file) }));
 
+/** Crash tests that run a second time, on disks with the rules of Windows (`test/support/windows-disk.ts`). */
+const onWindowsDisk = [
+  'test/unit/server/wal/kill.test.ts',
+  'test/unit/server/bootstrap/{database-file,move-directory,received-database}.test.ts',
+  'test/unit/server/offline/{adopt,restore,storage-version}.test.ts',
+  'test/unit/store/revlog/{failed-sync,kill-then-crash}.test.ts',
+  'test/integration/server/wal/crash.test.ts',
+];
+
+function windowsDiskProject(): TestProjectInlineConfiguration {
+  const setupFiles = [path('test/support/windows-disk-setup.ts')];
+  return {
+    extends: true,
+    test: { ...project('isolated').test, name: 'windows-disk', include: onWindowsDisk, setupFiles },
+  };
+}
+
 function project(mode: Mode): TestProjectInlineConfiguration {
   const include = files.filter((f) => f.mode === mode).map((f) => f.file);
   // Node itself loads the sources and the tests' helpers: see `test/support/type-stripping.mjs`.
@@ -71,10 +88,10 @@ export default defineConfig({
   },
   test: {
     pool: 'forks',
-    setupFiles: ['register-type-stripping.mjs', 'loopback-only.ts', 'clean-up.ts'].map((name) =>
-      path(`test/support/${name}`),
-    ),
-    projects: (['isolated', 'mocking', 'shared'] as const).map(project),
+    setupFiles: ['register-type-stripping.mjs', 'loopback-only.ts', 'clean-up.ts']
+      .concat(process.env['TSETCD_DISK'] === 'windows' ? ['windows-disk-setup.ts'] : [])
+      .map((name) => path(`test/support/${name}`)),
+    projects: [...(['isolated', 'mocking', 'shared'] as const).map(project), windowsDiskProject()],
     sequence: { sequencer: LongestFirst },
     // A busy machine may need this long for a condition to hold.
     expect: { poll: { timeout: 30_000 } },

@@ -94,7 +94,7 @@ function outliveTerminal() {
 
 /** Runs the program that the name it was called by and the first argument ask for. `bundle` gives the exports of a file of dist/. */
 function start(bundle) {
-  const program = basename(process.argv[1]).replace(/\.(js|mjs|cjs)$|-linux-(x64|arm64)$/, '');
+  const program = basename(process.argv[1]).replace(/\.(js|mjs|cjs)$|(-(linux|windows)-(x64|arm64))?(\.exe)?$/i, '');
   const args = process.argv.slice(2);
   outliveTerminal();
   const serves = ['server', 'gateway', 'grpc-proxy'].includes(args[0]);

@@ -1,5 +1,5 @@
 // `npm run package [-- --arch x64] [--only-file] [--out DIR]`: the program as one executable file for Linux, which needs no Node, and that file in a tarball and
-// a Debian package. Two runs on one commit give the same bytes.
+// a Debian package; and one executable file for Windows (`--arch windows-x64`). Runs on Linux. Two runs on one commit give the same bytes.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
@@ -19,12 +19,13 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { buildAll, isBuilt } from './build.mjs';
-import { flagsOf } from './flags.mjs';
+import { flagsOf, misuse } from './flags.mjs';
 import { tarGz } from './package/archives.mjs';
 import { debianPackage } from './package/debian.mjs';
 import { strip, withoutLibatomic } from './package/elf.mjs';
-import { nodeFor } from './package/node-binaries.mjs';
-import { integrity } from './package/node-version.mjs';
+import { nodeFor, unpackNode } from './package/node-binaries.mjs';
+import { integrity, windowsNode } from './package/node-version.mjs';
+import { checkUnderWine, withoutSignature } from './package/windows.mjs';
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '..');
 const flags = flagsOf(fileURLToPath(import.meta.url), {
@@ -32,7 +33,10 @@ const flags = flagsOf(fileURLToPath(import.meta.url), {
   'only-file': { type: 'boolean' },
   out: { type: 'string' },
 });
-const architectures = flags.arch ?? Object.keys(integrity);
+if (process.platform !== 'linux') misuse(fileURLToPath(import.meta.url), 'the executables can be built only on Linux');
+const windowsTarget = 'windows-x64';
+const targets = flags.arch ?? [...Object.keys(integrity), windowsTarget];
+const architectures = targets.filter((target) => target !== windowsTarget);
 const out = resolve(flags.out ?? join(top, 'packages'));
 const { version } = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8'));
 const names = ['etcd', 'etcdctl', 'etcdutl'];
@@ -53,9 +57,9 @@ try {
     const file = join(out, `tsetcd-linux-${arch}`);
     singleFile(host, nodes[arch].file, file, { ...assets, ...compiled(arch, nodes[arch].file) });
     if (flags['only-file'] === true) continue;
-    const licences = `${readFileSync(join(top, 'LICENSE'), 'utf8')}\n${readFileSync(join(top, 'dist/LICENSES.txt'), 'utf8')}\n${'-'.repeat(80)}\n\nNode.js\n\n${nodes[arch].licence}`;
-    archives(arch, readFileSync(file), licences);
+    archives(arch, readFileSync(file), allLicences(nodes[arch]));
   }
+  if (targets.includes(windowsTarget)) windowsProgram(nodes[process.arch], assets);
   const sums = readdirSync(out).map(
     (name) =>
       `${createHash('sha256')
@@ -67,6 +71,22 @@ try {
   console.error(`the files are in ${out}`);
 } finally {
   rmSync(place, { recursive: true, force: true });
+}
+
+function allLicences(node) {
+  const read = (file) => readFileSync(join(top, file), 'utf8');
+  return `${read('LICENSE')}\n${read('dist/LICENSES.txt')}\n${'-'.repeat(80)}\n\nNode.js\n\n${node.licence}`;
+}
+
+/** Without compiled code, which only Windows could make. */
+function windowsProgram(host, assets) {
+  console.error(`making the program for ${windowsTarget}`);
+  const node = join(place, 'node.exe');
+  writeFileSync(node, withoutSignature(unpackNode(windowsNode, join(top, '.cache/node'), 'bin/node.exe')));
+  const file = join(out, `tsetcd-${windowsTarget}.exe`);
+  singleFile(host.file, node, file, assets);
+  checkUnderWine(file, place);
+  if (flags['only-file'] !== true) writeFileSync(join(out, `tsetcd-${windowsTarget}-LICENSES.txt`), allLicences(host));
 }
 
 /** The Node of an architecture, ready to be run or built upon. */

@@ -1,5 +1,5 @@
 // `npm start`, `npm test`, `npm run check` and `npm run cluster`: set up what is missing (dependencies, build), then run in this very process.
-import { execFileSync } from 'node:child_process';
+import { execSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
@@ -18,7 +18,8 @@ function isInstalled() {
 
 if (!isInstalled()) {
   console.error('Installing dependencies; this takes a minute or so, once.');
-  execFileSync('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: top, stdio: ['ignore', 2, 2] });
+  // npm is a batch file on Windows, which only a shell can start.
+  execSync('npm ci --ignore-scripts --no-audit --no-fund', { cwd: top, stdio: ['ignore', 2, 2] });
 }
 const { buildAll, isBuilt } = await import('./build.mjs');
 if (!isBuilt()) {

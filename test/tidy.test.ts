@@ -26,6 +26,7 @@ const modules = [
   'console',
   'console/page',
   'host',
+  'host/platform',
   'commands',
   'server/config',
   'server/wal',
@@ -82,17 +83,40 @@ const allowed: Partial<Record<Module, readonly Module[]>> = {
   raft: ['base'],
   api: ['base', 'raft'],
   store: ['base', 'raft', 'api'],
-  wire: ['base', 'api'],
+  wire: ['base', 'api', 'host/platform'],
   client: ['base', 'api', 'wire'],
   decode: ['base', 'api'],
   template: ['base', 'api', 'decode'],
-  bulk: ['base', 'api', 'wire', 'client', 'decode', 'host'],
-  ops: ['base', 'api', 'wire', 'client', 'bulk', 'host', 'server', ...modules.filter((m) => m.startsWith('server/'))],
-  backup: ['base', 'api', 'wire', 'client', 'store', 'ops', 'server', 'server/offline', 'server/mvcc'],
+  bulk: ['base', 'api', 'wire', 'client', 'decode', 'host', 'host/platform'],
+  ops: [
+    'base',
+    'api',
+    'wire',
+    'client',
+    'bulk',
+    'host',
+    'host/platform',
+    'server',
+    ...modules.filter((m) => m.startsWith('server/')),
+  ],
+  backup: [
+    'base',
+    'api',
+    'wire',
+    'client',
+    'store',
+    'host',
+    'host/platform',
+    'ops',
+    'server',
+    'server/offline',
+    'server/mvcc',
+  ],
   console: ['base', 'api', 'wire', 'client', 'decode', 'bulk'],
   // What runs in the browser knows of the rest only how its server speaks, and how texts are laid out.
   'console/page': ['console', 'decode'],
-  host: ['base'],
+  host: ['base', 'host/platform'],
+  'host/platform': ['base'],
   'server/config': ['base'],
   'server/wal': ['base', 'raft', 'api', 'store'],
   'server/snap': ['base', 'raft', 'api', 'store', 'server/wal'],
@@ -105,11 +129,11 @@ const allowed: Partial<Record<Module, readonly Module[]>> = {
   'server/txn': ['base', 'api', 'store', 'server/mvcc', ...state],
   'server/apply': ['base', 'raft', 'api', 'store', 'server/mvcc', ...state, 'server/txn'],
   'server/consensus': [...belowConsensus],
-  'server/peer': ['server/consensus', 'wire', 'api', 'base', 'raft', ...belowConsensus],
+  'server/peer': ['server/consensus', 'host/platform', 'wire', 'api', 'base', 'raft', ...belowConsensus],
   'server/observe': ['server/consensus', 'server/times', 'wire', ...belowConsensus],
   'server/times': ['server/consensus', 'server/observe', 'wire', ...belowConsensus],
   'server/services': ['server/consensus', 'server/observe', 'server/times', 'wire', 'client', ...belowConsensus],
-  'server/http': ['server/consensus', 'wire', ...belowConsensus],
+  'server/http': ['server/consensus', 'host/platform', 'wire', ...belowConsensus],
   'server/bootstrap': ['server/consensus', ...belowConsensus],
   'server/maintenance': ['server/consensus', ...belowConsensus],
   'server/offline': ['server/bootstrap', ...belowConsensus],
@@ -223,6 +247,29 @@ describe('tidy', () => {
       const hit = bannedGlobals.exec(codeOf(text.get(f)!));
       if (hit) wrong.push(`${f} uses ${hit[0]}`);
     }
+    expect(wrong).toEqual([]);
+  });
+
+  it('only src/host knows how the systems differ', () => {
+    const systemSpecific = [
+      /['"`]\/(proc|sys|bin|dev)\/[^'"`\n]*/,
+      /['"`]\/etc\/(hosts|resolv|ssl|pki)/,
+      /\b(spawn|execFile)(Sync)?\('(sh|bash|cmd)'/,
+      /process\.platform [=!]==|platform\/os\.ts/,
+      /\['(HOME|XDG_\w+|APPDATA)'\]/,
+      /process\.(memoryUsage\(|kill\(process\.pid)/,
+      /\brenameSync\(/,
+    ];
+    // Windows has two separators: `dirname` and `basename` know both. Here, `path` is never a key or a URL.
+    const splitsPath = /\b(path|file|dir)\.(lastIndexOf|split)\('\/'\)/;
+    const handlesFiles = /^(store|server\/(wal|snap|times|bootstrap|offline|start))\//;
+    const wrong = [...text]
+      .filter(([f]) => !f.startsWith('host/'))
+      .flatMap(([f, t]) =>
+        [...systemSpecific, ...(handlesFiles.test(f) ? [splitsPath] : [])].flatMap((pattern) =>
+          (pattern.exec(t) ?? []).slice(0, 1).map((hit) => `${f}: ${hit}`),
+        ),
+      );
     expect(wrong).toEqual([]);
   });
 

@@ -17,7 +17,7 @@ tsetcd backup run --to "$BACKUPS"
 etcdctl put after/backup lost >/dev/null
 
 step 'a damaged backup is refused'
-head -c -100 "$work/backup.db" >"$work/short.db"
+head -c $(($(wc -c <"$work/backup.db") - 100)) "$work/backup.db" >"$work/short.db"
 if etcdutl snapshot restore "$work/short.db" --data-dir "$work/never" 2>"$work/refusal"; then fail 'a short file was restored'; fi
 tail -n 1 "$work/refusal"
 
@@ -45,7 +45,7 @@ want config/20 'value 20'
 want after/backup ''
 now=$(etcdctl put config/21 'value 21' -w json | sed 's/.*"revision":\([0-9]*\).*/\1/')
 [ "$now" -gt "$((revision + 1000000000))" ] || fail "revision $now after $revision: clients that cache would miss changes"
-[ "$(etcdctl endpoint hashkv --cluster -w json | grep -o '"hash":[0-9]*' | sort -u | wc -l)" = 1 ] || fail 'members differ'
+[ "$(etcdctl endpoint hashkv --cluster -w json | grep -o '"hash":[0-9]*' | sort -u | wc -l)" -eq 1 ] || fail 'members differ'
 typed 'endpoint hashkv'
 
 step 'a member from a copy of the db of another one'

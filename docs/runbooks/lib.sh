@@ -4,6 +4,15 @@
 # shellcheck shell=bash disable=SC2034
 set -euo pipefail
 
+# macOS has bash 3.2, which lacks associative arrays. Homebrew installs a newer one in one of these places.
+if [ "${BASH_VERSINFO[0]}" -lt 4 ]; then
+  for newer in /opt/homebrew/bin/bash /usr/local/bin/bash; do
+    if [ -x "$newer" ] && [ "$newer" != "$BASH" ]; then exec "$newer" "$0" "$@"; fi
+  done
+  echo 'the runbook scripts need bash 4 or newer; on macOS: brew install bash' >&2
+  exit 1
+fi
+
 work=$(mktemp -d "${TMPDIR:-/tmp}/runbook.XXXXXX")
 server=(etcd)
 scheme=http
@@ -16,7 +25,7 @@ export ETCDCTL_ENDPOINTS
 finish() {
   local status=$?
   trap - EXIT
-  if [ "$status" -eq 0 ] && [ "$(sort -u "$work/typed" | wc -l)" != "$(blocks | tail -n 1 | cut -f 1)" ]; then
+  if [ "$status" -eq 0 ] && [ "$(sort -u "$work/typed" | wc -l | tr -d ' ')" != "$(blocks | tail -n 1 | cut -f 1)" ]; then
     echo "not all of $page was typed, only the blocks" $(sort -nu "$work/typed") >&2
     status=1
   fi
@@ -57,7 +66,7 @@ block() {
   n=$(blocks | grep -F -e "$1" | head -n 1 | cut -f 1)
   [ -n "$n" ] || fail "$page has no block with '$1'"
   echo "$n" >>"$work/typed"
-  blocks | sed -n "s/^$n\t//p"
+  blocks | sed -n "s/^$n"$'\t//p'
 }
 
 # typed TEXT: types the block with that text.

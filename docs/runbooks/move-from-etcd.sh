@@ -15,7 +15,7 @@ lease=$(etcdctl lease grant 3600 | awk '{ print $2 }')
 etcdctl put leased yes --lease "$lease" >/dev/null
 revision=$(etcdctl get config/x -w json | grep -o '"revision":[0-9]*' | grep -o '[0-9]*$')
 at a etcdctl snapshot save "$work/before.db"
-same_hash() { [ "$(etcdctl endpoint hashkv -w json --rev "$revision" | grep -o '"hash":[0-9]*' | sort -u | wc -l)" = 1 ]; }
+same_hash() { [ "$(etcdctl endpoint hashkv -w json --rev "$revision" | grep -o '"hash":[0-9]*' | sort -u | wc -l)" -eq 1 ]; }
 
 step 'one member at a time: stop, convert its folder, start tsetcd with the same flags'
 # This machine's service is the member that is meant.

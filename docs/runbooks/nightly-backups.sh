@@ -11,7 +11,7 @@ step 'a first backup'
 BACKUPS=$work/backups
 typed 'backup run'
 kept() { find "$BACKUPS" -name '*.db' | wc -l; }
-[ "$(kept)" = 1 ] || fail 'no backup'
+[ "$(kept)" -eq 1 ] || fail 'no backup'
 first=$(find "$BACKUPS" -name '*.db')
 
 step 'the old one goes when there is a new one, also while a member is away'
@@ -19,7 +19,7 @@ touch "$BACKUPS/notes"
 stop a KILL
 typed 'backup run'
 # Around midnight both stay, each for its day.
-[ ! -e "$first" ] || [ "$(kept)" = 2 ] || fail 'the old one is still there'
+[ ! -e "$first" ] || [ "$(kept)" -eq 2 ] || fail 'the old one is still there'
 [ -e "$BACKUPS/notes" ] || fail 'what is no backup went'
 
 step 'a night without a cluster costs nothing'
@@ -28,7 +28,7 @@ stop b KILL
 stop c KILL
 if ETCDCTL_COMMAND_TIMEOUT=1s typed 'backup run' 2>"$work/mail"; then fail 'nobody was told'; fi
 tail -n 1 "$work/mail"
-[ "$(kept)" = "$before" ] || fail 'backups were removed without a new one'
+[ "$(kept)" -eq "$before" ] || fail 'backups were removed without a new one'
 
 step 'it can be read and restored'
 typed 'backup verify'

@@ -39,7 +39,7 @@ typed '--yes'
 start "$newest"
 ETCDCTL_ENDPOINTS=$(endpoints "$newest")
 healthy "$newest"
-[ "$(etcdctl member list | wc -l)" = 1 ] || fail 'not alone'
+[ "$(etcdctl member list | wc -l)" -eq 1 ] || fail 'not alone'
 has_written "$newest" || fail 'acknowledged writes are lost'
 
 step 'grow again'

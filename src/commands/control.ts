@@ -7,7 +7,7 @@ import { runCommandTree } from './cli/run.ts';
 import { withoutTsetcdOnly } from './cli/spec.ts';
 import { versionBanner } from '../base/version.ts';
 import { stdin, writeStdout } from './process/output.ts';
-import { readRawArguments, readRawEnv } from './process/raw-arguments.ts';
+import { readRawArguments, readRawEnv } from '../host/platform/raw-arguments.ts';
 import { formatVersionOutput } from './tools/version.ts';
 
 /**

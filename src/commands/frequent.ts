@@ -5,7 +5,7 @@
 import { runClientCommandLine } from './cli/client.ts';
 import { frequentRootCommand } from './frequent-commands.ts';
 import { stdin } from './process/output.ts';
-import { readRawArguments, readRawEnv } from './process/raw-arguments.ts';
+import { readRawArguments, readRawEnv } from '../host/platform/raw-arguments.ts';
 
 /** Like `runProgram` in `control.ts`. */
 export function runProgram(

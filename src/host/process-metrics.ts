@@ -1,6 +1,7 @@
 /** Figures of the process for metrics, computed only when these are read. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
+import { isLinux, isWindows } from './platform/os.ts';
 
 /** Bytes per page; the same on all supported Linux systems. */
 const pageBytes = 4096;
@@ -9,7 +10,41 @@ function readStatmBytes(field: number): number {
   try {
     return Number(readFileSync('/proc/self/statm', 'latin1').split(' ')[field]) * pageBytes;
   } catch {
-    return process.memoryUsage().rss;
+    return readMemoryUsage().rss;
+  }
+}
+
+/** `process.memoryUsage()`, which throws on Linux without `/proc`. The peak resident size then stands for the current one. */
+export function readMemoryUsage(): NodeJS.MemoryUsage {
+  try {
+    return process.memoryUsage();
+  } catch {
+    const heap = process.getBuiltinModule('node:v8').getHeapStatistics();
+    return {
+      rss: process.resourceUsage().maxRSS * 1024,
+      heapTotal: heap.total_heap_size,
+      heapUsed: heap.used_heap_size,
+      external: heap.external_memory,
+      arrayBuffers: 0,
+    };
+  }
+}
+
+let reportedFdLimit: number | undefined;
+
+/** The descriptor limit where there is no `/proc`, as on macOS; 0 if there is none. A report takes long, so only one is made. */
+function readReportedFdLimit(): number {
+  if (reportedFdLimit !== undefined || isWindows) return reportedFdLimit ?? 0;
+  const report = process.report as NodeJS.ProcessReport & { excludeNetwork?: boolean };
+  const { excludeNetwork } = report;
+  // Otherwise the report looks up the name of every socket's address.
+  report.excludeNetwork = true;
+  try {
+    const limit = (report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } }).userLimits?.open_files
+      ?.soft;
+    return (reportedFdLimit = typeof limit === 'number' ? limit : 0);
+  } finally {
+    report.excludeNetwork = excludeNetwork ?? false;
   }
 }
 
@@ -22,7 +57,7 @@ export const processMetricReaders = {
   virtualBytes: (): number => readStatmBytes(0),
   openFds(): number {
     try {
-      return readdirSync('/proc/self/fd').length;
+      return readdirSync(isLinux ? '/proc/self/fd' : '/dev/fd').length;
     } catch {
       return 0;
     }
@@ -40,7 +75,7 @@ export const processMetricReaders = {
     try {
       return Number(/Max open files\s+(\d+)/.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1] ?? 0);
     } catch {
-      return 0;
+      return readReportedFdLimit();
     }
   },
   /**

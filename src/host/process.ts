@@ -3,6 +3,7 @@ import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 import { formatDuration } from '../base/duration.ts';
 import type { HostLog } from './log/log.ts';
+import { raiseSignal } from './platform/signals.ts';
 
 /** Exit codes, on which operators and supervisors can act. */
 export const ExitCode = {
@@ -56,7 +57,7 @@ export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
       forget();
       log.flush();
       if (process.pid === 1) process.exit(0);
-      process.kill(process.pid, signal);
+      raiseSignal(signal);
       // The signal arrives in this turn. The timer prevents the process from ending before it, with
       // code 0.
       setTimeout(() => process.exit(128 + constants.signals[signal]), 1000);

@@ -4,6 +4,7 @@ import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { Histogram } from '../base/metrics.ts';
 import type { JsRuntimeMetrics } from '../base/runtime-metrics.ts';
 import { EventLoopBlockTimes } from '../base/loop-block-times.ts';
+import { readMemoryUsage } from './process-metrics.ts';
 
 /**
  * Interval at which the event loop's delay is measured, ms: 50 wake-ups a second cost nothing, and
@@ -74,7 +75,7 @@ export function startRuntimeMetrics(): JsRuntimeMetrics {
     },
     heap() {
       const s = getHeapStatistics();
-      const { external, arrayBuffers } = process.memoryUsage();
+      const { external, arrayBuffers } = readMemoryUsage();
       return { used: s.used_heap_size, total: s.total_heap_size, limit: s.heap_size_limit, external, arrayBuffers };
     },
   };

@@ -15,6 +15,7 @@ import { generate } from 'selfsigned';
 import { TrustedCertificates } from '../base/certificate-chain.ts';
 import { parseDerChildren, parseDerValue, type DerValue } from '../base/der.ts';
 import { writeFileAtomically } from '../host/disk/atomic-write.ts';
+import { permissionBits } from '../host/platform/file-system.ts';
 
 const dayMs = 24 * 3_600_000;
 /**
@@ -231,7 +232,7 @@ function makeDir(dir: string): void {
 
 function writePemFile(path: string, text: string, mode: number): void {
   try {
-    writeFileAtomically(path, text, mode);
+    writeFileAtomically(path, text, { mode });
   } catch (error) {
     throw fileError(path, error);
   }
@@ -452,7 +453,7 @@ function examineKey(
         'take the pair that was made together, or issue anew',
       );
   }
-  const mode = statSync(file).mode & 0o777;
+  const mode = permissionBits(statSync(file)) & 0o777;
   if ((mode & 0o077) !== 0)
     add(
       'warning',

@@ -101,7 +101,7 @@ export interface PossiblyUnsyncedFile {
  * copy, the same bytes are written over themselves, so that the system treats the pages as changed.
  * Synchronous, since only the start calls it.
  *
- * @param from  the open file. Closed if another one is returned; unchanged if this throws
+ * @param from  the open file. Closed if another one is returned; possibly closed if this throws
  * @returns the file to use. A new one is open for writing and locked, and its `path` is still the
  * temporary name
  * @throws DiskError when neither can be synced
@@ -121,6 +121,8 @@ export function rewriteFileDurably(
     rewriteInPlace(disk, from, to);
     return from;
   }
+  // Windows does not replace an open file.
+  from.close();
   try {
     disk.rename(to.temporary, to.path);
     disk.syncDir(parentDirPath(to.path));
@@ -128,7 +130,6 @@ export function rewriteFileDurably(
     copy.close();
     throw error;
   }
-  from.close();
   return copy;
 }
 

@@ -1,4 +1,5 @@
 /** File operations that the write-ahead log, the store and their repairs share. */
+import { dirname, sep } from 'node:path';
 import { utf8Text } from '../base/bytes.ts';
 import { DiskError, type Disk, type DiskFile, type DiskOp } from '../base/disk.ts';
 
@@ -13,8 +14,12 @@ const blockBytes = 1 << 20;
 
 /** The directory of a path, which must be synced after a file was created or renamed in it. */
 export function parentDirPath(path: string): string {
-  const at = path.lastIndexOf('/');
-  return at < 0 ? '.' : at === 0 ? '/' : path.slice(0, at);
+  return dirname(path);
+}
+
+/** The same path with `/` as its only separator. Windows accepts both; elsewhere a backslash is part of a name. */
+export function withForwardSlashes(path: string): string {
+  return path.replaceAll(sep, '/');
 }
 
 /** Creates a directory and its missing parents durably. @throws DiskError */

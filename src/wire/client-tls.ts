@@ -21,8 +21,8 @@ import {
   isCertValidForHost,
   TrustedCertificates,
 } from '../base/certificate-chain.ts';
+import { loadSystemCAs } from '../host/platform/system-cas.ts';
 import type { ChannelTls, TlsMaterial } from './channel-options.ts';
-import { loadSystemCAs } from './system-cas.ts';
 
 /** A channel's certificates, read again for each new connection. */
 export class ReloadingClientTls {

@@ -5,8 +5,12 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { etcdServerVersion } from '../../src/base/version.ts';
 import { connect, rpc } from '../../src/client/index.ts';
-import { freePorts, httpGet, oneMember, program, scratch } from '../support/member.ts';
+import { command, freePorts, httpGet, oneMember, program, scratch } from '../support/member.ts';
 import { until } from '../support/wait.mjs';
+
+const [file = '', ...script] = command;
+/** Windows cannot send signals, so no test can shut a member down gracefully there. */
+const isWindows = process.platform === 'win32';
 
 type One = Awaited<ReturnType<typeof oneMember>>;
 
@@ -23,7 +27,7 @@ const refused = async (
         `--advertise-client-urls=http://127.0.0.1:${client}`,
         `--listen-peer-urls=http://127.0.0.1:${peer}`,
       ];
-  const r = spawnSync(program, ['server', ...urls, ...args], {
+  const r = spawnSync(file, [...script, 'server', ...urls, ...args], {
     encoding: 'utf8',
     timeout: 20_000,
     env: { ...process.env, ...env },
@@ -126,41 +130,44 @@ it('lowers the version of cluster and store for a downgrade, and raises it when 
   }
 });
 
-it("called etcd, takes over a directory that was etcd's from the first, as a newer etcd does", async () => {
-  const s = scratch();
-  const link = join(s.dir, 'etcd');
-  symlinkSync(program, link);
-  const member = await oneMember({ link, env: { GODEBUG: 'gctrace=0,http2debug=2' } });
-  try {
-    const client = connect({ endpoints: [member.endpoint] });
-    const { header } = await client.put('k', 'v');
-    client.close();
-    // Asked for like that, the header fields of requests are written as a Go program writes them.
-    expect(member.log).toContain(` http2: decoded hpack field header field ":authority" = "${member.endpoint}"\n`);
-    await member.stop();
-    // What is left without these is what an etcd leaves.
-    const snap = join(member.options.dataDir, 'member/snap');
-    rmSync(join(snap, 'db.store'), { recursive: true });
-    rmSync(join(snap, 'db.exported'));
-    const before = readFileSync(join(snap, 'db'));
-    const r = await refused([`--data-dir=${member.options.dataDir}`]);
-    expect(r.code).toBe(20);
-    expect(readFileSync(join(snap, 'db')).equals(before)).toBe(true);
+it.skipIf(isWindows)(
+  "called etcd, takes over a directory that was etcd's from the first, as a newer etcd does",
+  async () => {
+    const s = scratch();
+    const link = join(s.dir, 'etcd');
+    symlinkSync(program, link);
+    const member = await oneMember({ link, env: { GODEBUG: 'gctrace=0,http2debug=2' } });
+    try {
+      const client = connect({ endpoints: [member.endpoint] });
+      const { header } = await client.put('k', 'v');
+      client.close();
+      // Asked for like that, the header fields of requests are written as a Go program writes them.
+      expect(member.log).toContain(` http2: decoded hpack field header field ":authority" = "${member.endpoint}"\n`);
+      await member.stop();
+      // What is left without these is what an etcd leaves.
+      const snap = join(member.options.dataDir, 'member/snap');
+      rmSync(join(snap, 'db.store'), { recursive: true });
+      rmSync(join(snap, 'db.exported'));
+      const before = readFileSync(join(snap, 'db'));
+      const r = await refused([`--data-dir=${member.options.dataDir}`]);
+      expect(r.code).toBe(20);
+      expect(readFileSync(join(snap, 'db')).equals(before)).toBe(true);
 
-    await member.start();
-    expect(member.log).toContain('took over the bbolt file of an etcd');
-    const again = connect({ endpoints: [member.endpoint] });
-    const got = await again.get('k');
-    expect(got.kvs.map((kv) => kv.modRevision)).toEqual([header?.revision]);
-    again.close();
-    // And leaves one again.
-    await member.stop();
-    expect(readFileSync(join(snap, 'db')).length).toBeGreaterThan(0);
-  } finally {
-    await member.remove();
-    s.remove();
-  }
-});
+      await member.start();
+      expect(member.log).toContain('took over the bbolt file of an etcd');
+      const again = connect({ endpoints: [member.endpoint] });
+      const got = await again.get('k');
+      expect(got.kvs.map((kv) => kv.modRevision)).toEqual([header?.revision]);
+      again.close();
+      // And leaves one again.
+      await member.stop();
+      expect(readFileSync(join(snap, 'db')).length).toBeGreaterThan(0);
+    } finally {
+      await member.remove();
+      s.remove();
+    }
+  },
+);
 
 it('starts from a config file alone, on two client ports, with its log in two places', async () => {
   const s = scratch();
@@ -179,7 +186,7 @@ log-format: console
 snapshot-count: 5
 `,
   );
-  const child = spawn(program, ['server', '--config-file', join(s.dir, 'c.yml'), '--name', 'ignored'], {
+  const child = spawn(file, [...script, 'server', '--config-file', join(s.dir, 'c.yml'), '--name', 'ignored'], {
     stdio: ['ignore', 'pipe', 'ignore'],
   });
   let printed = '';
@@ -244,7 +251,7 @@ describe('a member', () => {
     expect(lastMessage(r.stderr).error).toContain('in use by another process');
   });
 
-  it.each([
+  it.skipIf(isWindows).each([
     ['SIGTERM', 'terminated'],
     ['SIGINT', 'interrupt'],
   ] as const)('stops in order on %s and ends by that signal', async (signal, word) => {

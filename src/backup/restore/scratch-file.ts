@@ -2,22 +2,15 @@
  * Stores the records of pieces, compressed and mostly encrypted, in one temporary file that
  * disappears when the process ends.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { Disk, DiskFile } from '../../base/disk.ts';
+import { openAnonymousDiskFile } from '../../host/disk/anonymous-file.ts';
 
 export class SegmentScratchFile {
   readonly #file: DiskFile;
   #used = 0;
 
   constructor(disk: Disk) {
-    const dir = mkdtempSync(join(tmpdir(), 'tsetcd-backup-'));
-    try {
-      this.#file = disk.open(join(dir, 'pieces'), { write: true, create: true, exclusive: true });
-    } finally {
-      rmSync(dir, { recursive: true, force: true });
-    }
+    this.#file = openAnonymousDiskFile(disk, 'segments');
   }
 
   /** Appends bytes. @returns them as a readable file; closing it does nothing */

@@ -1,22 +1,11 @@
 /** Backups in a folder, local or mounted from another machine. */
 import { randomBytes } from 'node:crypto';
-import {
-  closeSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readSync,
-  renameSync,
-  rmSync,
-  type Stats,
-  statSync,
-  unlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { closeSync, mkdirSync, openSync, readdirSync, readSync, type Stats, statSync, unlinkSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Disk, DiskFile } from '../../base/disk.ts';
+import { syncDirectoryIfSupported, writeFileAtomically } from '../../host/disk/atomic-write.ts';
+import { renamePath } from '../../host/platform/file-system.ts';
 import { BackupError, describeStorageError } from '../backup-error.ts';
 import { backupFilePrefix } from '../catalog.ts';
 import {
@@ -111,14 +100,11 @@ export class DirectoryStorage implements BackupStorage {
     // time.
     const part = `${file}.${randomBytes(4).toString('hex')}${partialFileSuffix}`;
     try {
-      writeFileSync(part, bytes, { flag: 'wx', mode: 0o600, flush: true });
+      writeFileAtomically(file, bytes, { temporary: part });
     } catch (error) {
-      // If the disk is full, remove the incomplete file.
-      rmSync(part, { force: true });
       // Node names the file only if it could not be opened.
       throw Object.assign(error as NodeJS.ErrnoException, { path: file });
     }
-    this.#rename(part, file);
   }
 
   async remove(name: string): Promise<void> {
@@ -128,7 +114,7 @@ export class DirectoryStorage implements BackupStorage {
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     }
-    this.#sync();
+    syncDirectoryIfSupported(this.#dir);
   }
 
   async stage(name: string): Promise<StagedFile> {
@@ -143,7 +129,8 @@ export class DirectoryStorage implements BackupStorage {
         await again.datasync().finally(() => again.close());
         file.sync();
         file.close();
-        this.#rename(path + partialFileSuffix, path);
+        renamePath(path + partialFileSuffix, path);
+        syncDirectoryIfSupported(this.#dir);
       },
       abandon: async () => {
         file.close();
@@ -155,22 +142,5 @@ export class DirectoryStorage implements BackupStorage {
 
   async open(name: string): Promise<DiskFile> {
     return this.#disk.open(join(this.#dir, name), { write: false });
-  }
-
-  #rename(part: string, path: string): void {
-    renameSync(part, path);
-    this.#sync();
-  }
-
-  #sync(): void {
-    const fd = openSync(this.#dir, 'r');
-    try {
-      fsyncSync(fd);
-    } catch (error) {
-      // Some network file systems do not support syncing a folder, and do not need it.
-      if (!['EINVAL', 'ENOTSUP', 'EBADF'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-    } finally {
-      closeSync(fd);
-    }
   }
 }

@@ -15,6 +15,7 @@ import {
   passphraseCandidates,
 } from '../../backup/crypto/secret-file.ts';
 import type { BackupToolsModule } from '../../backup/storage-context.ts';
+import { shellCommand } from '../../host/platform/commands.ts';
 
 const secretFlags: readonly FlagSpec[] = [
   {
@@ -84,7 +85,9 @@ function readKeyFile(file: string): Buffer {
 function runKeyCommand(command: string): Buffer {
   // Loaded only when needed, since it would slow down the start of every command.
   const { spawnSync } = process.getBuiltinModule('node:child_process');
-  const ran = spawnSync('sh', ['-c', command], {
+  const { file, args, options } = shellCommand(command);
+  const ran = spawnSync(file, args, {
+    ...options,
     stdio: ['ignore', 'pipe', 'inherit'],
     timeout: keyCommandMs,
     maxBuffer: keyCommandBytesMax,

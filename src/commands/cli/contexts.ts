@@ -12,7 +12,8 @@ import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
 import { FlagError, ParsedFlags } from './flags.ts';
 import type { FlagSpec } from './command-tree.ts';
 import { OperationError } from '../../base/operation-error.ts';
-import { xdgUserDirectory } from '../../host/user-directories.ts';
+import { isDeletePendingError, permissionBits } from '../../host/platform/file-system.ts';
+import { userDirectory } from '../../host/platform/paths.ts';
 
 /** Largest file, in bytes; enough for thousands of contexts. */
 const fileBytesMax = 1024 * 1024;
@@ -67,7 +68,7 @@ export interface CliContextsConfig {
 const none: CliContextsConfig = { current: undefined, all: new Map() };
 
 export function contextsFilePath(env: NodeJS.ProcessEnv): string | undefined {
-  const folder = xdgUserDirectory(env, 'CONFIG');
+  const folder = userDirectory(env, 'config');
   return folder === undefined ? undefined : join(folder, 'contexts.json');
 }
 
@@ -88,7 +89,7 @@ export function readContexts(env: NodeJS.ProcessEnv): CliContextsConfig {
     const stat = statSync(file, { throwIfNoEntry: false });
     if (stat === undefined) return none;
     if (!stat.isFile() || stat.size > fileBytesMax) throw wrong('no file of contexts');
-    if ((stat.mode & 0o022) !== 0) throw wrong('others may write to it: chmod 600 mends that');
+    if ((permissionBits(stat) & 0o022) !== 0) throw wrong('others may write to it: chmod 600 mends that');
     bytes = readFileSync(file);
   } catch (error) {
     if (error instanceof OperationError) throw error;
@@ -138,7 +139,21 @@ function isHeld(fd: number, name: string, tryLock: (fd: number) => boolean): boo
     // Some file systems do not support locks; concurrent commands are then not protected from each
     // other.
   }
-  return statSync(name, { throwIfNoEntry: false })?.ino === fstatSync(fd).ino;
+  return statSync(name, { bigint: true, throwIfNoEntry: false })?.ino === fstatSync(fd, { bigint: true }).ino;
+}
+
+/** Returns the descriptor that holds the lock; undefined while another command has it. */
+function tryOpenLocked(name: string, tryLock: (fd: number) => boolean): number | undefined {
+  let fd: number | undefined;
+  try {
+    // Windows does not lock a file that is open only for appending.
+    fd = openSync(name, 'a+', 0o600);
+    if (isHeld(fd, name, tryLock)) return fd;
+  } catch (error) {
+    if (!isDeletePendingError(error)) throw error;
+  }
+  if (fd !== undefined) closeSync(fd);
+  return undefined;
 }
 
 /**
@@ -150,13 +165,12 @@ async function lockContexts(file: string): Promise<() => void> {
   const name = `${file}.lock`;
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
   for (const deadline = performance.now() + lockMsMax; performance.now() < deadline;) {
-    const fd = openSync(name, 'a', 0o600);
-    if (isHeld(fd, name, tryLockFile))
+    const fd = tryOpenLocked(name, tryLockFile);
+    if (fd !== undefined)
       return () => {
         rmSync(name, { force: true });
         closeSync(fd);
       };
-    closeSync(fd);
     await new Promise((resolve) => setTimeout(resolve, lockPauseMs));
   }
   throw new CommandError(ExitCode.IO, `contexts: another command has held ${name} for ${lockMsMax / 1000} s`);

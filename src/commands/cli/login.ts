@@ -7,8 +7,9 @@ import type { TokenStore } from '../../client/options.ts';
 import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { badArgsError } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
+import { shellCommand } from '../../host/platform/commands.ts';
+import { userDirectory } from '../../host/platform/paths.ts';
 import type { ParsedFlags } from './flags.ts';
-import { xdgUserDirectory } from '../../host/user-directories.ts';
 
 /**
  * Timeout of a command that provides the password, ms. The user may have to unlock a password
@@ -38,7 +39,9 @@ export function readPasswordFile(name: string): string {
 export function runPasswordCommand(line: string): string {
   let text: string;
   try {
-    text = execFileSync('/bin/sh', ['-c', line], {
+    const { file, args, options } = shellCommand(line);
+    text = execFileSync(file, args, {
+      ...options,
       stdio: ['inherit', 'pipe', 'inherit'],
       timeout: commandMs,
       maxBuffer: textBytesMax,
@@ -59,7 +62,7 @@ export function runPasswordCommand(line: string): string {
  */
 export function openContextTokenStore(flags: ParsedFlags): TokenStore | undefined {
   const { context } = flags;
-  const folder = context?.keepsLogin === true ? xdgUserDirectory(context.env, 'CACHE') : undefined;
+  const folder = context?.keepsLogin === true ? userDirectory(context.env, 'cache') : undefined;
   if (context === undefined || folder === undefined) return undefined;
   const file = tokenFile(folder, context.name);
   const whose = [flags.string('user'), ...flags.strings('endpoints'), flags.string('discovery-srv')].join('\n');
@@ -88,6 +91,6 @@ const tokenFile = (folder: string, context: string): string =>
 
 /** Deletes the token of a context that was changed or removed. */
 export function deleteContextToken(context: string, env: NodeJS.ProcessEnv): void {
-  const folder = xdgUserDirectory(env, 'CACHE');
+  const folder = userDirectory(env, 'cache');
   if (folder !== undefined) rmSync(tokenFile(folder, context), { force: true });
 }

@@ -15,6 +15,7 @@ import { writeStderr } from '../process/output.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { defaultEditor, shellCommand } from '../../host/platform/commands.ts';
 
 /** Longest name of the temporary file; with its extension, it must fit in 255 bytes. */
 const fileNameMax = 100;
@@ -33,7 +34,7 @@ function fileNameFor(key: string): string {
  * @throws CommandError
  */
 async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Array> {
-  const editor = env['VISUAL'] || env['EDITOR'] || 'vi';
+  const editor = env['VISUAL'] || env['EDITOR'] || defaultEditor;
   const { spawn } = await import('node:child_process');
   // Ctrl-C is meant for the editor.
   const ignored = (): void => undefined;
@@ -41,7 +42,8 @@ async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Arr
   try {
     // Run the editor in a shell, since EDITOR may contain arguments. The file name is passed
     // separately.
-    const child = spawn('/bin/sh', ['-c', `${editor} "$1"`, 'sh', file], { stdio: 'inherit', env });
+    const command = shellCommand(editor, env, [file]);
+    const child = spawn(command.file, command.args, { ...command.options, stdio: 'inherit' });
     const ended = await new Promise<string>((resolve) => {
       child.on('error', (error) => resolve(error.message));
       child.on('close', (code, signal) => resolve(signal === null ? `exit code ${code}` : signal));

@@ -1,8 +1,8 @@
 /** Runs the user's command for `lock NAME --` and `watch KEY --`. */
 import type { ChildProcess } from 'node:child_process';
 import { CommandError, ExitCode } from './exit.ts';
-import { byteExactCommand } from './raw-arguments.ts';
 import { quote } from '../../base/text/quote.ts';
+import { programCommand } from '../../host/platform/commands.ts';
 
 /** Go's names of signals, which etcdctl prints. */
 const goSignalNames: Readonly<Partial<Record<NodeJS.Signals, string>>> = {
@@ -32,8 +32,7 @@ export async function runChildCommand(
   env: NodeJS.ProcessEnv,
 ): Promise<CommandError | undefined> {
   const { spawn } = await import('node:child_process');
-  const exact = byteExactCommand(words, env);
-  const [file = '', ...args] = exact.words;
+  const [file = ''] = words;
   const notStarted = ({ code, message }: NodeJS.ErrnoException): CommandError => {
     if (code === 'ENOENT')
       return new CommandError(ExitCode.Error, `exec: ${quote(file)}: executable file not found in $PATH`);
@@ -47,7 +46,8 @@ export async function runChildCommand(
   };
   let child: ChildProcess;
   try {
-    child = spawn(file, args, { stdio: ['ignore', 'inherit', 'inherit'], env: exact.env });
+    const command = programCommand(words, env);
+    child = spawn(command.file, command.args, { ...command.options, stdio: ['ignore', 'inherit', 'inherit'] });
   } catch (error) {
     // Node reports only some reasons as an event, and throws the others.
     return notStarted(error as NodeJS.ErrnoException);

@@ -45,7 +45,7 @@ export function notifySystemdReady(log: Log, env: NodeJS.ProcessEnv = process.en
   const told = (): void => log.info('successfully notified init daemon');
   if (socket === '') told();
   else
-    import('./systemd.ts')
+    import('../../host/platform/systemd.ts')
       .then(({ notifySystemd }) => notifySystemd(socket))
       .then(told, (error: unknown) => log.error('failed to notify systemd for readiness', { error }));
 }
@@ -61,7 +61,7 @@ export function extendSystemdStartTimeout(): void {
   const socket = process.env.NOTIFY_SOCKET ?? '';
   // If a message is lost, the next one extends the time.
   if (socket !== '')
-    import('./systemd.ts')
+    import('../../host/platform/systemd.ts')
       .then(({ notifySystemd }) => notifySystemd(socket, `EXTEND_TIMEOUT_USEC=${extensionSeconds * 1_000_000}`))
       .catch(() => undefined);
 }

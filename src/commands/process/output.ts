@@ -5,12 +5,13 @@
  * A key must not be able to control the terminal on which it is listed. So control characters
  * are escaped here, for all commands and formats, and only `writeControlSequences` can send any.
  */
-import { read, readSync, write, writeSync } from 'node:fs';
+import { read, readSync, write } from 'node:fs';
 import { isatty } from 'node:tty';
 import { detectUtf16Bom } from '../../base/text/file-text.ts';
 import { escapeBytesForTerminal, bytesToArgument } from '../../base/text/quote.ts';
 import { CommandError, ExitCode } from './exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
+import { isBrokenPipeError, needsConsoleApi, writeStandardStream } from '../../host/platform/terminal.ts';
 
 const pause = new Int32Array(new SharedArrayBuffer(4));
 /** Pause before a full pipe is tried again, ms. */
@@ -27,12 +28,12 @@ function outputFailed(error: unknown): CommandError {
 function writeAll(fd: number, bytes: Uint8Array): void {
   for (let at = 0; at < bytes.length;) {
     try {
-      at += writeSync(fd, bytes, at);
+      at += writeStandardStream(fd, bytes, at);
     } catch (error) {
       const code = (error as NodeJS.ErrnoException).code;
       if (code === 'EAGAIN') Atomics.wait(pause, 0, 0, fullPipeMs);
       // The reader has ended (`| head`), which is not an error.
-      else if (code === 'EPIPE') process.exit(brokenPipeExit);
+      else if (isBrokenPipeError(error)) process.exit(brokenPipeExit);
       else throw outputFailed(error);
     }
   }
@@ -60,7 +61,7 @@ export function writeControlSequences(fd: 1 | 2, text: string): void {
 
 export function writeStdout(data: string | Uint8Array): void {
   const bytes = bytesFor(1, data);
-  if (backgroundOutput === undefined) writeAll(1, bytes);
+  if (backgroundOutput === undefined || needsConsoleApi(1)) writeAll(1, bytes);
   else backgroundOutput.write(bytes);
 }
 
@@ -98,7 +99,7 @@ class BackgroundOutput {
     if (first === undefined) return this.#notify();
     write(1, first, (error, n) => {
       const code = (error as NodeJS.ErrnoException | null)?.code;
-      if (code === 'EPIPE') process.exit(brokenPipeExit);
+      if (isBrokenPipeError(error)) process.exit(brokenPipeExit);
       if (code === 'EAGAIN') {
         setTimeout(() => this.#next(), fullPipeMs * 10);
         return;

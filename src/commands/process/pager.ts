@@ -1,6 +1,7 @@
 /** Shows long tables in a pager, if standard output is a terminal. */
 import { isatty } from 'node:tty';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
+import { defaultPager, isCommandNotFoundStatus, shellCommand } from '../../host/platform/commands.ts';
 import { writeStdout } from './output.ts';
 
 export interface PagerOptions {
@@ -12,7 +13,7 @@ export interface PagerOptions {
 /** The command of the pager; undefined for none. An empty PAGER disables it. */
 export function resolvePagerCommand({ env, wanted }: PagerOptions): string | undefined {
   if (!wanted || !isatty(1) || env['TERM'] === 'dumb') return undefined;
-  const { PAGER: pager = 'less' } = env;
+  const { PAGER: pager = defaultPager } = env;
   return pager.trim() === '' || pager.trim() === 'cat' ? undefined : pager;
 }
 
@@ -23,11 +24,12 @@ export function printWithPager(text: string, pager: string | undefined, env: Nod
   const { spawnSync } = process.getBuiltinModule('node:child_process');
   // The same options for less as in git: keep the text on the screen afterwards, and cut long
   // lines.
-  const { status, error } = spawnSync('/bin/sh', ['-c', pager], {
+  const { file, args, options } = shellCommand(pager, { LESS: 'FRSX', LV: '-c', ...env });
+  const { status, error } = spawnSync(file, args, {
+    ...options,
     input: escapeTextForTerminal(text),
     stdio: ['pipe', 'inherit', 'inherit'],
-    env: { LESS: 'FRSX', LV: '-c', ...env },
   });
-  if (status === 127 || status === 126 || (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT')
+  if (isCommandNotFoundStatus(status) || (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT')
     writeStdout(text);
 }

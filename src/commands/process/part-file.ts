@@ -2,7 +2,8 @@
  * A file that appears under its name only when it is complete: it is written as `FILE.part`, then
  * renamed.
  */
-import { closeSync, fstatSync, fsyncSync, openSync, renameSync, rmSync, statSync, writeSync } from 'node:fs';
+import { closeSync, fstatSync, fsyncSync, openSync, rmSync, statSync, writeSync } from 'node:fs';
+import { renamePath } from '../../host/platform/file-system.ts';
 import { resolveAtomicWriteTarget } from './atomic-write-target.ts';
 
 /** Another process began to write the same file; that process may still complete it. */
@@ -14,7 +15,7 @@ export class AtomicFileWriter {
   /** The final path; undefined for a pipe or device, which is written directly. */
   readonly #name: string | undefined;
   readonly #fd: number;
-  readonly #ino: number;
+  readonly #ino: bigint;
   #open = true;
 
   /** @throws the system's error */
@@ -25,7 +26,7 @@ export class AtomicFileWriter {
     // continues with its own file, not with this one.
     if (this.#name !== undefined) rmSync(this.path, { force: true, recursive: true });
     this.#fd = openSync(this.path, this.#name === undefined ? 'w' : 'wx', 0o600);
-    this.#ino = fstatSync(this.#fd).ino;
+    this.#ino = fstatSync(this.#fd, { bigint: true }).ino;
   }
 
   /** @throws the system's error */
@@ -41,12 +42,12 @@ export class AtomicFileWriter {
     // Another process may replace the part file at any moment, but not a file whose name only this
     // process uses.
     const own = `${this.path}.${process.pid}`;
-    renameSync(this.path, own);
+    renamePath(this.path, own);
     try {
       if (!this.#isOurs(own)) throw new ConcurrentFileWriteError();
-      renameSync(own, this.#name);
+      renamePath(own, this.#name);
     } catch (error) {
-      renameSync(own, this.path);
+      renamePath(own, this.path);
       throw error;
     }
     this.#close();
@@ -60,7 +61,7 @@ export class AtomicFileWriter {
 
   /** Call this while the file is open: the system may give its number to a new file afterwards. */
   #isOurs(path: string): boolean {
-    return statSync(path, { throwIfNoEntry: false })?.ino === this.#ino;
+    return statSync(path, { bigint: true, throwIfNoEntry: false })?.ino === this.#ino;
   }
 
   #close(): void {

@@ -2,7 +2,9 @@
  * Asks for a password on the terminal without showing it. Without a terminal, reads a line of
  * standard input.
  */
-import { openSync } from 'node:fs';
+import { isatty } from 'node:tty';
+import { raiseSignal } from '../../host/platform/signals.ts';
+import { openTerminalInput } from '../../host/platform/terminal.ts';
 import { CommandError, ExitCode } from './exit.ts';
 import { writeStderr, stdin, writeStdout } from './output.ts';
 
@@ -12,15 +14,13 @@ const backspaces = new Set([8, 127]);
 
 /** @throws CommandError when there is no input */
 export async function askPassword(prompt: string): Promise<string> {
-  const { ReadStream, isatty } = await import('node:tty');
   if (!isatty(0)) {
     writeStdout(prompt);
     const line = stdin.next() ?? stdin.rest();
     writeStdout('\n');
     return line.replace(/\r$/, '');
   }
-  const fd = openSync('/dev/tty', 'r');
-  const tty = new ReadStream(fd);
+  const tty = openTerminalInput();
   // Disable the echo before printing the question, so that a fast answer is not shown.
   tty.setRawMode(true);
   writeStdout(prompt);
@@ -42,7 +42,7 @@ function readHidden(tty: NodeJS.ReadStream): Promise<string> {
         if (byte === interrupt) {
           writeStderr('\n');
           tty.setRawMode(false);
-          process.kill(process.pid, 'SIGINT');
+          raiseSignal('SIGINT');
           return;
         }
         if (byte === 10 || byte === 13) return resolve(Buffer.from(typed).toString('utf8'));

@@ -1,7 +1,8 @@
 /** Waits for signals, for commands that must release something before they end. */
-import { fstatSync, readFileSync, readSync } from 'node:fs';
+import { fstatSync, readSync } from 'node:fs';
 import { basename } from 'node:path';
 import { isatty } from 'node:tty';
+import { parentIgnoresHangup, raiseSignal } from '../../host/platform/signals.ts';
 import { signalDebounceMs } from '../../host/process.ts';
 
 /**
@@ -19,7 +20,7 @@ export function createStopSignal(busy: () => boolean = () => false): AbortSignal
         abort.abort();
       } else if (!busy() && performance.now() - firstAt >= signalDebounceMs) {
         removeSignalHandlers();
-        process.kill(process.pid, name);
+        raiseSignal(name);
       }
     });
   return abort.signal;
@@ -48,19 +49,6 @@ function hasUnreadableInput(): boolean {
     return false;
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'EBADF';
-  }
-}
-
-/** Whether the parent is part of the same job and ignores SIGHUP, as a script does that was started by `nohup`. Linux only. */
-function parentIgnoresHangup(): boolean {
-  try {
-    // The fields after the name: the process group is the third, the mask of ignored signals the 31st.
-    const fields = (pid: number): string[] =>
-      readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)?.split(' ') ?? [];
-    const parent = fields(process.ppid);
-    return (BigInt(parent[30] ?? 0) & 1n) === 1n && parent[2] === fields(process.pid)[2];
-  } catch {
-    return false;
   }
 }
 

@@ -24,7 +24,7 @@ import {
   exitOnUncaughtError,
 } from '../../host/process.ts';
 import { PasswordWorker } from '../../host/password-worker.ts';
-import { processMetricReaders } from '../../host/process-metrics.ts';
+import { processMetricReaders, readMemoryUsage } from '../../host/process-metrics.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import { RealDisk } from '../../host/disk/real-disk.ts';
 import { RealRandom } from '../../host/real-random.ts';
@@ -54,6 +54,8 @@ import {
   addressInUseMessage,
 } from '../process/daemon.ts';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
+import { UnsupportedPlatformError } from '../../host/disk/file-lock.ts';
+import { isNullDevice } from '../../host/platform/paths.ts';
 import { JoinError } from '../../ops/join/join-error.ts';
 import { applyContainerDefaults, checkHealth, serveHealthSocket } from './container.ts';
 import { createTextLogSink, formatReadyMessage, formatStartupSummary } from './terminal-log.ts';
@@ -321,7 +323,7 @@ function setLogLevel(log: HostLog, name: string): boolean {
 
 /** Node's memory figures under the corresponding names of Go's `memstats`. */
 function memoryStats(): Readonly<Record<string, number>> {
-  const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
+  const { rss, heapTotal, heapUsed, external } = readMemoryUsage();
   return {
     Sys: rss,
     HeapAlloc: heapUsed,
@@ -452,7 +454,7 @@ function openConfiguredLog(options: RawServerOptions, isReadable: boolean): Host
   }
   const sinks: LogSink[] = [];
   for (const output of wanted) {
-    if (output === '/dev/null') continue;
+    if (isNullDevice(output)) continue;
     try {
       sinks.push(openLogSink(output, rotation));
     } catch (error) {
@@ -518,7 +520,8 @@ function startupFailure(log: HostLog, error: unknown, called: string): never {
     error instanceof BackendFormatError
   )
     log.fatal('refused the data directory', { error });
-  else if (error instanceof DataDirLockedError) log.fatal('failed to lock the data directory', { error });
+  else if (error instanceof DataDirLockedError || error instanceof UnsupportedPlatformError)
+    log.fatal('failed to lock the data directory', { error });
   else if (error instanceof DiskError) {
     const { op, path, code } = error;
     const words = errnoText(code);
@@ -565,6 +568,7 @@ export function serverExitCode(error: unknown): number {
   if (
     error instanceof BootstrapError ||
     error instanceof DataDirLockedError ||
+    error instanceof UnsupportedPlatformError ||
     error instanceof AuthTokenOptionsError ||
     error instanceof TlsFilesError ||
     isListenError(error)

@@ -12,6 +12,7 @@ import { WebConsole } from '../../console/console.ts';
 import { NetworkClusterAccess } from '../../console/network-access.ts';
 import page from '../../console/page.html';
 import type { ConsoleContext } from '../../console/protocol.ts';
+import { browserCommand } from '../../host/platform/commands.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import { TlsFiles } from '../../host/tls/tls-files.ts';
 import { GrpcHandlerTable } from '../../wire/call.ts';
@@ -161,9 +162,8 @@ function loadTlsFiles(certFile: string, keyFile: string, log: Log): TlsFiles {
 }
 
 function openBrowser(url: string, warn: (text: string) => void): void {
-  const [command, ...args] =
-    process.platform === 'darwin' ? ['open'] : process.platform === 'win32' ? ['cmd', '/c', 'start', ''] : ['xdg-open'];
-  const child = spawn(command ?? '', [...args, url], { stdio: 'ignore', detached: true });
+  const { file, args, options } = browserCommand(url);
+  const child = spawn(file, args, { ...options, stdio: 'ignore', detached: true });
   child.on('error', () => warn('no browser could be opened: open the address by hand'));
   child.unref();
 }

@@ -1,14 +1,24 @@
 /** Temporary data that no other user can read, and that disappears with the process. */
-import { mkdtempSync, openSync, rmSync } from 'node:fs';
+import { openSync, unlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Disk, DiskFile } from '../../base/disk.ts';
+
+/** Not in a directory of its own, which Windows would not remove while the file is open. */
+const temporaryPath = (name: string): string => join(tmpdir(), `tsetcd-${crypto.randomUUID()}-${name}`);
 
 /** Returns a descriptor for reading and writing; the file's name is already deleted. */
 export function openAnonymousTempFile(): number {
-  const dir = mkdtempSync(join(tmpdir(), 'tsetcd-'));
-  try {
-    return openSync(join(dir, 'data'), 'w+', 0o600);
-  } finally {
-    rmSync(dir, { recursive: true });
-  }
+  const path = temporaryPath('data');
+  const fd = openSync(path, 'wx+', 0o600);
+  unlinkSync(path);
+  return fd;
+}
+
+/** Like `openAnonymousTempFile`, on a disk. `name` ends the path that messages show. @throws DiskError */
+export function openAnonymousDiskFile(disk: Disk, name: string): DiskFile {
+  const path = temporaryPath(name);
+  const file = disk.open(path, { write: true, create: true, exclusive: true });
+  disk.unlink(path);
+  return file;
 }

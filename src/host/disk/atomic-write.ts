@@ -1,21 +1,61 @@
-import { chmodSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+/** `replaceFile` for files outside a data directory, where other processes may write the same file. */
+import { closeSync, fchmodSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { replaceFile, type ReplaceFileDisk } from '../../base/replace-file.ts';
+import { renamePath, syncDirectory } from '../platform/file-system.ts';
+
+export interface AtomicWriteOptions {
+  /** Permissions of the file; default 0o600. */
+  readonly mode?: number;
+  /** A name beside the file that no other process uses; default `PATH.PID.tmp`. */
+  readonly temporary?: string;
+}
 
 /**
- * Writes a small file atomically, with its final permissions from the beginning. Replaces a link of
+ * Writes a small file atomically and durably, with its final permissions from the beginning. Replaces a link of
  * that name rather than follow it.
  * @throws the system's error
  */
-export function writeFileAtomically(path: string, text: string, mode = 0o600): void {
-  const temporary = `${path}.${process.pid}.tmp`;
+export function writeFileAtomically(
+  path: string,
+  content: string | Uint8Array,
+  { mode, temporary = `${path}.${process.pid}.tmp` }: AtomicWriteOptions = {},
+): void {
   try {
     // A process that had the same number may have left one.
     rmSync(temporary, { force: true });
-    writeFileSync(temporary, text, { flag: 'wx', mode, flush: true });
-    chmodSync(temporary, mode);
-    renameSync(temporary, path);
+    replaceFile(userFiles(mode), path, typeof content === 'string' ? Buffer.from(content) : content, { temporary });
   } catch (error) {
     // It may contain a part of a key, and takes space on a full disk.
     rmSync(temporary, { force: true });
     throw error;
   }
+}
+
+/** Syncs a directory of the user's choice. Some network file systems do not support that, and do not need it. */
+export function syncDirectoryIfSupported(path: string): void {
+  try {
+    syncDirectory(path);
+  } catch (error) {
+    // EACCES: the user may write to the directory, but not read it.
+    if (!['EINVAL', 'ENOTSUP', 'EBADF', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+  }
+}
+
+function userFiles(mode: number | undefined): ReplaceFileDisk {
+  return {
+    open(path) {
+      const fd = openSync(path, 'wx', mode ?? 0o600);
+      return {
+        write(bytes) {
+          // The umask has narrowed the mode.
+          if (mode !== undefined) fchmodSync(fd, mode);
+          writeFileSync(fd, bytes);
+        },
+        sync: () => fsyncSync(fd),
+        close: () => closeSync(fd),
+      };
+    },
+    rename: renamePath,
+    syncDir: syncDirectoryIfSupported,
+  };
 }

@@ -5,6 +5,7 @@
  */
 import * as fs from 'node:fs';
 import { DiskError, type DiskOp, type DiskThread } from '../../base/disk.ts';
+import { renamePathAsync, syncDirectoryAsync } from '../platform/file-system.ts';
 import { DiskThreadHandle, type DiskJob, diskOpErrorContext, type DiskThreadFile } from './disk-job.ts';
 import { UncachedIo } from './uncached-io.ts';
 
@@ -85,13 +86,13 @@ export class PooledDiskThread {
         allocate((op.file as DiskThreadFile).fd, op.bytes, done);
         return;
       case 'rename':
-        fs.rename(op.from, op.to, done);
+        renamePathAsync(op.from, op.to, done);
         return;
       case 'unlink':
         fs.unlink(op.path, done);
         return;
       case 'syncDir':
-        this.#timed(job, done, (timed) => syncDir(op.path, timed));
+        this.#timed(job, done, (timed) => syncDirectoryAsync(op.path, timed));
         return;
     }
   }
@@ -168,15 +169,5 @@ function allocate(fd: number, upTo: number, done: Done): void {
       });
     };
     from(stats.size);
-  });
-}
-
-function syncDir(path: string, done: Done): void {
-  fs.open(path, 'r', (failed, fd) => {
-    if (failed !== null) {
-      done(failed);
-      return;
-    }
-    fs.fsync(fd, (error) => fs.close(fd, () => done(error)));
   });
 }

@@ -5,6 +5,7 @@
  */
 import * as fs from 'node:fs';
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
+import { renamePath, syncDirectory } from '../platform/file-system.ts';
 import * as ring from './disk-ring.ts';
 
 /** Zeros written at a time when space is reserved, in bytes. */
@@ -87,7 +88,7 @@ export class DiskWorker {
           break;
         case ring.diskOpCode.rename: {
           const [from, to] = this.#nextPaths();
-          fs.renameSync(from as string, to as string);
+          renamePath(from as string, to as string);
           break;
         }
         case ring.diskOpCode.unlink:
@@ -95,7 +96,7 @@ export class DiskWorker {
           break;
         case ring.diskOpCode.syncDir: {
           const path = this.#nextPaths()[0] as string;
-          this.#timed(slot, () => syncDir(path));
+          this.#timed(slot, () => syncDirectory(path));
           break;
         }
       }
@@ -152,13 +153,4 @@ function allocate(fd: number, upTo: number): void {
   const zeros = new Uint8Array(allocateStepBytes);
   for (let at = fs.fstatSync(fd).size; at < upTo; at += zeros.length)
     writeAll(fd, zeros, 0, Math.min(zeros.length, upTo - at), at);
-}
-
-function syncDir(path: string): void {
-  const dir = fs.openSync(path, 'r');
-  try {
-    fs.fsyncSync(dir);
-  } finally {
-    fs.closeSync(dir);
-  }
 }

@@ -1,20 +1,60 @@
 /**
- * Linux's open-file-description locks (`fcntl(F_OFD_SETLK)`, whole file, exclusive), which etcd
- * uses for WAL segments. Each belongs to one `open` of the file, so a second member is refused even
- * in the same process. The kernel releases them when the process ends in any way.
+ * Exclusive locks on open files, as etcd takes them on WAL segments: `fcntl(F_OFD_SETLK)` on Linux, `flock` on macOS,
+ * `LockFileEx` on Windows. Each belongs to one `open` of the file, so a second member is refused even in the same
+ * process. The kernel releases them when the process ends in any way.
  */
+import { isLinux, isWindows } from '../platform/os.ts';
 import { readEmbeddedAsset } from '../single-executable.ts';
 
-/** Takes an exclusive lock on the whole file; returns false when another holder has it. */
+/** Takes an exclusive lock on a file; returns false when another holder has it. */
 type TryLock = (fd: number) => boolean;
 /** Loaded with the first lock: the control tool never needs native code. */
 let loaded: TryLock | undefined;
 
+/** There is no native code to lock a file on this system, so a member can only run in memory. */
+export class UnsupportedPlatformError extends Error {
+  readonly code = 'ERR_UNSUPPORTED_PLATFORM';
+}
+
+/** @throws UnsupportedPlatformError; the system's error */
 export function tryLockFile(fd: number): boolean {
-  const deno = loadDenoFfi();
-  if (deno !== undefined) loaded ??= createFfiFileLock(deno);
-  loaded ??= readEmbeddedAsset('workers/disk.cjs') === undefined ? loadNativeFileLock() : createFfiFileLock();
+  loaded ??= loadFileLock();
   return loaded(fd);
+}
+
+function loadFileLock(): TryLock {
+  const deno = loadDenoFfi();
+  if (deno !== undefined) {
+    if (!isLinux)
+      throw new UnsupportedPlatformError('under Deno, a data directory is supported only on Linux; use Node');
+    return createFfiFileLock(deno);
+  }
+  if (readEmbeddedAsset('workers/disk.cjs') !== undefined)
+    return isWindows ? createWindowsFileLock(loadWindowsFfiLocks()) : createFfiFileLock();
+  const locks = loadNativeLocks();
+  return isWindows ? createWindowsFileLock(locks) : (fd) => locks.tryLock(fd, 0, 0);
+}
+
+/** Exclusive locks on `length` bytes of a file; 0 means all from `offset` on. */
+export interface RangeLocks {
+  tryLock(fd: number, offset: number, length: number): boolean;
+  unlock(fd: number, offset: number, length: number): void;
+}
+
+/** Far beyond the end of any file. */
+const windowsLockOffset = 2 ** 52;
+
+/**
+ * Locks on Windows are mandatory: locked bytes cannot be read through another handle, even in the same process. So
+ * hold a byte that no file has. etcd holds the first byte, which is only probed.
+ */
+export function createWindowsFileLock(locks: RangeLocks): TryLock {
+  return (fd) => {
+    if (!locks.tryLock(fd, windowsLockOffset, 1)) return false;
+    const isFree = locks.tryLock(fd, 0, 1);
+    locks.unlock(fd, isFree ? 0 : windowsLockOffset, 1);
+    return isFree;
+  };
 }
 
 /**
@@ -35,32 +75,65 @@ function requirePackage(path: string): unknown {
   throw fault;
 }
 
+interface LockAddon {
+  tryLock(fd: number, offset: number, length: number, exclusive: boolean): void;
+  unlock(fd: number, offset: number, length: number): void;
+}
+
 /**
- * fs-native-extensions searches for its binary with five modules and in about forty places. Loading
- * it from the usual place saves 12 ms at each start.
+ * Loads the binary of fs-native-extensions directly. The package's own loader takes 12 ms, and on Alpine it looks for a
+ * musl binary, which does not exist; musl loads the one for glibc. That loader is still tried when the binary is
+ * elsewhere, as in some bundles.
+ * @throws UnsupportedPlatformError
  */
-function loadNativeFileLock(): TryLock {
+export function loadNativeLocks(load = requirePackage, target = `${process.platform}-${process.arch}`): RangeLocks {
+  let addon: LockAddon;
   try {
-    const file = `fs-native-extensions/prebuilds/${process.platform}-${process.arch}/fs-native-extensions.node`;
-    const native = requirePackage(file) as {
-      tryLock(fd: number, offset: number, length: number, exclusive: boolean): void;
-    };
-    if (typeof native.tryLock === 'function') {
-      return (fd) => {
-        try {
-          native.tryLock(fd, 0, 0, true);
-          return true;
-        } catch (error) {
-          if ((error as NodeJS.ErrnoException).code === 'EAGAIN') return false;
-          throw error;
-        }
-      };
-    }
+    addon = load(`fs-native-extensions/prebuilds/${target}/fs-native-extensions.node`) as LockAddon;
   } catch {
-    // Missing, or for another machine: let the package search.
+    return loadLockPackage(load, target);
   }
-  const extensions = requirePackage('fs-native-extensions') as { tryLock: TryLock };
-  return (fd) => extensions.tryLock(fd);
+  return {
+    tryLock(fd, offset, length) {
+      try {
+        addon.tryLock(fd, offset, length, true);
+        return true;
+      } catch (error) {
+        const { code } = error as NodeJS.ErrnoException;
+        if (code === 'EAGAIN' || (isWindows && code === 'EBUSY')) return false;
+        throw error;
+      }
+    },
+    unlock: (fd, offset, length) => addon.unlock(fd, offset, length),
+  };
+}
+
+function loadLockPackage(load: (path: string) => unknown, target: string): RangeLocks {
+  try {
+    return load('fs-native-extensions') as RangeLocks;
+  } catch (cause) {
+    const why =
+      (cause as NodeJS.ErrnoException).code === 'MODULE_NOT_FOUND'
+        ? 'the package fs-native-extensions is missing; install it beside this program'
+        : `the platform ${target} is not supported; use Linux, macOS or Windows on x64 or arm64`;
+    throw new UnsupportedPlatformError(`cannot lock a data directory: ${why}`, { cause });
+  }
+}
+
+/** The calls of the Windows executable, which has Node's foreign function interface instead of the package. */
+function loadWindowsFfiLocks(): RangeLocks {
+  type Call = (...values: (number | bigint)[]) => number | bigint;
+  const ffi = process.getBuiltinModule('node:ffi') as unknown as {
+    dlopen<K extends string>(path: string, functions: Record<K, unknown>): { functions: Record<K, Call> };
+  };
+  const node = ffi.dlopen(process.execPath, { uv_get_osfhandle: { return: 'pointer', arguments: ['int32'] } });
+  // The handle, then offset and length, each as low and high half.
+  const range = { return: 'int32', arguments: ['pointer', 'uint32', 'uint32', 'uint32', 'uint32'] };
+  const { functions } = ffi.dlopen('kernel32.dll', { LockFile: range, UnlockFile: range });
+  const call = (name: keyof typeof functions) => (fd: number, offset: number, length: number) =>
+    functions[name](node.functions.uv_get_osfhandle(fd), offset % 2 ** 32, Math.floor(offset / 2 ** 32), length, 0) !==
+    0;
+  return { tryLock: call('LockFile'), unlock: call('UnlockFile') };
 }
 
 /** `fcntl` commands, and the fields of `struct flock` on 64-bit Linux. */

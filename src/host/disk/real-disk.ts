@@ -9,10 +9,11 @@ import {
   type DiskThread,
   type FileOpenOptions,
 } from '../../base/disk.ts';
+import { permissionBits, renamePath, syncDirectory } from '../platform/file-system.ts';
 import type { DiskThreadFile } from './disk-job.ts';
 import { PooledDiskThread } from './disk-pool.ts';
 import { inlineSyncMsDefault, SharedDiskThread } from './disk-thread.ts';
-import { tryLockFile } from './file-lock.ts';
+import { tryLockFile, UnsupportedPlatformError } from './file-lock.ts';
 import type { FileOwner } from './file-owner.ts';
 import { makeDirectory } from './make-directory.ts';
 import { openUncached, UncachedReadAhead } from './uncached-io.ts';
@@ -69,11 +70,11 @@ export class RealDisk implements Disk {
   stat(path: string): DiskStat | undefined {
     const s = withDiskError('stat', path, () => fs.statSync(path, { throwIfNoEntry: false }));
     if (s === undefined) return undefined;
-    return { bytes: s.size, isDirectory: s.isDirectory(), mode: s.mode & 0o7777 };
+    return { bytes: s.size, isDirectory: s.isDirectory(), mode: permissionBits(s) };
   }
 
   rename(from: string, to: string): void {
-    withDiskError('rename', from, () => fs.renameSync(from, to));
+    withDiskError('rename', from, () => renamePath(from, to));
   }
 
   unlink(path: string): void {
@@ -86,14 +87,7 @@ export class RealDisk implements Disk {
 
   syncDir(path: string): void {
     if (this.#skipSyncs) return;
-    withDiskError('syncDir', path, () => {
-      const fd = fs.openSync(path, 'r');
-      try {
-        fs.fsyncSync(fd);
-      } finally {
-        fs.closeSync(fd);
-      }
-    });
+    withDiskError('syncDir', path, () => syncDirectory(path));
   }
 
   lock(path: string): DiskLock | undefined {
@@ -272,8 +266,8 @@ function withDiskError<T>(op: string, path: string, run: () => T): T {
   }
 }
 
-function diskError(op: string, path: string, cause: unknown): DiskError {
-  if (cause instanceof DiskError) return cause;
+function diskError(op: string, path: string, cause: unknown): Error {
+  if (cause instanceof DiskError || cause instanceof UnsupportedPlatformError) return cause;
   const code = (cause as NodeJS.ErrnoException).code;
   return new DiskError({ code: code ?? 'EIO', op, path, cause });
 }

@@ -7,6 +7,8 @@
 import { closeSync, constants, fstatSync, mkdirSync, openSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Log, LogFields, LogRotation } from '../../base/log.ts';
+import { isLinux } from '../platform/os.ts';
+import { needsConsoleApi } from '../platform/terminal.ts';
 import { FileLogSink, type LogLossObserver, sleepBlocking } from './file-sink.ts';
 import { formatDroppedLinesNotice, formatLogTimestamp } from './log-loss.ts';
 import { RotatingLogFile } from './rotating-log-file.ts';
@@ -77,7 +79,8 @@ function openStream(fd: 1 | 2): LogSink {
     return new NullLogSink();
   }
   if (stat.isFile()) return new FileLogSink(fd, { heldBytesMax: backlogBytesMax });
-  if (stat.isSocket()) return new SocketLogSink(fd === 1 ? process.stdout : process.stderr);
+  if (stat.isSocket() || needsConsoleApi(fd)) return new SocketLogSink(fd === 1 ? process.stdout : process.stderr);
+  if (!isLinux) return new PipeLogSink(fd, false);
   try {
     // Open the pipe or terminal again: the new descriptor can be non-blocking without affecting
     // other processes that share the old one.

@@ -32,6 +32,7 @@ import {
   type CertificateUsage,
 } from '../../base/certificate-chain.ts';
 import type { TlsInfo } from '../../base/tls-info.ts';
+import { hostsFilePath } from '../platform/paths.ts';
 import { TlsFilesError } from './tls-files-error.ts';
 import { crlBytesMax, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
 
@@ -435,7 +436,7 @@ async function sanMismatch(
 
 function readHostsFile(): string {
   try {
-    return readFileSync('/etc/hosts', 'latin1');
+    return readFileSync(hostsFilePath, 'latin1');
   } catch {
     return '';
   }

@@ -7,7 +7,7 @@
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { xdgUserDirectory } from '../../host/user-directories.ts';
+import { userDirectory } from '../../host/platform/paths.ts';
 
 export interface MemberRemovalKey {
   readonly cluster: string;
@@ -31,7 +31,7 @@ export interface MemberRemovalRecord {
 }
 
 const recordDirectory = (env: NodeJS.ProcessEnv): string | undefined => {
-  const folder = xdgUserDirectory(env, 'CACHE');
+  const folder = userDirectory(env, 'cache');
   return folder === undefined ? undefined : join(folder, 'replacing');
 };
 

@@ -2,10 +2,11 @@
  * The data directory: its layout, its permissions, the lock against a second process, and checks of
  * its content.
  */
+import { parse } from 'node:path';
 import { DiskError, type Disk, type DiskFile, type DiskLock } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import type { ServerConfig } from '../config/config.ts';
-import { makeDirsDurably } from '../../store/files.ts';
+import { makeDirsDurably, withForwardSlashes } from '../../store/files.ts';
 
 const dirMode = 0o700;
 /** Names that etcd and this program create directly in the data directory. */
@@ -42,9 +43,9 @@ export class DataDirLockedError extends Error {
   readonly code = 'data-dir-busy';
 }
 
-/** Removes slashes at the end. */
+/** Removes separators at the end, except that of a root directory. */
 export function stripTrailingSlashes(path: string): string {
-  return path.length > 1 ? path.replace(/\/+$/, '') || '/' : path;
+  return path.slice(0, Math.max(withForwardSlashes(path).replace(/\/+$/, '').length, parse(path).root.length));
 }
 
 /** No path ends with a slash, so that a name with an ending lies beside the directory. */

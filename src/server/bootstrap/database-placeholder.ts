@@ -4,6 +4,7 @@
  * invalid database. An empty or missing file would not do: etcd initializes it.
  */
 import { type Disk, DiskError, type DiskFile } from '../../base/disk.ts';
+import { replaceFile } from '../../base/replace-file.ts';
 
 /** The first line identifies the file, and is a stored format. The rest is for people. */
 const signature = Buffer.from('tsetcd placeholder 1\n');
@@ -41,13 +42,5 @@ export function isPlaceholderPath(disk: Disk, path: string): boolean {
 export function writePlaceholder(disk: Disk, snapDir: string): void {
   // Both etcd and this program remove files named `db.tmp*` when they start.
   const temporary = `${snapDir}/db.tmp.placeholder`;
-  const file = disk.open(temporary, { write: true, create: true, truncate: true, mode: 0o600 });
-  try {
-    file.write(Buffer.concat([signature, Buffer.from(explanation)]), 0);
-    file.sync();
-  } finally {
-    file.close();
-  }
-  disk.rename(temporary, `${snapDir}/db`);
-  disk.syncDir(snapDir);
+  replaceFile(disk, `${snapDir}/db`, Buffer.concat([signature, Buffer.from(explanation)]), { temporary });
 }

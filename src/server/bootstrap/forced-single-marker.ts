@@ -4,6 +4,7 @@
  */
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { Disk } from '../../base/disk.ts';
+import { replaceFile } from '../../base/replace-file.ts';
 
 export const forcedSingleMarkerFile = 'sole-by-choice';
 const title = 'restored, or started with --force-new-cluster. Refused members of the former cluster:';
@@ -11,13 +12,5 @@ const title = 'restored, or started with --force-new-cluster. Refused members of
 /** @param former  ids of refused members, in hexadecimal. @throws DiskError */
 export function writeForcedSingleMarker(disk: Disk, memberDir: string, former: Iterable<string> = []): void {
   const path = `${memberDir}/${forcedSingleMarkerFile}`;
-  const file = disk.open(`${path}.tmp`, { write: true, create: true, truncate: true });
-  try {
-    file.write(utf8Bytes([title, ...former, ''].join('\n')), 0);
-    file.sync();
-  } finally {
-    file.close();
-  }
-  disk.rename(`${path}.tmp`, path);
-  disk.syncDir(memberDir);
+  replaceFile(disk, path, utf8Bytes([title, ...former, ''].join('\n')));
 }

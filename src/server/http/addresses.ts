@@ -1,7 +1,7 @@
 /** Converts listen URLs to addresses, and reserves ports before anything is served on them. */
 import { type Server } from 'node:net';
 import { splitHostPort } from '../../base/host-port.ts';
-import { lookupInHostsFile } from '../../wire/hosts-file.ts';
+import { lookupInHostsFile } from '../../host/platform/hosts-file.ts';
 import { bindServer, BoundPort, type ListenAddress } from '../../wire/port.ts';
 
 /**

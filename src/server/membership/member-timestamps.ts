@@ -2,6 +2,7 @@
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
+import { replaceFile } from '../../base/replace-file.ts';
 import type { MemberId } from '../../raft/types.ts';
 import { readFileHeadText } from '../../store/files.ts';
 import { formatIdAsHex } from './ids.ts';
@@ -31,15 +32,7 @@ interface TimestampsFile {
 
 /** Writes a note that outlives a power failure; the caller waits for the disk. @throws DiskError */
 export function writeMemberTimestamps(disk: Disk, path: string, { title, ids }: TimestampsFile): void {
-  const file = disk.open(`${path}.tmp`, { write: true, create: true, truncate: true });
-  try {
-    file.write(utf8Bytes([title, ...formatLines(ids), ''].join('\n')), 0);
-    file.sync();
-  } finally {
-    file.close();
-  }
-  disk.rename(`${path}.tmp`, path);
-  disk.syncDir(path.slice(0, path.lastIndexOf('/')));
+  replaceFile(disk, path, utf8Bytes([title, ...formatLines(ids), ''].join('\n')));
 }
 
 /** Length of a note that is written in place, in bytes: room for some thirty members. */

@@ -2,6 +2,7 @@
  * Opens the data directory of a stopped member: finds its store, and locks the directory while a
  * tool uses it.
  */
+import { withForwardSlashes } from '../../store/files.ts';
 import { resolveDataDirPaths, type DataDirPaths, detectIncompleteDataDir } from '../bootstrap/data-dir.ts';
 import { resolveDatabasePath } from '../bootstrap/database-file.ts';
 import { listWalSegments } from '../wal/replay.ts';
@@ -59,7 +60,8 @@ export async function openMemberDir(
 
 /** A hint for a path that is no data directory: it often lies inside one. */
 function dataDirHint({ disk }: OfflineToolContext, given: string): string {
-  const [inside, outer = '.'] = /^(?:(.+)\/)?member(?:\/snap(?:\/db(?:\.store)?)?|\/wal)?$/.exec(given) ?? [];
+  const [inside, outer = '.'] =
+    /^(?:(.+)\/)?member(?:\/snap(?:\/db(?:\.store)?)?|\/wal)?$/.exec(withForwardSlashes(given)) ?? [];
   return inside !== undefined &&
     disk.stat(resolveDataDirPaths({ dataDir: outer, walDir: '' }).databaseFile) !== undefined
     ? `give the data directory itself: ${outer}`

@@ -2,6 +2,7 @@
  * A disk that reads real files but keeps all changes in memory. With it, tools can open a store in
  * the normal way, including recovery, without changing the data directory.
  */
+import { basename } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
 import {
   DiskError,
@@ -40,7 +41,7 @@ export class OverlayDisk implements Disk {
     const names = new Set(this.#base.stat(path) === undefined && this.#dirs.has(path) ? [] : this.#base.list(path));
     for (const [file, node] of this.#files) {
       if (parentDirPath(file) !== path) continue;
-      const name = file.slice(file.lastIndexOf('/') + 1);
+      const name = basename(file);
       if (node === null) names.delete(name);
       else names.add(name);
     }

@@ -3,8 +3,10 @@ import { DiskError, type DiskLock } from '../../base/disk.ts';
 import { bucketNames, type BucketName, StoreCorruptError } from '../../store/backend.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
+import { withForwardSlashes } from '../../store/files.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../store/revlog/log-backend.ts';
 import { parseSegmentName } from '../../store/revlog/format.ts';
+import { stripTrailingSlashes } from '../bootstrap/data-dir.ts';
 import { resolveDatabasePath } from '../bootstrap/database-file.ts';
 import { OfflineToolError } from './errors.ts';
 import { OverlayDisk } from './overlay-disk.ts';
@@ -39,7 +41,7 @@ export async function openReadOnlyStore(
   options: { readonly locked?: boolean } = {},
 ): Promise<ReadOnlyStore> {
   const { disk } = tool;
-  const clean = path.length > 1 ? path.replace(/\/+$/, '') : path;
+  const clean = stripTrailingSlashes(path);
   const isDataDir = disk.stat(clean)?.isDirectory === true && disk.stat(`${clean}/member/snap`) !== undefined;
   const database = resolveDatabasePath(disk, isDataDir ? `${clean}/member/snap/db` : clean);
   const stat = disk.stat(database);
@@ -135,7 +137,7 @@ function reportTornTail({ salvage, storageLog }: OfflineToolContext, { tornAtOpe
  * @throws OfflineToolError when the lock stays taken
  */
 async function lockMember(tool: OfflineToolContext, dir: string): Promise<DiskLock | undefined> {
-  const m = /^(.*)\/snap\/db(?:\.store)?$/.exec(dir);
+  const m = /^(.*)\/snap\/db(?:\.store)?$/.exec(withForwardSlashes(dir));
   if (m === null || tool.disk.stat(`${m[1] as string}/lock`) === undefined) return undefined;
   return lockUnlessReadOnly(tool, dir, () => acquireDataDirLock(tool, `${m[1] as string}/lock`, dir));
 }

@@ -1,14 +1,19 @@
 /** Writes a store as a bbolt file; the file is synced when this resolves. */
+import type { DiskFile } from '../../base/disk.ts';
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { parentDirPath } from '../../store/files.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 
-/** @throws DiskError, StoreCorruptError, BoltFormatError. An existing file under `path` is then unchanged. */
+/**
+ * @param replaced  the open file under `path`, if `content` is read from it. Closed before it is replaced
+ * @throws DiskError, StoreCorruptError, BoltFormatError. An existing file under `path` is then unchanged.
+ */
 export async function writeStoreAsBoltFile(
   tool: OfflineToolContext,
   content: Pick<StoreContent, 'rows' | 'entries'>,
   path: string,
+  replaced?: DiskFile,
 ): Promise<number> {
   const { disk, clock } = tool;
   const temporary = `${parentDirPath(path)}/db.tmp.new`;
@@ -26,6 +31,7 @@ export async function writeStoreAsBoltFile(
       tool.progress?.({ what: 'copy', bytes: at, totalBytes });
     }
     file.sync();
+    replaced?.close();
     disk.rename(temporary, path);
     disk.syncDir(parentDirPath(path));
     return totalBytes;

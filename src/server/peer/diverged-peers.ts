@@ -5,6 +5,7 @@
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
+import { replaceFile } from '../../base/replace-file.ts';
 import type { MemberId } from '../../raft/types.ts';
 import { parseMemberIdLines, formatIdAsHex } from '../membership/ids.ts';
 import { divergedPeersFileName } from '../membership/state-file-names.ts';
@@ -56,13 +57,8 @@ export class DivergedPeers {
     try {
       // Without a sync, which could hold the member up. If a power failure takes the file, it is written
       // again after the next notices.
-      const file = disk.open(`${path}.tmp`, { write: true, create: true, truncate: true });
-      try {
-        file.write(utf8Bytes([title, ...[...this.#ids].map(formatIdAsHex), ''].join('\n')), 0);
-      } finally {
-        file.close();
-      }
-      disk.rename(`${path}.tmp`, path);
+      const lines = [title, ...[...this.#ids].map(formatIdAsHex), ''];
+      replaceFile(disk, path, utf8Bytes(lines.join('\n')), { durable: false });
     } catch (error) {
       log.warn(
         'failed to note which members have split off: after a restart, this one may judge wrongly whether it was removed',

@@ -2,14 +2,16 @@
  * Looks up peers' names without libuv's thread pool. `dns.lookup` shares the pool with all file
  * operations, so that a few unresponsive name servers could block them. Names come from the hosts
  * file, then from DNS by c-ares, with the system's search list for short names
- * (`base/resolv-conf.ts`). Node handles literal addresses itself.
+ * (`base/resolv-conf.ts`). Node handles literal addresses itself. Only the system's own resolver knows
+ * all names on Windows and macOS, so it is asked there, with at most one query per name at a time.
  */
-import { Resolver } from 'node:dns';
+import { lookup, Resolver } from 'node:dns';
 import { readFileSync } from 'node:fs';
 import { isIP, type LookupFunction } from 'node:net';
 import { hostname } from 'node:os';
 import { dnsSearchNames, parseResolvConf, type ResolvConf } from '../../base/resolv-conf.ts';
-import { lookupInHostsFile } from '../../wire/hosts-file.ts';
+import { lookupInHostsFile } from '../../host/platform/hosts-file.ts';
+import { resolvConfPath } from '../../host/platform/paths.ts';
 
 export { dnsSearchNames, parseResolvConf };
 
@@ -48,11 +50,11 @@ export interface DnsConfigPaths {
  */
 export function createPeerDnsLookup(
   nowMs: () => number,
-  { hosts = '/etc/hosts', resolv = '/etc/resolv.conf' }: DnsConfigPaths = {},
+  { hosts, resolv = resolvConfPath }: DnsConfigPaths = {},
 ): LookupFunction {
   const cache = new Map<string, { readonly addresses: readonly string[]; readonly untilMs: number }>();
   const asked = new Map<string, ((found: LookupResult) => void)[]>();
-  const dns = new SystemDns(resolv);
+  const dns = resolv === undefined ? { find: askSystemResolver } : new SystemDns(resolv);
   const find = (name: string, done: (found: LookupResult) => void): void => {
     const cached = cache.get(name);
     if (cached !== undefined && cached.untilMs > nowMs()) return done(cached);
@@ -92,6 +94,13 @@ export function createPeerDnsLookup(
       } else callback(null, first, isIP(first));
     });
   };
+}
+
+function askSystemResolver(name: string, done: (found: LookupResult) => void): void {
+  lookup(name, { all: true }, (error, found) => {
+    if (error !== null) done({ addresses: [], fault: error.code === 'ENOTFOUND' ? undefined : error.message });
+    else done({ addresses: found.sort((a, b) => a.family - b.family).map(({ address }) => address) });
+  });
 }
 
 /** DNS as configured in `resolv.conf`, which is read again when it changes. */

@@ -12,8 +12,9 @@
 import { SnapshotCodec } from '../../api/gen/raftpb.ts';
 import { SnapshotFile } from '../../api/gen/snappb.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import { DiskError, type Disk, type DiskOp, type DiskThread } from '../../base/disk.ts';
+import { DiskError, type Disk, type DiskThread } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
+import { replaceFile, replaceFileOps } from '../../base/replace-file.ts';
 import type { Snapshot } from '../../raft/types.ts';
 import { removeDirInBackground, type SubmitDiskJob } from '../../store/files.ts';
 import { hex16 } from '../wal/format.ts';
@@ -95,13 +96,7 @@ export class Snapshotter {
     encoded?.();
     try {
       const file = this.#disk.open(temporary, { write: true, create: true, truncate: true, mode: 0o600 });
-      const ops: DiskOp[] = [
-        { kind: 'write', file, bytes, position: 0 },
-        { kind: 'sync', file },
-        { kind: 'rename', from: temporary, to: path },
-        { kind: 'syncDir', path: this.#dir },
-      ];
-      this.#thread.submit(ops, (error, syncMs) => {
+      this.#thread.submit(replaceFileOps(file, path, bytes), (error, syncMs) => {
         file.close();
         done(error, syncMs);
       });
@@ -117,15 +112,7 @@ export class Snapshotter {
     const place = snapshotPosition(snapshot);
     if (place === undefined) return;
     const temporary = `${this.#dir}/tmp-${place.name}`;
-    const file = this.#disk.open(temporary, { write: true, create: true, truncate: true, mode: 0o600 });
-    try {
-      file.write(encodeSnapshotFile(snapshot), 0);
-      file.sync();
-    } finally {
-      file.close();
-    }
-    this.#disk.rename(temporary, `${this.#dir}/${place.name}`);
-    this.#disk.syncDir(this.#dir);
+    replaceFile(this.#disk, `${this.#dir}/${place.name}`, encodeSnapshotFile(snapshot), { temporary });
   }
 
   /** Snapshot files, newest first. */

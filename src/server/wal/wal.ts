@@ -190,7 +190,7 @@ export class WAL {
     makeDirsDurably(disk, parentDirPath(dir), 0o700);
     disk.mkdir(building, 0o700);
     const name = formatWalSegmentName(0, 0);
-    const file = disk.open(`${building}/${name}`, { write: true, create: true, exclusive: true, mode: 0o600 });
+    let file = disk.open(`${building}/${name}`, { write: true, create: true, exclusive: true, mode: 0o600 });
     try {
       if (!file.lock()) throw new WalError('locked', 'another process holds the segment', { path: file.path });
       const writer = new WalRecordWriter(4096);
@@ -203,6 +203,8 @@ export class WAL {
       file.write(writer.bytes.subarray(0, writer.length), 0);
       file.sync();
       disk.syncDir(building);
+      // Windows does not rename a directory that contains an open file.
+      file.close();
       // This replaces an empty directory, but fails if it contains files.
       disk.rename(building, dir);
       try {
@@ -211,6 +213,8 @@ export class WAL {
         if (error instanceof DiskError) renameBrokenWal(options);
         throw error;
       }
+      file = disk.open(`${dir}/${name}`, { write: true });
+      if (!file.lock()) throw new WalError('locked', 'another process holds the segment', { path: file.path });
       return new WAL(options, {
         metadata: metadata.slice(),
         segments: [{ name, sequence: 0, index: 0, path: `${dir}/${name}`, file }],

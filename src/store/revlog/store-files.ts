@@ -10,6 +10,7 @@
  * must all be of one moment: a segment that was rewritten later may have dropped the kills of rows
  * that an earlier version of another segment still has.
  */
+import { basename } from 'node:path';
 import type { Disk, DiskFile } from '../../base/disk.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { ConfState } from '../../raft/types.ts';
@@ -103,7 +104,7 @@ class Segment implements StoreFile {
     this.#log = log;
     this.#file = file;
     this.#end = end;
-    this.name = file.path.slice(file.path.lastIndexOf('/') + 1);
+    this.name = basename(file.path);
     this.bytesAbout = file.end;
   }
 

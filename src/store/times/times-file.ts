@@ -18,6 +18,7 @@ import type { Clock } from '../../base/clock.ts';
 import { type Disk, DiskError, type DiskFile, type DiskOp, type DiskThread } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import { ProtoDecodeError } from '../../api/proto-io.ts';
+import { parentDirPath } from '../files.ts';
 import { timeRunBlockBytes, type TimeRunBlock, TimeRunCursor } from './run-block.ts';
 import { RevisionTimesTable } from './times-table.ts';
 
@@ -176,10 +177,7 @@ export class RevisionTimesFile {
         ops.push({ kind: 'sync', file });
       }
       if (this.#isDraft)
-        ops.push(
-          { kind: 'rename', from: `${path}.tmp`, to: path },
-          { kind: 'syncDir', path: path.slice(0, path.lastIndexOf('/')) },
-        );
+        ops.push({ kind: 'rename', from: `${path}.tmp`, to: path }, { kind: 'syncDir', path: parentDirPath(path) });
       this.#isDraft = false;
     }
     thread.submit(ops, (error) => {

@@ -401,7 +401,7 @@ describe('surroundings', () => {
     expect(readFileSync(join(top, '.ci/run'), 'utf8')).toContain('npm ci --ignore-scripts');
     // The runtime: lines with the fixes for floods of CONTINUATION and RST_STREAM.
     const { engines } = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8')) as { engines: { node: string } };
-    expect(engines.node).toBe('>=20.19');
+    expect(engines.node).toBe('^20.19 || >=22.12');
   });
 
   it('S-080, S-081: no code from text, no schema from outside', () => {

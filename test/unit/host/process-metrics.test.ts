@@ -1,8 +1,9 @@
 // What a member tells of its process, held against what Node knows by other ways.
-import { closeSync, openSync } from 'node:fs';
-import { describe, expect, it } from 'vitest';
-import { processMetricReaders } from '../../../src/host/process-metrics.ts';
+import fs, { closeSync, openSync } from 'node:fs';
+import { describe, expect, it, vi } from 'vitest';
+import { processMetricReaders, readMemoryUsage } from '../../../src/host/process-metrics.ts';
 import { startRuntimeMetrics } from '../../../src/host/runtime-metrics.ts';
+import { replace } from '../../support/command-line.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 /** Keeps the event loop from everything else. */
@@ -16,6 +17,9 @@ describe('the process', () => {
     const { rss } = process.memoryUsage();
     expect(processMetricReaders.residentBytes() / rss).toBeGreaterThan(0.5);
     expect(processMetricReaders.residentBytes() / rss).toBeLessThan(2);
+  });
+
+  it.runIf(process.platform === 'linux')('has the size of its address space', () => {
     expect(processMetricReaders.virtualBytes()).toBeGreaterThan(processMetricReaders.residentBytes());
     expect(processMetricReaders.virtualBytesMax()).toBeGreaterThan(processMetricReaders.virtualBytes());
   });
@@ -27,7 +31,7 @@ describe('the process', () => {
     expect(Math.abs(processMetricReaders.startSeconds() - performance.timeOrigin / 1000)).toBeLessThan(0.011);
   });
 
-  it('counts the files that it has open', async () => {
+  it.skipIf(process.platform === 'win32')('counts the files that it has open', async () => {
     // Others of this process may open and close files meanwhile.
     await until('five more', () => {
       const before = processMetricReaders.openFds();
@@ -37,7 +41,23 @@ describe('the process', () => {
       return more === 5;
     });
     expect(processMetricReaders.maxFds()).toBeGreaterThan(processMetricReaders.openFds());
-    expect(processMetricReaders.threads()).toBeGreaterThan(1);
+    expect(processMetricReaders.threads()).toBeGreaterThan(process.platform === 'linux' ? 1 : 0);
+  });
+
+  it.runIf(process.platform === 'linux')('knows its memory and its limit on descriptors without /proc', () => {
+    const limit = processMetricReaders.maxFds();
+    const fail = (): never => {
+      throw Object.assign(new Error('no /proc'), { code: 'ENOENT' });
+    };
+    const usage = vi.spyOn(process, 'memoryUsage').mockImplementation(fail);
+    const restore = replace(fs, { readFileSync: fail });
+    try {
+      expect(processMetricReaders.maxFds()).toBe(limit);
+      expect(processMetricReaders.residentBytes()).toBeGreaterThan(readMemoryUsage().heapUsed);
+    } finally {
+      restore();
+      usage.mockRestore();
+    }
   });
 });
 

@@ -46,7 +46,8 @@ afterEach(() => {
   kill.mockReset();
 });
 
-describe('a signal', () => {
+// Windows cannot send signals.
+describe.skipIf(process.platform === 'win32')('a signal', () => {
   it('waits for a stop of any length, and says so', async () => {
     let stopped: () => void = () => undefined;
     onStopSignal(log, () => new Promise<void>((resolve) => (stopped = resolve)));

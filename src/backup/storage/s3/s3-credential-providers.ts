@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { decodeTextWithBom } from '../../../base/text/file-text.ts';
 import { formatIoError } from '../../../base/text/io-error.ts';
+import { shellCommand } from '../../../host/platform/commands.ts';
 import { BackupError } from '../../backup-error.ts';
 import type { S3Credentials, S3CredentialSource } from './s3-credentials.ts';
 import { S3HttpClient, type S3HttpRequest, type S3HttpRoute } from './s3-http.ts';
@@ -52,7 +53,9 @@ async function fromProcess(
 ): Promise<S3Credentials> {
   const issuer = `credential_process of the profile ${profile}`;
   const output = await new Promise<string>((resolve, reject) => {
-    const child = spawn('sh', ['-c', command], {
+    const { file, args, options } = shellCommand(command);
+    const child = spawn(file, args, {
+      ...options,
       stdio: ['ignore', 'pipe', 'inherit'],
       signal: timeoutSignal(commandMs, stop),
     });

@@ -4,7 +4,7 @@
  */
 import { BlockList, isIP } from 'node:net';
 import { rootCertificates } from 'node:tls';
-import { loadSystemCAs } from '../../../wire/system-cas.ts';
+import { loadSystemCAs } from '../../../host/platform/system-cas.ts';
 import { BackupError } from '../../backup-error.ts';
 import type { AwsEnvironment } from './s3-profile.ts';
 

@@ -3,10 +3,8 @@
  * name, since they need random access. It disappears even if the process is killed.
  */
 import { createHash } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { Disk, DiskFile } from '../../../base/disk.ts';
+import { openAnonymousDiskFile } from '../../../host/disk/anonymous-file.ts';
 import { BackupError } from '../../backup-error.ts';
 import { backupFilePrefix } from '../../catalog.ts';
 import {
@@ -198,7 +196,7 @@ export class S3Storage implements BackupStorage {
   }
 
   async stage(name: string): Promise<StagedFile> {
-    const file = this.#createTempFile(name);
+    const file = openAnonymousDiskFile(this.#disk, name);
     let uploadId: string | undefined;
     return {
       file,
@@ -255,7 +253,7 @@ export class S3Storage implements BackupStorage {
   async open(name: string): Promise<DiskFile> {
     const bytes = (await this.stat(name))?.bytes;
     if (bytes === undefined) throw new BackupError(`${name} is not in ${this.name} any more`);
-    const file = this.#createTempFile(name);
+    const file = openAnonymousDiskFile(this.#disk, name);
     try {
       for (let at = 0; at < bytes; at += partBytesMin) {
         const end = Math.min(bytes, at + partBytesMin);
@@ -270,16 +268,6 @@ export class S3Storage implements BackupStorage {
     } catch (error) {
       file.close();
       throw error;
-    }
-  }
-
-  /** Creates a temporary file that disappears when the process ends. */
-  #createTempFile(name: string): DiskFile {
-    const dir = mkdtempSync(join(tmpdir(), 'tsetcd-backup-'));
-    try {
-      return this.#disk.open(join(dir, name), { write: true, create: true, exclusive: true });
-    } finally {
-      rmSync(dir, { recursive: true, force: true });
     }
   }
 }

@@ -1,8 +1,7 @@
 /** Draws a page on the terminal again and again, and reports typed keys. */
-import { openSync } from 'node:fs';
-import { ReadStream } from 'node:tty';
 import { writeControlSequences } from '../../process/output.ts';
 import { escapeTextForTerminal } from '../../../base/text/quote.ts';
+import { openTerminalInput } from '../../../host/platform/terminal.ts';
 
 const escape = '\x1b[';
 /**
@@ -13,7 +12,7 @@ const begin = `${escape}?1049h${escape}?25l${escape}?7l`;
 const end = `${escape}?7h${escape}?25h${escape}?1049l`;
 
 export class TerminalScreen {
-  readonly #input = new ReadStream(openSync('/dev/tty', 'r'));
+  readonly #input = openTerminalInput();
 
   constructor(typed: (key: string) => void) {
     this.#input.setRawMode(true);

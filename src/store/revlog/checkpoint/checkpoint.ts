@@ -19,6 +19,7 @@ import { crc32 } from 'node:zlib';
 import { failpoint } from '../../../base/failpoint.ts';
 import { type Disk, type DiskFile, type DiskOp, type DiskThread, DiskError } from '../../../base/disk.ts';
 import type { Clock } from '../../../base/clock.ts';
+import { replaceFile, replaceFileOps } from '../../../base/replace-file.ts';
 import { syncEveryBytes, tryUnlink } from '../../files.ts';
 import type { IndexRoots } from '../../index/key-index.ts';
 import { indexPageLayout } from '../../index/page-format.ts';
@@ -222,7 +223,6 @@ export class CheckpointWriter {
     const { store, disk, dir } = this.#run;
     this.cancelled = true;
     const path = `${dir}/${checkpointFileName}`;
-    let named = false;
     try {
       for (let more = true; more;) {
         more = store.stepCheckpoint(slicePages);
@@ -231,19 +231,11 @@ export class CheckpointWriter {
         store.giveBack(buffers);
       }
       store.file.sync();
-      const file = disk.open(`${path}.tmp`, { write: true, create: true, truncate: true });
-      try {
-        file.write(encodeCheckpoint(this.#run.state, store.checkpointTable(), this.#run.directory), 0);
-        file.sync();
-      } finally {
-        file.close();
-      }
-      named = true;
-      disk.rename(`${path}.tmp`, path);
-      disk.syncDir(dir);
+      replaceFile(disk, path, encodeCheckpoint(this.#run.state, store.checkpointTable(), this.#run.directory));
     } catch (error) {
       if (error instanceof DiskError) {
-        store.abandonCheckpoint(named);
+        // From the rename on, the new checkpoint may be the one that a start finds.
+        store.abandonCheckpoint(error.op === 'rename' || error.op === 'syncDir');
         tryUnlink(disk, `${path}.tmp`);
       }
       throw error;
@@ -314,13 +306,7 @@ export class CheckpointWriter {
       this.#fail(error, false);
       return;
     }
-    const ops: DiskOp[] = [
-      { kind: 'sync', file: store.file },
-      { kind: 'write', file, bytes, position: 0 },
-      { kind: 'sync', file },
-      { kind: 'rename', from: `${path}.tmp`, to: path },
-      { kind: 'syncDir', path: dir },
-    ];
+    const ops: DiskOp[] = [{ kind: 'sync', file: store.file }, ...replaceFileOps(file, path, bytes)];
     thread.submit(ops, (error) => {
       file.close();
       if (this.cancelled) return;

@@ -16,7 +16,7 @@ import {
 import { formatIoError } from '../../../../src/base/text/io-error.ts';
 import { formatToolLogLine } from '../../../../src/commands/process/log-line.ts';
 import { askPassword } from '../../../../src/commands/process/password.ts';
-import { byteExactCommand, readRawEnv } from '../../../../src/commands/process/raw-arguments.ts';
+import { byteExactCommand, readRawEnv } from '../../../../src/host/platform/raw-arguments.ts';
 import { waitForAbort, removeSignalHandlers, createStopSignal } from '../../../../src/commands/process/signals.ts';
 import { resolveAtomicWriteTarget } from '../../../../src/commands/process/atomic-write-target.ts';
 import { bytesToArgument } from '../../../../src/base/text/quote.ts';

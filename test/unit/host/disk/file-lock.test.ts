@@ -1,6 +1,14 @@
-// The lock of the single executable, by the system's own call: who has it, who has not, and file systems without locks.
-import { expect, it } from 'vitest';
-import { type FcntlFfi, createFfiFileLock } from '../../../../src/host/disk/file-lock.ts';
+// The lock of the single executable, by the system's own call; the lock on Windows; and how the native package is loaded.
+import { existsSync, readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { describe, expect, it } from 'vitest';
+import {
+  type FcntlFfi,
+  createFfiFileLock,
+  createWindowsFileLock,
+  loadNativeLocks,
+  UnsupportedPlatformError,
+} from '../../../../src/host/disk/file-lock.ts';
 
 /** `struct flock` as Linux has it on 64-bit machines: a whole file, from its beginning. */
 const whole = (type: number): number[] => [type, ...new Array<number>(31).fill(0)];
@@ -44,4 +52,60 @@ it('a lock that was given back meanwhile is tried again, three times in all', ()
   const { lock, asked } = kernel([-1, -1, -1, 0], 2);
   expect(() => lock(9)).toThrow(expect.objectContaining({ code: 'ENOLCK' }));
   expect(asked.length).toBe(6);
+});
+
+describe('on Windows', () => {
+  /** Locks of single bytes, by offset. */
+  function windows(held: Map<number, number>): (fd: number) => boolean {
+    return createWindowsFileLock({
+      tryLock: (fd, offset, length) => length === 1 && !held.has(offset) && held.set(offset, fd).has(offset),
+      unlock: (_fd, offset) => void held.delete(offset),
+    });
+  }
+
+  it('the lock covers no byte that anybody reads, and keeps a second holder out', () => {
+    const held = new Map<number, number>();
+    expect([windows(held)(3), windows(held)(4)]).toEqual([true, false]);
+    expect([...held]).toEqual([[2 ** 52, 3]]);
+  });
+
+  it('a file whose first byte an etcd has locked is left alone', () => {
+    const held = new Map([[0, 9]]);
+    expect([windows(held)(3), [...held]]).toEqual([false, [[0, 9]]]);
+  });
+});
+
+describe('the native package', () => {
+  const require = createRequire(import.meta.url);
+  const binary = (target: string): string => `fs-native-extensions/prebuilds/${target}/fs-native-extensions.node`;
+
+  it("is loaded without the package's loader, which finds nothing on Alpine", () => {
+    const asked: string[] = [];
+    loadNativeLocks((path) => {
+      asked.push(path);
+      return require(path);
+    });
+    expect(asked).toEqual([binary(`${process.platform}-${process.arch}`)]);
+  });
+
+  it.each(['linux-x64', 'linux-arm64'])('for %s needs nothing that only glibc has, so musl can load it', (target) => {
+    const text = readFileSync(require.resolve(binary(target)), 'latin1');
+    expect([...new Set(text.match(/\blib[\w+-]+\.so[.\d]*/g))]).toEqual(['libc.so.6']);
+    expect(text.match(/\0(__\w+_chk|__isoc\w+|fcntl64|fallocate64|gnu_\w+)\0/g)).toBeNull();
+  });
+
+  it.each(['darwin-x64', 'darwin-arm64', 'win32-x64', 'win32-arm64'])('has a binary for %s', (target) => {
+    expect(existsSync(require.resolve(binary(target)))).toBe(true);
+  });
+
+  it.each([
+    ['ADDON_NOT_FOUND', 'the platform linux-s390x is not supported'],
+    ['MODULE_NOT_FOUND', 'the package fs-native-extensions is missing'],
+  ])('says what %s means', (code, message) => {
+    const load = (): never => {
+      throw Object.assign(new Error(code), { code });
+    };
+    expect(() => loadNativeLocks(load, 'linux-s390x')).toThrow(UnsupportedPlatformError);
+    expect(() => loadNativeLocks(load, 'linux-s390x')).toThrow(message);
+  });
 });

@@ -69,7 +69,9 @@ it('a copy that was cut off before is no part of the next, and one that fails ta
     rename(from, to);
   };
   disk.mkdir('data/from', 0o700);
-  disk.open('data/from/a', { write: true, create: true }).write(Buffer.of(1), 0);
+  const file = disk.open('data/from/a', { write: true, create: true });
+  file.write(Buffer.of(1), 0);
+  file.close();
   const leave = (): void => {
     disk.mkdir('data/to.copy', 0o700);
     disk.open('data/to.copy/stale', { write: true, create: true }).close();

@@ -1,8 +1,8 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { loadSystemCAs } from '../../../src/wire/system-cas.ts';
-import { scratch } from '../../support/member.ts';
+import { loadSystemCAs } from '../../../../src/host/platform/system-cas.ts';
+import { scratch } from '../../../support/member.ts';
 
 const place = scratch();
 const block = (text: string): string => `-----BEGIN CERTIFICATE-----\n${text}\n-----END CERTIFICATE-----`;

@@ -1,12 +1,13 @@
 /** Reads the machine's hosts file. */
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
+import { hostsFilePath } from './paths.ts';
 
 /**
  * The addresses of a name, IPv4 first, as the resolver returns them for a peer that listens on
  * both; empty if the file does not have the name.
  */
-export function lookupInHostsFile(name: string, path = '/etc/hosts'): string[] {
+export function lookupInHostsFile(name: string, path = hostsFilePath): string[] {
   const wanted = name.toLowerCase().replace(/\.$/, '');
   const out: string[] = [];
   try {

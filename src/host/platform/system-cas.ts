@@ -2,9 +2,11 @@
  * Finds the system's trusted authorities as Go programs do: in one bundle, and in folders.
  * `SSL_CERT_FILE` and `SSL_CERT_DIR` override them, as does gRPC's variable for the bundle; Node's
  * `NODE_EXTRA_CA_CERTS` adds to them. Source: crypto/x509, `root_unix.go`, `root_linux.go`.
+ * Windows and macOS keep theirs in a store of their own, which Node reads from version 22.15 on.
  */
 import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
+import { isLinux } from './os.ts';
 
 /** The first existing file is used: Debian, Fedora, openSUSE, OpenELEC, RHEL 7, Alpine. */
 const bundles = [
@@ -40,14 +42,24 @@ export function loadSystemCAs(env: Readonly<Record<string, string | undefined>> 
   const dirs = env['SSL_CERT_DIR'] ?? '';
   const extra = env['NODE_EXTRA_CA_CERTS'] ?? '';
   if (file !== '') take(file);
-  else bundles.some(take);
+  else {
+    bundles.some(take);
+    if (!isLinux && dirs === '') for (const certificate of readCertificateStore()) found.add(certificate.trim());
+  }
   // The system's folder has the same certificates as its bundle, in hundreds of files. Read it only
   // if there is no bundle.
-  if (dirs !== '') for (const dir of dirs.split(':')) readCertDir(dir, take);
+  if (dirs !== '') for (const dir of dirs.split(delimiter)) readCertDir(dir, take);
   else if (file === '' && found.size === 0) for (const dir of certDirs) readCertDir(dir, take);
   if (found.size === 0) return undefined;
   if (extra !== '') take(extra);
   return [...found].join('\n');
+}
+
+/** With Node's own list, because Windows adds a public CA to its store only when one of its own programs needs it. */
+function readCertificateStore(): readonly string[] {
+  const tls = process.getBuiltinModule('node:tls');
+  const { getCACertificates } = tls as { getCACertificates?: (type: 'system') => string[] };
+  return getCACertificates === undefined ? [] : [...getCACertificates('system'), ...tls.rootCertificates];
 }
 
 function readCertDir(dir: string, take: (path: string) => boolean): void {

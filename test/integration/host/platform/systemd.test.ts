@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { notifySystemd } from '../../../../src/commands/process/systemd.ts';
+import { notifySystemd } from '../../../../src/host/platform/systemd.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 

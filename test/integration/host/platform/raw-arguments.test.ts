@@ -5,7 +5,7 @@ import { build } from 'esbuild';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { expect, it } from 'vitest';
-import { readRawArguments } from '../../../../src/commands/process/raw-arguments.ts';
+import { readRawArguments } from '../../../../src/host/platform/raw-arguments.ts';
 
 it('arguments that Node decodes well are left alone', () => {
   const argv = ['put', 'käse', 'v'];
@@ -19,9 +19,9 @@ it.skipIf(process.platform !== 'linux')('bytes that are no UTF-8 come through', 
     await build({
       stdin: {
         contents: `import { readRawArguments } from './raw-arguments.ts';
-import { argumentToBytes } from '../text/quote.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
 console.log(readRawArguments(process.argv.slice(2)).map((a) => Buffer.from(argumentToBytes(a)).toString('hex')).join(' '));`,
-        resolveDir: join(import.meta.dirname, '../../../../src/commands/process'),
+        resolveDir: join(import.meta.dirname, '../../../../src/host/platform'),
       },
       outfile,
       bundle: true,

@@ -1,0 +1,91 @@
+/**
+ * File operations that differ between systems. Errors are the system's.
+ *
+ * Three rules of Windows cannot be hidden here, so all code follows them on every system:
+ * - no file is renamed over one that is open;
+ * - no directory is renamed while a file in it is open;
+ * - the name of a deleted file, and its directory, may stay in use until the file is closed.
+ */
+import * as fs from 'node:fs';
+import { isWindows } from './os.ts';
+
+type Done = (error: NodeJS.ErrnoException | null) => void;
+
+/** Windows, which has no `O_DIRECTORY`, flushes only a handle with write access. Other systems refuse to open one. */
+const directorySyncFlags = 'O_DIRECTORY' in fs.constants ? 'r' : 'r+';
+
+/**
+ * Windows lets users create a directory in `C:\`, but not open `C:\` for writing. NTFS logs all changes of names in
+ * order, so the next sync within the new directory also makes its name durable.
+ */
+const isUnsyncableParent = (error: unknown): boolean => isWindows && errorCode(error) === 'EPERM';
+
+/** Makes the names in a directory durable. */
+export function syncDirectory(path: string): void {
+  let fd: number;
+  try {
+    fd = fs.openSync(path, directorySyncFlags);
+  } catch (error) {
+    if (isUnsyncableParent(error)) return;
+    throw error;
+  }
+  try {
+    fs.fsyncSync(fd);
+  } finally {
+    fs.closeSync(fd);
+  }
+}
+
+/** Like `syncDirectory`, on libuv's pool. */
+export function syncDirectoryAsync(path: string, done: Done): void {
+  fs.open(path, directorySyncFlags, (failed, fd) => {
+    if (failed !== null) done(isUnsyncableParent(failed) ? null : failed);
+    else fs.fsync(fd, (error) => fs.close(fd, () => done(error)));
+  });
+}
+
+/** On Windows, virus scanners and indexers open new files for a moment, and a rename fails meanwhile. */
+const renameAttemptsMax = 20;
+const renameRetryMs = 25;
+
+function shouldRetryRename(error: unknown, attempt: number): boolean {
+  return isWindows && attempt < renameAttemptsMax && ['EPERM', 'EACCES', 'EBUSY'].includes(errorCode(error));
+}
+
+/** Renames a file or directory. Replaces a file or an empty directory, as POSIX does. */
+export function renamePath(from: string, to: string): void {
+  if (isWindows && isDirectory(to) && isDirectory(from)) fs.rmdirSync(to);
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return fs.renameSync(from, to);
+    } catch (error) {
+      if (!shouldRetryRename(error, attempt)) throw error;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, renameRetryMs);
+    }
+  }
+}
+
+/** Like `renamePath`, on libuv's pool. `to` must not be a directory. */
+export function renamePathAsync(from: string, to: string, done: Done, attempt = 1): void {
+  fs.rename(from, to, (error) => {
+    if (error === null || !shouldRetryRename(error, attempt)) done(error);
+    else setTimeout(() => renamePathAsync(from, to, done, attempt + 1), renameRetryMs);
+  });
+}
+
+/** Whether opening a file may have failed only because it was deleted and another process still has it open. */
+export function isDeletePendingError(error: unknown): boolean {
+  return isWindows && errorCode(error) === 'EPERM';
+}
+
+/**
+ * The permission bits of a file. Windows has access lists instead, and Node shows every writable file as 0666: there,
+ * the bits say nothing about other users.
+ */
+export function permissionBits(stats: fs.Stats): number {
+  if (!isWindows) return stats.mode & 0o7777;
+  return stats.isDirectory() ? 0o700 : stats.mode & 0o600;
+}
+
+const isDirectory = (path: string): boolean => fs.lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+const errorCode = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';

@@ -1,0 +1,22 @@
+/** Signals of this process and its parent. */
+import { readFileSync } from 'node:fs';
+import { isWindows } from './os.ts';
+
+/** Sends a signal to this process. Windows has none: there it exits with the status that a Unix shell would show. */
+export function raiseSignal(signal: 'SIGHUP' | 'SIGINT' | 'SIGTERM'): void {
+  if (isWindows) process.exit(128 + { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 }[signal]);
+  process.kill(process.pid, signal);
+}
+
+/** Whether the parent is part of the same job and ignores SIGHUP, as a script does that was started by `nohup`. Linux only. */
+export function parentIgnoresHangup(): boolean {
+  try {
+    // The fields after the name: the process group is the third, the mask of ignored signals the 31st.
+    const fields = (pid: number): string[] =>
+      readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)?.split(' ') ?? [];
+    const parent = fields(process.ppid);
+    return (BigInt(parent[30] ?? 0) & 1n) === 1n && parent[2] === fields(process.pid)[2];
+  } catch {
+    return false;
+  }
+}

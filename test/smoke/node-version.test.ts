@@ -1,0 +1,20 @@
+// The program starts under exactly those versions of Node that `engines` admits.
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { top } from '../support/member.ts';
+
+it.each([
+  ['20.18.3', 1],
+  ['20.19.0', 0],
+  ['21.7.3', 1],
+  ['22.7.0', 1],
+  ['22.12.0', 0],
+  ['24.0.0', 0],
+])('under Node %s it exits with status %i', (version, status) => {
+  const pretend = `data:text/javascript,Object.defineProperty(process.versions,'node',{value:'${version}'})`;
+  const ran = spawnSync(process.execPath, ['--import', pretend, join(top, 'bin/tsetcd'), 'version'], {
+    encoding: 'utf8',
+  });
+  expect([ran.status, ran.stderr.includes(`does not work with Node ${version}`)]).toEqual([status, status === 1]);
+});

@@ -1,0 +1,11 @@
+// Runs before a test file: puts all in-memory disks of this process into Windows mode.
+import { MemoryDisk } from '../../src/base/memory-disk.ts';
+import { SimDisk } from '../simulation/sim-disk.ts';
+import { applyWindowsRules } from './windows-disk.ts';
+
+const applied = Symbol.for('tsetcd.windows-disk');
+if (!(applied in MemoryDisk)) {
+  Object.assign(MemoryDisk, { [applied]: true });
+  applyWindowsRules(MemoryDisk.prototype);
+  applyWindowsRules(SimDisk.prototype);
+}

@@ -1,0 +1,26 @@
+// Node for Windows under Wine. Wine lets some things pass that Windows refuses: `test/support/windows-disk.ts` covers those.
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { hasWine, runUnderWine, windowsPath } from '../../../scripts/wine.mjs';
+
+const isRequired = process.env['TSETCD_REQUIRE_REFERENCE'] === '1' && process.arch === 'x64';
+
+it.runIf(isRequired || hasWine())(
+  'a member lives its whole life on Windows, and the commands start other programs',
+  () => {
+    const { status, output } = runUnderWine([windowsPath(join(import.meta.dirname, 'member-life.mjs'))]);
+    expect(output.trim().split('\n')).toEqual([
+      'ok write, kill, restart',
+      'ok a second member is refused',
+      'ok compact, defragment',
+      'ok snapshot, restore',
+      'ok back up, restore',
+      'ok contexts',
+      'ok pipes, editor',
+      'ok a script under a lock',
+      'ok three members',
+    ]);
+    expect(status).toBe(0);
+  },
+  900_000,
+);

@@ -1,0 +1,46 @@
+// How programs are found and started on Windows. `test/system/platforms` starts them under Wine.
+import { expect, it } from 'vitest';
+import { type SpawnArguments, windowsProgramCommand } from '../../../../src/host/platform/commands.ts';
+
+const files = ['C:\\a\\both.exe', 'C:\\a\\both.cmd', 'C:\\a\\npm', 'C:\\b c\\npm.cmd', 'C:\\a\\v1.2.exe', 'here.exe'];
+const env = { PATH: '.;;C:\\a;"C:\\b c"' };
+const commandFor = (...words: string[]): SpawnArguments => windowsProgramCommand(words, env, (p) => files.includes(p));
+const lineFor = (...args: string[]): string | undefined => commandFor('npm', ...args).args.at(-1);
+
+it.each([
+  ['both', 'C:\\a\\both.exe'],
+  ['both.exe', 'C:\\a\\both.exe'],
+  ['v1.2', 'C:\\a\\v1.2.exe'],
+  ['./here', 'here.exe'],
+])('%s is %s, which gets its arguments unchanged', (name, file) => {
+  expect(commandFor(name, 'a&b')).toEqual({ file, args: ['a&b'], options: { env } });
+});
+
+it.each(['missing', 'here', ''])('"%s" is not found: the working directory is not searched', (name) => {
+  expect(() => commandFor(name)).toThrow(expect.objectContaining({ code: 'ENOENT' }));
+});
+
+it('a batch file is started by cmd.exe, and a file without an extension is passed over', () => {
+  expect(commandFor('npm', 'run', 'a b', '')).toMatchObject({
+    args: ['/d', '/v:off', '/s', '/c', '""C:\\b c\\npm.cmd" run "a b" """'],
+    options: { windowsVerbatimArguments: true },
+  });
+});
+
+it.each([
+  ['a&b|c>d^', '"a&b|c>d^"'],
+  ['say "x" & y', '"say ""x"" & y"'],
+  ['a dir\\', '"a dir\\\\"'],
+  ['a\\b \\"', '"a\\b \\\\"""'],
+])('cmd.exe does not interpret %s', (word, quoted) => {
+  expect(lineFor(word)).toBe(`""C:\\b c\\npm.cmd" ${quoted}"`);
+});
+
+it('variables are not expanded in an argument', () => {
+  expect(lineFor('%PATH%')).toContain('"%PERCENT_SIGN%PATH%PERCENT_SIGN%"');
+  expect(commandFor('npm', '%PATH%').options.env).toEqual({ ...env, PERCENT_SIGN: '%' });
+});
+
+it('a line break, which would end the command, is refused', () => {
+  expect(() => lineFor('a\nb')).toThrow(expect.objectContaining({ code: 'EINVAL' }));
+});
