@@ -1,5 +1,7 @@
 import { BackupError } from './backup-error.ts';
 import type { BackupStorage } from './storage/storage.ts';
+import { sleep } from '../base/sleep.ts';
+import { processTimers } from '../host/process-timers.ts';
 
 /** A new file does not appear in the list, or has disappeared. */
 export class FileNotListedError extends BackupError {}
@@ -32,4 +34,4 @@ export async function waitUntilFilesListed(
   }
 }
 
-const pause = async (ms: number): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, ms));
+const pause = (ms: number): Promise<void> => sleep(processTimers, ms);

@@ -7,7 +7,7 @@ import { Code, errors, RpcError } from '../api/status.ts';
 import type { Channel } from '../wire/channel.ts';
 import { channelClosedStatus, type ChannelOptions, type ChannelTarget } from '../wire/channel-options.ts';
 import { type ConnectionChange, connectionDiagnosticsChannel } from './diagnostics.ts';
-import { parseEndpoint, type ChannelFactory, type Policy } from './options.ts';
+import { parseEndpoint, type ChannelFactory, type BalancerPolicy } from './options.ts';
 
 /**
  * An endpoint that failed gets no calls for this long, unless all have failed. The time doubles
@@ -37,9 +37,9 @@ export class EndpointBalancer {
   #closed = false;
   readonly #connect: ChannelFactory;
   readonly #options: ChannelOptions;
-  readonly #policy: Policy;
+  readonly #policy: BalancerPolicy;
 
-  constructor(connect: ChannelFactory, options: ChannelOptions, policy: Policy) {
+  constructor(connect: ChannelFactory, options: ChannelOptions, policy: BalancerPolicy) {
     this.#connect = connect;
     this.#options = options;
     this.#policy = policy;

@@ -24,7 +24,7 @@ import type {
   ClientPutResponse,
   ClientTxnResponse,
 } from './responses.ts';
-import { FailoverConnection, sleep } from './connection.ts';
+import { FailoverConnection, sleepOrCancel } from './connection.ts';
 import { callOptionSchema, validateOptions, type OptionSchema } from './known-options.ts';
 import type { CallLayer } from './layers/layer.ts';
 import { LeaseKeeper, type KeptLease } from './lease.ts';
@@ -97,7 +97,7 @@ export function checkClient(client: Client, what: string): void {
  * Selects keys: the given key alone (default), every key with that prefix, or a range that starts
  * there.
  */
-export interface Span {
+export interface KeyRangeOptions {
   /** All keys that begin with the given one. */
   readonly prefix?: boolean | undefined;
   /** The end of the range, exclusive. */
@@ -107,7 +107,7 @@ export interface Span {
 }
 
 /** What `get` reads, and how. */
-export interface GetOptions extends Span, CallOptions {
+export interface GetOptions extends KeyRangeOptions, CallOptions {
   /**
    * The highest number of pairs to return; `more` in the answer says whether others were left out.
    */
@@ -145,13 +145,13 @@ export interface PutOptions extends CallOptions {
 }
 
 /** Which keys to delete, and what to return. */
-export interface DeleteOptions extends Span, CallOptions {
+export interface DeleteOptions extends KeyRangeOptions, CallOptions {
   /** Returns the deleted pairs as `prevKvs`. */
   readonly prevKv?: boolean | undefined;
 }
 
 /** Which changes a watch delivers, and from which revision on. */
-export interface WatchClientOptions extends Span {
+export interface WatchClientOptions extends KeyRangeOptions {
   /** Ends the watch, as `cancel` does. */
   readonly signal?: AbortSignal | undefined;
   /**
@@ -172,7 +172,11 @@ export interface WatchClientOptions extends Span {
   readonly noDelete?: boolean | undefined;
 }
 
-const spanOptions = { prefix: 'boolean', end: true, fromKey: 'boolean' } as const satisfies OptionSchema<Span>;
+const spanOptions = {
+  prefix: 'boolean',
+  end: true,
+  fromKey: 'boolean',
+} as const satisfies OptionSchema<KeyRangeOptions>;
 const getOptions = {
   ...callOptionSchema,
   ...spanOptions,
@@ -199,11 +203,11 @@ const watchRangeOptions = {
   progressNotify: true,
   noPut: true,
   noDelete: true,
-} as const satisfies OptionSchema<Omit<WatchClientOptions, keyof Span>>;
+} as const satisfies OptionSchema<Omit<WatchClientOptions, keyof KeyRangeOptions>>;
 const watchOptions = { ...watchRangeOptions, ...spanOptions } as const satisfies OptionSchema<WatchClientOptions>;
 
 /** The key and range end of a request. The empty prefix and "from the empty key" mean every key. */
-export function toRequestKeyRange(key: Bytes, span: Span): { key: Uint8Array; rangeEnd: Uint8Array } {
+export function toRequestKeyRange(key: Bytes, span: KeyRangeOptions): { key: Uint8Array; rangeEnd: Uint8Array } {
   let first = argumentToBytes(key);
   let rangeEnd: Uint8Array = new Uint8Array(0);
   if (span.prefix === true) rangeEnd = prefixEnd(first);
@@ -471,7 +475,7 @@ export class Client {
    *
    *   for (const { key, value } of await client.list('config/')) show(String(key), value);
    */
-  async list(prefix: Bytes, options: Omit<GetOptions, keyof Span> = {}): Promise<KeyValue[]> {
+  async list(prefix: Bytes, options: Omit<GetOptions, keyof KeyRangeOptions> = {}): Promise<KeyValue[]> {
     return (await this.get(prefix, { ...options, prefix: true })).kvs;
   }
 
@@ -482,7 +486,7 @@ export class Client {
    *   const config = await client.listText('config/');
    *   config.get('config/colour') // 'blue'
    */
-  async listText(prefix: Bytes, options: Omit<GetOptions, keyof Span> = {}): Promise<Map<string, string>> {
+  async listText(prefix: Bytes, options: Omit<GetOptions, keyof KeyRangeOptions> = {}): Promise<Map<string, string>> {
     return new Map((await this.list(prefix, options)).map(({ key, value }) => [String(key), String(value)]));
   }
 
@@ -490,7 +494,10 @@ export class Client {
    * All keys that begin with a prefix, as a Map from the full key to its value parsed as JSON. `T` is not checked.
    * @throws SyntaxError that names the first key whose value is not valid JSON
    */
-  async listJson<T = unknown>(prefix: Bytes, options: Omit<GetOptions, keyof Span> = {}): Promise<Map<string, T>> {
+  async listJson<T = unknown>(
+    prefix: Bytes,
+    options: Omit<GetOptions, keyof KeyRangeOptions> = {},
+  ): Promise<Map<string, T>> {
     return new Map((await this.list(prefix, options)).map((kv) => [String(kv.key), parseJson<T>(kv)]));
   }
 
@@ -605,7 +612,7 @@ export class Client {
       const isUnchanged = compare.modRevision(key, '=', old?.modRevision ?? 0);
       const write = op.put(key, value, { ignoreLease: old !== undefined });
       if ((await this.txn().if(isUnchanged).then(write).commit(options)).succeeded) return value;
-      await sleep(Math.random() * Math.min(conflictPauseMsMax, 2 ** attempt));
+      await sleepOrCancel(Math.random() * Math.min(conflictPauseMsMax, 2 ** attempt));
     }
   }
 
@@ -667,7 +674,7 @@ export class Client {
   /** Like `watch`, with the key and range end as etcd's API defines them. */
   watchRange(
     range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
-    options: Omit<WatchClientOptions, keyof Span> = {},
+    options: Omit<WatchClientOptions, keyof KeyRangeOptions> = {},
   ): Watcher {
     validateOptions(options, watchRangeOptions, 'watchRange');
     return this.#watch(range, options);
@@ -675,7 +682,7 @@ export class Client {
 
   #watch(
     range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
-    options: Omit<WatchClientOptions, keyof Span>,
+    options: Omit<WatchClientOptions, keyof KeyRangeOptions>,
   ): Watcher {
     const filters: number[] = [];
     if (options.noPut === true) filters.push(FilterType.NOPUT);

@@ -259,7 +259,7 @@ export class FailoverConnection implements CallLayer {
         slot,
         timeoutMs,
       );
-    await sleep(pause, options.signal).catch(() => undefined);
+    await sleepOrCancel(pause, options.signal).catch(() => undefined);
     if (options.signal?.aborted === true)
       throw abortedCallError(options.signal, this.#endpointName(slot), cause.unsent);
   }
@@ -503,7 +503,7 @@ function awaitWithDeadline<T>(shared: Promise<T>, deadline: number, signal: Abor
 }
 
 /** Rejects with Canceled when the signal fires first. */
-export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
+export function sleepOrCancel(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const abort = (): void => {
       clearTimeout(timer);

@@ -44,7 +44,7 @@ export function connect(options: ConnectOptions | string | readonly string[] = {
 
 /**
  * Reports for every member whether it runs, and how many more may fail:
- * `(await clusterHealth('10.0.0.1')).spare`. It distinguishes a member that is gone from one that
+ * `(await clusterHealth('10.0.0.1')).faultTolerance`. It distinguishes a member that is gone from one that
  * only refuses this client, or that its peers can reach and this machine cannot.
  * @throws EtcdError when no endpoint lists the members
  */
@@ -89,7 +89,7 @@ export {
   type DeleteOptions,
   type GetOptions,
   type PutOptions,
-  type Span,
+  type KeyRangeOptions,
   type WatchClientOptions,
 } from './client.ts';
 export { Election, observe } from './concurrency/election.ts';
@@ -104,10 +104,11 @@ export { Syncer, type SyncerOptions } from './mirror.ts';
 export { withNamespace } from './layers/namespace.ts';
 export { OrderViolationError, withOrdering } from './layers/ordering.ts';
 export type { KeptLease } from './lease.ts';
-export type { ClientOptions, ConnectOptions, Policy, TlsOptions } from './options.ts';
-export type { Presence } from './health/cluster-health.ts';
-export type { MemberPresence } from './health/presence.ts';
+export type { ClientOptions, ConnectOptions, BalancerPolicy, TlsOptions } from './options.ts';
+export type { MemberState } from './health/cluster-health.ts';
+export type { MemberHealth } from './health/presence.ts';
 export type { ClusterHealth, HealthOptions } from './health/cluster-check.ts';
+export type { MemberPresence, Policy, Presence, Span } from './deprecated.ts';
 export { Barrier } from './recipes/barrier.ts';
 export { BarrierFullError, DoubleBarrier } from './recipes/double-barrier.ts';
 export { registerGrpcResolver, type GrpcModule } from './recipes/grpc-resolver.ts';

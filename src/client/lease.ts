@@ -6,7 +6,7 @@ import type { Timer } from '../base/clock.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { timerMsMax } from '../wire/channel-options.ts';
 import type { BalancerEndpoint } from './balancer.ts';
-import { sleep } from './connection.ts';
+import { sleepOrCancel } from './connection.ts';
 import { EtcdError, isStaleToken, LeaseExpiredError, etcdErrorName, unreachableError } from './errors.ts';
 import type { CallLayer } from './layers/layer.ts';
 import type { LeaseClock } from './options.ts';
@@ -160,7 +160,7 @@ export class LeaseKeeper {
         if (away && performance.now() - began >= reachTimeoutMs)
           throw unreachableError(endpoints, reachTimeoutMs, error.status);
         if (away && slot !== undefined) this.#connection.streamFailed(slot);
-        await sleep(renewOnceRetryMs, options.signal);
+        await sleepOrCancel(renewOnceRetryMs, options.signal);
       }
     }
   }
@@ -197,11 +197,11 @@ export class LeaseKeeper {
   }
 
   #drop(): void {
-    this.#sleep();
+    this.#sleepOrCancel();
     this.#keepOnly(undefined);
   }
 
-  #sleep(): void {
+  #sleepOrCancel(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#wakesAt = Infinity;
@@ -230,7 +230,7 @@ export class LeaseKeeper {
 
   /** Renews leases that are due, reports expired ones as lost, and sleeps until the next is due. */
   #tick(): void {
-    this.#sleep();
+    this.#sleepOrCancel();
     if (this.#leases.size === 0) return;
     const now = this.clock.mono();
     let next = Infinity;
@@ -346,7 +346,7 @@ export class LeaseKeeper {
     if (this.#currentStream !== undefined && this.#currentStream !== line) return;
     this.#currentStream = undefined;
     this.#connection.forgetToken();
-    void sleep(resumeMs, this.#abort.signal).then(
+    void sleepOrCancel(resumeMs, this.#abort.signal).then(
       () => this.#tick(),
       () => undefined,
     );

@@ -8,7 +8,7 @@ import { validateOptions, type OptionSchema } from './known-options.ts';
 
 export const balancerPolicies = ['round-robin', 'random', 'least-pending'] as const;
 /** How calls are distributed over the endpoints. */
-export type Policy = (typeof balancerPolicies)[number];
+export type BalancerPolicy = (typeof balancerPolicies)[number];
 
 /** Opens a channel to one endpoint. Implemented in `src/wire`. */
 export type ChannelFactory = (endpoint: ChannelTarget, options: ChannelOptions) => Channel;
@@ -139,7 +139,7 @@ export interface ClientOptions {
    * How calls are distributed over the endpoints. Default: round-robin. `least-pending` chooses the
    * endpoint with the fewest open calls of this client.
    */
-  readonly balance?: Policy | undefined;
+  readonly balance?: BalancerPolicy | undefined;
 }
 
 export const clientOptionSchema = {

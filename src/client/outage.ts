@@ -1,6 +1,6 @@
 /** Lets a wait that has begun continue while no member can be reached. */
 import { Code, RpcError } from '../api/status.ts';
-import { sleep } from './connection.ts';
+import { sleepOrCancel } from './connection.ts';
 
 /** Pause between attempts during an outage, ms. */
 const retryMs = 500;
@@ -11,7 +11,7 @@ export const isClusterOutageError = (error: unknown): error is RpcError =>
 
 /** Pauses before the next attempt. Resolves early when the signal fires. */
 export const sleepBeforeOutageRetry = (signal: AbortSignal | undefined): Promise<void> =>
-  sleep(retryMs, signal).catch(() => undefined);
+  sleepOrCancel(retryMs, signal).catch(() => undefined);
 
 /** Whether a call or a new watch gave up because it could not be sent to any member. */
 export const isUnreachableError = (error: unknown): boolean => isClusterOutageError(error) && error.unsent;

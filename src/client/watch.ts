@@ -12,7 +12,7 @@ import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
 import type { Event, ClientWatchResponse } from './responses.ts';
 import type { BalancerEndpoint } from './balancer.ts';
-import { sleep } from './connection.ts';
+import { sleepOrCancel } from './connection.ts';
 import { EtcdError, isStaleToken, etcdErrorName, unreachableError, WatchCanceledError } from './errors.ts';
 import type { CallLayer } from './layers/layer.ts';
 import { sendsProgressAfterEvents, WatchProgressTracker, type WatchProgressPosition } from './progress-requests.ts';
@@ -163,6 +163,11 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    * Whether the watch is paused: closed at the server until its consumer has caught up. It then
    * continues after the last delivered event.
    */
+  get paused(): boolean {
+    return this.#paused;
+  }
+
+  /** @deprecated Use `paused`. */
   get resting(): boolean {
     return this.#paused;
   }
@@ -572,7 +577,7 @@ export class WatchClient {
           // A login may reach nobody but a learner, while the voters are away.
           if (error instanceof RpcError && isCallRetryable(error, false, this.#connection.endpoints.length)) {
             this.#failUnconnectedWatches(error.status);
-            await sleep(this.#nextPause(), this.#abort.signal).catch(() => undefined);
+            await sleepOrCancel(this.#nextPause(), this.#abort.signal).catch(() => undefined);
             continue;
           }
           for (const w of [...this.#watchers]) {
@@ -592,7 +597,7 @@ export class WatchClient {
         this.#progress = { slot, requests: new WatchProgressTracker(), order, waiting: 0 };
         stream.onMessage = (m) => this.#onMessage(m);
         stream.onEnd = (status) => this.#onEnd(slot, status);
-        for (const w of this.#watchers) if (!w.resting) this.#create(w);
+        for (const w of this.#watchers) if (!w.paused) this.#create(w);
         return;
       }
     } finally {
@@ -699,7 +704,7 @@ export class WatchClient {
   }
 
   #resume(pauseMs: number): void {
-    void sleep(pauseMs, this.#abort.signal).then(
+    void sleepOrCancel(pauseMs, this.#abort.signal).then(
       () => this.#open(),
       () => undefined,
     );

@@ -4,7 +4,12 @@
  */
 import type { HealthFinding, MemberOverview } from '../client/health/cluster-health.ts';
 
-export type { HealthFinding, MemberOverview, MemberStatus, Presence } from '../client/health/cluster-health.ts';
+export type {
+  HealthFinding,
+  MemberOverview,
+  MemberStatus,
+  MemberState as Presence,
+} from '../client/health/cluster-health.ts';
 
 /** Methods that change something. A read-only console refuses them. */
 export const mutatingMethods: ReadonlySet<string> = new Set(['save', 'carryOut', 'operate', 'administer']);

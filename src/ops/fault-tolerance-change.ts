@@ -4,9 +4,10 @@
  */
 import type { Member } from '../api/gen/etcdserverpb.ts';
 import { faultTolerance, type QuorumParticipant } from '../client/health/fault-tolerance.ts';
-import type { MemberPresence } from '../client/health/presence.ts';
+import type { MemberHealth } from '../client/health/presence.ts';
 import { type ClusterHealth, checkCluster } from '../client/health/cluster-check.ts';
 import type { ClusterAccess } from './cluster-access.ts';
+import { hasMajority } from '../base/majority.ts';
 
 /** How long to wait for the answer of one member, ms. */
 const probeMs = 3000;
@@ -42,17 +43,17 @@ export async function probeClusterHealth(
 /** The same, without others. */
 export const probeMemberPresence = async (
   ...of: Parameters<typeof probeClusterHealth>
-): Promise<readonly MemberPresence[]> => (await probeClusterHealth(...of)).members;
+): Promise<readonly MemberHealth[]> => (await probeClusterHealth(...of)).members;
 
 /**
  * The members whose missing connection with `next` would cost the cluster a spare voter when `next`
  * takes the place of `old`; none if it may do that, as when `old` has no connection with them either.
  */
 export function peersMissingFromSuccessor(
-  next: MemberPresence,
+  next: MemberHealth,
   old: bigint,
-  present: readonly MemberPresence[],
-): readonly MemberPresence[] {
+  present: readonly MemberHealth[],
+): readonly MemberHealth[] {
   const others = present.filter((m) => m.id !== next.id && m.id !== old);
   const voter = { learner: false, takesPart: true };
   const now = faultTolerance(present.filter((m) => m.id !== next.id));
@@ -85,7 +86,7 @@ export function computeFaultToleranceChange(
   const may = `${now} of ${voters} voters may fail now`;
   // With a single voter, the state of others does not matter; with two, both are needed.
   const losesFreedom = voters === 1 && votersThen === 2;
-  const isApart = votersOf(changed).filter((m) => m.takesPart === true).length > votersThen / 2;
+  const isApart = hasMajority(votersOf(changed).filter((m) => m.takesPart === true).length, votersThen);
   const thenText =
     after < 0
       ? `nothing can be written ${then}: ${isApart ? `the ${votersThen} voters do not reach each other` : `too few of ${votersThen} voters take part`}`

@@ -145,7 +145,7 @@ class GrpcJsChannel implements Channel {
             const unsent = wasNotProcessed(error);
             const status = unsent
               ? rstStreamToGrpcStatus(Http2ErrorCode.refusedStream)
-              : localStatus(error, canceled, this.#open.closed, deadline);
+              : localStatus(error, { canceled, closed: this.#open.closed, deadline });
             reject(new RpcError(status, { cause: error, unsent }));
           } else if (response instanceof RpcError) reject(response);
           else resolve(response as Res);
@@ -188,7 +188,7 @@ class GrpcJsChannel implements Channel {
         deadline === Infinity ? {} : { deadline },
       );
       stream.attach(call as ClientDuplexStream<Buffer, Res | RpcError>, (status, canceled) =>
-        localStatus(status, canceled, this.#open.closed, deadline),
+        localStatus(status, { canceled, closed: this.#open.closed, deadline }),
       );
     };
     if (this.ready) open();
@@ -597,9 +597,7 @@ const lostStatus: Status = { code: Code.Unavailable, message: 'error reading fro
 /** Replaces the texts of errors from this side by grpc-go's. */
 function localStatus(
   status: Pick<StatusObject, 'code' | 'details'>,
-  canceled: boolean,
-  closed: boolean,
-  deadline: number,
+  { canceled, closed, deadline }: { readonly canceled: boolean; readonly closed: boolean; readonly deadline: number },
 ): Status {
   const code = status.code as Code;
   if (code === Code.Canceled && closed) return channelClosedStatus;

@@ -24,6 +24,7 @@ import { BoundPort, type ListenAddress, type SharedConnectionCount } from './por
 import type { GrpcServer } from './server-call.ts';
 import { parseKeyLogSecret, buildServerTlsAlert } from './tls-alert.ts';
 import { formatTlsHandshakeError } from './tls-error-messages.ts';
+import { sleep } from '../base/sleep.ts';
 
 /** TLS settings of a listener. */
 export interface ListenerTls {
@@ -171,7 +172,7 @@ export class ClientListener {
   async #waitUntil(graceMs: number, what: () => boolean): Promise<void> {
     const { clock } = this.#options.grpc;
     const end = clock.mono() + graceMs;
-    while (!what() && clock.mono() < end) await new Promise<void>((resolve) => void clock.after(drainPollMs, resolve));
+    while (!what() && clock.mono() < end) await sleep(clock, drainPollMs);
   }
 
   /**

@@ -16,7 +16,6 @@ import type { Client } from '../../client/client.ts';
 import type { Manifest } from '../catalog.ts';
 import type { BackupEncryption, BackupEncryptor } from '../crypto/encryption.ts';
 import type { ChainBaseOptions } from '../take-backup.ts';
-import { sleepUnlessAborted } from '../pause.ts';
 import { type BackupStorage, isOutOfSpaceError } from '../storage/storage.ts';
 import { type ObservedCompaction, detectCompaction } from './compactions.ts';
 import { ChangeStream, type ChangeStreamOptions, BackupChainEnded, HistoryDiverged } from './change-stream.ts';
@@ -38,6 +37,7 @@ import { ChainTailChecksums } from './tail-checksums.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import { toOperationError } from '../../ops/cluster-access.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** How often the state is decided, and how soon a failure is retried at first, ms. */
 const tickMs = 1000;
@@ -123,7 +123,7 @@ export async function record(
       options.tell(error);
     }
     if (clock.mono() - beganMs > retryMsMax) waitMs = tickMs;
-    await sleepUnlessAborted(clock, waitMs, stop);
+    await sleep(clock, waitMs, stop);
     if (stop.aborted) return false;
   }
 }
@@ -500,8 +500,7 @@ class ChainRecorder {
   }
 
   async #untilBaseIsDue(ms: number): Promise<void> {
-    if (ms > 0)
-      await sleepUnlessAborted(this.#options.clock, ms, AbortSignal.any([this.#ended.signal, this.#baseWanted.signal]));
+    if (ms > 0) await sleep(this.#options.clock, ms, AbortSignal.any([this.#ended.signal, this.#baseWanted.signal]));
   }
 
   /**
@@ -522,7 +521,7 @@ class ChainRecorder {
     const { clock, stop } = this.#options;
     const tail = this.#tail;
     const signal = AbortSignal.any([stop, this.#ended.signal]);
-    while (!signal.aborted) await sleepUnlessAborted(clock, this.#options.everyMs, signal);
+    while (!signal.aborted) await sleep(clock, this.#options.everyMs, signal);
     if (this.#decide() !== 'draining') return undefined;
     const latestMs = clock.mono() + drainMsMax;
     let revision = Infinity;
@@ -559,7 +558,7 @@ class ChainRecorder {
   }
 
   #pause(ms: number): Promise<void> {
-    return sleepUnlessAborted(this.#options.clock, ms, this.#ended.signal);
+    return sleep(this.#options.clock, ms, this.#ended.signal);
   }
 
   async #fetchHeader(): Promise<ResponseHeader> {

@@ -6,7 +6,6 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { BackupError, describeStorageError } from '../backup-error.ts';
 import type { BackupEncryptor } from '../crypto/encryption.ts';
 import { type Manifest, readBackupCatalog } from '../catalog.ts';
-import { sleepUnlessAborted } from '../pause.ts';
 import type { BackupStorage } from '../storage/storage.ts';
 import { groupSegmentsByChain } from './chain.ts';
 import { chainStateFileName, type BackupChainState, parseChainState, buildChainState } from './chain-state.ts';
@@ -20,6 +19,7 @@ import {
 } from './segment-records.ts';
 import { backupRevision } from '../restore/chain-path.ts';
 import type { ChainTailChecksums } from './tail-checksums.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /**
  * A piece contains the changes of this many ms. If the run is killed, the place lacks at most
@@ -329,7 +329,7 @@ export class SegmentWriter {
             `${place.name} still does not have the newest changes: beginning anew with what is there`,
           );
         }
-        await sleepUnlessAborted(clock, pauseMs, this.#hurry.signal);
+        await sleep(clock, pauseMs, this.#hurry.signal);
       }
     this.#together.push({ name, line, from, to, timeMs, packed, contentBytes, note });
     const togetherBytes = this.#together.reduce((sum, piece) => sum + piece.contentBytes, 0);

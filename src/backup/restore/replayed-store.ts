@@ -169,7 +169,7 @@ export class BackupChangeLog {
 
   /** @throws BackupError if a piece is damaged or missing, or encrypted with another key */
   static async read(options: ChangeLogOptions): Promise<BackupChangeLog> {
-    const { place, keys, scratch, base, sinceMs, pieces, further = [], inexact = new Set(), moment } = options;
+    const { place, keys, scratch, base, sinceMs, pieces, inexact = new Set(), moment } = options;
     const files: DiskFile[] = [];
     const { atMs = Infinity, revision: wanted = Infinity } = moment;
     const after = Math.min(base, wanted);
@@ -232,18 +232,7 @@ export class BackupChangeLog {
     }
     const revision = found?.main ?? after;
     const leases = readSideRecords(files, after, revision);
-    for (const [i, { name }] of further.entries()) {
-      // The next piece may begin with a compaction that was made before its first change.
-      if (i > 0 && leases.untimed.size === 0) break;
-      const file = await readVerifiedSegment(place, name)
-        .then((piece) => decryptSegment(piece, name, keys, scratch))
-        .catch((error: unknown) => {
-          // All changes are there without it.
-          if (error instanceof BackupError) return undefined;
-          throw error;
-        });
-      if (file !== undefined) addLaterSideRecords(leases, file, revision);
-    }
+    await readLaterSideRecords(options, leases, revision);
     const doubtfulFrom = atMs === Infinity ? undefined : (passed ?? untimed);
     return new BackupChangeLog({
       after,
@@ -468,4 +457,24 @@ function leaseKey(id: bigint): Buffer {
 function* readChangedRows(changes: BackupChangeLog): Generator<RevisionRow, void> {
   for (const { main, rows } of changes.records())
     for (const [sub, { tombstone, value }] of rows.entries()) yield { main, sub, tombstone, value };
+}
+
+/** Adds what the segments after the target say about leases and compactions up to `revision`. */
+async function readLaterSideRecords(
+  { place, keys, scratch, further = [] }: ChangeLogOptions,
+  leases: ReturnType<typeof readSideRecords>,
+  revision: number,
+): Promise<void> {
+  for (const [i, { name }] of further.entries()) {
+    // The next piece may begin with a compaction that was made before its first change.
+    if (i > 0 && leases.untimed.size === 0) break;
+    const file = await readVerifiedSegment(place, name)
+      .then((piece) => decryptSegment(piece, name, keys, scratch))
+      .catch((error: unknown) => {
+        // All changes are there without it.
+        if (error instanceof BackupError) return undefined;
+        throw error;
+      });
+    if (file !== undefined) addLaterSideRecords(leases, file, revision);
+  }
 }

@@ -98,29 +98,48 @@ export async function openRestorePoint(
       changes.revision > entry.revision
         ? Math.max(changes.compacted, compactRevisionForRestore(state?.compaction, changes.revision))
         : 0;
-    const reached = graph.entries.filter((e) => e.clusterId === entry.clusterId).map((e) => graph.pathFrom(e).revision);
-    const seen = Math.max(state?.revision ?? 0, ...reached);
-    const seenRevision =
-      seen > changes.revision || (state !== undefined && state.fault === undefined) ? seen : undefined;
+    const seenRevision = highestSeenRevision(graph, entry, state, changes.revision);
     return { entry, changes, compacted, seenRevision, close: () => scratch.close() };
   } catch (error) {
     scratch.close();
-    const isBroken = error instanceof BrokenChainError;
-    if (!(error instanceof BackupError) || !(isBroken || !keys.fits(plan.base))) throw error;
-    // For a time, the newest backup is the best that needs none of these changes.
-    const revision = target.revision ?? backupRevision(others[0]?.base ?? plan.base);
-    const isUsable = (e: Manifest): boolean =>
-      e.revision >= revision && (isBroken ? revision > error.reached : keys.fits(e) && e.timeMs > plan.base.timeMs);
-    const detour = findFallbackBase(graph, plan.base, revision, isUsable);
-    if (detour === undefined) throw error;
-    throw new BackupError(
-      error.message,
-      `a later backup does not need that file: --backup=${detour.name} --revision=${revision}`,
-      {
-        cause: error,
-      },
-    );
+    throw suggestOtherBase(error, graph, { target, keys }, [plan, ...others]);
   }
+}
+
+/** See `RestorePoint.seenRevision`. */
+function highestSeenRevision(
+  graph: RestoreGraph,
+  entry: Manifest,
+  state: BackupChainState | undefined,
+  restored: number,
+): number | undefined {
+  const reached = graph.entries.filter((e) => e.clusterId === entry.clusterId).map((e) => graph.pathFrom(e).revision);
+  const seen = Math.max(state?.revision ?? 0, ...reached);
+  return seen > restored || (state !== undefined && state.fault === undefined) ? seen : undefined;
+}
+
+/** Adds to the error of a broken chain, or of a missing key, which backup avoids it. Returns other errors unchanged. */
+function suggestOtherBase(
+  error: unknown,
+  graph: RestoreGraph,
+  { target, keys }: Pick<RestoreSelection, 'target' | 'keys'>,
+  [plan, next]: readonly [RestorePlan, ...RestorePlan[]],
+): unknown {
+  const isBroken = error instanceof BrokenChainError;
+  if (!(error instanceof BackupError) || !(isBroken || !keys.fits(plan.base))) return error;
+  // For a time, the newest backup is the best that needs none of these changes.
+  const revision = target.revision ?? backupRevision(next?.base ?? plan.base);
+  const isUsable = (e: Manifest): boolean =>
+    e.revision >= revision && (isBroken ? revision > error.reached : keys.fits(e) && e.timeMs > plan.base.timeMs);
+  const detour = findFallbackBase(graph, plan.base, revision, isUsable);
+  if (detour === undefined) return error;
+  return new BackupError(
+    error.message,
+    `a later backup does not need that file: --backup=${detour.name} --revision=${revision}`,
+    {
+      cause: error,
+    },
+  );
 }
 
 const isLaterState = (

@@ -5,7 +5,7 @@ import { asBuffer, equalBytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { argumentToBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
-import { sleep } from '../connection.ts';
+import { sleepOrCancel } from '../connection.ts';
 import { EtcdError } from '../errors.ts';
 import { responseRevision } from '../revision.ts';
 
@@ -41,7 +41,7 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
   checkClient(client, 'stm');
   validateOptions(options, callOptionSchema, 'stm');
   for (let attempt = 0; attempt < stmAttemptsMax; attempt++) {
-    if (attempt > 0) await sleep(Math.random() * Math.min(stmPauseMsMax, 2 ** attempt), options.signal);
+    if (attempt > 0) await sleepOrCancel(Math.random() * Math.min(stmPauseMsMax, 2 ** attempt), options.signal);
     // Both maps are indexed by the key's bytes as latin1.
     const reads = new Map<string, { readonly key: Uint8Array; readonly kv: KeyValue | undefined }>();
     const writes = new Map<string, { readonly key: Uint8Array; readonly value: Uint8Array | undefined }>();

@@ -16,7 +16,7 @@ import { Code, RpcError } from '../../api/status.ts';
 import { copyBytes, equalBytes, prefixEnd, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { compare, op, type Client } from '../client.ts';
-import { sleep } from '../connection.ts';
+import { sleepOrCancel } from '../connection.ts';
 import { WatchCanceledError } from '../errors.ts';
 import { retryWhileUnreachable } from '../outage.ts';
 import { rethrowAsLeaseExpired, type Session, type WaitOptions } from './session.ts';
@@ -124,14 +124,14 @@ export async function deleteAbandonedKey(
     } catch (error) {
       if (!isRetryableDeleteError(error) || lost.aborted) return;
     }
-    await sleep(retryDelayMs, lost).catch(() => undefined);
+    await sleepOrCancel(retryDelayMs, lost).catch(() => undefined);
   }
 }
 
 /** Waits for `done`, but not longer than `waiterKeyDeleteTimeoutMs`. Returns whether it is done. */
 export async function awaitKeyDeletionBriefly(done: Promise<void>): Promise<boolean> {
   const over = new AbortController();
-  const late = sleep(waiterKeyDeleteTimeoutMs, over.signal).then(
+  const late = sleepOrCancel(waiterKeyDeleteTimeoutMs, over.signal).then(
     () => false,
     () => false,
   );

@@ -14,7 +14,7 @@ import {
 } from './member-list.ts';
 import { type ClientOptions, parseEndpoint } from '../options.ts';
 import { faultTolerance } from './fault-tolerance.ts';
-import { type MemberPresence, classifyMembers } from './presence.ts';
+import { type MemberHealth, classifyMembers } from './presence.ts';
 import { observedMemberId, didEndpointRespond, type Observation } from './observation.ts';
 import { loginToAnyMember } from '../shared-login.ts';
 import { findSuspectedSilentMembers, memberSilenceMsMax } from './silent-members.ts';
@@ -59,18 +59,22 @@ export interface HealthOptions {
 /** The result of `clusterHealth`. */
 export interface ClusterHealth {
   /** Every member of the cluster. */
-  readonly members: readonly MemberPresence[];
+  readonly members: readonly MemberHealth[];
   /** The leader's member id; 0 when no member knows a leader. */
   readonly leader: bigint;
   /**
    * How many more voters may fail, whichever they are, before the cluster can no longer write;
    * negative when it cannot already.
    */
+  readonly faultTolerance: number;
+  /** @deprecated Use `faultTolerance`. */
   readonly spare: number;
   /**
    * Given endpoints whose answer comes from no member of this cluster, or does not say from which.
    */
-  readonly strangers: readonly Pick<MemberPresence, 'endpoint' | 'why' | 'status'>[];
+  readonly unknownEndpoints: readonly Pick<MemberHealth, 'endpoint' | 'why' | 'status'>[];
+  /** @deprecated Use `unknownEndpoints`. */
+  readonly strangers: ClusterHealth['unknownEndpoints'];
 }
 
 /**
@@ -124,7 +128,7 @@ function annotateForeignClusters(
   members: readonly Member[],
   others: readonly EndpointProbe[],
 ): ClusterHealth {
-  const explained = health.members.map((m): MemberPresence => {
+  const explained = health.members.map((m): MemberHealth => {
     const addresses = members
       .find(({ ID }) => ID === m.id)
       ?.clientURLs.map((url) => canonicalEndpointAddress(parseEndpoint(url, false)));
@@ -161,16 +165,21 @@ export function computeClusterHealth(
     )
     .sort((a, b) => b.raftTerm - a.raftTerm);
   const isKnown = (id: bigint | undefined): boolean => members.some((m) => m.ID === id);
-  const strangers = visits.filter((v) => v.given && didEndpointRespond(v) && !isKnown(observedMemberId(v)));
-  return {
-    members: found,
-    leader: newest[0]?.leader ?? 0n,
-    spare: faultTolerance(found),
-    strangers: strangers.map(({ endpoint, trouble, status }) => ({
+  const unknownEndpoints = visits
+    .filter((v) => v.given && didEndpointRespond(v) && !isKnown(observedMemberId(v)))
+    .map(({ endpoint, trouble, status }) => ({
       endpoint,
       status,
       why: trouble?.text ?? 'it is none of the known members',
-    })),
+    }));
+  const tolerance = faultTolerance(found);
+  return {
+    members: found,
+    leader: newest[0]?.leader ?? 0n,
+    faultTolerance: tolerance,
+    unknownEndpoints,
+    spare: tolerance,
+    strangers: unknownEndpoints,
   };
 }
 

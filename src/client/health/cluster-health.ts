@@ -14,7 +14,7 @@ import { faultTolerance } from './fault-tolerance.ts';
  * - `unstarted`: it was added, and has never started.
  * - `gone`: it answers nowhere, and no peer is connected to it.
  */
-export type Presence = 'serves' | 'cut-off' | 'refuses' | 'unreachable' | 'unknown' | 'unstarted' | 'gone';
+export type MemberState = 'serves' | 'cut-off' | 'refuses' | 'unreachable' | 'unknown' | 'unstarted' | 'gone';
 
 export interface MemberStatus {
   readonly version: string;
@@ -43,7 +43,7 @@ export interface MemberOverview {
    * What `presenceOf` found. Without it, a member that answers counts as present, and one that does
    * not as gone.
    */
-  readonly presence?: Presence | undefined;
+  readonly presence?: MemberState | undefined;
   readonly takesPart?: boolean | undefined;
   /** Ids of running members with which it has no connection. */
   readonly apartFrom?: readonly string[] | undefined;
@@ -84,7 +84,7 @@ export const raftLagWarningEntries = 5_000;
 /** Whether a member leads a cluster of its own, while others that list it have another leader. */
 export const leadsOwnCluster = <Id>(member: {
   readonly id: Id;
-  readonly presence?: Presence | undefined;
+  readonly presence?: MemberState | undefined;
   readonly status?: { readonly leader: Id } | undefined;
 }): boolean => member.presence === 'cut-off' && member.status?.leader === member.id;
 

@@ -2,6 +2,7 @@
  * Computes how many members may fail. Raft elects only a member that reaches a majority itself: two
  * members that reach each other only through a third one cannot go on without it.
  */
+import { majoritySize } from '../../base/majority.ts';
 
 /**
  * Up to so many voters, each choice of those that may fail is examined. Of more, which hardly anybody
@@ -28,7 +29,7 @@ export interface QuorumParticipant extends VoterConnectivity {
  */
 export function faultTolerance(members: readonly QuorumParticipant[]): number {
   const voters = members.filter((m) => !m.learner);
-  const majority = Math.floor(voters.length / 2) + 1;
+  const majority = majoritySize(voters.length);
   const here = voters.filter((m) => m.takesPart === true);
   return here.length < majority ? here.length - majority : tolerableFailures(here, majority);
 }

@@ -8,7 +8,7 @@
  * with it; whether anything listens at its peer URLs. Only when all of them say no, it is `gone`.
  */
 import type { Member, StatusResponse } from '../../api/gen/etcdserverpb.ts';
-import type { Presence } from './cluster-health.ts';
+import type { MemberState } from './cluster-health.ts';
 import { urlHostname, isLoopback } from './hosts.ts';
 import type { PeerPortProbe } from './peer-port-probe.ts';
 import { findBrokenPeerLinks, clearStaleLearnerLeaders } from './peer-links.ts';
@@ -26,7 +26,7 @@ import { findSilentMembers } from './silent-members.ts';
 import { canonicalEndpointAddress } from './endpoint-probe.ts';
 
 /** A member, and whether it runs. */
-export interface MemberPresence {
+export interface MemberHealth {
   /** Its id; commands print it in hexadecimal. */
   readonly id: bigint;
   /** Its name; empty when it was never started. */
@@ -34,7 +34,7 @@ export interface MemberPresence {
   /** Whether it is a learner, which has no vote. */
   readonly learner: boolean;
   /** Whether it serves clients, or how far it can be reached. */
-  readonly presence: Presence;
+  readonly presence: MemberState;
   /** False only when it certainly does not run. */
   readonly mayLive: boolean;
   /**
@@ -103,7 +103,7 @@ export function classifyMembers(
   seenFirst: readonly Observation[],
   knocks: readonly PeerPortProbe[],
   later: readonly Observation[] = seenFirst,
-): MemberPresence[] {
+): MemberHealth[] {
   const unheard = findSilentMembers(members, seenFirst, later);
   const ids = members.map((m) => m.ID).filter((id) => !unheard.includes(id));
   const sightings = clearStaleLearnerLeaders(seenFirst);
@@ -120,7 +120,7 @@ export function classifyMembers(
     const seen = isConnectedToPeers(m.ID, sightings);
     const apartFrom = links.get(m.ID)?.filter((id) => linksLater.get(m.ID)?.includes(id) === true) ?? [];
     const about = { id: m.ID, name: m.name, learner: m.isLearner, ...(apartFrom.length > 0 ? { apartFrom } : {}) };
-    const as = (presence: Presence, takesPart: boolean | undefined, why: string): MemberPresence => ({
+    const as = (presence: MemberState, takesPart: boolean | undefined, why: string): MemberHealth => ({
       ...about,
       presence,
       takesPart,
@@ -147,38 +147,52 @@ export function classifyMembers(
       return as('unknown', false, 'it does not answer, and the leader hears nothing from it');
     if (seen === true)
       return as('unreachable', true, 'it cannot be reached from here, but its peers are connected with it');
-    const doors = knocks.filter((k) => m.peerURLs.includes(k.url));
-    // When the members run on several machines, a loopback address leads to this machine, and says
-    // nothing about the member.
-    const tried = doors.filter((k) => !(isSpread && isLoopback(urlHostname(k.url))));
-    const open = tried.find((k) => k.door === 'open');
-    if (open !== undefined) {
-      const why = `it does not answer clients, but ${open.url} accepts connections`;
-      return as(
-        seen === false ? 'unknown' : 'unreachable',
-        seen,
-        seen === false ? `${why}; no peer is connected with it` : why,
-      );
-    }
-    if (m.name === '' && m.clientURLs.length === 0) return as('unstarted', false, 'it has never started');
-    const why = perhaps[0]?.trouble?.text ?? tried[0]?.why ?? 'no answer';
-    if (seen === false) return as('gone', false, why);
-    const silent = tried.find((k) => k.door === 'silent');
-    if (silent === undefined && tried.some((k) => k.door === 'closed')) return as('gone', false, why);
-    // The member may serve on the other side of a broken network.
-    if (silent !== undefined)
-      return as(
-        'unknown',
-        undefined,
-        `${silent.url}: ${silent.why}; its machine is off, or cannot be reached from here`,
-      );
-    return as('unknown', undefined, `it cannot be asked from here: ${doors.find((k) => k.why !== '')?.why ?? why}`);
+    return classifyByPeerPort(m, { knocks, isSpread, seen, clientFailure: perhaps[0]?.trouble?.text }, as);
   });
+}
+
+interface PeerPortEvidence {
+  readonly knocks: readonly PeerPortProbe[];
+  /** The members run on several machines. */
+  readonly isSpread: boolean;
+  /** False if its peers report no connection with it; undefined if they report nothing. */
+  readonly seen: false | undefined;
+  readonly clientFailure: string | undefined;
+}
+
+/** Classifies a member that does not answer clients, and with which no peer reports a connection. */
+function classifyByPeerPort(
+  m: Member,
+  { knocks, isSpread, seen, clientFailure }: PeerPortEvidence,
+  as: (presence: MemberState, takesPart: boolean | undefined, why: string) => MemberHealth,
+): MemberHealth {
+  const doors = knocks.filter((k) => m.peerURLs.includes(k.url));
+  // When the members run on several machines, a loopback address leads to this machine, and says
+  // nothing about the member.
+  const tried = doors.filter((k) => !(isSpread && isLoopback(urlHostname(k.url))));
+  const open = tried.find((k) => k.door === 'open');
+  if (open !== undefined) {
+    const why = `it does not answer clients, but ${open.url} accepts connections`;
+    return as(
+      seen === false ? 'unknown' : 'unreachable',
+      seen,
+      seen === false ? `${why}; no peer is connected with it` : why,
+    );
+  }
+  if (m.name === '' && m.clientURLs.length === 0) return as('unstarted', false, 'it has never started');
+  const why = clientFailure ?? tried[0]?.why ?? 'no answer';
+  if (seen === false) return as('gone', false, why);
+  const silent = tried.find((k) => k.door === 'silent');
+  if (silent === undefined && tried.some((k) => k.door === 'closed')) return as('gone', false, why);
+  // The member may serve on the other side of a broken network.
+  if (silent !== undefined)
+    return as('unknown', undefined, `${silent.url}: ${silent.why}; its machine is off, or cannot be reached from here`);
+  return as('unknown', undefined, `it cannot be asked from here: ${doors.find((k) => k.why !== '')?.why ?? why}`);
 }
 
 /**
  * Whether a learner may get its vote, or a member be removed in favour of this one: not when it is
  * down, cut off or hangs, since the cluster would wait for it from then on.
  */
-export const canCountOnForQuorum = (m: MemberPresence | undefined): boolean =>
+export const canCountOnForQuorum = (m: MemberHealth | undefined): boolean =>
   m?.takesPart !== false && m?.hangs !== true;

@@ -30,7 +30,7 @@ import { copyBytes, emptyBytes, isUnboundedRangeEnd, bytesToLatin1, utf8Bytes, u
 import type { CallOptions } from '../../wire/channel.ts';
 import { argumentToBytes, checkClient, Client, type Bytes } from '../client.ts';
 import { Session } from '../concurrency/session.ts';
-import { sleep } from '../connection.ts';
+import { sleepOrCancel } from '../connection.ts';
 import { EtcdError } from '../errors.ts';
 import { type CallLayer, PassThroughLayer } from './layer.ts';
 import { combineAbortSignals } from '../signals.ts';
@@ -504,7 +504,7 @@ function withSharedTimeout(options: CallOptions = {}): () => CallOptions {
 function awaitWithTimeout<T>(shared: Promise<T>, { timeoutMs, signal }: CallOptions): Promise<T> {
   const stop = new AbortController();
   const both = combineAbortSignals(signal, stop.signal);
-  const time = sleep(timeoutMs ?? timerMsMax, both.signal);
+  const time = sleepOrCancel(timeoutMs ?? timerMsMax, both.signal);
   const late = time.then(
     () => Promise.reject(new EtcdError(new RpcError(errors.contextDeadlineExceeded), '')),
     (error: RpcError) => Promise.reject(new EtcdError(error, '', signal?.reason)),

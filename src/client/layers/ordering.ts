@@ -7,7 +7,7 @@ import { KV, type MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { checkClient, Client } from '../client.ts';
-import { sleep } from '../connection.ts';
+import { sleepOrCancel } from '../connection.ts';
 import { PassThroughLayer } from './layer.ts';
 import { responseRevision } from '../revision.ts';
 
@@ -60,7 +60,7 @@ export class OrderingLayer extends PassThroughLayer {
       }
       const endpoints = Math.max(1, this.endpoints.length);
       if (tries >= triesPerEndpoint * endpoints) throw new OrderViolationError();
-      if (tries % endpoints === 0) await sleep(pauseMs, options?.signal);
+      if (tries % endpoints === 0) await sleepOrCancel(pauseMs, options?.signal);
     }
   }
 }

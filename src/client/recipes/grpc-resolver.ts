@@ -5,7 +5,7 @@
  */
 import { Code } from '../../api/status.ts';
 import { checkClient, type Client } from '../client.ts';
-import { sleep } from '../connection.ts';
+import { sleepOrCancel } from '../connection.ts';
 import { type ServiceEndpoint, watchService } from './services.ts';
 
 /** Pause before the next attempt when no member answered, ms. */
@@ -95,7 +95,7 @@ export function registerGrpcResolver(grpc: GrpcModule, client: Client, scheme = 
             '',
           );
         }
-        await sleep(retryDelayMs, signal).catch(() => undefined);
+        await sleepOrCancel(retryDelayMs, signal).catch(() => undefined);
       }
     }
   }

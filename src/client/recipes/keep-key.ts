@@ -1,6 +1,6 @@
 /** Keeps a registration in the store for as long as its session lives. */
 import { type Bytes, compare, op } from '../client.ts';
-import { sleep } from '../connection.ts';
+import { sleepOrCancel } from '../connection.ts';
 import { LeaseExpiredError, WatchCanceledError } from '../errors.ts';
 import { responseRevision } from '../revision.ts';
 import { rethrowAsLeaseExpired, type Session } from '../concurrency/session.ts';
@@ -44,7 +44,9 @@ export async function recreateKeyWhenDeleted(
       // The lease was revoked, and its next renewal may be far away.
       if (error instanceof LeaseExpiredError) session.orphan();
       // A user who may only write the key cannot watch it. Each attempt is logged by the member.
-      await sleep(error instanceof WatchCanceledError ? watchRefusedDelayMs : retryMs, signal).catch(() => undefined);
+      await sleepOrCancel(error instanceof WatchCanceledError ? watchRefusedDelayMs : retryMs, signal).catch(
+        () => undefined,
+      );
     }
   }
   release();

@@ -5,9 +5,9 @@
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { argumentToBytes, compare, op, type Bytes, type Client, type Span } from '../client.ts';
+import { argumentToBytes, compare, op, type Bytes, type Client, type KeyRangeOptions } from '../client.ts';
 import { rethrowAsLeaseExpired, type WaitOptions } from '../concurrency/session.ts';
-import { sleep } from '../connection.ts';
+import { sleepOrCancel } from '../connection.ts';
 import { WatchCanceledError } from '../errors.ts';
 import { retryWhileUnreachable, isClusterOutageError } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
@@ -90,10 +90,10 @@ export function retryWriteUntilAcked<T>(write: (again: boolean) => Promise<T>, s
 }
 
 export function backOffAfterConflict(attempt: number, options: WaitOptions = {}): Promise<void> {
-  return sleep(Math.random() * Math.min(pauseMsMax, 2 ** attempt), options.signal);
+  return sleepOrCancel(Math.random() * Math.min(pauseMsMax, 2 ** attempt), options.signal);
 }
 
-export interface KeyEventFilter extends Span {
+export interface KeyEventFilter extends KeyRangeOptions {
   readonly key: Uint8Array;
   readonly type: 'put' | 'delete';
 }

@@ -8,13 +8,13 @@ import { argumentToBytes, checkClient, op, type Bytes, type Client } from '../cl
 import { Mutex } from '../concurrency/mutex.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import type { WaitOptions } from '../concurrency/session.ts';
-import { sleep } from '../connection.ts';
+import { sleepOrCancel } from '../connection.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { retryWriteUntilAcked } from './keys.ts';
 import { type SessionLoopOutcome, runSessionLoop } from './sessions.ts';
 
 /**
- * Longest single sleep, ms: Node's timers last at most 24 days, and the clock may be adjusted
+ * Longest single sleepOrCancel, ms: Node's timers last at most 24 days, and the clock may be adjusted
  * meanwhile.
  */
 const sleepMsMax = 60_000;
@@ -103,7 +103,8 @@ async function runWhileHeld(
     // Clocks differ between machines, and one that is ahead must not delay the task by more than an
     // interval. A run that is late by a whole interval is due now.
     const due = Number.isNaN(next) || next < now - everyMs ? now : Math.min(next, now + everyMs);
-    for (let left = due - now; left > 0; left = due - Date.now()) await sleep(Math.min(left, sleepMsMax), signal);
+    for (let left = due - now; left > 0; left = due - Date.now())
+      await sleepOrCancel(Math.min(left, sleepMsMax), signal);
     // Repeated when its answer is lost: otherwise the next process might believe that the run was
     // done.
     const begin = (): Promise<{ readonly succeeded: boolean }> =>

@@ -7,7 +7,7 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { checkClient, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import { Session, type WaitOptions } from '../concurrency/session.ts';
-import { sleep } from '../connection.ts';
+import { sleepOrCancel } from '../connection.ts';
 import { EtcdError } from '../errors.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { isClusterOutageError } from '../outage.ts';
@@ -85,7 +85,7 @@ export async function registerService(
         try {
           session = await enter(over.signal);
         } catch {
-          await sleep(retryDelayMs, over.signal).catch(() => undefined);
+          await sleepOrCancel(retryDelayMs, over.signal).catch(() => undefined);
         }
       }
     }

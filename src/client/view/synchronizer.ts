@@ -15,7 +15,7 @@ import { KV } from '../../api/gen/methods.ts';
 import { Event_EventType as EventType } from '../../api/gen/mvccpb.ts';
 import { keyAfter } from '../../base/bytes.ts';
 import type { Event, ClientGetResponse } from '../responses.ts';
-import { sleep } from '../connection.ts';
+import { sleepOrCancel } from '../connection.ts';
 import { EtcdError } from '../errors.ts';
 import type { CallLayer } from '../layers/layer.ts';
 import type { Watcher } from '../watch.ts';
@@ -110,7 +110,7 @@ export class ViewSynchronizer<T> {
         if (!this.#isStopped) this.#events.setStale(true, error as Error);
       }
       pause = performance.now() - began > pauseMsMax ? pauseMs : Math.min(2 * pause, pauseMsMax);
-      if (!this.#isStopped) await sleep(pause, this.#signal).catch(() => undefined);
+      if (!this.#isStopped) await sleepOrCancel(pause, this.#signal).catch(() => undefined);
     }
   }
 
@@ -121,7 +121,7 @@ export class ViewSynchronizer<T> {
     let lag = { revision: -1, sinceMs: 0 };
     for (let pause = pauseMs; this.#needsCheck; pause = Math.min(2 * pause, pauseMsMax)) {
       // The watch usually delivers an awaited write within this pause.
-      await sleep(pause, this.#signal).catch(() => undefined);
+      await sleepOrCancel(pause, this.#signal).catch(() => undefined);
       const watcher = this.#watcher;
       if (!this.#needsCheck || watcher === undefined) break;
       const { revision } = this;

@@ -18,6 +18,8 @@ import { OperationError } from '../../base/operation-error.ts';
 import { backupStillExists, pruneBackups } from '../../backup/retention/prune.ts';
 import { clusterAccess } from '../cluster/engine-access.ts';
 import { isOutOfSpaceError } from '../../backup/storage/storage.ts';
+import { sleep } from '../../base/sleep.ts';
+import { processTimers } from '../../host/process-timers.ts';
 
 /** Pause after the first failure, ms. It doubles after each failure, up to `--every`. */
 const retryMs = 60_000;
@@ -181,7 +183,7 @@ async function backUpPeriodically(
     }
     const pauseMs =
       failures === 0 ? everyMs - (performance.now() - began) : Math.min(everyMs, retryMs * 2 ** (failures - 1));
-    await pause(Math.max(0, pauseMs), stop);
+    await sleep(processTimers, Math.max(0, pauseMs), stop);
   }
 }
 
@@ -249,20 +251,6 @@ async function runAsService(inv: CommandInvocation, options: RunOptions): Promis
   } finally {
     closeMetrics();
   }
-}
-
-/** Resolves early after the signal. Removes its listener, since a service calls this for years. */
-async function pause(ms: number, stop: AbortSignal): Promise<void> {
-  if (stop.aborted) return;
-  await new Promise<void>((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer);
-      stop.removeEventListener('abort', end);
-      resolve();
-    };
-    const timer = setTimeout(end, ms);
-    stop.addEventListener('abort', end);
-  });
 }
 
 export const backupRunCommand: CommandSpec = {

@@ -16,6 +16,15 @@ import type { FlagSpec, FlagType } from './command-tree.ts';
 /** An invalid command line. */
 export class FlagError extends Error {}
 
+export class UnknownFlagError extends FlagError {
+  readonly flag: string;
+
+  constructor(flag: string) {
+    super(`unknown flag: --${flag}`);
+    this.flag = flag;
+  }
+}
+
 /** `--help` or `-h` was given, and the command has no flag of that name. */
 export class HelpRequested extends Error {}
 
@@ -127,7 +136,7 @@ export class ParsedFlags {
     const cut = body.indexOf('=');
     const name = cut < 0 ? body : body.slice(0, cut);
     const spec = this.specs.get(name);
-    if (spec === undefined) throw name === 'help' ? new HelpRequested() : new FlagError(`unknown flag: --${name}`);
+    if (spec === undefined) throw name === 'help' ? new HelpRequested() : new UnknownFlagError(name);
     if (cut >= 0) this.set(spec, body.slice(cut + 1));
     else if (ParsedFlags.takesNoValue(spec)) this.set(spec, 'true');
     else {

@@ -6,11 +6,11 @@ import { isatty } from 'node:tty';
 import { ExitCode, exitCodeFor } from '../process/exit.ts';
 import { editDistance } from '../../base/text/edit-distance.ts';
 import { findCommand, flagsForCommand, suggestCommandNames, UnknownCommand } from './find-command.ts';
-import { FlagError, ParsedFlags, HelpRequested } from './flags.ts';
+import { FlagError, ParsedFlags, HelpRequested, UnknownFlagError } from './flags.ts';
 import { CommandInvocation, type CliProgram } from './invocation.ts';
 import { drainStdout, setControlEscaping, writeStderr, writeStdout } from '../process/output.ts';
 import { rpcErrorToCommandError } from './rpc-failure.ts';
-import { formatCommandPath, type CommandPath, type FlagSpec } from './spec.ts';
+import { formatCommandPath, type CommandPath, type FlagSpec, type CommandSpec } from './spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
 /** Names of commands in similar programs, with the name here. */
@@ -43,11 +43,7 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
     found = findCommand(root, argv, { program: name, globals: program.globals });
   } catch (error) {
     if (!(error instanceof UnknownCommand)) throw error;
-    const own = name === 'etcdctl' || name === 'etcdutl' ? undefined : foreignCommandAliases[error.word];
-    const names = own === undefined ? error.suggestions : [own];
-    const near = names.length === 0 ? '' : `\n\nDid you mean this?\n${names.map((s) => `\t${s}\n`).join('')}`;
-    writeStderr(`Error: ${error.message}${near}\nRun '${name} --help' for usage.\n`);
-    if (/:\d+,?$/.test(error.word)) printHint(program, 'separate endpoints with commas and no spaces: --endpoints=A,B');
+    reportUnknownCommand(program, error);
     return ExitCode.Error;
   }
   const { path } = found;
@@ -65,17 +61,7 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
   } catch (error) {
     if (error instanceof FlagError) {
       const code = await misuse(error.message);
-      if (path.spec.args?.includes('-- command') === true && flags.args.length > 1 && !found.argv.includes('--'))
-        suggest(program, [`${formatCommandPath(name, path)} ${flags.args[0]} -- ${flags.args.slice(1).join(' ')} …`]);
-      const { usageHint } = await import('./usage-hints.ts');
-      const hint = usageHint(error.message, { command: path.spec.name, args: flags.args });
-      if (hint !== undefined) printHint(program, hint);
-      const [, typed] = /^unknown flag: --(.+)$/.exec(error.message) ?? [];
-      if (typed !== undefined)
-        suggest(
-          program,
-          similarNames([...flags.specs.values()], typed).map((flag) => `--${flag}`),
-        );
+      await hintAtFlagError(program, error, { ...found, flags });
       return code;
     }
     if (!(error instanceof HelpRequested)) throw error;
@@ -90,9 +76,13 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
   }
   const wrong = describeArgumentError(path, flags, name);
   if (wrong !== undefined) return misuse(wrong);
-  const inv = new CommandInvocation(program, path, flags);
+  return invoke(new CommandInvocation(program, path, flags), path.spec.run);
+}
+
+/** Runs a command, and turns its error into a message and an exit status. */
+async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run']>): Promise<number> {
   try {
-    const code = (await path.spec.run(inv)) ?? ExitCode.Success;
+    const code = (await run(inv)) ?? ExitCode.Success;
     await drainStdout();
     return code;
   } catch (thrown) {
@@ -107,8 +97,36 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
     }
     return exitCodeFor(error);
   } finally {
-    if (program.shell !== undefined) inv.close();
+    if (inv.program.shell !== undefined) inv.close();
   }
+}
+
+function reportUnknownCommand(program: CliProgram, error: UnknownCommand): void {
+  const { name } = program;
+  const own = name === 'etcdctl' || name === 'etcdutl' ? undefined : foreignCommandAliases[error.word];
+  const names = own === undefined ? error.suggestions : [own];
+  const near = names.length === 0 ? '' : `\n\nDid you mean this?\n${names.map((s) => `\t${s}\n`).join('')}`;
+  writeStderr(`Error: ${error.message}${near}\nRun '${name} --help' for usage.\n`);
+  if (/:\d+,?$/.test(error.word)) printHint(program, 'separate endpoints with commas and no spaces: --endpoints=A,B');
+}
+
+async function hintAtFlagError(
+  program: CliProgram,
+  error: FlagError,
+  { path, argv, flags }: { readonly path: CommandPath; readonly argv: readonly string[]; readonly flags: ParsedFlags },
+): Promise<void> {
+  if (path.spec.args?.includes('-- command') === true && flags.args.length > 1 && !argv.includes('--'))
+    suggest(program, [
+      `${formatCommandPath(program.name, path)} ${flags.args[0]} -- ${flags.args.slice(1).join(' ')} …`,
+    ]);
+  const { usageHint } = await import('./usage-hints.ts');
+  const hint = usageHint(error.message, { command: path.spec.name, args: flags.args });
+  if (hint !== undefined) printHint(program, hint);
+  if (error instanceof UnknownFlagError && error.flag !== '')
+    suggest(
+      program,
+      similarNames([...flags.specs.values()], error.flag).map((flag) => `--${flag}`),
+    );
 }
 
 function similarNames(specs: readonly FlagSpec[], typed: string): string[] {

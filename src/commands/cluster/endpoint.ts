@@ -1,6 +1,6 @@
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import { KV, Maintenance } from '../../api/gen/methods.ts';
-import { errors, RpcError } from '../../api/status.ts';
+import { RpcError } from '../../api/status.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
@@ -59,7 +59,7 @@ async function describeActiveAlarms(
     return `Active Alarm(s): ${names.join('')}`;
   } catch (e) {
     if (!(e instanceof RpcError)) throw e;
-    return e.message === errors.permissionDenied.message ? '' : `Unable to fetch the alarm list`;
+    return etcdErrorName(e.status) === 'permissionDenied' ? '' : `Unable to fetch the alarm list`;
   }
 }
 

@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { consistencyFlag } from '../cli/globals.ts';
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../api/gen/methods.ts';
@@ -7,7 +6,7 @@ import { etcdErrorName } from '../../client/errors.ts';
 import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
 import { isTimeoutOrUnavailable, findRpcErrorCause } from '../../bulk/txn-splitter.ts';
 import { faultTolerance, type QuorumParticipant } from '../../client/health/fault-tolerance.ts';
-import { type MemberPresence, canCountOnForQuorum } from '../../client/health/presence.ts';
+import { type MemberHealth, canCountOnForQuorum } from '../../client/health/presence.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
@@ -31,6 +30,8 @@ import { formatRpcError } from '../../client/rpc-error-text.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { clusterAccess } from './engine-access.ts';
+import { sleep } from '../../base/sleep.ts';
+import { processTimers } from '../../host/process-timers.ts';
 
 const pad16 = (id: bigint): string => formatUnpaddedHexId(id).padStart(16, ' ');
 
@@ -68,7 +69,7 @@ function memberLabel(members: readonly Member[], id: bigint): string {
 interface MembershipChange {
   readonly deed: (members: readonly Member[]) => string;
   readonly items?: (members: readonly Member[]) => readonly string[];
-  readonly spare: (present: readonly MemberPresence[]) => FaultToleranceChange;
+  readonly toleranceChange: (present: readonly MemberHealth[]) => FaultToleranceChange;
   /** Suggests an alternative when fewer members may fail afterwards. */
   readonly advice?: (change: FaultToleranceChange) => string;
   /** The peer URLs that a member gets, and the id of the member that must exist. */
@@ -76,7 +77,7 @@ interface MembershipChange {
   /** Whether to ask on a terminal if all writes stop, since the change cannot be taken back then. */
   readonly asksIfStops?: boolean;
   /** Refuses the change, in scripts too. @throws CommandError */
-  readonly check?: (present: readonly MemberPresence[]) => void;
+  readonly check?: (present: readonly MemberHealth[]) => void;
 }
 
 interface ClaimedMemberIdentity {
@@ -101,7 +102,7 @@ function checkDryRun(
 }
 
 /** Leaves out the endpoints of members that are cut off: a change that is sent there only times out. */
-async function excludePartitionedEndpoints(inv: CommandInvocation, present: readonly MemberPresence[]): Promise<void> {
+async function excludePartitionedEndpoints(inv: CommandInvocation, present: readonly MemberHealth[]): Promise<void> {
   const client = await inv.client();
   const others = client.endpoints.filter(
     (endpoint) => !present.some((m) => m.presence === 'cut-off' && m.endpoint === endpoint),
@@ -124,17 +125,17 @@ function notListed(error: unknown): CommandError {
  */
 async function confirmMembershipChange(
   inv: CommandInvocation,
-  { deed, items, spare, advice = () => '', claims, asksIfStops, check }: MembershipChange,
+  { deed, items, toleranceChange, advice = () => '', claims, asksIfStops, check }: MembershipChange,
 ): Promise<boolean> {
   const survey = async (): Promise<{
     members: readonly Member[];
-    present: readonly MemberPresence[];
+    present: readonly MemberHealth[];
     change: FaultToleranceChange;
   }> => {
     const { members, header } = await listMembersRejectingProxy(clusterAccess(inv));
     checkDryRun(inv, members, claims);
     const present = await probeMemberPresence(clusterAccess(inv), members, header?.clusterId ?? 0n);
-    const change = spare(present);
+    const change = toleranceChange(present);
     return { members, present, change: { ...change, text: `${change.text}${change.isWorse ? advice(change) : ''}` } };
   };
   const isWatched = process.stderr.isTTY === true;
@@ -215,7 +216,7 @@ const add: CommandSpec = {
     const peerURLs = checkPeerUrls(urls.split(','));
     const change: MembershipChange = {
       deed: () => `add ${name} at ${urls} as a ${learner ? 'learner' : 'voter'}`,
-      spare: (present) => (learner ? computeFaultToleranceChange(present, present) : withNewVoter(present)),
+      toleranceChange: (present) => (learner ? computeFaultToleranceChange(present, present) : withNewVoter(present)),
       advice: ({ stops }) =>
         `.${stops ? ' If it cannot start, it cannot be removed either.' : ''} --learner adds it without a vote`,
       claims: { peerURLs },
@@ -303,11 +304,11 @@ async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<
     throw rpcErrorToCommandError(new RpcError(errors.learnerNotReady));
   // The cluster itself refuses a learner that never started, since it has no log entries yet.
   if (learner?.isLearner !== true || learner.name === '') return;
-  const look = async (): Promise<MemberPresence | undefined> =>
+  const look = async (): Promise<MemberHealth | undefined> =>
     (await probeMemberPresence(clusterAccess(inv), members, header?.clusterId ?? 0n)).find((m) => m.id === id);
   let found = await look();
   if (found?.presence === 'cut-off') {
-    await pause(electionGraceMs);
+    await sleep(processTimers, electionGraceMs);
     found = await look();
   }
   if (found === undefined || canCountOnForQuorum(found)) return;
@@ -335,7 +336,7 @@ const promote: CommandSpec = {
     const id = memberId(inv);
     const change: MembershipChange = {
       deed: (members) => `give member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, its vote`,
-      spare: (present) =>
+      toleranceChange: (present) =>
         computeFaultToleranceChange(
           present,
           present.map((m) => (m.id === id ? { ...m, learner: false } : m)),
@@ -361,7 +362,7 @@ const promote: CommandSpec = {
  * A member whose state is unknown counts as running here, unless it hangs.
  * @throws CommandError
  */
-function checkQuorumRemains(present: readonly MemberPresence[], id: bigint): void {
+function checkQuorumRemains(present: readonly MemberHealth[], id: bigint): void {
   const now = present.map((m) => ({ ...m, takesPart: canCountOnForQuorum(m) }));
   const after = now.filter((m) => m.id !== id);
   // The cluster itself refuses to remove its last voter.
@@ -400,7 +401,7 @@ const remove: CommandSpec = {
       deed: (members) =>
         `remove member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, from a cluster of ${members.length}`,
       items: (members) => members.find((m) => m.ID === id)?.peerURLs ?? [],
-      spare: (present) =>
+      toleranceChange: (present) =>
         computeFaultToleranceChange(
           present,
           present.filter((m) => m.id !== id),

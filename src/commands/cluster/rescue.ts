@@ -6,7 +6,7 @@ import { humanBytes } from '../../base/text/human-bytes.ts';
 import { silentLog } from '../../base/log.ts';
 import { Client } from '../../client/client.ts';
 import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/member-list.ts';
-import type { MemberPresence } from '../../client/health/presence.ts';
+import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
 import { clientOptionsFromFlags, unresolvableEndpoint } from '../cli/client-options.ts';
 import { promptYesNo } from '../cli/confirm.ts';
@@ -22,6 +22,9 @@ import type { RescueCopySpace, SurvivingMember } from '../util/offline.ts';
 import type { OfflineToolContext } from '../../server/offline/tool-context.ts';
 import { runOfflineTool } from '../util/run-tool.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
+import { sleep } from '../../base/sleep.ts';
+import { processTimers } from '../../host/process-timers.ts';
+import { hasMajority } from '../../base/majority.ts';
 
 /** How long to wait for a member's answer, ms. */
 const probeMs = 3000;
@@ -242,7 +245,7 @@ async function refuseLiveCluster(
   const options = await clientOptionsFromFlags(inv.flags);
   // The default endpoint is this machine's own member, which is stopped.
   const isNamed = inv.flags.given('endpoints') || inv.flags.given('discovery-srv');
-  const { members, strangers } = await checkCluster(
+  const { members, unknownEndpoints } = await checkCluster(
     { ...options, endpoints: isNamed ? options.endpoints.filter((e) => e !== unresolvableEndpoint) : [] },
     {
       timeoutMs: probeMs,
@@ -257,8 +260,8 @@ async function refuseLiveCluster(
     },
   );
   const known = members.map((m) => ({ ...m, who: nameOf(newest, m.id) }));
-  const answers = [...known, ...strangers.map((s) => ({ ...s, who: 'a member', takesPart: undefined }))];
-  const isServing = (m: Pick<MemberPresence, 'status' | 'takesPart'>): boolean =>
+  const answers = [...known, ...unknownEndpoints.map((s) => ({ ...s, who: 'a member', takesPart: undefined }))];
+  const isServing = (m: Pick<MemberHealth, 'status' | 'takesPart'>): boolean =>
     m.status === undefined ? m.takesPart === true : m.status.leader !== 0n;
   // One that only its peers reach has no endpoint that could be named.
   const serving = answers.find((m) => isServing(m) && m.endpoint !== undefined) ?? answers.find(isServing);
@@ -309,7 +312,7 @@ async function refuseLiveCluster(
       `${running.who} at ${running.endpoint} still runs, and its log may be the newest: stop it, and look at its data directory too`,
     );
   const others = known.filter((m) => m.mayLive && !isHere(m.id));
-  const doubts = [...others, ...strangers.map((s) => ({ who: `somebody at ${s.endpoint}`, why: s.why }))];
+  const doubts = [...others, ...unknownEndpoints.map((s) => ({ who: `somebody at ${s.endpoint}`, why: s.why }))];
   // The other members may have new addresses since this one stopped.
   if (newest.members.some((m) => !isHere(m.id))) {
     const url = await listenForPeerConnection(newest.members.filter((m) => isHere(m.id)).flatMap((m) => m.peerUrls));
@@ -344,7 +347,7 @@ function rejoinInstructions({ flags }: CommandInvocation, alone: SurvivingMember
 /** The members of the cluster now; undefined when none tells, as through a gRPC proxy, which lists itself. */
 async function fetchCurrentMembers(
   inv: CommandInvocation,
-  serving: readonly Pick<MemberPresence, 'endpoint'>[],
+  serving: readonly Pick<MemberHealth, 'endpoint'>[],
 ): Promise<readonly Member[] | undefined> {
   const endpoints = [...new Set(serving.flatMap(({ endpoint }) => endpoint ?? []))];
   if (endpoints.length === 0) return undefined;
@@ -375,11 +378,11 @@ function wasBootstrappedAgain(newest: SurvivingMember, now: readonly Member[] | 
 async function isLeaderBehind(
   inv: CommandInvocation,
   newest: SurvivingMember,
-  answers: readonly Pick<MemberPresence, 'endpoint' | 'status'>[],
+  answers: readonly Pick<MemberHealth, 'endpoint' | 'status'>[],
 ): Promise<boolean> {
   const leader = answers.find(({ status }) => status !== undefined && status.leader === status.header?.memberId);
   if (leader?.endpoint === undefined || (leader.status?.raftIndex ?? 0) >= newest.commit) return false;
-  await new Promise((resolve) => setTimeout(resolve, newLeaderMs));
+  await sleep(processTimers, newLeaderMs);
   const again = await queryEndpoint(inv, leader.endpoint, (client) =>
     client.call(Maintenance.status, {}, { timeoutMs: probeMs }),
   );
@@ -444,7 +447,7 @@ function formatRescueReport(
   }
   if (silent !== '') lines.push(`  ${silent}: no data directory given, and no answer`);
   for (const { who, why } of doubts) lines.push(`  ${who}: may run; ${why}`);
-  if (here.length > voters.length / 2 && voters.length > 1)
+  if (hasMajority(here.length, voters.length) && voters.length > 1)
     lines.push(
       '',
       `${namesOf(here)} are a majority: started with their data at their old addresses they serve, and nothing is lost.`,

@@ -3,7 +3,6 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { get } from 'node:http';
 import { constants, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
@@ -11,6 +10,8 @@ import { writeStderr, writeStdout } from '../process/output.ts';
 import { programNameForHints } from '../process/program-name.ts';
 import { type DevProcess, DevProcessGroup } from './dev-processes.ts';
 import { chooseFreePorts } from './ports.ts';
+import { sleep } from '../../base/sleep.ts';
+import { processTimers } from '../../host/process-timers.ts';
 
 /** How long the cluster may take to serve, and the pause between health checks, ms. */
 const readyMsMax = 120_000;
@@ -148,7 +149,7 @@ class DevCluster {
       while (!this.#isStopping && !(await isHealthy(address))) {
         if (performance.now() > deadline)
           throw new CommandError(ExitCode.Error, `${child.name} is not healthy after ${readyMsMax / 1000} s`);
-        await sleep(checkPauseMs);
+        await sleep(processTimers, checkPauseMs);
       }
     };
     await Promise.race([Promise.all(services.map(check)), ...services.map(({ child }) => this.#failure(child))]);

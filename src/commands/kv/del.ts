@@ -14,6 +14,8 @@ import { quoteIfUnprintable, quote } from '../../base/text/quote.ts';
 import { checkRangeFlags, explainNoMatch, parseKeyRange } from './key-range.ts';
 import { ifRevisionFlag, writeIfUnchanged } from './put.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
+import { sleep } from '../../base/sleep.ts';
+import { processTimers } from '../../host/process-timers.ts';
 
 /** Pause in which the user can still abort, when a range is deleted without `--range`, ms. */
 const warningMs = 2000;
@@ -97,7 +99,7 @@ export const delCommand: CommandSpec = {
         `Warning: Keys between ${quote(inv.args[0] ?? '')} and ${quote(inv.args[1] ?? '')} will be deleted. ` +
           'Please interrupt the command within next 2 seconds to cancel. You can provide `--range` flag to avoid the delay.\n',
       );
-      await new Promise((resolve) => setTimeout(resolve, warningMs));
+      await sleep(processTimers, warningMs);
     }
     const one = (request.rangeEnd?.length ?? 0) === 0;
     let seen: DeletePreview | undefined;

@@ -5,7 +5,7 @@ import { X509Certificate } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { Log } from '../../base/log.ts';
 import { Client } from '../../client/client.ts';
-import { type ClientOptions, type Policy, balancerPolicies } from '../../client/options.ts';
+import { type ClientOptions, type BalancerPolicy, balancerPolicies } from '../../client/options.ts';
 import { createLog, type HostLog, logLevels, openLogSink } from '../../host/log/log.ts';
 import { onStopSignal, exitOnUncaughtError } from '../../host/process.ts';
 import { processMetricReaders } from '../../host/process-metrics.ts';
@@ -105,7 +105,7 @@ function upstreamOptions(flags: ParsedFlags, endpoints: readonly string[], tls: 
     keepaliveWithoutCalls: flags.bool('permit-without-stream'),
     sendBytesMax: flags.int('max-send-bytes') || defaultSendBytes,
     receiveBytesMax: flags.int('max-recv-bytes') || defaultReceiveBytes,
-    balance: flags.has('balance') ? (flags.string('balance') as Policy) : 'round-robin',
+    balance: flags.has('balance') ? (flags.string('balance') as BalancerPolicy) : 'round-robin',
   };
 }
 

@@ -60,6 +60,8 @@ import { JoinError } from '../../ops/join/join-error.ts';
 import { applyContainerDefaults, checkHealth, serveHealthSocket } from './container.ts';
 import { createTextLogSink, formatReadyMessage, formatStartupSummary } from './terminal-log.ts';
 import type { LogSink } from '../../host/log/log-sink.ts';
+import { sleep } from '../../base/sleep.ts';
+import { processTimers } from '../../host/process-timers.ts';
 
 /**
  * Size of libuv's thread pool, which looks up names and writes the store and the log. With a
@@ -141,7 +143,7 @@ export async function runServer(
       const closing = closingFields(server);
       log.info('closing etcd server', closing);
       // If the member is not built in time, just end the process, which is as safe as a crash.
-      await Promise.race([starting, waitsForPeers, new Promise((resolve) => setTimeout(resolve, startMsMax))]);
+      await Promise.race([starting, waitsForPeers, sleep(processTimers, startMsMax)]);
       await running?.stop();
       log.info('closed etcd server', closing);
     });

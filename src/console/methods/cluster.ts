@@ -7,7 +7,7 @@ import type { CallOptions } from '../../wire/channel.ts';
 import type { ClusterAccess } from '../access.ts';
 import type { Client } from '../../client/client.ts';
 import { diagnoseClusterHealth } from '../../client/health/cluster-health.ts';
-import type { MemberPresence } from '../../client/health/presence.ts';
+import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
 import { idToHex } from '../bytes.ts';
 import type { ConsoleResponse, HealthFinding, MemberOverview, MemberStatus } from '../protocol.ts';
@@ -136,7 +136,7 @@ export async function handleClusterState({
   if (isImpaired || (brief !== true && members.filter((m) => !m.learner).length >= partialPartitionVotersMin)) {
     const { latest, found: soon } = diagnoseMembers(access, known, members, clock);
     // The page does not wait for the whole check. Later answers contain the rest.
-    const patience = new Promise<readonly MemberPresence[]>((resolve) =>
+    const patience = new Promise<readonly MemberHealth[]>((resolve) =>
       clock.after(isImpaired ? diagnosisWaitMs : 0, () => resolve([])),
     );
     const found = latest ?? (await Promise.race([soon, patience]));
@@ -165,9 +165,9 @@ interface Diagnosis {
   /** The members' answers that led to this check. */
   readonly about: string;
   readonly untilMs: number;
-  readonly found: Promise<readonly MemberPresence[]>;
+  readonly found: Promise<readonly MemberHealth[]>;
   /** The last result for the same answers, also while they are checked again. */
-  latest: readonly MemberPresence[] | undefined;
+  latest: readonly MemberHealth[] | undefined;
 }
 const diagnoses = new WeakMap<ClusterAccess, Diagnosis>();
 

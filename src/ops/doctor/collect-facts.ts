@@ -116,24 +116,10 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       askAlarms(),
       askAuth(),
     ]);
-    const others = await retryHungEndpoints([...given, ...more], first?.members ?? [], looking);
-    // Behind a load balancer, the first question may have gone to a member that hangs, and so may the next one.
-    const answering =
-      first === undefined && isUnanswered ? [...given, ...others].filter((v) => v.status !== undefined) : [];
-    const places = answering.flatMap(({ endpoint }) => Array<string>(probeRetriesMax).fill(endpoint));
-    const second = places.length > 0 ? await askMembers(places) : undefined;
-    const seen = [...given, ...others, ...more];
-    const sinceMs = performance.now();
-    const isAskedAgain = isUnanswered || seemsToLag(seen);
-    const firstVisits = isAskedAgain
-      ? await reprobeServingMembers(seen, first?.members ?? second?.members ?? [], looking)
-      : seen;
-    const now =
-      (await refetchMembersIfPartitioned(looking.client, first?.clusterId, firstVisits, options.lookMs))?.members ??
-      second?.members;
-    const members = now ?? first?.members;
-    const allVisits = now === undefined ? firstVisits : await probeRemainingEndpoints(now, firstVisits, looking);
-    const visits = await attachLeaderMemberLists(allVisits, looking.client, options.lookMs);
+    const { members, visits, sinceMs } = await completeProbes({ given, more, first }, looking, {
+      askMembers,
+      isUnanswered: () => isUnanswered,
+    });
     // A member that is cut off cannot answer requests that need a majority, so ask those that know
     // a leader.
     const leading = isUnanswered ? visits.filter(canServeQuorumRequests).map((v) => v.endpoint) : [];
@@ -145,19 +131,14 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       firstAuth ?? (isAgain ? askAuth() : undefined),
     ]);
     const isStalled = isUnanswered;
-    const isLeaderless =
-      visits.some((v) => v.status !== undefined) && visits.every((v) => (v.status?.leader ?? 0n) === 0n);
-    if (alarms === undefined && isLeaderless && !unseen.some((what) => what.startsWith('alarms: ')))
+    if (alarms === undefined && isLeaderless(visits) && !unseen.some((what) => what.startsWith('alarms: ')))
       unseen.push('alarms: members without a leader do not hear of new ones');
-    // Before 3.5, there was no request for the authentication status. If a caller without a name
-    // may list the users, authentication is off.
-    const untold = auth === undefined && members !== undefined && isAnonymous(looking.client);
-    const users = auth?.enabled === false || untold ? await ask(Auth.userList, {}) : undefined;
+    const access = await collectAuthFacts(auth, members !== undefined && isAnonymous(looking.client), () =>
+      ask(Auth.userList, {}),
+    );
     for (const v of visits) unseen.push(...describeSkippedChecks(v, whyRefused));
     const knocks = await probeAllPeerPorts(members ?? [], looking);
-    for (const { url, certificate, door } of knocks)
-      if (url.startsWith('https:') && door === 'open' && certificate === undefined)
-        unseen.push(`the certificate that ${url} shows other members: the handshake failed`);
+    unseen.push(...describeFailedPeerHandshakes(knocks));
     // Before the hashes, which load the members.
     const paces = await measureMemberLatencies(visits, looking, {
       sinceMs,
@@ -174,9 +155,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       members,
       alarms: alarms?.alarms ?? parseStatusAlarms(visits),
       isStalled,
-      authEnabled: auth?.enabled ?? (users === undefined ? undefined : false),
-      users: users?.users.length ?? 0,
-      hasRoot: users?.users.includes('root'),
+      ...access,
       loginRefused: login.refused,
       sendsPassword: username !== undefined && password !== undefined,
       ownCertificate: ownCertificate(options),
@@ -192,6 +171,67 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
   } finally {
     cluster.close();
   }
+}
+
+interface FirstProbes {
+  /** The endpoints of the command line, and the others that members advertise. */
+  readonly given: EndpointProbe[];
+  readonly more: EndpointProbe[];
+  readonly first: ClusterMemberList | undefined;
+}
+
+/** Repeats the probes that hung or may be out of date, and probes the members that turn up meanwhile. */
+async function completeProbes(
+  { given, more, first }: FirstProbes,
+  looking: CollectFactsOptions,
+  {
+    askMembers,
+    isUnanswered,
+  }: { askMembers(endpoints: readonly string[]): Promise<ClusterMemberList | undefined>; isUnanswered(): boolean },
+): Promise<Pick<DoctorFacts, 'members' | 'visits'> & { readonly sinceMs: number }> {
+  const others = await retryHungEndpoints([...given, ...more], first?.members ?? [], looking);
+  // Behind a load balancer, the first question may have gone to a member that hangs, and so may the next one.
+  const answering =
+    first === undefined && isUnanswered() ? [...given, ...others].filter((v) => v.status !== undefined) : [];
+  const places = answering.flatMap(({ endpoint }) => Array<string>(probeRetriesMax).fill(endpoint));
+  const second = places.length > 0 ? await askMembers(places) : undefined;
+  const seen = [...given, ...others, ...more];
+  const sinceMs = performance.now();
+  const isAskedAgain = isUnanswered() || seemsToLag(seen);
+  const firstVisits = isAskedAgain
+    ? await reprobeServingMembers(seen, first?.members ?? second?.members ?? [], looking)
+    : seen;
+  const now =
+    (await refetchMembersIfPartitioned(looking.client, first?.clusterId, firstVisits, looking.lookMs))?.members ??
+    second?.members;
+  const members = now ?? first?.members;
+  const allVisits = now === undefined ? firstVisits : await probeRemainingEndpoints(now, firstVisits, looking);
+  const visits = await attachLeaderMemberLists(allVisits, looking.client, looking.lookMs);
+  return { members, visits, sinceMs };
+}
+
+const isLeaderless = (visits: readonly EndpointProbe[]): boolean =>
+  visits.some((v) => v.status !== undefined) && visits.every((v) => (v.status?.leader ?? 0n) === 0n);
+
+const describeFailedPeerHandshakes = (probes: NonNullable<DoctorFacts['knocks']>): string[] =>
+  probes
+    .filter(({ url, certificate, door }) => url.startsWith('https:') && door === 'open' && certificate === undefined)
+    .map(({ url }) => `the certificate that ${url} shows other members: the handshake failed`);
+
+/** @param servesAnonymous  the cluster has listed its members to a caller without a name */
+async function collectAuthFacts(
+  auth: AuthStatusResponse | undefined,
+  servesAnonymous: boolean,
+  listUsers: () => Promise<{ readonly users: readonly string[] } | undefined>,
+): Promise<Pick<DoctorFacts, 'authEnabled' | 'users' | 'hasRoot'>> {
+  // Before 3.5, there was no request for the authentication status. If a caller without a name
+  // may list the users, authentication is off.
+  const users = (auth === undefined ? servesAnonymous : !auth.enabled) ? await listUsers() : undefined;
+  return {
+    authEnabled: auth?.enabled ?? (users === undefined ? undefined : false),
+    users: users?.users.length ?? 0,
+    hasRoot: users?.users.includes('root'),
+  };
 }
 
 /**

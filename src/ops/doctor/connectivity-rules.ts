@@ -151,54 +151,14 @@ function* checkEndpointProbe(
     !visit.given && (trouble.kind === 'unknown-name' || (trouble.kind === 'silent' && trouble.hangs !== true));
   if (isElsewhere && owner !== undefined && c.probeAtAdvertisedUrl(owner.ID) !== undefined) return;
   const where = text(visit.endpoint);
-  const runs = owner !== undefined && c.presenceOf(owner.ID)?.takesPart === true;
   const about = {
     id: trouble.kind,
     endpoint: visit.endpoint,
     member: owner?.ID.toString(16),
     remedy: remedyForProbeFailure(trouble, visit),
   };
-  if (owner !== undefined && c.isPresent(owner.ID))
-    yield {
-      ...about,
-      severity: 'warning',
-      what: `${c.nameOf(owner.ID)} serves, but not where it says, at ${where}: ${text(trouble.text)}`,
-      remedy: 'if clients do not reach it there either, start it with the right --advertise-client-urls=URL',
-    };
-  else if (owner !== undefined && c.presenceOf(owner.ID)?.takesPart !== false && trouble.hangs !== true)
-    yield {
-      ...about,
-      severity: 'warning',
-      what: `${c.nameOf(owner.ID)} cannot be reached from here, at ${where}: ${text(trouble.text)}; ${runs ? 'the other members are connected with it' : 'whether it runs cannot be told'}`,
-      ...(runs && trouble.kind === 'refused' ? { remedy: runsElsewhereHint } : {}),
-    };
-  else if (owner?.isLearner === true && trouble.hangs === true && c.health.leader !== 0n)
-    yield {
-      ...about,
-      severity: 'warning',
-      what: `${c.nameOf(owner.ID)}, a learner without a vote, accepts connections at ${where}, but does not answer yet`,
-      remedy: `wait while it receives the data of the others: its log tells. Only if it hangs: member remove ${owner.ID.toString(16)}`,
-    };
-  else if (owner?.isLearner === true && c.health.leader !== 0n)
-    yield {
-      ...about,
-      severity: 'warning',
-      what: `${c.nameOf(owner.ID)}, a learner without a vote, is away, at ${where}: ${text(trouble.text)}`,
-      remedy: `${c.command(`member remove ${owner.ID.toString(16)}`)}  # or start it again`,
-    };
-  else if (owner !== undefined && trouble.hangs === true)
-    yield {
-      ...about,
-      severity: 'critical',
-      what: `${c.nameOf(owner.ID)} accepts connections at ${where}, but does not answer: ${text(trouble.text)}`,
-    };
-  else if (owner !== undefined)
-    yield {
-      ...about,
-      severity: 'critical',
-      what: `${c.nameOf(owner.ID)} is away, at ${where}: ${text(trouble.text)}`,
-      remedy: `${trouble.kind === 'refused' ? startMemberRemedy : about.remedy}${lostMemberRemedy(c, owner.ID)}`,
-    };
+  if (owner !== undefined)
+    yield { ...about, ...describeUnreachableMember(c, owner, { where, trouble, remedy: about.remedy }) };
   else
     yield {
       ...about,
@@ -206,6 +166,53 @@ function* checkEndpointProbe(
       severity: c.met.length > 0 ? 'warning' : 'critical',
       what: `${where}: ${text(trouble.text)}`,
     };
+}
+
+/** What a failed probe means for the member that advertises the endpoint. */
+function describeUnreachableMember(
+  c: RuleContext,
+  owner: Member,
+  {
+    where,
+    trouble,
+    remedy,
+  }: { readonly where: string; readonly trouble: NonNullable<EndpointProbe['trouble']>; readonly remedy: string },
+): Pick<DoctorFinding, 'severity' | 'what'> & { readonly remedy?: string } {
+  const runs = c.presenceOf(owner.ID)?.takesPart === true;
+  if (c.isPresent(owner.ID))
+    return {
+      severity: 'warning',
+      what: `${c.nameOf(owner.ID)} serves, but not where it says, at ${where}: ${text(trouble.text)}`,
+      remedy: 'if clients do not reach it there either, start it with the right --advertise-client-urls=URL',
+    };
+  if (c.presenceOf(owner.ID)?.takesPart !== false && trouble.hangs !== true)
+    return {
+      severity: 'warning',
+      what: `${c.nameOf(owner.ID)} cannot be reached from here, at ${where}: ${text(trouble.text)}; ${runs ? 'the other members are connected with it' : 'whether it runs cannot be told'}`,
+      ...(runs && trouble.kind === 'refused' ? { remedy: runsElsewhereHint } : {}),
+    };
+  if (owner.isLearner === true && trouble.hangs === true && c.health.leader !== 0n)
+    return {
+      severity: 'warning',
+      what: `${c.nameOf(owner.ID)}, a learner without a vote, accepts connections at ${where}, but does not answer yet`,
+      remedy: `wait while it receives the data of the others: its log tells. Only if it hangs: member remove ${owner.ID.toString(16)}`,
+    };
+  if (owner.isLearner === true && c.health.leader !== 0n)
+    return {
+      severity: 'warning',
+      what: `${c.nameOf(owner.ID)}, a learner without a vote, is away, at ${where}: ${text(trouble.text)}`,
+      remedy: `${c.command(`member remove ${owner.ID.toString(16)}`)}  # or start it again`,
+    };
+  if (trouble.hangs === true)
+    return {
+      severity: 'critical',
+      what: `${c.nameOf(owner.ID)} accepts connections at ${where}, but does not answer: ${text(trouble.text)}`,
+    };
+  return {
+    severity: 'critical',
+    what: `${c.nameOf(owner.ID)} is away, at ${where}: ${text(trouble.text)}`,
+    remedy: `${trouble.kind === 'refused' ? startMemberRemedy : remedy}${lostMemberRemedy(c, owner.ID)}`,
+  };
 }
 
 const staleEndpointHint =

@@ -23,13 +23,13 @@ export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorRepo
     ...found.filter((f) => f.severity === 'critical'),
     ...found.filter((f) => f.severity === 'warning'),
   ];
-  const { members, leader, spare } = c.health;
+  const { members, leader, faultTolerance } = c.health;
   return {
     verdict: findings[0]?.severity ?? (c.met.length === 0 || facts.members === undefined ? 'unknown' : 'healthy'),
     // Learners and proxies do not tell who belongs to the cluster.
     members: facts.members === undefined ? 0 : members.length,
     // A leader proves that there is a majority, even if not all members could be reached.
-    spare: leader === 0n && spare > 0 ? 0 : Math.max(0, spare),
+    spare: leader === 0n && faultTolerance > 0 ? 0 : Math.max(0, faultTolerance),
     findings,
     unseen: facts.unseen,
   };

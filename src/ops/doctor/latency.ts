@@ -14,6 +14,8 @@ import { metricsIfSameMember, memberIdFromMetrics } from '../../client/health/ob
 import { parseEndpoint } from '../../client/options.ts';
 import { findSuspectedSilentMembers } from '../../client/health/silent-members.ts';
 import { probeHttp, type ProbeOptions, type EndpointProbe } from '../../client/health/endpoint-probe.ts';
+import { sleep } from '../../base/sleep.ts';
+import { processTimers } from '../../host/process-timers.ts';
 
 /** How long the disks are watched, ms; repeated while a few slow operations prove nothing yet. */
 const roundMs = 1000;
@@ -104,7 +106,7 @@ export async function measureMemberLatencies(
   const first = await Promise.all(measured);
   if (first.every((p) => p.metrics === undefined)) return first;
   for (let round = 1; ; round++) {
-    await new Promise((resolve) => setTimeout(resolve, sinceMs + round * roundMs - performance.now()));
+    await sleep(processTimers, sinceMs + round * roundMs - performance.now());
     const paces = await Promise.all(first.map((p) => rereadMetrics(p, members.get(p.member)?.endpoint ?? '', looking)));
     const isOpen = paces.some((p) => disks.some((limits) => detectSlowDisk(p, limits)?.isSure === false));
     const isDoubted = findSuspectedSilentMembers(listed, visits, probesWithLatestMetrics(visits, paces)).length > 0;

@@ -1,7 +1,7 @@
 /** Findings about the members as a cluster: majority, versions, data, space, users. */
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { compareVersions, majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
-import type { DowngradeInfo, Member } from '../../api/gen/etcdserverpb.ts';
+import { type DowngradeInfo, type Member, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import {
   diagnoseClusterHealth,
   leadsOwnCluster,
@@ -15,6 +15,7 @@ import type { EndpointProbe } from '../../client/health/endpoint-probe.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { faultTolerance } from '../../client/health/fault-tolerance.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+import { hasMajority } from '../../base/majority.ts';
 
 /** Older releases no longer get bug fixes. */
 const oldestSupportedVersion = '3.5.0';
@@ -37,6 +38,8 @@ const fullDatabaseRemedy =
 
 export function* findMemberProblems(c: RuleContext): Generator<DoctorFinding, void> {
   yield* checkClusterHealth(c);
+  yield* checkStall(c);
+  yield* checkAlarms(c);
   yield* checkLeaderByMetrics(c);
   yield* checkMembership(c);
   yield* checkVersions(c);
@@ -76,7 +79,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         break;
       case 'quorum-at-risk':
         yield found(
-          `${here} of ${voters.length} voters are here: ${here > voters.length / 2 ? 'with one less nothing can be written' : 'too few to write'}`,
+          `${here} of ${voters.length} voters are here: ${hasMajority(here, voters.length) ? 'with one less nothing can be written' : 'too few to write'}`,
           'start the members that are away, or replace them: cluster replace',
         );
         break;
@@ -104,20 +107,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         );
         break;
       case 'learner':
-        yield found(
-          `${name} is still a learner, which has no vote`,
-          voters.length === 0
-            ? 'repeat this with the endpoint of a voter (--endpoints=URL): a learner neither lists the members nor promotes one'
-            : leader === ''
-              ? 'first see that a member leads: only then it can get its vote (member promote)'
-              : !hasCaughtUp(lines, member)
-                ? 'wait until it has caught up: only then it can get its vote (member promote)'
-                : c.presenceOf(id)?.apartFrom !== undefined
-                  ? 'first let it reach all other members, as another warning says: with its vote (member promote), the cluster would need those through which it is connected'
-                  : voters.length === 1
-                    ? 'let a third member join first (server --join): of two voters both are needed'
-                    : c.command(`member promote ${member}`),
-        );
+        yield found(`${name} is still a learner, which has no vote`, learnerRemedy(c, lines, member));
         break;
       case 'versions':
         // During a downgrade, the finding about it says what to do: the newest version may not start any more.
@@ -163,6 +153,22 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       case 'corrupt':
     }
   }
+}
+
+/** The next step on a learner's way to its vote. */
+function learnerRemedy(c: RuleContext, lines: readonly MemberOverview[], member: string | undefined): string {
+  const voters = lines.filter((m) => !m.learner).length;
+  if (voters === 0)
+    return 'repeat this with the endpoint of a voter (--endpoints=URL): a learner neither lists the members nor promotes one';
+  if (c.health.leader === 0n) return 'first see that a member leads: only then it can get its vote (member promote)';
+  if (!hasCaughtUp(lines, member)) return 'wait until it has caught up: only then it can get its vote (member promote)';
+  if (c.presenceOf(BigInt(`0x${member ?? '0'}`))?.apartFrom !== undefined)
+    return 'first let it reach all other members, as another warning says: with its vote (member promote), the cluster would need those through which it is connected';
+  if (voters === 1) return 'let a third member join first (server --join): of two voters both are needed';
+  return c.command(`member promote ${member}`);
+}
+
+function* checkStall(c: RuleContext): Generator<DoctorFinding, void> {
   if (c.facts.isStalled === true)
     yield {
       id: 'stalled',
@@ -171,13 +177,16 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       remedy:
         'see to the disk and the processor of the leader, and to the network between the members: their logs tell what was slow',
     };
-  const isGone = (id: bigint): boolean => id !== 0n && c.facts.members?.some((m) => m.ID === id) === false;
+}
+
+function* checkAlarms(c: RuleContext): Generator<DoctorFinding, void> {
+  const wasRemoved = (id: bigint): boolean => id !== 0n && c.facts.members?.some((m) => m.ID === id) === false;
   // `alarm disarm` clears every alarm: the members would write again, each on its own data.
-  const isCorrupt = c.facts.alarms.some(({ memberID, alarm }) => alarm !== 1 && !isGone(memberID));
+  const isCorrupt = c.facts.alarms.some(({ memberID, alarm }) => alarm !== AlarmType.NOSPACE && !wasRemoved(memberID));
   for (const { memberID, alarm } of c.facts.alarms) {
-    if (alarm !== 1 && !isGone(memberID)) yield corruptAlarmFinding(c, memberID);
+    if (alarm !== AlarmType.NOSPACE && !wasRemoved(memberID)) yield corruptAlarmFinding(c, memberID);
     else {
-      const found = alarm === 1 ? noSpaceFinding(c, memberID) : staleCorruptAlarmFinding(c, memberID);
+      const found = alarm === AlarmType.NOSPACE ? noSpaceFinding(c, memberID) : staleCorruptAlarmFinding(c, memberID);
       yield isCorrupt
         ? {
             ...found,
@@ -194,7 +203,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
  */
 function mayLeadElsewhere({ facts, health }: RuleContext): boolean {
   const voters = health.members.filter((m) => !m.learner);
-  return facts.members === undefined || voters.filter((m) => m.takesPart !== false).length > voters.length / 2;
+  return facts.members === undefined || hasMajority(voters.filter((m) => m.takesPart !== false).length, voters.length);
 }
 
 /**
@@ -266,7 +275,7 @@ function* checkQuotas(c: RuleContext): Generator<DoctorFinding, void> {
 function noSpaceFinding(c: RuleContext, id: bigint): DoctorFinding {
   // An etcd raises the alarm as soon as a write would exceed its quota, so it may never reach it.
   const hasAlarm = (m: MemberOverview): boolean =>
-    c.facts.alarms.some((a) => a.alarm === 1 && a.memberID.toString(16) === m.id);
+    c.facts.alarms.some((a) => a.alarm === AlarmType.NOSPACE && a.memberID.toString(16) === m.id);
   const isFull = (m: MemberOverview): boolean =>
     m.status !== undefined &&
     m.status.quota > 0 &&
@@ -294,7 +303,7 @@ const corruptRowRemedy =
 
 /** A damaged row outlives its alarm, which anybody can clear. */
 function* checkCorruptRows({ facts }: RuleContext): Generator<DoctorFinding, void> {
-  if (facts.isDamaged === true && !facts.alarms.some(({ alarm }) => alarm !== 1))
+  if (facts.isDamaged === true && !facts.alarms.some(({ alarm }) => alarm !== AlarmType.NOSPACE))
     yield { id: 'damaged-row', severity: 'warning', what: corruptRowText, remedy: corruptRowRemedy };
 }
 
@@ -358,7 +367,7 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
       severity: 'warning',
       what: `${voters} voters bear the loss of no more members than ${voters - 1} would`,
       remedy:
-        gone !== undefined && c.health.leader !== 0n && c.health.spare >= 0
+        gone !== undefined && c.health.leader !== 0n && c.health.faultTolerance >= 0
           ? `${c.command(`member remove ${gone.id.toString(16)}`)}  # ${c.nameOf(gone.id)} is gone; or start it again with its data`
           : 'start one more with server --join: it has no vote until it has caught up',
     };

@@ -5,7 +5,7 @@ import type { Member, StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import type { MemberOverview } from '../../client/health/cluster-health.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
-import type { MemberPresence } from '../../client/health/presence.ts';
+import type { MemberHealth } from '../../client/health/presence.ts';
 import { canonicalEndpointAddress, type EndpointProbe } from '../../client/health/endpoint-probe.ts';
 import { type ClusterHealth, computeClusterHealth } from '../../client/health/cluster-check.ts';
 import type { DoctorFacts } from './facts.ts';
@@ -64,7 +64,7 @@ export class RuleContext {
     return name === '' ? `member ${id.toString(16)}` : quoteIfUnprintable(argumentToBytes(name));
   }
 
-  presenceOf(id: bigint): MemberPresence | undefined {
+  presenceOf(id: bigint): MemberHealth | undefined {
     return this.health.members.find((m) => m.id === id);
   }
 

@@ -19,6 +19,8 @@ import { BootstrapError } from '../../server/bootstrap/bootstrap.ts';
 import { parseInitialCluster } from '../../server/config/build-config.ts';
 import type { ServerConfig, SrvDiscoveryConfig, TokenDiscoveryConfig } from '../../server/config/config.ts';
 import { formatIdAsHex, computeMemberId } from '../../server/membership/ids.ts';
+import { sleep } from '../../base/sleep.ts';
+import { processTimers } from '../../host/process-timers.ts';
 
 /** The registry refused this member, or is unusable. */
 export class DiscoveryError extends BootstrapError {
@@ -300,7 +302,7 @@ class Registry {
         if (error instanceof DiscoveryError) throw error;
         const seconds = 2 ** Math.min(retries, backoffExponentMax);
         this.#log.warn('retry connecting to discovery service', { reason: step, backoff: `${seconds}s`, error });
-        await new Promise((resolve) => setTimeout(resolve, seconds * 1000));
+        await sleep(processTimers, seconds * 1000);
       }
     }
   }

@@ -6,7 +6,7 @@
  */
 import type { Member, MemberListResponse } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../api/gen/methods.ts';
-import { Code, errors, RpcError, type Status } from '../../api/status.ts';
+import { Code, RpcError, type ErrorName } from '../../api/status.ts';
 import { type Log, silentLog } from '../../base/log.ts';
 import { compareMinorVersions, etcdServerVersion } from '../../base/version.ts';
 import { Client } from '../../client/client.ts';
@@ -26,6 +26,8 @@ import { JoinError } from './join-error.ts';
 import { checkJoinQuota } from './join-quota.ts';
 import { findMissingVoterConnection, type MemberParticipation } from './voter-connectivity.ts';
 import type { ClientOptions } from '../../client/options.ts';
+import { sleep } from '../../base/sleep.ts';
+import { processTimers } from '../../host/process-timers.ts';
 
 /**
  * How long to repeat a step that the cluster refuses for the same reason, ms. Members that have
@@ -150,7 +152,7 @@ class ClusterJoiner {
         known = { key: found.key, since: now };
       }
       if (now - known.since > (found.forMs ?? retryTimeoutMs)) throw new JoinError(found.what);
-      await new Promise((resolve) => setTimeout(resolve, retryMs));
+      await sleep(processTimers, retryMs);
     }
   }
 
@@ -386,7 +388,7 @@ function unreachableText({ initialAdvertisePeerUrls, listenPeerUrls }: ServerCon
 }
 
 /** Refusals after which repeating the request is useless. */
-const permanentErrors: readonly Status[] = [errors.stopped, errors.memberNotFound, errors.memberNotLearner];
+const permanentErrors: readonly (ErrorName | 'unknown')[] = ['stopped', 'memberNotFound', 'memberNotLearner'];
 
 /**
  * How long a member must run before it becomes the second voter, ms. With two voters, both are
@@ -452,7 +454,7 @@ export function requestPromotionToVoter(
           );
         return;
       }
-      if (permanentErrors.some((e) => e.message === error.message)) return;
+      if (permanentErrors.includes(etcdErrorName(error))) return;
       tell(
         isForwardedPromoteError(new RpcError(error))
           ? `${error.message}: an etcd that leads may want a login for it: tsetcd member promote ${formatIdAsHex(member.memberId)} --user=root`

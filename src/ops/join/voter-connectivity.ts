@@ -3,7 +3,7 @@
  * fewer members than before: a leader that does not reach this member cannot count on it, and neither
  * can this one if it leads.
  */
-import type { MemberPresence } from '../../client/health/presence.ts';
+import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
 import type { Member } from '../../server/consensus/member.ts';
 import { formatIdAsHex } from '../../server/membership/ids.ts';
@@ -12,7 +12,7 @@ import type { ClientOptions } from '../../client/options.ts';
 /** How long to wait for the answer of one member, ms. */
 const probeMs = 3000;
 
-export type MemberParticipation = Pick<MemberPresence, 'id' | 'takesPart'>;
+export type MemberParticipation = Pick<MemberHealth, 'id' | 'takesPart'>;
 
 /** Asks the cluster which of its members take part; undefined without an answer. */
 export async function fetchMemberParticipation(

@@ -2,14 +2,13 @@
  * Decides how `cluster replace` continues, judging by the cluster's current state. So an
  * interrupted replacement can be continued by repeating the command.
  */
-import { setTimeout as pause } from 'node:timers/promises';
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Code, type ErrorName } from '../../api/status.ts';
 import { leadsOwnCluster } from '../../client/health/cluster-health.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import { isForwardedPromoteError } from '../../client/forwarded-promote-error.ts';
 import { findEtcdErrorName, findRpcErrorCause } from '../../bulk/txn-splitter.ts';
-import type { MemberPresence } from '../../client/health/presence.ts';
+import type { MemberHealth } from '../../client/health/presence.ts';
 import type { ClusterHealth } from '../../client/health/cluster-check.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { listMembersRejectingProxy } from '../list-members.ts';
@@ -24,6 +23,8 @@ import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { ActionPreview } from '../action-preview.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import type { ClusterAccess } from '../cluster-access.ts';
+import { sleep } from '../../base/sleep.ts';
+import { processTimers } from '../../host/process-timers.ts';
 
 export const toPrintableText = (text: string): string => quoteIfUnprintable(argumentToBytes(text));
 
@@ -59,8 +60,8 @@ export interface ReplacementPlan extends MembershipView {
   readonly oldId: string;
   /** Client URLs of the old member; none when they are not known any more. */
   readonly oldClientUrls: readonly string[];
-  readonly health: readonly MemberPresence[];
-  readonly was: MemberPresence | undefined;
+  readonly health: readonly MemberHealth[];
+  readonly was: MemberHealth | undefined;
   readonly change: FaultToleranceChange;
 }
 
@@ -138,7 +139,7 @@ export class ReplacementPlanner {
     const isDown = health.members.some((m) => m.id === old?.ID && !m.learner && m.takesPart === false);
     if (!isDown) return health;
     // A machine that drops packets has taken that long already.
-    await pause(Math.max(0, sinceMs + electionGraceMs - performance.now()));
+    await sleep(processTimers, Math.max(0, sinceMs + electionGraceMs - performance.now()));
     return probeClusterHealth(this.#cluster, members, clusterId);
   }
 
@@ -199,8 +200,8 @@ export class ReplacementPlanner {
    *
    * @throws OperationError
    */
-  #checkOneCluster(members: readonly Member[], { members: health, strangers }: ClusterHealth): void {
-    const led = strangers.filter(({ status }) => status !== undefined && status.leader !== 0n);
+  #checkOneCluster(members: readonly Member[], { members: health, unknownEndpoints }: ClusterHealth): void {
+    const led = unknownEndpoints.filter(({ status }) => status !== undefined && status.leader !== 0n);
     const elsewhere = [
       ...health.filter(leadsOwnCluster),
       ...led.filter((s) => !members.some((m) => m.ID === s.status?.leader)),
@@ -223,7 +224,7 @@ export class ReplacementPlanner {
     members: readonly Member[],
     old: Member | undefined,
     next: Member | undefined,
-    was: MemberPresence | undefined,
+    was: MemberHealth | undefined,
   ): void {
     if (next !== undefined && next.name !== '' && next.name !== this.name)
       throw new OperationError(
@@ -293,15 +294,15 @@ export class ReplacementPlanner {
  * both, a cluster of three would need all its running members. A member in an unknown state counts
  * as running.
  */
-export const mustRemoveOldMemberFirst = (old: MemberPresence | undefined): boolean =>
+export const mustRemoveOldMemberFirst = (old: MemberHealth | undefined): boolean =>
   old !== undefined && (old.takesPart === false || old.learner);
 
-const isMemberDown = (health: readonly MemberPresence[], { ID }: Member): boolean =>
+const isMemberDown = (health: readonly MemberHealth[], { ID }: Member): boolean =>
   health.some((m) => m.id === ID && !m.learner && m.presence === 'gone');
 
 function computeToleranceChange(
-  members: readonly MemberPresence[],
-  old: MemberPresence | undefined,
+  members: readonly MemberHealth[],
+  old: MemberHealth | undefined,
   next: Member | undefined,
 ): FaultToleranceChange {
   return computeFaultToleranceChange(members, [

@@ -1,9 +1,8 @@
 /** Replaces a member step by step: add a learner, wait for it, promote it, remove the old member. */
-import { setTimeout as pause } from 'node:timers/promises';
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
-import { type MemberPresence, canCountOnForQuorum } from '../../client/health/presence.ts';
+import { type MemberHealth, canCountOnForQuorum } from '../../client/health/presence.ts';
 import { isMemberUnreachableError } from '../list-members.ts';
 import { completeMemberRemovalRecord, saveMemberRemovalRecord } from './removal-record.ts';
 import {
@@ -23,6 +22,8 @@ import type { ActionPreview } from '../action-preview.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { type ClusterAccess, callCluster } from '../cluster-access.ts';
 import type { Reporter } from '../reporter.ts';
+import { sleep } from '../../base/sleep.ts';
+import { processTimers } from '../../host/process-timers.ts';
 
 /**
  * How long to repeat a step that the cluster refuses, ms. Members that have just connected need
@@ -178,7 +179,7 @@ export class Replacement {
   }
 
   /** Says once which member keeps the cluster from taking a new one: it may be the one that was meant. */
-  #reportBlockingMember(away: MemberPresence | undefined): void {
+  #reportBlockingMember(away: MemberHealth | undefined): void {
     if (away === undefined || this.#isBlockerReported) return;
     this.#isBlockerReported = true;
     const name = away.name === '' ? formatUnpaddedHexId(away.id) : toPrintableText(away.name);
@@ -188,7 +189,7 @@ export class Replacement {
   }
 
   /** Prints the command to start the new member, unless already done, and waits until it runs. */
-  async #waitUntilStarted(replaced: readonly string[], health: readonly MemberPresence[]): Promise<boolean> {
+  async #waitUntilStarted(replaced: readonly string[], health: readonly MemberHealth[]): Promise<boolean> {
     const { members } = await this.#planner.look();
     const next = this.#planner.findSuccessor(members);
     if (next === undefined) throw new OperationError('failed', `${this.#name} was removed again by somebody else`);
@@ -238,7 +239,7 @@ export class Replacement {
    */
   async #waitForSuccessorPeers(old: Member): Promise<void> {
     if (this.#options.allowsLowerTolerance) return;
-    const missed = async (): Promise<readonly MemberPresence[]> => {
+    const missed = async (): Promise<readonly MemberHealth[]> => {
       const { members, clusterId } = await this.#planner.look();
       const present = await probeMemberPresence(this.#cluster, members, clusterId, true);
       const next = present.find((m) => m.id === this.#planner.findSuccessor(members)?.ID);
@@ -272,7 +273,7 @@ export class Replacement {
    * Removes a running member. A leader first transfers its leadership, so that clients need not
    * wait for an election.
    */
-  async #retire(old: Member, health: readonly MemberPresence[]): Promise<void> {
+  async #retire(old: Member, health: readonly MemberHealth[]): Promise<void> {
     const endpoint = health.find((m) => m.id === old.ID)?.endpoint ?? old.clientURLs[0];
     // Without an endpoint, the member cannot be asked to transfer the leadership; the others then
     // elect a leader.
@@ -317,7 +318,7 @@ export class Replacement {
             'failed',
             `waited ${Math.round(limitMs / 1000)} s for ${what}${reason}; give the same command again to go on`,
           );
-        await pause(retryMs);
+        await sleep(processTimers, retryMs);
       }
     } finally {
       spinner.end();

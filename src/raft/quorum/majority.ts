@@ -1,3 +1,5 @@
+import { majoritySize } from '../../base/majority.ts';
+
 /**
  * Computes majorities over a list with one value per voter, in any order. A voter that has not
  * answered has 0 (index) or undefined (vote).
@@ -13,11 +15,6 @@ export type VoteResult = 'pending' | 'won' | 'lost';
  */
 const scratchVotersMax = 16;
 const scratch = new Float64Array(scratchVotersMax);
-
-/** Number of voters that are a majority of `n`. */
-export function majoritySize(n: number): number {
-  return Math.floor(n / 2) + 1;
-}
 
 /**
  * The highest index that a majority has reached.

@@ -6,6 +6,7 @@
  * Source: etcd pkg/netutil, `URLStringsEqual`.
  */
 import type { Clock } from '../../base/clock.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** Returns the first address of a host; undefined while there is none. */
 export type HostResolver = (host: string) => Promise<string | undefined>;
@@ -68,7 +69,7 @@ export class PeerUrlComparer {
       const address = await this.#resolve?.(host);
       if (address !== undefined) this.#addresses.set(host, address);
       if (address !== undefined || this.#clock.mono() + retryMs > this.#endMs) return address;
-      await new Promise<void>((resolve) => this.#clock.after(retryMs, resolve));
+      await sleep(this.#clock, retryMs);
     }
   }
 }

@@ -481,41 +481,52 @@ export function parseZapLogLevel(name: string): string | undefined {
 }
 
 /** Checks flags that depend on each other, in etcd's order and with its messages. */
-function verify({ text, number, bool, list }: FlagAccessors, remarks: DeferredLogMessage[]): void {
-  if (list('listen-client-http-urls').length === 0) {
+function verify(flags: FlagAccessors, remarks: DeferredLogMessage[]): void {
+  if (flags.list('listen-client-http-urls').length === 0) {
     remarks.push({
       level: 'warn',
       message: 'Running http and grpc server on single port. This is not recommended for production.',
       fields: {},
     });
   }
-  const fail = (message: string): never => {
-    throw new ConfigError('verify', message);
-  };
-  const quoted = (name: string): string => JSON.stringify(list(name).join(','));
+  verifyLogFlags(flags);
+  verifyUrlFlags(flags);
+  verifyTimingFlags(flags);
+  verifyTlsVersions(flags);
+}
+
+function failVerification(message: string): never {
+  throw new ConfigError('verify', message);
+}
+
+function verifyLogFlags({ text, bool, list }: FlagAccessors): void {
   // etcd panics here; exit code and message are the same.
   if (parseZapLogLevel(text('log-level')) === undefined)
     throw new ConfigError('panic', `panic: unrecognized level: ${JSON.stringify(text('log-level'))}`);
-  if (text('logger') === 'capnslog') fail('--logger=capnslog is removed in v3.5');
-  if (text('logger') !== 'zap') fail(`unknown logger option ${JSON.stringify(text('logger'))}`);
+  if (text('logger') === 'capnslog') failVerification('--logger=capnslog is removed in v3.5');
+  if (text('logger') !== 'zap') failVerification(`unknown logger option ${JSON.stringify(text('logger'))}`);
   if (text('log-format') !== 'json' && text('log-format') !== 'console') {
-    fail(`unknown log format: ${text('log-format')}, supported values json, console`);
+    failVerification(`unknown log format: ${text('log-format')}, supported values json, console`);
   }
   const outputs = list('log-outputs');
   if (outputs.includes('systemd/journal'))
-    fail(
+    failVerification(
       '--log-outputs systemd/journal is not supported by this build: write to stderr, which systemd takes into the journal',
     );
   if (outputs.length > 1 && outputs.includes('default')) {
-    fail(`multi logoutput for "default" is not supported yet`);
+    failVerification(`multi logoutput for "default" is not supported yet`);
   }
   if (bool('enable-log-rotation')) {
     try {
       parseLogRotation(outputs, text('log-rotation-config-json'));
     } catch (error) {
-      fail((error as Error).message);
+      failVerification((error as Error).message);
     }
   }
+}
+
+function verifyUrlFlags({ list }: FlagAccessors): void {
+  const quoted = (name: string): string => JSON.stringify(list(name).join(','));
   for (const urls of [
     list('listen-peer-urls'),
     list('listen-client-urls'),
@@ -526,41 +537,54 @@ function verify({ text, number, bool, list }: FlagAccessors, remarks: DeferredLo
     for (const url of urls) checkBindable(url);
   for (const url of list('console-public-urls'))
     if (!isHttpOrigin(url))
-      fail(`--console-public-urls must be https://NAME or http://NAME, without a path (got ${url})`);
+      failVerification(`--console-public-urls must be https://NAME or http://NAME, without a path (got ${url})`);
   for (const url of list('initial-advertise-peer-urls'))
     if (hasNoHost(url))
-      fail(
+      failVerification(
         `--initial-advertise-peer-urls ${quoted('initial-advertise-peer-urls')} must be "host:port" (unexpected empty host (${url}))`,
       );
   for (const url of list('advertise-client-urls'))
     if (hasNoHost(url))
-      fail(
+      failVerification(
         `--advertise-client-urls ${quoted('advertise-client-urls')} must be in the format "host:port", "unix:/path/to/socket" or "unixs:/path/to/socket" (unexpected empty host (${url}))`,
       );
+}
+
+function verifyTimingFlags({ text, number }: FlagAccessors): void {
   const tick = number('heartbeat-interval');
   const election = number('election-timeout');
-  if (tick <= 0) fail(`--heartbeat-interval must be >0 (set to ${tick}ms)`);
-  if (election <= 0) fail(`--election-timeout must be >0 (set to ${election}ms)`);
+  if (tick <= 0) failVerification(`--heartbeat-interval must be >0 (set to ${tick}ms)`);
+  if (election <= 0) failVerification(`--election-timeout must be >0 (set to ${election}ms)`);
   if (5 * tick > election)
-    fail(`--election-timeout[${election}ms] should be at least as 5 times as --heartbeat-interval[${tick}ms]`);
+    failVerification(
+      `--election-timeout[${election}ms] should be at least as 5 times as --heartbeat-interval[${tick}ms]`,
+    );
   if (election > electionMsMax)
-    fail(`--election-timeout[${election}ms] is too long, and should be set less than ${electionMsMax}ms`);
+    failVerification(`--election-timeout[${election}ms] is too long, and should be set less than ${electionMsMax}ms`);
   const mode = text('auto-compaction-mode');
-  if (mode === '') fail('undefined auto-compaction-mode');
-  if (mode !== 'periodic' && mode !== 'revision') fail(`unknown auto-compaction-mode ${JSON.stringify(mode)}`);
+  if (mode === '') failVerification('undefined auto-compaction-mode');
+  if (mode !== 'periodic' && mode !== 'revision')
+    failVerification(`unknown auto-compaction-mode ${JSON.stringify(mode)}`);
   if (number('compact-hash-check-time') <= 0)
-    fail(`--compact-hash-check-time must be >0 (set to ${formatDuration(number('compact-hash-check-time'))})`);
+    failVerification(
+      `--compact-hash-check-time must be >0 (set to ${formatDuration(number('compact-hash-check-time'))})`,
+    );
+}
+
+function verifyTlsVersions({ text, list }: FlagAccessors): void {
   try {
     const lowest = parseTlsVersion(text('tls-min-version'));
     const highest = parseTlsVersion(text('tls-max-version'));
     if (lowest === 'TLSv1.3' && highest === 'TLSv1.2') {
-      fail(`min version (${text('tls-min-version')}) is greater than max version (${text('tls-max-version')})`);
+      failVerification(
+        `min version (${text('tls-min-version')}) is greater than max version (${text('tls-max-version')})`,
+      );
     }
     if (lowest === 'TLSv1.3' && list('cipher-suites').length > 0) {
-      fail('cipher suites cannot be configured when only TLS1.3 is enabled');
+      failVerification('cipher suites cannot be configured when only TLS1.3 is enabled');
     }
   } catch (error) {
-    fail((error as Error).message);
+    failVerification((error as Error).message);
   }
 }
 

@@ -64,15 +64,10 @@ function parseInteger(text: string, min: bigint, max: bigint): number {
 }
 
 function parseUint32(text: string): number {
-  const bad = (what: string): FlagValueError =>
-    new FlagValueError(`strconv.ParseUint: parsing ${JSON.stringify(text)}: ${what}`);
-  try {
-    return parseInteger(text, 0n, 2n ** 32n - 1n);
-  } catch (error) {
-    throw bad(
-      error instanceof FlagValueError && error.message === 'value out of range' ? error.message : 'invalid syntax',
-    );
-  }
+  const n = parseGoUint(text);
+  if (n !== undefined && n < 2n ** 32n) return Number(n);
+  const what = n === undefined ? 'invalid syntax' : 'value out of range';
+  throw new FlagValueError(`strconv.ParseUint: parsing ${JSON.stringify(text)}: ${what}`);
 }
 
 /**

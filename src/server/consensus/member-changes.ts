@@ -14,6 +14,7 @@ import type { MemberChangeCallback } from './facade.ts';
 import type { MemberComponentOptions } from './component-options.ts';
 import { completionFromCallback, type ProposalTracker } from './proposals.ts';
 import type { RequestIdGenerator } from './request-id.ts';
+import { hasMajority } from '../../base/majority.ts';
 
 /**
  * Time for which a member must have been connected to count as healthy when a change is checked.
@@ -416,6 +417,6 @@ export class MembershipChanger {
   /** Whether a quorum, including this member, has been connected since `sinceMs`. */
   connectedToQuorumSince(sinceMs: number): boolean {
     const voters = this.#options.cluster.members().filter((m) => !m.isLearner);
-    return this.#connectedSince(voters, this.#options.clock.mono() - sinceMs) >= Math.floor(voters.length / 2) + 1;
+    return hasMajority(this.#connectedSince(voters, this.#options.clock.mono() - sinceMs), voters.length);
   }
 }

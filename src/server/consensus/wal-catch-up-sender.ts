@@ -14,6 +14,7 @@ import type { RaftMachine } from '../../raft/machine.ts';
 import { type Entry, type MemberId, MessageType } from '../../raft/types.ts';
 import type { DurableRaftLog, WalEntryReader } from './raft-storage.ts';
 import type { PeerTransport } from './peer-transport.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** Bytes of entries that a member may not have acknowledged yet. */
 const windowBytes = 4 * 1024 * 1024;
@@ -106,7 +107,7 @@ export class WalCatchUpSender {
         if (!(await this.#waitForAck(() => match() !== acknowledged))) return false;
       } else if (read.length === 0) {
         const aheadMs = sentUntilMs - clock.mono();
-        if (aheadMs > 0) await new Promise<void>((resolve) => void clock.after(aheadMs, resolve));
+        if (aheadMs > 0) await sleep(clock, aheadMs);
         const next = await history.next();
         if (next === undefined) return false;
         read = [...next];

@@ -21,6 +21,7 @@ import {
 import { completionFromCallback } from '../consensus/proposals.ts';
 import type { HashResult } from '../mvcc/types.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
+import { hasMajority } from '../../base/majority.ts';
 
 /** This member's data differs from its peers': it must not serve. */
 export class DataInconsistencyError extends Error {
@@ -117,7 +118,8 @@ export class CorruptionMonitor {
       }
     }
     const voters = members.filter((m) => !m.isLearner);
-    const isConfirmed = agreeing.size > 1 && voters.filter((m) => agreeing.has(m.id)).length > voters.length / 2;
+    const isConfirmed =
+      agreeing.size > 1 && hasMajority(voters.filter((m) => agreeing.has(m.id)).length, voters.length);
     if (mismatches === 0)
       this.#log.info('initial corruption checking passed; no corruption', { 'local-member-id': memberId });
     else if (isConfirmed)

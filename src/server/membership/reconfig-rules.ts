@@ -6,6 +6,7 @@
 import { errors, type Status } from '../../api/status.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from './member-json.ts';
+import { hasMajority } from '../../base/majority.ts';
 
 /**
  * Counts the voters after a change. `left`: the removed one; `joins`: the number of new ones;
@@ -24,7 +25,7 @@ function enoughStarted(
     voters++;
     if (m.name !== '') started++;
   }
-  return started >= Math.floor(voters / 2) + 1;
+  return hasMajority(started, voters);
 }
 
 /**

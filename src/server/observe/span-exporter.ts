@@ -12,6 +12,7 @@ import type { Log } from '../../base/log.ts';
 import type { SpanAttributeValue } from '../../base/trace.ts';
 import type { Channel } from '../../wire/channel.ts';
 import type { FinishedSpan } from './tracer.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** Maximum number of spans in the queue; a sampled put has six. OpenTelemetry's default. */
 const queueSpansMax = 2048;
@@ -141,7 +142,7 @@ export class OtlpSpanExporter {
           return;
         }
         this.#logFailure(message);
-        await new Promise<void>((resolve) => clock.after(retryPauseMs, resolve));
+        await sleep(clock, retryPauseMs);
       }
     }
   }

@@ -39,7 +39,7 @@ const salvageHint = 'save all that is sound with --skip-corrupt (tsetcd util mig
 export function toOfflineToolError(error: unknown): unknown {
   if (error instanceof DiskError) return new OfflineToolError(formatDiskError(error), { cause: error });
   if (error instanceof BoltFormatError) {
-    if (error.page === undefined && error.message.endsWith('not a bbolt file'))
+    if (error.isOtherFormat)
       return new OfflineToolError('invalid database', {
         cause: error,
         hint: `${error.path} is not a database of etcd`,

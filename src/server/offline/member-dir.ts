@@ -9,6 +9,7 @@ import { listWalSegments } from '../wal/replay.ts';
 import { OfflineToolError } from './errors.ts';
 import { acquireDataDirLock, lockUnlessReadOnly } from './store.ts';
 import type { OfflineToolContext } from './tool-context.ts';
+import { sleep } from '../../base/sleep.ts';
 
 export interface LockedMemberDir {
   readonly paths: DataDirPaths;
@@ -90,7 +91,7 @@ export async function lockWal(tool: OfflineToolContext, paths: DataDirPaths): Pr
         hint: 'an etcd uses this data directory: stop it first',
       });
     }
-    await new Promise<void>((resolve) => clock.after(lockRetryMs, resolve));
+    await sleep(clock, lockRetryMs);
   }
   return () => file.close();
 }

@@ -12,6 +12,7 @@ import { OfflineToolError } from './errors.ts';
 import { OverlayDisk } from './overlay-disk.ts';
 import { refuseNonSnapshotBackup } from './snapshot-file.ts';
 import type { OfflineToolContext } from './tool-context.ts';
+import { sleep } from '../../base/sleep.ts';
 
 export interface ReadOnlyStore extends StoreContent {
   readonly path: string;
@@ -174,6 +175,6 @@ export async function acquireDataDirLock(tool: OfflineToolContext, path: string,
       throw new OfflineToolError(`failed to lock ${dir}: timeout`, {
         hint: 'another process uses this data directory: stop the member first',
       });
-    await new Promise<void>((resolve) => clock.after(lockRetryMs, resolve));
+    await sleep(clock, lockRetryMs);
   }
 }

@@ -14,6 +14,7 @@ import { Session } from '../../client/concurrency/session.ts';
 import type { Watcher } from '../../client/watch.ts';
 import type { GrpcHandlerTable } from '../../wire/call.ts';
 import type { ProxyUpstream } from './upstream.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** Pause between attempts to register or to watch, ms, as in etcd's proxy. */
 const retryMs = 1000;
@@ -135,7 +136,7 @@ export class ClusterProxy {
   }
 
   #pause(): Promise<void> {
-    return new Promise((resolve) => this.#options.clock.after(retryMs, resolve));
+    return sleep(this.#options.clock, retryMs);
   }
 
   /** Removes the registration. */

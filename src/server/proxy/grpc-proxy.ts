@@ -18,6 +18,7 @@ import { ProxyMetrics, type ProxyProcessMetrics } from './metrics.ts';
 import { RangeCache } from './range-cache.ts';
 import { ProxyUpstream } from './upstream.ts';
 import { WatchProxy } from './watch-proxy.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** Pause between attempts of the first ordered read, ms. */
 const orderingRetryMs = 1000;
@@ -99,7 +100,7 @@ export class GrpcProxy {
           break;
         } catch (error) {
           log.warn('ordering recovery failed, retrying in 1s', { error });
-          await new Promise<void>((resolve) => clock.after(orderingRetryMs, resolve));
+          await sleep(clock, orderingRetryMs);
         }
       }
     }

@@ -17,7 +17,7 @@ import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import { compareBytes, copyBytes, isUnboundedRangeEnd } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { etcdErrorName } from '../../client/errors.ts';
-import { sleep } from '../../client/connection.ts';
+import { sleepOrCancel } from '../../client/connection.ts';
 import type { GrpcHandlerTable, StreamCall } from '../../wire/call.ts';
 import { encodeWatchControlMessage, encodeWatchIdField, type WireWatchId } from '../services/watch-encoder.ts';
 import { identityFromMetadata, type CallerIdentity } from './identity.ts';
@@ -175,7 +175,7 @@ export class WatchProxy {
         // While members are away, the client waits, as it would for a single member.
         if (error.code !== Code.Unavailable || etcdErrorName(error.status) === 'noLeader' || layer.closed)
           return { error: error.status };
-        await sleep(retryMs);
+        await sleepOrCancel(retryMs);
       }
     }
   }

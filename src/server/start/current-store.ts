@@ -26,6 +26,7 @@ import { defragmentWithLogging } from '../../store/logged-defragment.ts';
 import { MeteredDisk } from '../../store/metered-disk.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../store/revlog/log-backend.ts';
 import { hex16 } from '../wal/format.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** Buckets that must be completely readable for a start: access control and membership. */
 const requiredBuckets: readonly BucketName[] = ['auth', 'authRoles', 'authUsers', 'members', 'members_removed'];
@@ -160,8 +161,7 @@ export class CurrentStore {
 
   /** Resolves when the watchers have the events of the last change, which they read from this store. */
   async #waitForWatchersNotified({ watchers }: StoreConsumers['kv']): Promise<void> {
-    while (watchers.owesEvents)
-      await new Promise<void>((resolve) => void this.#options.server.clock.after(watcherPollMs, resolve));
+    while (watchers.owesEvents) await sleep(this.#options.server.clock, watcherPollMs);
   }
 
   /** Applies `--bootstrap-defrag-threshold-megabytes`. */

@@ -16,6 +16,7 @@ import {
   BoltPageFlag,
   boltPageHeaderBytes,
   readU64,
+  type BoltMetaProblem,
 } from './format.ts';
 
 /** The possible page sizes: bbolt uses that of the operating system. */
@@ -36,11 +37,14 @@ export class BoltFormatError extends Error {
   readonly code = 'bolt-file';
   readonly path: string;
   readonly page: number | undefined;
+  /** The file is no bbolt file at all, as opposed to a corrupt one. */
+  readonly isOtherFormat: boolean;
 
   constructor(options: { readonly path: string; readonly page?: number; readonly what: string }) {
     super(`${options.path}: ${options.page === undefined ? '' : `page ${options.page}: `}${options.what}`);
     this.path = options.path;
     this.page = options.page;
+    this.isOtherFormat = options.page === undefined && options.what === ('not a bbolt file' satisfies BoltMetaProblem);
   }
 }
 

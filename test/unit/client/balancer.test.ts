@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Code, errors, RpcError } from '../../../src/api/status.ts';
 import { EndpointBalancer, type BalancerEndpoint } from '../../../src/client/balancer.ts';
-import type { Policy } from '../../../src/client/options.ts';
+import type { BalancerPolicy } from '../../../src/client/options.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
 import type { ChannelOptions } from '../../../src/wire/channel-options.ts';
 
@@ -37,7 +37,7 @@ class Endpoint {
 
 let endpoints: Map<string, Endpoint>;
 let balancer: EndpointBalancer;
-const make = (policy: Policy, ...names: string[]): void => {
+const make = (policy: BalancerPolicy, ...names: string[]): void => {
   endpoints = new Map();
   const connect = (target: { readonly text: string }): Channel => {
     const endpoint = new Endpoint();
@@ -68,7 +68,7 @@ describe('calls go', () => {
   });
 
   it('to the one that has the fewest, or to any', () => {
-    make('least-pending' as Policy, 'a', 'b', 'c');
+    make('least-pending' as BalancerPolicy, 'a', 'b', 'c');
     const slots = balancer.endpoints.map((_, i) => {
       const slot = pick();
       slot.pending += 2 - (i % 2);

@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Auth, Cluster, KV, type MethodDef, Watch } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
-import { FailoverConnection, sleep } from '../../../src/client/connection.ts';
+import { FailoverConnection, sleepOrCancel } from '../../../src/client/connection.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import type { ClientOptions } from '../../../src/client/options.ts';
 import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
@@ -90,12 +90,12 @@ afterEach(() => {
 it('a pause ends with its signal, and leaves nothing on one that lives on', async () => {
   vi.useRealTimers();
   const abort = new AbortController();
-  await sleep(1, abort.signal);
+  await sleepOrCancel(1, abort.signal);
   expect(getEventListeners(abort.signal, 'abort')).toEqual([]);
-  const paused = sleep(60_000, abort.signal);
+  const paused = sleepOrCancel(60_000, abort.signal);
   abort.abort();
   await expect(paused).rejects.toThrow('context canceled');
-  await expect(sleep(60_000, abort.signal)).rejects.toThrow('context canceled');
+  await expect(sleepOrCancel(60_000, abort.signal)).rejects.toThrow('context canceled');
 });
 
 describe('a connection', () => {

@@ -1,6 +1,6 @@
 // How many voters may fail before and after a change of members.
 import { expect, it } from 'vitest';
-import type { MemberPresence } from '../../../src/client/health/presence.ts';
+import type { MemberHealth } from '../../../src/client/health/presence.ts';
 import type { QuorumParticipant } from '../../../src/client/health/fault-tolerance.ts';
 import { peersMissingFromSuccessor, computeFaultToleranceChange } from '../../../src/ops/fault-tolerance-change.ts';
 
@@ -58,10 +58,10 @@ it.each([
   const apartFrom = (id: number): bigint[] => (id === size ? apart : apart.includes(id) ? [size] : []).map(BigInt);
   const present = Array.from({ length: size }, (_, i) => {
     return { id: BigInt(i + 1), learner: i + 1 === size, takesPart: true, apartFrom: apartFrom(i + 1) };
-  }) as unknown as MemberPresence[];
-  const found = peersMissingFromSuccessor(present[size - 1] as MemberPresence, 1n, present);
+  }) as unknown as MemberHealth[];
+  const found = peersMissingFromSuccessor(present[size - 1] as MemberHealth, 1n, present);
   expect(found.map((m) => Number(m.id))).toEqual(missed);
   // An old member without these connections was no better.
   const alike = present.map((m) => (m.id === 1n ? { ...m, apartFrom: apart.filter((id) => id !== 1).map(BigInt) } : m));
-  expect(peersMissingFromSuccessor(present[size - 1] as MemberPresence, 1n, alike)).toEqual([]);
+  expect(peersMissingFromSuccessor(present[size - 1] as MemberHealth, 1n, alike)).toEqual([]);
 });

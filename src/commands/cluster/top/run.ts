@@ -13,6 +13,8 @@ import { type HotKeyCount, HotKeyTracker } from '../../../ops/top/hot-keys.ts';
 import { type ClusterLoad, ClusterLoadSampler } from '../../../ops/top/load-sampler.ts';
 import { TerminalScreen } from './screen.ts';
 import { type HotKeysSummary, renderTopLines } from './view.ts';
+import { sleep } from '../../../base/sleep.ts';
+import { processTimers } from '../../../host/process-timers.ts';
 
 /** Maximum number of keys and folders in a plain report. */
 const shownMax = 20;
@@ -61,7 +63,7 @@ export async function runTop(inv: CommandInvocation, options: TopOptions): Promi
     await readings.next();
     const changing = new ChangeCounter(client, argumentToBytes(inv.flags.string('prefix')));
     if (isatty(1) && !inv.flags.bool('once') && !options.json) return await runLiveView(readings, changing, options);
-    await new Promise((resolve) => setTimeout(resolve, options.intervalMs));
+    await sleep(processTimers, options.intervalMs);
     const shown = { load: await readings.next(), changes: changing.seen() };
     writeStdout(
       options.json

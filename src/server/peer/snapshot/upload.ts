@@ -7,6 +7,7 @@ import type { Clock, Timer } from '../../../base/clock.ts';
 import { type LocalMemberIdentity, peerIdentityHeaders } from '../compatibility.ts';
 import type { PeerClient } from '../peer-client.ts';
 import type { SnapshotSendRateLimiter } from './send-rate.ts';
+import { sleep } from '../../../base/sleep.ts';
 
 /**
  * How long a peer may accept no data, or not answer after the last byte, ms. Meanwhile, what is
@@ -117,7 +118,7 @@ export function uploadToPeer(options: PeerUploadOptions, done: UploadCallback): 
   };
   const pause = (ms: number): Promise<void> => {
     movedMs = clock.mono() + ms;
-    return new Promise((resolve) => void clock.after(ms, resolve));
+    return sleep(clock, ms);
   };
   const to: UploadBodyWriter = {
     get isOver() {

@@ -4,7 +4,7 @@ import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../../../src/api/gen/methods.ts';
 import type { PeerPortProbe } from '../../../../src/client/health/peer-port-probe.ts';
 import { ScrapedMetrics } from '../../../../src/client/health/metrics-text.ts';
-import { canCountOnForQuorum, type MemberPresence, classifyMembers } from '../../../../src/client/health/presence.ts';
+import { canCountOnForQuorum, type MemberHealth, classifyMembers } from '../../../../src/client/health/presence.ts';
 import { metricsIfSameMember, type Observation } from '../../../../src/client/health/observation.ts';
 import { faultTolerance, type QuorumParticipant } from '../../../../src/client/health/fault-tolerance.ts';
 import type { ProbeFailureKind } from '../../../../src/client/health/endpoint-probe.ts';
@@ -49,10 +49,10 @@ const third = (
   signs: readonly Observation[],
   knocks: readonly PeerPortProbe[] = [],
   m: Partial<Member> = {},
-): MemberPresence | undefined => classifyMembers([member(1), member(2), member(3, m)], signs, knocks)[2];
+): MemberHealth | undefined => classifyMembers([member(1), member(2), member(3, m)], signs, knocks)[2];
 
 it.each<
-  [string, readonly Observation[], readonly PeerPortProbe[], MemberPresence['presence'], takesPart: boolean | undefined]
+  [string, readonly Observation[], readonly PeerPortProbe[], MemberHealth['presence'], takesPart: boolean | undefined]
 >([
   ['an answer', [answers(3)], [], 'serves', true],
   ['an answer without a leader', [answers(1), answers(3, 0)], [], 'cut-off', false],

@@ -1,13 +1,9 @@
 // The tables stand in test/datadriven; here every small case is checked against a definition that counts voters.
 import { expect, test } from 'vitest';
 import { jointCommittedIndex, jointVoteResult } from '../../../../src/raft/quorum/joint.ts';
-import {
-  majorityCommittedIndex,
-  majoritySize,
-  majorityVoteResult,
-  type VoteResult,
-} from '../../../../src/raft/quorum/majority.ts';
+import { majorityCommittedIndex, majorityVoteResult, type VoteResult } from '../../../../src/raft/quorum/majority.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
+import { majoritySize } from '../../../../src/base/majority.ts';
 
 /** The highest index in the list that enough voters have reached. */
 function indexByCounting(acked: readonly number[]): number {
