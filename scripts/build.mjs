@@ -68,6 +68,9 @@ export function isBuilt() {
   );
 }
 
+/** `ws` would look for optional native modules, which a bundle cannot load. */
+const withoutWsAddons = { 'process.env.WS_NO_BUFFER_UTIL': 'true', 'process.env.WS_NO_UTF_8_VALIDATE': 'true' };
+
 const common = {
   absWorkingDir: top,
   bundle: true,
@@ -84,7 +87,7 @@ const commonJs = {
   minifyWhitespace: true,
   minifySyntax: true,
   supported: { 'dynamic-import': false },
-  define: { 'import.meta.url': '__bundleUrl' },
+  define: { ...withoutWsAddons, 'import.meta.url': '__bundleUrl' },
 };
 const bundleUrl = "const __bundleUrl=require('node:url').pathToFileURL(__filename).href;";
 
@@ -121,7 +124,7 @@ async function buildLibrary() {
     // CommonJS dependencies ask for Node's modules by `require`. Not by `createRequire`: webpack takes that for its own, and finds no `process`.
     banner: { js: 'const require=(name)=>process.getBuiltinModule(name);' },
     inject: [join(top, 'scripts/real-timers.mjs')],
-    define: { 'process.nextTick': '__nextTick' },
+    define: { ...withoutWsAddons, 'process.nextTick': '__nextTick' },
   };
   await build(library);
   // esbuild splits ES modules alone: each file becomes CommonJS by itself.
@@ -199,6 +202,7 @@ async function write(types) {
     certificates: 'ops/certificates.ts',
     proxy: 'commands/proxy/run.ts',
     serve: 'commands/ui/serve.ts',
+    websocket: 'wire/websocket-frames.ts',
   };
   const manual = 'commands/man.ts';
   const partOf = new Map(Object.entries({ ...parts, man: manual }).map(([name, file]) => [join(src, file), name]));

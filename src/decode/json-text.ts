@@ -3,6 +3,7 @@
  * objects would lose.
  */
 import { ProtoDecodeError } from '../api/proto-io.ts';
+import { JsonReader, type JsonBuilder } from './json-reader.ts';
 
 /** The content of a JSON text; integers beyond 2^53 are `bigint`. */
 export type JsonTree = null | boolean | string | number | bigint | readonly JsonTree[] | ReadonlyMap<string, JsonTree>;
@@ -10,7 +11,20 @@ export type JsonTree = null | boolean | string | number | bigint | readonly Json
 /** Deepest nesting that is accepted. */
 const depthMax = 500;
 
-const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}:,]|[^\s[\]{}:,"]+/g;
+const exactTreeBuilder: JsonBuilder<JsonTree, Map<string, JsonTree>> = {
+  depthMax,
+  string: (text) => text,
+  literal(text) {
+    const value = JSON.parse(text) as null | boolean | number;
+    return typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(text) ? BigInt(text) : value;
+  },
+  list: (items) => items,
+  object: () => new Map(),
+  addField: (to, { name, value }) => void to.set(name, value),
+  excerpt: (text) => JSON.stringify(text),
+  syntaxError: (cause) => new ProtoDecodeError(`no JSON: ${cause}`),
+  limitError: (cause) => new ProtoDecodeError(cause),
+};
 
 /** @throws ProtoDecodeError */
 export function validateJson(text: string): unknown {
@@ -33,28 +47,7 @@ export function parseJsonTree(text: string): JsonTree {
   const content = validateJson(text);
   // V8's parser is many times faster, and suits nearly all texts.
   if (!inexact.test(text)) return toJsonTree(content, 0);
-  const tokens = text.matchAll(token);
-  const next = (): string => tokens.next().value?.[0] ?? '';
-  const value = (t: string, depth: number): JsonTree => {
-    if (depth > depthMax) throw new ProtoDecodeError('the JSON nests too deep');
-    if (t === '[') {
-      const list: JsonTree[] = [];
-      for (let item = next(); item !== ']'; item = next()) if (item !== ',') list.push(value(item, depth + 1));
-      return list;
-    }
-    if (t === '{') {
-      const map = new Map<string, JsonTree>();
-      for (let name = next(); name !== '}'; name = next()) {
-        if (name === ',') continue;
-        next();
-        map.set(JSON.parse(name) as string, value(next(), depth + 1));
-      }
-      return map;
-    }
-    const plain = JSON.parse(t) as null | boolean | string | number;
-    return typeof plain === 'number' && !Number.isSafeInteger(plain) && /^-?\d+$/.test(t) ? BigInt(t) : plain;
-  };
-  return value(next(), 0);
+  return new JsonReader(text, exactTreeBuilder).all()[0]?.tree ?? null;
 }
 
 function toJsonTree(content: unknown, depth: number): JsonTree {

@@ -7,13 +7,13 @@
  * certificates. Keys have mode 0600, in a folder with 0700.
  */
 import { errnoText } from '../base/text/errno-text.ts';
-import { createPrivateKey, sign, X509Certificate, type KeyObject } from 'node:crypto';
+import { createPrivateKey, X509Certificate, type KeyObject, webcrypto } from 'node:crypto';
 import { mkdirSync, readFileSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
+import * as x509 from '@peculiar/x509';
 import { generate } from 'selfsigned';
 import { TrustedCertificates } from '../base/certificate-chain.ts';
-import { parseDerChildren, parseDerValue, type DerValue } from '../base/der.ts';
 import { writeFileAtomically } from '../host/disk/atomic-write.ts';
 import { permissionBits } from '../host/platform/file-system.ts';
 
@@ -146,7 +146,7 @@ export async function issueCertificate(
           ]),
     ],
   });
-  const issued = resignWithExactCaName(made.cert, ca.certificate, ca.key);
+  const issued = await resignWithExactCaName(made.cert, ca.certificate, ca.key);
   const leaf = new X509Certificate(issued);
   if (!leaf.checkIssued(ca.certificate) || !leaf.verify(ca.certificate.publicKey))
     throw new CertificateError(`the authority in ${dir} cannot sign: its key and certificate do not go together`);
@@ -160,31 +160,23 @@ export async function issueCertificate(
  * bytes, and there are several encodings for text: openssl writes UTF-8 where this library writes
  * printable strings.
  */
-function resignWithExactCaName(pem: string, authority: X509Certificate, key: KeyObject): string {
-  const der = new X509Certificate(pem).raw;
-  const parts = (bytes: Buffer, of = parseDerValue(bytes, 0, bytes.length)): DerValue[] =>
-    (of && parseDerChildren(bytes, of)) ?? [];
-  const cut = (bytes: Buffer, value: DerValue | undefined): Buffer => bytes.subarray(value?.start, value?.to);
-  // The fields are: version, serial number, algorithm, issuer, validity, subject.
-  const [body, algorithm] = parts(der);
-  const fields = parts(der, body);
-  const own = parts(authority.raw, parts(authority.raw)[0]);
-  const name = cut(authority.raw, own[own[0]?.tag === 0xa0 ? 5 : 4]);
-  const signed = encodeDer(0x30, ...fields.map((f, i) => (i === 3 ? name : cut(der, f))));
-  return encodePem(
-    encodeDer(0x30, signed, cut(der, algorithm), encodeDer(0x03, Buffer.from([0]), sign('sha256', signed, key))),
-  );
-}
-
-function encodeDer(tag: number, ...content: readonly Buffer[]): Buffer {
-  const length = content.reduce((sum, c) => sum + c.length, 0);
-  const size = length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];
-  return Buffer.concat([Buffer.from([tag, ...size]), ...content]);
-}
-
-function encodePem(der: Buffer): string {
-  const lines = der.toString('base64').match(/.{1,64}/g) ?? [];
-  return `-----BEGIN CERTIFICATE-----\n${lines.join('\n')}\n-----END CERTIFICATE-----\n`;
+async function resignWithExactCaName(pem: string, ca: X509Certificate, key: KeyObject): Promise<string> {
+  const draft = new x509.X509Certificate(pem);
+  const issuer = new x509.X509Certificate(new Uint8Array(ca.raw));
+  const signingAlgorithm = { ...issuer.publicKey.algorithm, hash: 'SHA-256' };
+  const pkcs8 = key.export({ type: 'pkcs8', format: 'der' });
+  const issued = await x509.X509CertificateGenerator.create({
+    serialNumber: draft.serialNumber,
+    subject: draft.subjectName,
+    issuer: issuer.subjectName,
+    notBefore: draft.notBefore,
+    notAfter: draft.notAfter,
+    extensions: draft.extensions,
+    publicKey: draft.publicKey,
+    signingAlgorithm,
+    signingKey: await webcrypto.subtle.importKey('pkcs8', pkcs8, signingAlgorithm, false, ['sign']),
+  });
+  return `${issued.toString('pem')}\n`;
 }
 
 function keyOptions(kind: 'ec' | 'rsa') {

@@ -3,22 +3,18 @@
  * only six connections to a server. Each message from the client is one JSON request, each message
  * to the client one line of the answer. The token is sent as an `Authorization` header or, from
  * browsers, as the second of two subprotocols: `Bearer, TOKEN`.
- *
- * Frame: 1 bit FIN, 3 bits 0, 4 bits opcode; 1 bit mask, 7 bits length (126: 16 bits follow, 127:
- * 64 bits); 4 bytes of mask (always from clients); payload.
  */
 import { createHash } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import { utf8Bytes, utf8Text } from '../base/bytes.ts';
 import type { HttpHandler, HttpHeaders, HttpRequest, HttpResponse } from './http.ts';
+import type * as Frames from './websocket-frames.ts';
 
 const acceptSuffix = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
-const opcode = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
+const opcode = { text: 1, close: 8, pong: 10 } as const;
 const closeCode = { normal: 1000, protocol: 1002, tooBig: 1009 } as const;
-const controlBytesMax = 125;
-/** Frames of one message. Each takes memory, even an empty one. */
-const framesMax = 16_384;
-const emptyPayload = Buffer.alloc(0);
+
+let frameCodec: Promise<typeof Frames> | undefined;
 
 export interface WebSocketOptions {
   /** Answers the call, which it gets as a POST. */
@@ -53,7 +49,17 @@ export function acceptWebSocket(
     `HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: ${accept}\r\n` +
       `${protocols.startsWith('Bearer') ? 'Sec-WebSocket-Protocol: Bearer\r\n' : ''}\r\n`,
   );
-  new WebSocketCall(request, socket, protocols, options).feed(Buffer.from(head));
+  const first = Buffer.from(head);
+  // Until the call listens, what arrives waits in the socket.
+  void (frameCodec ??= import('./websocket-frames.ts')).then(
+    (frames) => {
+      if (!socket.destroyed) new WebSocketCall(request, socket, protocols, { ...options, frames }).feed(first);
+    },
+    (error: Error) => {
+      frameCodec = undefined;
+      socket.destroy(error);
+    },
+  );
 }
 
 /** Answers an upgrade request with an error. */
@@ -65,13 +71,9 @@ class WebSocketCall {
   readonly #socket: Duplex;
   readonly #request: SocketRequest;
   readonly #response: SocketResponse;
-  readonly #bytesMax: number;
   readonly #single: boolean;
-  /** What has arrived and is not read yet: the beginning of `#room`. */
-  #input: Buffer = emptyPayload;
-  #room: Buffer = emptyPayload;
-  #message: Buffer[] = [];
-  #messageBytes = 0;
+  readonly #frames: typeof Frames;
+  readonly #read: (chunk: Buffer) => void;
   /**
    * The newest ping that came while the client did not read; earlier ones need no answer (RFC 6455
    * §5.5.3).
@@ -83,10 +85,21 @@ class WebSocketCall {
     request: HttpRequest,
     socket: Duplex,
     protocols: string,
-    { handler, bytesMax, single }: WebSocketOptions,
+    { handler, bytesMax, single, frames }: WebSocketOptions & { readonly frames: typeof Frames },
   ) {
     this.#socket = socket;
-    this.#bytesMax = bytesMax;
+    this.#frames = frames;
+    this.#read = frames.createFrameReader(bytesMax, {
+      message: (payload) => this.#takeMessage(payload),
+      ping: (payload) => {
+        if (socket.writableNeedDrain) this.#ping = payload;
+        else this.#frame(opcode.pong, payload);
+      },
+      close: (reason) => {
+        if (this.#open && reason === 'normal') this.#request.onAbort?.();
+        this.#close(closeCode[reason]);
+      },
+    });
     this.#single = single;
     const headers = new Map(request.headers).set('content-type', 'application/json');
     const token = /^Bearer\s*,\s*(\S+)/.exec(protocols)?.[1];
@@ -117,91 +130,14 @@ class WebSocketCall {
   }
 
   feed(chunk: Buffer): void {
+    if (this.#open) this.#read(chunk);
+  }
+
+  #takeMessage(payload: Buffer): void {
     if (!this.#open) return;
-    this.#hold(chunk);
-    while (this.#open && this.#takeFrame());
-  }
-
-  /**
-   * Keeps room for as much data again, so that a long frame in many chunks is not copied with each
-   * of them.
-   */
-  #hold(chunk: Buffer): void {
-    const held = this.#input.length;
-    const length = held + chunk.length;
-    if (held === 0) this.#room = chunk;
-    else {
-      if (length > this.#room.length) {
-        this.#room = Buffer.allocUnsafe(2 * length);
-        this.#input.copy(this.#room);
-      }
-      chunk.copy(this.#room, held);
-    }
-    this.#input = this.#room.subarray(0, length);
-  }
-
-  /** Reads one frame; returns false when it is incomplete. */
-  #takeFrame(): boolean {
-    const input = this.#input;
-    if (input.length < 2) return false;
-    const first = input.readUInt8(0);
-    const second = input.readUInt8(1);
-    let at = 2;
-    let length = second & 127;
-    if (length === 126) {
-      if (input.length < 4) return false;
-      length = input.readUInt16BE(2);
-      at = 4;
-    } else if (length === 127) {
-      if (input.length < 10) return false;
-      const long = input.readBigUInt64BE(2);
-      length = long > BigInt(this.#bytesMax) ? this.#bytesMax + 1 : Number(long);
-      at = 10;
-    }
-    const kind = first & 15;
-    const isControl = kind >= opcode.close;
-    // Reserved bits and unmasked frames are errors. Control frames must be short and unfragmented.
-    if (
-      (first & 0x70) !== 0 ||
-      (second & 128) === 0 ||
-      (isControl && (length > controlBytesMax || (first & 128) === 0))
-    )
-      return this.#close(closeCode.protocol);
-    if (length + this.#messageBytes > this.#bytesMax) return this.#close(closeCode.tooBig);
-    if (input.length < at + 4 + length) return false;
-    const payload = unmaskPayload(input.subarray(at + 4, at + 4 + length), input.subarray(at, at + 4));
-    this.#input = this.#room = input.subarray(at + 4 + length);
-    switch (kind) {
-      case opcode.ping:
-        if (this.#socket.writableNeedDrain) this.#ping = payload;
-        else this.#frame(opcode.pong, payload);
-        return true;
-      case opcode.pong:
-        return true;
-      case opcode.close:
-        this.#request.onAbort?.();
-        return this.#close(closeCode.normal);
-      case opcode.continuation:
-      case opcode.text:
-      case opcode.binary:
-        if ((kind === opcode.continuation) !== this.#message.length > 0) return this.#close(closeCode.protocol);
-        if (this.#message.length === framesMax) return this.#close(closeCode.tooBig);
-        this.#message.push(payload);
-        this.#messageBytes += payload.length;
-        if ((first & 128) !== 0) this.#takeMessage();
-        return true;
-      default:
-        return this.#close(closeCode.protocol);
-    }
-  }
-
-  #takeMessage(): void {
     // Messages of a stream are separated by line breaks. A single message gets none, since it would
     // count as part of it.
-    const body = Buffer.concat(this.#single ? this.#message : [...this.#message, Buffer.from('\n')]);
-    this.#message = [];
-    this.#messageBytes = 0;
-    this.#request.onData?.(body);
+    this.#request.onData?.(this.#single ? payload : Buffer.concat([payload, Buffer.from('\n')]));
     if (!this.#single) return;
     const end = this.#request.onEnd;
     this.#request.onEnd = undefined;
@@ -211,42 +147,22 @@ class WebSocketCall {
 
   #frame(kind: number, payload: Uint8Array): boolean {
     if (!this.#open) return true;
-    const n = payload.length;
-    const head = Buffer.alloc(n < 126 ? 2 : n < 65536 ? 4 : 10);
-    head[0] = 0x80 | kind;
-    if (n < 126) head[1] = n;
-    else if (n < 65536) {
-      head[1] = 126;
-      head.writeUInt16BE(n, 2);
-    } else {
-      head[1] = 127;
-      head.writeBigUInt64BE(BigInt(n), 2);
-    }
+    let more = true;
     this.#socket.cork();
-    this.#socket.write(head);
-    const more = this.#socket.write(payload);
+    for (const part of this.#frames.encodeFrame(kind, payload)) more = this.#socket.write(part);
     this.#socket.uncork();
     return more;
   }
 
-  #close(code: number): false {
-    if (!this.#open) return false;
+  #close(code: number): void {
+    if (!this.#open) return;
     const reason = Buffer.alloc(2);
     reason.writeUInt16BE(code);
     this.#frame(opcode.close, reason);
     this.#open = false;
-    this.#input = this.#room = emptyPayload;
-    this.#message = [];
     if (code !== closeCode.normal) this.#request.onAbort?.();
     this.#socket.end();
-    return false;
   }
-}
-
-function unmaskPayload(payload: Buffer, mask: Buffer): Buffer {
-  const out = Buffer.allocUnsafe(payload.length);
-  for (let i = 0; i < payload.length; i++) out[i] = (payload[i] ?? 0) ^ (mask[i & 3] ?? 0);
-  return out;
 }
 
 /** The upgraded request as its handler sees it: a POST whose body consists of the messages. */

@@ -1,20 +1,8 @@
-/**
- * A JSON parser that, unlike `JSON.parse`, keeps line numbers and all digits, refuses repeated
- * names, and names the cause of an error. As in editors' settings files, comments and trailing
- * commas are allowed: they have only one possible meaning.
- */
+/** Reads JSON files: numbers stay as they were written, and repeated names are refused. */
 import { quoteExcerpt, invalidInputError } from './input-text.ts';
 import { documentDepthMax, DocumentMap, type DocumentTree } from './document-tree.ts';
 import { OperationError } from '../../base/operation-error.ts';
-
-/** Maximum number of values in one text, since all are in memory; below the limit of a Map. */
-const valuesMax = 16_000_000;
-const word = /[^\s,:[\]{}/#"]+/y;
-const literal = /^(?:true|false|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/;
-const blanks = /\s*/y;
-/** Characters of a string that stand for themselves. */
-const plain = /[^"\\\0-\x1f]*/y;
-const escape = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
+import { JsonReader, type JsonBuilder } from '../../decode/json-reader.ts';
 
 /** The text breaks JSON's grammar, as opposed to a limit or a rule about its content. */
 export class JsonSyntaxError extends OperationError {}
@@ -25,140 +13,22 @@ export interface JsonTreeWithLine {
   readonly line: number;
 }
 
-class JsonReader {
-  readonly #text: string;
-  readonly #file: string;
-  #at = 0;
-  #line: number;
-  #nextLine: number;
-  #values = 0;
-
-  constructor(text: string, file: string, line: number) {
-    this.#text = text;
-    this.#file = file;
-    this.#line = line;
-    this.#nextLine = text.indexOf('\n');
-  }
-
-  all(): JsonTreeWithLine[] {
-    const values: JsonTreeWithLine[] = [];
-    while (this.#peek() !== '') values.push({ line: this.#line, tree: this.#tree(0) });
-    return values;
-  }
-
-  #invalid(cause: string): JsonSyntaxError {
-    return new JsonSyntaxError('invalidInput', `${this.#file}:${this.#line}: invalid JSON: ${cause}`);
-  }
-
-  #unexpected(expected: string): JsonSyntaxError {
-    const next = this.#text.charAt(this.#at);
-    if (next === '') return this.#invalid(`the text ends where ${expected} is expected`);
-    if (/['“”„‘’«»]/.test(next)) return this.#invalid(`${next} is not a JSON quote: use straight double quotes (")`);
-    const [found = ''] = this.#text.slice(this.#at, this.#at + 100).split(/[\r\n]/);
-    return this.#invalid(`expected ${expected}, found ${quoteExcerpt(found)}`);
-  }
-
-  /** The length of the match at the current position; 0 without one. */
-  #lengthOf(pattern: RegExp): number {
-    pattern.lastIndex = this.#at;
-    return pattern.test(this.#text) ? pattern.lastIndex - this.#at : 0;
-  }
-
-  /** Skips whitespace and comments. Returns the next character; empty at the end. */
-  #peek(): string {
-    for (;;) {
-      this.#at += this.#lengthOf(blanks);
-      while (this.#nextLine >= 0 && this.#nextLine < this.#at) {
-        this.#line++;
-        this.#nextLine = this.#text.indexOf('\n', this.#nextLine + 1);
-      }
-      const next = this.#text.charAt(this.#at);
-      if (next !== '#' && next !== '/') return next;
-      if (next === '#' || this.#text.startsWith('//', this.#at))
-        this.#at = this.#nextLine < 0 ? this.#text.length : this.#nextLine;
-      else if (this.#text.startsWith('/*', this.#at)) {
-        const end = this.#text.indexOf('*/', this.#at + 2);
-        if (end < 0) throw this.#invalid('the comment is not closed');
-        this.#at = end + 2;
-      } else return next;
-    }
-  }
-
-  #string(): string {
-    const from = this.#at++;
-    for (;;) {
-      this.#at += this.#lengthOf(plain);
-      const next = this.#text.charAt(this.#at);
-      if (next === '"') return JSON.parse(this.#text.slice(from, ++this.#at)) as string;
-      if (next === '' || next === '\n' || next === '\r')
-        throw this.#invalid('the string is not closed on its line: write a line break as \\n');
-      if (next !== '\\')
-        throw this.#invalid(`a string contains a control character: write it as ${JSON.stringify(next).slice(1, -1)}`);
-      const length = this.#lengthOf(escape);
-      if (length === 0)
-        throw this.#invalid(
-          `unknown escape ${this.#text.slice(this.#at, this.#at + 2).trim()}: write a backslash as \\\\`,
-        );
-      this.#at += length;
-    }
-  }
-
-  #tree(depth: number): DocumentTree {
-    if (depth > documentDepthMax) throw invalidInputError(`${this.#file}:${this.#line}: the JSON nests too deep`);
-    if (++this.#values > valuesMax)
-      throw invalidInputError(`${this.#file}:${this.#line}: more than ${valuesMax} values: use JSON lines`);
-    switch (this.#peek()) {
-      case '"':
-        return this.#string();
-      case '[': {
-        const list: DocumentTree[] = [];
-        this.#each(']', () => list.push(this.#tree(depth + 1)));
-        return list;
-      }
-      case '{':
-        return this.#object(depth);
-      default: {
-        const text = this.#text.slice(this.#at, this.#at + this.#lengthOf(word));
-        if (text !== 'null' && !literal.test(text)) throw this.#unexpected('a value (text needs double quotes)');
-        this.#at += text.length;
-        // `1#2` is one mistyped value, not a number and a comment.
-        if (this.#text.charAt(this.#at) === '#') throw this.#unexpected('a comma');
-        return text === 'null' ? null : text;
-      }
-    }
-  }
-
-  #object(depth: number): DocumentMap {
-    const fields = new DocumentMap(this.#line);
-    this.#each('}', () => {
-      if (this.#peek() !== '"') throw this.#unexpected('a name in double quotes, or }');
-      const line = this.#line;
-      const name = this.#string();
-      if (this.#peek() !== ':') throw this.#unexpected('a colon');
-      this.#at++;
-      fields.add({ name, value: this.#tree(depth + 1), line }, this.#file);
-    });
-    return fields;
-  }
-
-  /** Calls `item` for each item until the closing bracket. */
-  #each(close: string, item: () => void): void {
-    this.#at++;
-    while (this.#peek() !== close) {
-      item();
-      const next = this.#peek();
-      if (next === ',') this.#at++;
-      else if (next !== close) throw this.#unexpected(`a comma or ${close}`);
-    }
-    this.#at++;
-  }
-}
-
 /**
  * The values of a text, in order. There may be several, as `jq` prints them, or none.
  * @param line  the line number at which the text begins.
  * @throws OperationError
  */
 export function parseJsonTrees(text: string, file: string, line = 1): JsonTreeWithLine[] {
-  return new JsonReader(text, file, line).all();
+  const builder: JsonBuilder<DocumentTree, DocumentMap> = {
+    depthMax: documentDepthMax,
+    string: (value) => value,
+    literal: (value) => (value === 'null' ? null : value),
+    list: (items) => items,
+    object: (at) => new DocumentMap(at),
+    addField: (to, field) => to.add(field, file),
+    excerpt: quoteExcerpt,
+    syntaxError: (cause, at) => new JsonSyntaxError('invalidInput', `${file}:${at}: invalid JSON: ${cause}`),
+    limitError: (cause, at) => invalidInputError(`${file}:${at}: ${cause}`),
+  };
+  return new JsonReader(text, builder, line).all();
 }

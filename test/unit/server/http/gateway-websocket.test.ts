@@ -1,6 +1,6 @@
 // The gateway over WebSocket, frame by frame: which upgrades are taken, how large a message may be, and what ends a connection.
 import { Duplex } from 'node:stream';
-import { beforeEach, describe, expect, it } from 'vitest';
+import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { JsonGateway } from '../../../../src/server/http/gateway.ts';
@@ -136,7 +136,7 @@ function heard(wire: Wire): string[] {
   return out;
 }
 async function say(wire: Wire, ...frames: readonly Uint8Array[]): Promise<string[]> {
-  for (const f of frames) wire.push(f);
+  for (const f of frames) wire.push(Buffer.from(f));
   await settled();
   return heard(wire);
 }
@@ -144,6 +144,14 @@ const keepAlive = '/v3/lease/keepalive';
 const result = (id: number): string => `1 {"result":{"ID":"${id}"}}`;
 /** A request that is so many bytes long. */
 const sized = (bytes: number): string => '{"ID":1}'.padEnd(bytes);
+
+// The first upgrade loads the frame codec, which takes longer than `settled` waits.
+beforeAll(async () => {
+  leases = [];
+  gateway = gatewayOf(requestBytesMax);
+  await begin(keepAlive);
+  await vi.waitUntil(() => leases.length > 0, { timeout: 30_000 });
+}, 40_000);
 
 describe('an upgrade', () => {
   it('is taken with the answer to its key', async () => {

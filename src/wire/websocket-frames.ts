@@ -1,0 +1,46 @@
+/** WebSocket frames, read and written by `ws`. Loaded at the first upgrade. */
+// eslint-disable-next-line @typescript-eslint/triple-slash-reference -- for projects that include only what they import
+/// <reference path="./ws.d.ts" />
+import { Receiver, Sender } from 'ws';
+
+/** Frames of one message, and chunks of one frame. Each takes memory, even an empty one. */
+const framesMax = 16_384;
+const chunksMax = 262_144;
+const tooBigCodes = new Set([
+  'WS_ERR_UNSUPPORTED_MESSAGE_LENGTH',
+  'WS_ERR_UNSUPPORTED_DATA_PAYLOAD_LENGTH',
+  'WS_ERR_TOO_MANY_BUFFERED_PARTS',
+]);
+
+export interface FrameListener {
+  message(payload: Buffer): void;
+  ping(payload: Buffer): void;
+  /** Nothing is read after this. */
+  close(reason: 'normal' | 'protocol' | 'tooBig'): void;
+}
+
+/** @returns a function that takes the bytes from a client, and unmasks them in place */
+export function createFrameReader(messageBytesMax: number, listener: FrameListener): (chunk: Buffer) => void {
+  // Handlers check the text themselves, and answer invalid UTF-8 as they do over HTTP.
+  const receiver = new Receiver({
+    isServer: true,
+    maxPayload: messageBytesMax,
+    maxFragments: framesMax,
+    maxBufferedChunks: chunksMax,
+    skipUTF8Validation: true,
+  })
+    .on('message', listener.message)
+    .on('ping', listener.ping)
+    .on('conclude', () => listener.close('normal'))
+    .on('error', ({ code = '' }: NodeJS.ErrnoException) =>
+      listener.close(tooBigCodes.has(code) ? 'tooBig' : 'protocol'),
+    );
+  return (chunk) => {
+    if (chunk.length > 0) receiver.write(chunk);
+  };
+}
+
+/** The parts of one frame from a server. */
+export function encodeFrame(opcode: number, payload: Uint8Array): readonly Uint8Array[] {
+  return Sender.frame(payload, { fin: true, opcode, mask: false });
+}
