@@ -177,6 +177,23 @@ function importsOf(file: string): Import[] {
 const imports = files.flatMap(importsOf);
 const resolveLocal = (i: Import): string => relative(src, join(src, dirname(i.from), i.to));
 
+/** One chain of imports for each import that leads back to a file that is still being visited. */
+function findCycles(graph: ReadonlyMap<string, readonly string[]>): string[][] {
+  const cycles: string[][] = [];
+  const finished = new Set<string>();
+  const visit = (file: string, path: readonly string[]): void => {
+    if (path.includes(file)) cycles.push([...path.slice(path.indexOf(file)), file]);
+    else if (!finished.has(file)) {
+      for (const next of graph.get(file) ?? []) visit(next, [...path, file]);
+      finished.add(file);
+    }
+  };
+  for (const file of graph.keys()) visit(file, []);
+  return cycles;
+}
+
+const filesPerDirectoryMax = 40;
+
 /** Modules that must not touch the outside: time, randomness, files, sockets and the process come in through seams. */
 const core: readonly Module[] = [
   'raft',
@@ -218,6 +235,37 @@ describe('tidy', () => {
       wrong.push(`${i.from} (${from}) imports ${resolveLocal(i)} (${to})`);
     }
     expect(wrong).toEqual([]);
+  });
+
+  it("imports form no cycle, type imports included, except among raft's roles", () => {
+    const graph = new Map(
+      files.map((f) => [
+        f,
+        importsOf(f)
+          .filter((i) => i.to.startsWith('.'))
+          .map(resolveLocal),
+      ]),
+    );
+    const cycles = findCycles(graph);
+    // The roles turn into each other. Finding them also shows that the search works.
+    const isAmongRoles = (cycle: readonly string[]): boolean => cycle.every((f) => f.startsWith('raft/'));
+    expect(cycles.some(isAmongRoles)).toBe(true);
+    // These end when `ServerOptions` and the peers' admission have files of their own.
+    const isInStartUp = (cycle: readonly string[]): boolean =>
+      cycle.includes('server/server.ts') || cycle.includes('server/peer/peer-admission.ts');
+    expect(
+      cycles.filter((cycle) => !isAmongRoles(cycle) && !isInStartUp(cycle)).map((cycle) => cycle.join(' → ')),
+    ).toEqual([]);
+  });
+
+  it('no directory has too many files of code', () => {
+    const counts = new Map<string, number>();
+    for (const root of ['src', 'test'])
+      for (const f of readdirSync(join(top, root), { recursive: true, encoding: 'utf8' })) {
+        const dir = join(root, dirname(f));
+        if (/\.(tsx?|m[jt]s)$/.test(f) && !f.includes('node_modules')) counts.set(dir, (counts.get(dir) ?? 0) + 1);
+      }
+    expect([...counts].filter(([, count]) => count > filesPerDirectoryMax)).toEqual([]);
   });
 
   it('commands stand on the command line, never the other way round', () => {

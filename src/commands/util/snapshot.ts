@@ -148,7 +148,7 @@ const restore: CommandSpec = {
       offline.restoreSnapshot(tool, {
         path,
         skipHashCheck: flags.bool('skip-hash-check'),
-        // Whoever runs `etcdutl` may start an etcd on the result.
+        // A user of `etcdutl` may start an etcd on the result.
         exportsBbolt: !inv.isTsetcd,
         ...parseRestoreMemberFlags(flags),
       }),

@@ -10,7 +10,7 @@ import type { TextLanguage } from './value-layout.ts';
 /** What `MarkedBytes` marks: an expression with one group, from `compileMatchPattern`. */
 export const MatchPattern = createContext<RegExp | undefined>(undefined);
 
-/** Of a glob, the literal parts are marked. */
+/** The literal parts of a glob are marked. */
 export function compileMatchPattern({
   text,
   kind,
