@@ -76,6 +76,7 @@ export const rooms = {
     wide: ['server/server', 'server/embed', 'server/listening'],
     built: ['simulation/seeds-1', 'conformance/api/server'],
   },
+  'server/fencing': { near: ['server/fencing'], wide: ['server/bootstrap'], built: ['simulation/fencing'] },
   'server/peer': {
     near: ['server/peer'],
     wide: ['security', 'system/security'],

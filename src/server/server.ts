@@ -14,8 +14,10 @@ import {
   reservePorts,
   startupPeerHandler,
 } from './start/listeners.ts';
-import { LoneMemberGuard } from './start/lone-member-guard.ts';
-import { ForcedSingleMember } from './start/forced-single-member.ts';
+import type { FencingTransport } from './fencing/evidence.ts';
+import { LoneMemberGuard } from './fencing/lone-member-guard.ts';
+import { Markers } from './fencing/markers.ts';
+import type { PeerFence } from './fencing/peer-fence.ts';
 import { type AssembledMember, assembleMember, type MemberAssemblyOptions } from './start/assemble-member.ts';
 import { StartupRepairError, repairStartupRowsFromPeers } from './start/startup-repair.ts';
 import type { DataDirPaths } from './bootstrap/data-dir.ts';
@@ -91,6 +93,8 @@ export interface ServerOptions {
   readonly listen: boolean;
   /** The connection to other members, instead of the peer ports. A single member that does not listen needs none. */
   readonly transport?: PeerTransport | undefined;
+  /** With `transport`: how fencing queries the peers. Their messages must then go through `RunningServer.fence`. */
+  readonly fencingTransport?: FencingTransport | undefined;
   /** With `transport`: how a joining member queries the cluster. */
   readonly remote?: RemoteClusterSource | undefined;
   /** Looks up hosts in peer URLs; default: the hosts file and DNS. */
@@ -156,6 +160,8 @@ export interface RunningServer {
   readonly member: Member;
   /** For observers, and for test clusters, which speed up elections. */
   readonly raft: RaftMachine;
+  /** For a transport that was passed in. */
+  readonly fence: (PeerFence & Pick<LoneMemberGuard, 'refuses'>) | undefined;
   readonly table: GrpcHandlerTable;
   readonly metrics: ServerMetrics;
   readonly times: RevisionTimes;
@@ -246,9 +252,10 @@ async function startComponents(
   const starting = startupPeerHandler(store.backend);
   let peerHandler = starting;
   const remote = options.remote ?? peers?.createRemoteClusterClient(config, clock, log, peerTls);
-  const lone = peers === undefined || remote === undefined ? undefined : new LoneMemberGuard(remote);
+  const markers = new Markers(disk, paths.memberDir, log);
+  const lone = new LoneMemberGuard(remote, markers, log);
   const answerPeer: HttpHandler = (request, response) =>
-    (lone?.refuses(request) === true ? starting : peerHandler)(request, response);
+    (lone.refuses(request) ? starting : peerHandler)(request, response);
   if (peers !== undefined) await servePeers(options, ports, peerTls, answerPeer, undo);
   const state = await recoverRaftState(options, { paths, metrics, fatality, store, urls, remote }, undo);
   const { memberId, clusterId, wal, snapshotter, backend } = state;
@@ -264,6 +271,7 @@ async function startComponents(
       store,
       times,
       state,
+      markers,
       peers,
       peerTls,
       onFatal: fatality.tell,
@@ -273,13 +281,11 @@ async function startComponents(
   );
   const { member, transport, side } = made;
   const founders = config.initialClusterState === 'new' ? config.initialCluster.size : 0;
-  const isForced = config.forceNewCluster && initialized;
-  const choice = new ForcedSingleMember({ disk, log, memberDir: paths.memberDir, isForced, raft: state.raftInitial });
-  const onForgetful = (from: string, urls: string): void => {
-    if (choice.holds) choice.refuse(from, urls);
-    else if (!fatality.happened) fatality.tell(wal.markAllEntriesLost());
+  const isForced = (config.forceNewCluster && initialized) || config.skipFencing;
+  const onStop = (): void => {
+    if (!fatality.happened) fatality.tell(wal.markAllEntriesLost());
   };
-  lone?.recovered({ memberId, clusterId, cluster: member.cluster, founders, former: choice.former, onForgetful });
+  lone.recovered({ memberId, clusterId, cluster: member.cluster, founders, isForced, raft: state.raftInitial, onStop });
 
   const table = new GrpcHandlerTable();
   const snapshots: DbSnapshotSource = {
@@ -317,6 +323,7 @@ async function startComponents(
   }
   const running = createRunningServer(options, {
     made,
+    lone,
     store,
     table,
     metrics,
@@ -362,8 +369,8 @@ async function startComponents(
     undo.push(() => freeing.stop());
   }
 
-  await lone?.started();
-  if (!fatality.happened && member.cluster.members().length === 1) choice.serves();
+  await lone.started();
+  if (!fatality.happened) lone.serves();
   if (front !== undefined && !fatality.happened) {
     serveClients(front, ports, log, undo);
     await serveConsole(options, front, ports, running, undo);
@@ -482,6 +489,7 @@ function reportRemoval(log: Log, fatality: FatalErrorLatch, forcedBy: MemberId |
 
 interface ServerComponents {
   readonly made: AssembledMember;
+  readonly lone: LoneMemberGuard;
   readonly store: CurrentStore;
   readonly table: GrpcHandlerTable;
   readonly metrics: ServerMetrics;
@@ -503,6 +511,7 @@ function createRunningServer({ clock, log }: ServerOptions, parts: ServerCompone
   return {
     member,
     raft,
+    fence: made.fence && { ...made.fence, refuses: (request) => parts.lone.refuses(request) },
     table,
     metrics,
     times,

@@ -138,7 +138,7 @@ export class Cluster {
     );
     // Under load as well, where it has most to do.
     process.clock.every(releaseMs, () => void server.releaseMemory());
-    this.oracle.built(process, server);
+    if (this.knobs.fencing !== true) this.oracle.built(process, server);
     this.bug?.built?.(process, server, this);
   }
 

@@ -32,6 +32,8 @@ export interface Knobs {
   staysUp?: boolean;
   /** Members send each other the files of the store. */
   storeFiles?: boolean;
+  /** Members check each other's history. There may be several histories then, so the oracle does not watch. */
+  fencing?: boolean;
 }
 
 export const faultKinds = [

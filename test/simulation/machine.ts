@@ -14,6 +14,7 @@ import { StoreCorruptError } from '../../src/store/backend.ts';
 import type { InProcessChannel } from '../../src/wire/in-process.ts';
 import { SimCrash, SimDisk } from './sim-disk.ts';
 import { adoptFirst } from './comebacks.ts';
+import { FencedPeers } from './fencing/fenced-peers.ts';
 import { SimPeers } from './sim-peers.ts';
 import type { Cluster } from './cluster.ts';
 import { type ClockTraits, type Owner, SimClock, type World } from './world.ts';
@@ -48,7 +49,7 @@ export class Process implements Owner {
       `${machine.number}.${incarnation}`,
       (ms) => (machine.spentUntil = Math.max(machine.spentUntil, world.now) + ms),
     );
-    this.peers = new SimPeers(this);
+    this.peers = machine.cluster.knobs.fencing === true ? new FencedPeers(this) : new SimPeers(this);
   }
 
   get number(): number {
@@ -103,6 +104,12 @@ export class Machine {
   refusesSnapshots = false;
   /** An orderly stop leaves etcd's database file. */
   leavesFile = false;
+  /** For the next starts. */
+  extraFlags: readonly string[] = [];
+  /** It skips fencing, and answers only what an etcd answers. */
+  isEtcd = false;
+  /** It sends raft's messages, but does not list its members. */
+  dropsRequests = false;
   readonly #flags: readonly string[];
   readonly #sizes: StorageSizes;
   readonly #log: Log;
@@ -165,6 +172,8 @@ export class Machine {
           `--initial-advertise-peer-urls=${this.url}`,
           `--listen-peer-urls=http://127.0.0.1:2380`,
           ...this.#flags,
+          ...this.extraFlags,
+          `--unsafe-skip-fencing=${this.isEtcd}`,
         ],
         env: {},
         readFile: () => '',
@@ -194,6 +203,7 @@ export class Machine {
         runtime: { name: 'simulator', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
         listen: false,
         transport: process.peers,
+        fencingTransport: process.peers instanceof FencedPeers ? process.peers : undefined,
         remote: process.peers,
         sizes: this.#sizes,
         get databaseFile() {

@@ -14,10 +14,13 @@
  *   --bug NAME           with a known mistake: stops at the first seed that finds it
  *   --bugs               each known mistake in turn
  *   --sound              with --bug: its knobs and faults without the mistake, which must break no rule
+ *   --fencing            emptied, copied, restored and forced members instead of the usual faults
+ *   --rows               with --fencing: switches off each row of the decision table, which must make a seed fail
  */
 import { bugNamed, bugs } from './bugs.ts';
 import type { Bug } from './cluster.ts';
 import { appendFileSync, readFileSync } from 'node:fs';
+import { runAccidents, switchOffRows } from './fencing/main.ts';
 import { type FaultKind, long, type Plan, planOf as planOfSeed } from './knobs.ts';
 import { planText, shrink } from './shrink.ts';
 import { run } from './simulation.ts';
@@ -30,6 +33,8 @@ export async function main(argv: readonly string[]): Promise<number> {
   const from = value('from', 1);
   const seeds = value('seeds', 100);
   const trace = argv.includes('--trace') ? (line: string): void => void process.stdout.write(`${line}\n`) : undefined;
+  if (argv.includes('--fencing'))
+    return Math.min(1, await (argv.includes('--rows') ? switchOffRows() : runAccidents(from, seeds, trace)));
   const kinds = argv.includes('--with') ? (argv[argv.indexOf('--with') + 1] ?? '').split(',') : [];
   const also = Object.fromEntries(kinds.map((kind) => [kind as FaultKind, 1]));
   const planOf = (seed: number): Plan =>

@@ -56,7 +56,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   #server: RunningServer | undefined;
   #stopped = false;
   /** Until raft starts, the peer port refuses everything. */
-  #isStarted = false;
+  isStarted = false;
   #thread: DiskThread | undefined;
   #uploads = 0;
   #inbox: StoreTransferInbox | undefined;
@@ -72,7 +72,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     this.#server = server;
     const start = server.member.start.bind(server.member);
     server.member.start = (ready) => {
-      this.#isStarted = true;
+      this.isStarted = true;
       start(ready);
     };
   }
@@ -84,6 +84,14 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
 
   get #cluster(): Machine['cluster'] {
     return this.#process.machine.cluster;
+  }
+
+  protected machineOf(id: MemberId): Machine | undefined {
+    return this.#cluster.machineOf(id);
+  }
+
+  protected urlsOf(id: MemberId): readonly string[] {
+    return this.#known.get(id) ?? [];
   }
 
   // Raft.
@@ -100,7 +108,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   #post(m: Message): void {
     const cluster = this.#cluster;
     const from = this.#process.machine;
-    const to = cluster.machineOf(m.to);
+    const to = this.machineOf(m.to);
     if (to === undefined || to.process?.alive !== true) {
       // Refused at once, unless the way there is cut.
       if (to !== undefined && cluster.network.isCut(from.number, to.number)) return;
@@ -118,7 +126,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   receive(m: Message, from: Process): string | undefined {
     const process = this.#process;
     const server = this.#server;
-    if (server === undefined || !process.alive || this.#stopped || !this.#isStarted) return 'raft is not running';
+    if (server === undefined || !process.alive || this.#stopped || !this.isStarted) return 'raft is not running';
     const { member } = server;
     if (member.cluster.isDurablyRemoved(m.from)) {
       // The sender's stream is answered: gone. Not that of a member that only passes on what the removed one asked.
@@ -132,7 +140,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     this.addRemote(m.from, [from.machine.url]);
     if (m.to !== member.memberId) return 'cannot process message to mismatch member';
     this.#cluster.world.mix(m.type * 7919 + m.index);
-    this.#cluster.world.as(process, () => member.step(m));
+    this.#cluster.world.as(process, () => (server.fence ?? member).step(m));
     return undefined;
   }
 
@@ -164,7 +172,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
 
   /** Some machines have an older release, which does not know the question. */
   sendStore(to: MemberId, source: SnapshotTransferSource): void {
-    const target = this.#cluster.machineOf(to);
+    const target = this.machineOf(to);
     const isRefused = target?.refusesSnapshots === true && this.#reaches(to);
     this.#refused.sent(target?.number ?? -1, isRefused);
     if (isRefused) {
@@ -176,7 +184,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     const tellHeld = (_: RunningServer, answer: (held: PeerStoreInventory) => void): void => {
       if (target.process !== undefined) answer(target.process.peers.inbox.held);
     };
-    this.#ask<PeerStoreInventory>(target, questionTimeoutMs, tellHeld, (held) => {
+    this.ask<PeerStoreInventory>(target, questionTimeoutMs, tellHeld, (held) => {
       if (this.#stopped || !this.#process.alive) return;
       if (held === undefined || held.isBusy) return this.#later(() => this.#report(to, false));
       const { disk } = this.#process.machine;
@@ -195,7 +203,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   }
 
   #reaches(id: MemberId): boolean {
-    return !this.#stopped && this.#cluster.machineOf(id) !== undefined && this.#known.has(id);
+    return !this.#stopped && this.machineOf(id) !== undefined && this.#known.has(id);
   }
 
   #report(to: MemberId, ok: boolean): void {
@@ -211,7 +219,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   ): void {
     const process = this.#process;
     const cluster = this.#cluster;
-    const target = cluster.machineOf(message.to);
+    const target = this.machineOf(message.to);
     if (target === undefined) {
       what.close();
       this.#report(message.to, false);
@@ -327,21 +335,21 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   addPeer(id: MemberId, peerUrls: readonly string[]): void {
     this.#known.set(id, peerUrls);
     this.#streams.add(id);
-    this.#redial ??= this.#process.clock.every(redialMs, () => this.#dialStreams());
+    this.#redial ??= this.#process.clock.every(redialMs, () => this.dialStreams());
   }
 
   /**
    * A member that has removed this one closes its streams, and answers each that is dialled then: gone. That is how a member learns of it that was not
    * there when it happened, and sends nothing of its own accord. Other answers change nothing: messages find their way without streams here.
    */
-  #dialStreams(): void {
+  protected dialStreams(): void {
     const process = this.#process;
     const { machine } = process;
     const { network, world } = this.#cluster;
     const own = this.#server?.member.memberId;
     if (this.#stopped || own === undefined) return;
     for (const id of this.#streams) {
-      const there = this.#cluster.machineOf(id)?.process;
+      const there = this.machineOf(id)?.process;
       if (there?.alive !== true || there.server === undefined || there.machine.pausedUntil > world.now) continue;
       if (network.isCut(machine.number, there.number) || network.isCut(there.number, machine.number)) continue;
       if (there.server.member.cluster.isDurablyRemoved(own))
@@ -362,7 +370,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
 
   activeSince(id: MemberId): number | undefined {
     const { machine } = this.#process;
-    const to = this.#cluster.machineOf(id);
+    const to = this.machineOf(id);
     if (to?.process?.server === undefined) return undefined;
     const since = this.#cluster.network.upSince(machine.number, to.number);
     if (since === undefined) return undefined;
@@ -372,7 +380,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   // Questions.
 
   /** Has `handle` run over there; `done` gets its answer, or undefined when there is none in time. */
-  #ask<T>(
+  protected ask<T>(
     to: Machine | undefined,
     timeoutMs: number,
     handle: (server: RunningServer, answer: (value: T) => void) => void,
@@ -395,7 +403,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     const here = process.machine.number;
     network.send(here, to.number, true, false, () => {
       const there = to.process;
-      if (there?.server === undefined || !there.alive || !there.peers.#isStarted) {
+      if (there?.server === undefined || !there.alive || !there.peers.isStarted) {
         network.send(to.number, here, true, false, () => finish(undefined));
         return;
       }
@@ -417,7 +425,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     let left = ids.length;
     if (left === 0) return done(all);
     for (const id of ids) {
-      this.#ask<T | undefined>(this.#cluster.machineOf(id), questionTimeoutMs, handle, (value) => {
+      this.ask<T | undefined>(this.machineOf(id), questionTimeoutMs, handle, (value) => {
         all.set(id, value);
         if (--left === 0 && !this.#stopped) done(all);
       });
@@ -451,8 +459,8 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
 
   row(revision: Revision, each: (copy: Uint8Array | undefined) => void): void {
     for (const id of this.#known.keys())
-      this.#ask<{ copy: Uint8Array | undefined }>(
-        this.#cluster.machineOf(id),
+      this.ask<{ copy: Uint8Array | undefined }>(
+        this.machineOf(id),
         questionTimeoutMs,
         (s, answer) => {
           try {
@@ -471,12 +479,12 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
 
   revisionTimes(id: MemberId, from: number, done: (times: Buffer | undefined) => void): void {
     const answer = (s: RunningServer): Buffer => Buffer.concat([...s.times.encoded(from)]);
-    this.#ask<Buffer>(this.#cluster.machineOf(id), questionTimeoutMs, (s, tell) => tell(answer(s)), done);
+    this.ask<Buffer>(this.machineOf(id), questionTimeoutMs, (s, tell) => tell(answer(s)), done);
   }
 
   renewLease(leader: MemberId, id: bigint, done: (error: Status | undefined, ttl: number) => void): void {
-    this.#ask<{ error: Status | undefined; ttl: number }>(
-      this.#cluster.machineOf(leader),
+    this.ask<{ error: Status | undefined; ttl: number }>(
+      this.machineOf(leader),
       questionTimeoutMs,
       (s, answer) => {
         if (!s.member.isLeader) answer({ error: errors.noLeader, ttl: 0 });
@@ -492,8 +500,8 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     withKeys: boolean,
     done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
   ): void {
-    this.#ask<{ error: Status | undefined; info: LeaseInfo | undefined }>(
-      this.#cluster.machineOf(leader),
+    this.ask<{ error: Status | undefined; info: LeaseInfo | undefined }>(
+      this.machineOf(leader),
       questionTimeoutMs,
       (s, answer) => {
         if (!s.member.isLeader) answer({ error: errors.noLeader, info: undefined });
@@ -504,8 +512,8 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   }
 
   promoteMember(leader: MemberId, id: MemberId, done: MemberChangeCallback): void {
-    this.#ask<Parameters<MemberChangeCallback>>(
-      this.#cluster.machineOf(leader),
+    this.ask<Parameters<MemberChangeCallback>>(
+      this.machineOf(leader),
       questionTimeoutMs,
       (s, answer) => s.member.promoteMember(id, (...result) => answer(result)),
       (value) => {
@@ -525,7 +533,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     for (const url of urls) {
       const to = this.#cluster.machines.find((m) => m.url === url && !m.retired);
       const value = await new Promise<T | undefined>((resolve) =>
-        this.#ask<T | undefined>(to, timeoutMs, (s, answer) => answer(handle(s)), resolve),
+        this.ask<T | undefined>(to, timeoutMs, (s, answer) => answer(handle(s)), resolve),
       );
       if (value !== undefined) return value;
     }

@@ -79,6 +79,11 @@ export class BootstrapError extends Error {
   discovery: { readonly token: string; readonly endpoints: readonly string[] } | undefined;
 }
 
+/** @throws BootstrapError if there is a reason */
+export function refuseStartIf(reason: string | undefined): void {
+  if (reason !== undefined) throw new BootstrapError(reason);
+}
+
 /** What a member with an empty log starts with. */
 export function emptyLogBootstrapState(
   { backend }: BootstrapOptions,

@@ -10,6 +10,7 @@ import { bootstrapFromDataDir } from './restart.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import type { Disk } from '../../base/disk.ts';
 import { Snapshotter } from '../snap/snapshotter.ts';
+import { clearLostEntriesMarker } from '../wal/lost-entries.ts';
 import { WAL, type WalOptions } from '../wal/wal.ts';
 import { type DataDirPaths, UnusableDataError } from './data-dir.ts';
 
@@ -24,6 +25,10 @@ export function isDataDirInitialized(disk: Disk, paths: DataDirPaths): boolean {
 /** @throws BootstrapError, DataRefused, WalError, SnapshotFileError, DiskError */
 export async function bootstrap(options: BootstrapOptions): Promise<BootstrapResult> {
   const { disk, paths, log } = options;
+  if (options.config.skipFencing)
+    log.warn(
+      '--unsafe-skip-fencing is set: this member does not check that it and its peers have the same history. Remove the flag after this start',
+    );
   const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log, encoding: options.snapshotEncoding });
   snapshotter.removeOrphans();
   const walOptions: WalOptions = {
@@ -42,6 +47,7 @@ export async function bootstrap(options: BootstrapOptions): Promise<BootstrapRes
       'the data directory is empty, but --wal-dir contains a log: going on as the member that wrote it. To start as a new member, empty both directories',
       { 'data-dir': paths.dataDir, 'wal-dir': paths.walDir },
     );
+  if (options.config.skipFencing) clearLostEntriesMarker(disk, paths.walDir);
   return bootstrapFromDataDir(options, walOptions, snapshotter);
 }
 

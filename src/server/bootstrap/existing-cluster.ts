@@ -4,6 +4,7 @@ import {
   type BootstrapResult,
   type BootstrapOptions,
   emptyLogBootstrapState,
+  refuseStartIf,
 } from './bootstrap-options.ts';
 import { checkInitialCluster, type NewClusterState } from './new-cluster.ts';
 import {
@@ -20,7 +21,7 @@ import type { ServerConfig } from '../config/config.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import type { Snapshotter } from '../snap/snapshotter.ts';
 import { WAL, type WalOptions } from '../wal/wal.ts';
-import { refuseLostData } from './lost-data.ts';
+import { checkEmptyStart } from '../fencing/start-checks.ts';
 import type { PeerUrlComparer } from './url-comparer.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 
@@ -42,7 +43,7 @@ export async function refuseAlreadyBootstrapped(options: BootstrapOptions, first
   if (remote === undefined || urls.length === 0) return;
   const cluster = await remote.members(urls, secondStartMs);
   if (cluster === undefined) return;
-  await refuseLostData(options, cluster, first.memberId);
+  refuseStartIf(await checkEmptyStart(options, cluster, first.memberId));
   refuseNewClusterIfAdded(cluster, first.memberId, config);
 }
 
@@ -82,7 +83,7 @@ export async function findBootstrappedPeers(
       if (remote?.hasBegun === undefined || cluster?.clusterId !== first.clusterId) return [];
       if (!cluster.members.some((m) => m.id === first.memberId)) return [];
       // It may not have answered the first question, and raft cannot tell a member that lost its data.
-      await refuseLostData(options, cluster, first.memberId);
+      refuseStartIf(await checkEmptyStart(options, cluster, first.memberId));
       return (await remote.hasBegun(url, remoteVersionMs)) ? cluster.members : [];
     }),
   );
@@ -130,7 +131,7 @@ export async function joinExistingCluster(
     );
   }
   const memberId = await matchMembers(config, cluster, options.urls);
-  await refuseLostData(options, cluster, memberId);
+  refuseStartIf(await checkEmptyStart(options, cluster, memberId));
   const others = cluster.members.filter((m) => m.id !== memberId);
   await checkVersions(others, remote, serverVersion, log);
   checkMaxLearners(config, cluster.members);

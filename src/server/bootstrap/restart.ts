@@ -2,18 +2,23 @@
  * Starts a member that has run before, from its snapshot, log and store. These must agree with each
  * other (D-6, F-6, F-12).
  */
-import { type BootstrapResult, type BootstrapOptions, emptyLogBootstrapState } from './bootstrap-options.ts';
-import { refuseCopiedDataDir } from './copied-data.ts';
-import { refuseUnsafeForce, refuseOutdatedRescueDir } from './unsafe-force.ts';
+import {
+  type BootstrapResult,
+  type BootstrapOptions,
+  emptyLogBootstrapState,
+  refuseStartIf,
+} from './bootstrap-options.ts';
+import { checkJoinData } from './join-data.ts';
+import { Markers } from '../fencing/markers.ts';
+import { checkDataStart, checkForcedStart } from '../fencing/start-checks.ts';
 import { bootstrapNewCluster, computeNewClusterState } from './new-cluster.ts';
-import { findRejoinableMembers } from './reversible-force.ts';
-import { checkMaxLearners, findBootstrappedPeers, fetchRemotePeers } from './existing-cluster.ts';
+import { findRejoinableMembers, recordForcedRemovals } from '../fencing/raft-log.ts';
+import { checkMaxLearners, findBootstrappedPeers, fetchRemotePeers, otherInitialPeerUrls } from './existing-cluster.ts';
 import { compareMinorVersions } from '../../base/version.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { type ConfState, emptyConfState, type Entry, type HardState, type MemberId } from '../../raft/types.ts';
-import { recordForceRemovedMembers } from '../membership/force-removed.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import { readStoredMembers, unknownIdsInConfState, confStateWithoutUnknownIds } from '../membership/conf-state.ts';
 import type { Backend } from '../../store/backend.ts';
@@ -49,10 +54,13 @@ export async function bootstrapFromDataDir(
     const empty = recovered.entries.length === 0 && recovered.hardState.term === 0 && snapshotIndex === 0;
     if (empty && backend.consistentIndex === 0) return await retryFirstStart(options, former, snapshotter);
     refuseMismatchedData(options, former, snapshotter);
-    await refuseCopiedDataDir({ ...options, backend }, former);
+    const current = { ...options, backend };
+    checkJoinData(current, former);
+    refuseStartIf(await checkDataStart(current, former, otherInitialPeerUrls(options.config)));
     const left = findRejoinableMembers(recovered.entries);
-    if (left.length > 0) await refuseOutdatedRescueDir(options, { wal: recovered, snapshotIndex, snapshotTerm });
-    await refuseUnsafeForce({ ...options, backend }, { ...former, left });
+    const newerCopy =
+      left.length > 0 ? await options.copyInUse?.({ wal: recovered, snapshotIndex, snapshotTerm }) : undefined;
+    refuseStartIf(await checkForcedStart(current, { ...former, left, newerCopy }));
     return await resumeFromLog(options, former, snapshotter);
   } catch (error) {
     await wal.close();
@@ -188,7 +196,7 @@ async function resumeFromLog(
       hardState: recovered.hardState,
     });
     log.info('forcing restart member', { ...ids, 'wal-commit-index': commit, 'commit-index': hardState.commit });
-    recordForceRemovedMembers(options.disk, options.paths.memberDir, { added, nowMs: options.clock.wall(), log });
+    recordForcedRemovals(new Markers(options.disk, options.paths.memberDir, log), added, options.clock.wall());
     await new Promise<void>((resolve) => wal.save(added, hardState, true, resolve));
     return withRaft(hardState, [...entries, ...added], []);
   }

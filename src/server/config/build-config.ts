@@ -299,6 +299,7 @@ function buildTlsSettings({ text, number, bool, list }: TypedFlagValues, remarks
 function buildRaftSettings({ number, bool }: TypedFlagValues) {
   return {
     forceNewCluster: bool('force-new-cluster'),
+    skipFencing: bool('unsafe-skip-fencing'),
     strictReconfigCheck: bool('strict-reconfig-check'),
     initialElectionTickAdvance: bool('initial-election-tick-advance'),
     preVote: bool('pre-vote'),

@@ -37,6 +37,8 @@ export interface ServerConfig {
   /** The running cluster to join. */
   readonly join: JoinConfig | undefined;
   readonly forceNewCluster: boolean;
+  /** Overrides the refusals of `fencing`. */
+  readonly skipFencing: boolean;
   readonly strictReconfigCheck: boolean;
   readonly initialElectionTickAdvance: boolean;
   readonly preVote: boolean;

@@ -376,6 +376,12 @@ section('Features', (flag) => {
 section('Unsafe feature', (flag) => {
   flag('force-new-cluster', 'bool', 'false', 'Make a one-member cluster of this data directory.');
   flag('unsafe-no-fsync', 'bool', 'false', 'Never sync: a crash of the machine loses data.');
+  flag(
+    'unsafe-skip-fencing',
+    'bool',
+    'false',
+    'Start an emptied, copied, restored or forced member that would be refused; writes may be lost.',
+  );
 });
 
 section('Meta', (flag) => {

@@ -620,7 +620,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     const publish = (): void =>
       this.duties.publish(() => {
         // Commit at once instead of with the next batch. After a crash, the store tells whether this
-        // member has served, and so which peers it may trust (`peer-admission.ts`).
+        // member has served, and so which peers it may trust (`fencing`).
         this.#backend.commit(() => undefined);
         this.#onPublished?.();
         this.duties.monitorVersion();

@@ -29,6 +29,9 @@ const noDowngrade = { enabled: false, targetVersion: '' };
 
 type Buckets = Pick<Backend, 'get' | 'put' | 'delete' | 'entries'>;
 
+/** Whether a member has ever served clients. Until then, it has promised them nothing. */
+export const hasServed = (m: ClusterMember | undefined): boolean => m !== undefined && m.clientUrls.length > 0;
+
 export class ClusterMembership {
   readonly clusterId: bigint;
   readonly #backend: Buckets;

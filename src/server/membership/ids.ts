@@ -39,8 +39,3 @@ export function formatIdAsHex(id: bigint): string {
 function firstEight(bytes: Uint8Array): bigint {
   return createHash('sha1').update(bytes).digest().readBigUInt64BE(0);
 }
-
-/** The lines of a note that are ids of members, in hexadecimal. */
-export function parseMemberIdLines(text: string): string[] {
-  return text.split('\n').filter((line) => /^[0-9a-f]{1,16}$/.test(line));
-}

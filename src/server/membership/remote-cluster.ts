@@ -53,6 +53,8 @@ export interface RemoteClusterSource {
   findRunningUrl?(member: MemberIdentity, urls: readonly string[], timeoutMs: number): Promise<string | undefined>;
   /** Whether a member that has data, and has not read it yet, answers at one of `urls`. */
   isStartingAt?(urls: readonly string[], timeoutMs: number): Promise<boolean>;
+  /** Whether all `urls` refuse connections: their machines are up, and no member runs there. */
+  isStoppedAt?(urls: readonly string[], timeoutMs: number): Promise<boolean>;
   /** The one of `urls` whose member belongs to this cluster and reaches its leader; undefined when none does. */
   serves?(clusterId: bigint, urls: readonly string[], timeoutMs: number): Promise<string | undefined>;
 }

@@ -18,12 +18,10 @@ import { emptyConfState, ConfChangeType, type ConfState, type MemberId, type Sna
 import { copyFileDurably, copyTreeDurably } from '../bootstrap/copy-tree.ts';
 import { createDatabaseLayout } from '../bootstrap/database-file.ts';
 import { type DataDirPaths, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
-import { forceRefusedMarkerFile } from '../bootstrap/unsafe-force.ts';
-import { forcedSingleMarkerFile } from '../bootstrap/forced-single-marker.ts';
+import { markerFileNames } from '../fencing/markers.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
 import { confStateOfMembers, readStoredMembers, confStateWithoutUnknownIds } from '../membership/conf-state.ts';
-import { forceRemovedFileName } from '../membership/force-removed.ts';
-import { decodeMember, decodeMemberContext, formatMemberJson, type ClusterMember } from '../membership/member-json.ts';
-import { absenceLogFileName, divergedPeersFileName } from '../membership/state-file-names.ts';
+import { decodeMember, decodeMemberContext, formatMemberJson } from '../membership/member-json.ts';
 import { BoltFormatError, BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { importBolt } from '../../store/bbolt/import-bolt.ts';
@@ -405,14 +403,7 @@ function copyRaft(disk: Disk, from: DataDirPaths, to: DataDirPaths, snapshotInde
  * ignores them, but the directory may be converted back.
  */
 function copyStateFiles(disk: Disk, from: DataDirPaths, to: DataDirPaths): void {
-  for (const name of [
-    forceRemovedFileName,
-    forcedSingleMarkerFile,
-    forceRefusedMarkerFile,
-    divergedPeersFileName,
-    absenceLogFileName,
-  ])
-    copyTreeDurably(disk, `${from.memberDir}/${name}`, `${to.memberDir}/${name}`);
+  for (const name of markerFileNames) copyTreeDurably(disk, `${from.memberDir}/${name}`, `${to.memberDir}/${name}`);
   copyTreeDurably(disk, `${from.walDir}/${lostEntriesFileName}`, `${to.walDir}/${lostEntriesFileName}`);
   disk.syncDir(to.walDir);
 }

@@ -11,7 +11,7 @@ import { type Disk, DiskError } from '../../base/disk.ts';
 import type { LocalRaftLog } from '../bootstrap/bootstrap-options.ts';
 import { copyTreeDurably } from '../bootstrap/copy-tree.ts';
 import { type DataDirPaths, resolveDataDirPaths } from '../bootstrap/data-dir.ts';
-import { isForcedStartEntry, findRejoinableMembers } from '../bootstrap/reversible-force.ts';
+import { isForcedStartEntry, findRejoinableMembers } from '../fencing/raft-log.ts';
 import { type Entry, EntryType } from '../../raft/types.ts';
 import { parentDirPath } from '../../store/files.ts';
 import { formatDiskError, withOfflineToolErrors, OfflineToolError } from './errors.ts';

@@ -13,11 +13,10 @@ import { equalBytes, utf8Text } from '../../base/bytes.ts';
 import { DiskError } from '../../base/disk.ts';
 import { ConfChangeType, type Entry, EntryType, type MemberId } from '../../raft/types.ts';
 import { type DataDirPaths, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
-import { removeForceRefusedMarker, outdatedDataCopyMessage } from '../bootstrap/unsafe-force.ts';
-import { findRejoinableMembers } from '../bootstrap/reversible-force.ts';
+import { Markers } from '../fencing/markers.ts';
+import { outdatedDataCopyMessage } from '../fencing/start-checks.ts';
+import { findRejoinableMembers, recordForcedRemovals } from '../fencing/raft-log.ts';
 import { planForceNewCluster } from '../bootstrap/force-new-cluster.ts';
-import { writeForcedSingleMarker } from '../bootstrap/forced-single-marker.ts';
-import { recordForceRemovedMembers } from '../membership/force-removed.ts';
 import { readStoredMembers } from '../membership/conf-state.ts';
 import type { BackendView } from '../../store/backend.ts';
 import { decodeMetaIndex } from '../../store/revlog/meta.ts';
@@ -240,6 +239,7 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
       const copy = ensureRescueCopy(tool, paths, options.walDir !== '', options.copy);
       // etcd's lock is on the log, and will be taken again when the log is opened.
       if (kind === 'etcd') letGo();
+      const markers = new Markers(disk, paths.memberDir, log);
       let failed: (error: DiskError) => void = () => undefined;
       const failure = new Promise<never>((_, reject) => (failed = reject));
       const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log });
@@ -259,16 +259,16 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
           snapshotTerm,
           hardState,
         });
-        recordForceRemovedMembers(disk, paths.memberDir, { added, nowMs: clock.wall(), log });
+        recordForcedRemovals(markers, added, clock.wall());
         await Promise.race([new Promise<void>((resolve) => wal.save(added, last, true, resolve)), failure]);
       } finally {
         await wal.close();
       }
       try {
         // A former member that returns must not stop this one.
-        writeForcedSingleMarker(disk, paths.memberDir);
+        markers.write('sole-by-choice', new Set());
         clearLostEntriesMarker(disk, paths.walDir);
-        removeForceRefusedMarker(disk, paths.memberDir);
+        markers.remove('others-ran');
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
         throw new OfflineToolError(

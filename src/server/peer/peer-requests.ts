@@ -5,14 +5,14 @@ import { Code, errors, type Status } from '../../api/status.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { LeaseInfo, MemberChangeCallback } from '../consensus/facade.ts';
 import type { PeerKvHash, PeerVersion } from '../consensus/peer-transport.ts';
-import { parseMemberAgesHeader } from '../membership/member-timestamps.ts';
+import { parseMemberTimes } from '../fencing/markers.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import { decodeMembers, type ClusterMember } from '../membership/member-json.ts';
 import type { Revision } from '../../store/backend.ts';
 import { type LocalMemberIdentity, peerIdentityHeaders } from './compatibility.ts';
 import { timesFileBytesMax } from '../../store/times/times-file.ts';
 import type { PeerHttpResponse, PeerRequestOptions, PeerClient } from './peer-client.ts';
-import type { PartitionReport } from './removal-notices.ts';
+import type { PartitionReport } from '../fencing/evidence.ts';
 import {
   type PeerStoreInventory,
   storeTransferJsonBytesMax,
@@ -85,8 +85,8 @@ export function fetchPartitionReport(
     if (answer?.status !== 200) return done(undefined);
     const { date = '', [forceRemovedHeader]: forcedOut, [absenceLogHeader]: goneOnWithout } = answer.headers;
     done({
-      forcedOut: parseMemberAgesHeader(forcedOut),
-      goneOnWithout: parseMemberAgesHeader(goneOnWithout),
+      forcedOut: parseMemberTimes(String(forcedOut ?? '').split(',')),
+      goneOnWithout: parseMemberTimes(String(goneOnWithout ?? '').split(',')),
       nowSeconds: Date.parse(date) / 1000,
     });
   });

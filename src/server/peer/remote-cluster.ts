@@ -100,6 +100,12 @@ export class RemoteClusterClient implements RemoteClusterSource {
     return answers.some(({ answer }) => answer?.status === 503 && answer.body.toString('utf8') === peerStartingMessage);
   }
 
+  async isStoppedAt(urls: readonly string[], timeoutMs: number): Promise<boolean> {
+    const answers = await Promise.all(urls.map((url) => this.#request(url, memberIdUrlPath, timeoutMs)));
+    // A Unix socket is removed when its member stops.
+    return answers.every(({ error }) => ['ECONNREFUSED', 'ENOENT'].includes(error?.code ?? ''));
+  }
+
   async serves(clusterId: bigint, urls: readonly string[], timeoutMs: number): Promise<string | undefined> {
     // A member answers this only after a linearizable read.
     const answers = await Promise.all(urls.map((url) => this.#get(url, '/downgrade/enabled', timeoutMs, true)));
@@ -121,7 +127,7 @@ export class RemoteClusterClient implements RemoteClusterSource {
     url: string,
     path: string,
     timeoutMs: number,
-  ): Promise<{ readonly error: Error | undefined; readonly answer: PeerHttpResponse | undefined }> {
+  ): Promise<{ readonly error: NodeJS.ErrnoException | undefined; readonly answer: PeerHttpResponse | undefined }> {
     const { clock, dialMs, tls, localAddress } = this.#options;
     const client = new PeerClient({
       urls: [url],

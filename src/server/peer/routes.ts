@@ -21,7 +21,7 @@ import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { MemberId, Message } from '../../raft/types.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import { toPeerKvHash } from '../consensus/peer-transport.ts';
-import { formatMemberAgesHeader } from '../membership/member-timestamps.ts';
+import { formatMemberTimes } from '../fencing/markers.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import { StoreCorruptError, type Revision } from '../../store/backend.ts';
 import { stringifyGoJson, formatMemberJson, formatVersionResponse } from '../membership/member-json.ts';
@@ -37,7 +37,7 @@ import { clusterIdMismatchMessage, parseHexMemberId, checkPeerCompatibility } fr
 import { peerMessageBytesMax } from './framing.ts';
 import type { PeerMetrics } from './peer-metrics.ts';
 import { forceRemovedHeader, absenceLogHeader, hashKvUrlPath, memberIdUrlPath } from './peer-requests.ts';
-import type { PartitionReport } from './removal-notices.ts';
+import type { PartitionReport } from '../fencing/evidence.ts';
 import { receiveSnapshot } from './snapshot/snapshot-receiver.ts';
 import { storeTransferUrlPath } from './snapshot/store-transfer-format.ts';
 import type { StoreTransferInbox } from './snapshot/store-inbox.ts';
@@ -342,9 +342,10 @@ class Routes {
     if (rejectDisallowedMethod(request, response)) return;
     const { forcedOut, goneOnWithout } = this.#options.standing?.() ?? {};
     const headers = { ...this.#clusterHeader };
-    if (forcedOut !== undefined && forcedOut.size > 0) headers[forceRemovedHeader] = formatMemberAgesHeader(forcedOut);
+    if (forcedOut !== undefined && forcedOut.size > 0)
+      headers[forceRemovedHeader] = formatMemberTimes(forcedOut).join();
     if (goneOnWithout !== undefined && goneOnWithout.size > 0)
-      headers[absenceLogHeader] = formatMemberAgesHeader(goneOnWithout);
+      headers[absenceLogHeader] = formatMemberTimes(goneOnWithout).join();
     sendTextResponse(response, 200, formatIdAsHex(this.#options.member.memberId), headers);
   }
 

@@ -22,9 +22,8 @@ import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
 import { revlogFormatVersion } from '../../store/revlog/format.ts';
 import type { HttpResponse } from '../../wire/http.ts';
 import type { LocalMemberIdentity } from './compatibility.ts';
-import type { PeerNewestWrite } from './newest-write.ts';
 import { PeerClient, type PeerDialTls } from './peer-client.ts';
-import type { PartitionReport } from './removal-notices.ts';
+import type { FencingTransport, PartitionReport, PeerNewestWrite } from '../fencing/evidence.ts';
 import type { PeerMetrics } from './peer-metrics.ts';
 import { Peer, type PeerOptions, SendOnlyPeer, type RaftMessageTarget } from './peer.ts';
 import {
@@ -92,7 +91,7 @@ export interface HttpTransportOptions {
   readonly storeThread?: (() => DiskThread) | undefined;
 }
 
-export class HttpTransport implements PeerTransport {
+export class HttpTransport implements PeerTransport, FencingTransport {
   readonly own: LocalMemberIdentity;
   readonly #options: HttpTransportOptions;
   readonly #log: Log;
@@ -435,14 +434,8 @@ export class HttpTransport implements PeerTransport {
     const options = { clusterId: this.own.clusterId, timeoutMs: this.#options.requestTimeoutMs };
     fetchPeerRevision(client, { ...options, from }, (revision) => {
       if (revision === undefined) return done(undefined);
-      fetchPeerRow(
-        client,
-        { own: this.own, revision: { main: revision, sub: 0 }, timeoutMs: options.timeoutMs },
-        (row) =>
-          this.revisionTimes(id, Number.MAX_SAFE_INTEGER, (times) =>
-            done({ revision, row: row || undefined, times: times === 'unknown' ? undefined : times }),
-          ),
-      );
+      const first = { ...options, own: this.own, revision: { main: revision, sub: 0 } };
+      fetchPeerRow(client, first, (row) => done({ revision, row: row || undefined }));
     });
   }
 

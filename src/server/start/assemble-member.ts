@@ -7,11 +7,12 @@ import { RawNode } from '../../raft/raw-node.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { BootstrapResult } from '../bootstrap/bootstrap.ts';
 import { type DataDirPaths, UnusableDataError } from '../bootstrap/data-dir.ts';
-import { isForcedStartEntry, findRejoinableMembers } from '../bootstrap/reversible-force.ts';
+import { isForcedStartEntry, findRejoinableMembers, findUnappliedForcedRemovals } from '../fencing/raft-log.ts';
+import { hasServedIn } from '../fencing/decide.ts';
+import type { Markers } from '../fencing/markers.ts';
+import type { PeerFence } from '../fencing/peer-fence.ts';
 import { Member } from '../consensus/member.ts';
 import { nullPeerTransport, type PeerTransport } from '../consensus/peer-transport.ts';
-import { readStoredMembers } from '../membership/conf-state.ts';
-import { unappliedForcedRemovals, readForceRemovedMembers } from '../membership/force-removed.ts';
 import type { RevisionTimes } from '../times/revision-times.ts';
 import type { ServerMetrics } from '../observe/server-metrics.ts';
 import type * as PeerRoom from '../peer/peer-network.ts';
@@ -21,7 +22,8 @@ import { ensureReceivedStoreIndex } from './complete-index.ts';
 import type { openPeerTls } from './listeners.ts';
 import { durableLogFromWal, createSnapshotFiles } from './raft-files.ts';
 import { openReplicatedState } from './replicated-state.ts';
-import { verifyDataMatchesPeers, MissingRestoredDataError } from './restored-data.ts';
+import { findDataMismatch } from '../fencing/restored-data.ts';
+import { fenceMember } from './fence-member.ts';
 import type { CleanupStack } from './cleanup-stack.ts';
 
 /** etcd's raft settings. */
@@ -40,6 +42,7 @@ export interface MemberAssemblyOptions {
   readonly store: CurrentStore;
   readonly times: RevisionTimes;
   readonly state: BootstrapResult;
+  readonly markers: Markers;
   /** The module for talking to peers; undefined for a member that does not listen. */
   readonly peers: typeof PeerRoom | undefined;
   readonly peerTls: Awaited<ReturnType<typeof openPeerTls>>;
@@ -54,6 +57,7 @@ export interface AssembledMember {
   readonly transport: PeerTransport;
   /** Answers the other members. */
   readonly side: PeerRoom.PeerNetwork | undefined;
+  readonly fence: PeerFence | undefined;
 }
 
 export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack): AssembledMember {
@@ -64,9 +68,7 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   const raft = createRaftNode(server, state);
   const replicated = openReplicatedState({ server, store, backend, memberId, clusterId }, undo);
   const { cluster, lessor, auth, kv, alarms, applier, damagedRows } = replicated;
-  cluster.forceOut(
-    unappliedForcedRemovals(readForceRemovedMembers(server.disk, parts.paths.memberDir, log), state.raftInitial),
-  );
+  cluster.forceOut(findUnappliedForcedRemovals(parts.markers, state.raftInitial));
   const { entries, snapshotIndex, snapshotTerm } = state.raftInitial;
   const lastIndex = entries.at(-1)?.Index ?? 0;
   // The file of times may be left from data that was replaced. No leader has written to a new or
@@ -82,7 +84,10 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   const transport = server.transport ?? side?.transport ?? nullPeerTransport;
   // A member that joins gets everything from the others.
   const isCompared =
-    transport.revisions !== undefined && entries.length + snapshotIndex > 0 && !hasServedBefore(store, memberId);
+    transport.revisions !== undefined &&
+    entries.length + snapshotIndex > 0 &&
+    !config.skipFencing &&
+    !hasServedIn(cluster.members(), memberId);
   // A restored member begins with a snapshot, and may have taken further ones while it was refused.
   const restoredRev = snapshotIndex > 0 ? kv.currentRev : 0;
   const member: Member = new Member({
@@ -134,11 +139,11 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
     onRemoved,
     beforePublishing: isCompared
       ? (done) =>
-          void verifyDataMatchesPeers({ member, clock, transport, restoredRev }).then(done, (error: Error) => {
-            // While the members that have the data are away, others that lack it would elect a leader.
-            if (error instanceof MissingRestoredDataError) wal.markStoreDataMissing(error.message);
-            onFatal(error);
-          })
+          void findDataMismatch({ member, clock, transport, restoredRev }).then((mismatch) => {
+            if (mismatch === undefined) return done();
+            if (mismatch.isLacking) wal.markStoreDataMissing(mismatch.message);
+            onFatal(new UnusableDataError(mismatch.message));
+          }, onFatal)
       : undefined,
   });
   raft.snapshotSource = () => {
@@ -148,27 +153,18 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   };
   times.idMs = () => member.newestIdMs;
   times.clock.peerClocks = () => transport.peerClocks?.() ?? [];
-  side?.bind(member);
+  const fenced = side?.transport ?? server.fencingTransport;
+  const fence = fenced && fenceMember(parts, member, fenced);
+  undo.push(() => fence?.close());
+  if (fence !== undefined) side?.bind(member, fence);
   damagedRows.bind(member, transport);
-  return { member, raft, transport, side };
+  return { member, raft, transport, side, fence };
 }
 
-function makePeerSide({
-  server,
-  metrics,
-  paths,
-  store,
-  times,
-  state,
-  peers,
-  peerTls,
-  onFatal,
-  onRemoved,
-}: MemberAssemblyOptions): PeerRoom.PeerNetwork | undefined {
+function makePeerSide(parts: MemberAssemblyOptions): PeerRoom.PeerNetwork | undefined {
+  const { server, metrics, paths, store, times, state, peers, peerTls } = parts;
   const { config, clock, log, disk } = server;
-  const { memberId, clusterId, snapshotter, wal, raftInitial } = state;
-  const isNew = hasNeverSeenLeader(raftInitial, memberId);
-  const hasServed = hasServedBefore(store, memberId);
+  const { memberId, clusterId, snapshotter } = state;
   return peers?.createPeerNetwork({
     config,
     clock,
@@ -178,47 +174,13 @@ function makePeerSide({
     memberId,
     clusterId,
     serverVersion: etcdServerVersion,
-    memberDir: paths.memberDir,
     snapDir: paths.snapDir,
     databasePath: (index) => snapshotter.databasePath(index),
     rowCopy: (revision) => store.backend.rowCopy(revision),
     tls: peerTls,
-    times: () => times.table,
     timesFrom: (revision) => times.encoded(revision),
     buildIndex: (dir) => ensureReceivedStoreIndex(dir, server),
-    onRemoved,
-    meeting: isNew
-      ? { isNew, onRefused: () => onFatal(wal.markAllEntriesLost()) }
-      : hasServed
-        ? { isNew, onRefused: () => onFatal(rebootstrappedError(paths)) }
-        : undefined,
   });
-}
-
-/**
- * Whether a member has founded or restored a cluster, and had no leader since. The first entries have
- * term 1; those of leaders have later ones. With `--pre-vote=false`, such a member raises its own term
- * while it is alone, and has voted for nobody but itself.
- */
-export function hasNeverSeenLeader(
-  { hardState, entries, snapshotTerm }: BootstrapResult['raftInitial'],
-  memberId: MemberId,
-): boolean {
-  const lastTerm = entries.at(-1)?.Term ?? snapshotTerm;
-  return hardState.term === 1 || (lastTerm === 1 && hardState.vote === memberId);
-}
-
-function hasServedBefore({ backend }: CurrentStore, memberId: MemberId): boolean {
-  return readStoredMembers(backend).some((m) => m.id === memberId && m.clientUrls.length > 0);
-}
-
-/** The error of a member with data when the leader of its cluster has never heard of it. */
-function rebootstrappedError({ dataDir }: DataDirPaths): UnusableDataError {
-  return new UnusableDataError(
-    `the other members have founded this cluster again, without the data in ${dataDir}: most of them were started with empty data directories, or with those of a backup. ` +
-      'Nothing was changed here, and this may be the only copy of the former data. To go on with it, stop the others and see: ' +
-      `tsetcd cluster rescue ${dataDir} --dry-run. To go on with theirs, keep this directory, and start this member with an empty one`,
-  );
 }
 
 function createRaftNode(

@@ -65,8 +65,8 @@ function operatorAdvice(code: WalErrorCode): string {
     return (
       '; was the directory emptied, or replaced by an older copy? Remove this member from the cluster and add it again with an empty data directory. ' +
       'That needs a majority of the members: if too few run, start others first, or see tsetcd cluster rescue --help. ' +
-      'Remove this file instead only if all members, also those that run now, were restored from one backup, or if this copy is all that is left of the cluster: ' +
-      'then start it with --force-new-cluster'
+      'Start it with --unsafe-skip-fencing instead only if all members, also those that run now, were restored from one backup, or if this copy is all that is left of the cluster: ' +
+      'then add --force-new-cluster'
     );
   if (code === 'corrupt' || code === 'gap' || code === 'ends-early')
     return '; remove this member from the cluster and add it again with an empty data directory, or restore a snapshot';

@@ -124,7 +124,7 @@ describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (
     expect(await last.exit).toEqual({ code: 20, signal: null });
     expect(last.log).toContain('this one lacks data of it');
     // With others like it, it would serve without the backup.
-    expect(last.log).not.toContain('Remove this file instead');
+    expect(last.log).not.toContain('--unsafe-skip-fencing');
   }, 300_000);
 
   it('a restored member does not serve beside others that were founded without its data', async () => {

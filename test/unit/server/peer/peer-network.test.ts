@@ -1,5 +1,4 @@
 // The peers' side of a member, put together: what it says of itself, and that nothing of it goes on after its end.
-import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -7,7 +6,8 @@ import { MetricsRegistry } from '../../../../src/base/metrics.ts';
 import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
 import type { Member } from '../../../../src/server/consensus/member.ts';
-import { writeMemberTimestamps } from '../../../../src/server/membership/member-timestamps.ts';
+import { Markers } from '../../../../src/server/fencing/markers.ts';
+import { createPeerFence } from '../../../../src/server/fencing/peer-fence.ts';
 import { peerIdentityHeaders } from '../../../../src/server/peer/compatibility.ts';
 import { createPeerNetwork } from '../../../../src/server/peer/peer-network.ts';
 import { raftNotRunningMessage, removedSenderMessage } from '../../../../src/server/peer/transport.ts';
@@ -21,7 +21,15 @@ it('serves the member that it is bound to, until it is closed', () => {
   let threads = 0;
   disk.thread = () => (threads++, { submit: () => undefined, pending: 0, close: () => threads-- });
   disk.mkdir('member', 0o700);
-  writeMemberTimestamps(disk, 'member/forced-out', { title: '', ids: new Map([[2n, 10]]) });
+  const markers = new Markers(disk, 'member', silentLog);
+  // A time in the future is not reported: a clock is wrong.
+  markers.write(
+    'forced-out',
+    new Map([
+      [2n, 10],
+      [3n, 101],
+    ]),
+  );
   clock.now = 100_000;
   const side = createPeerNetwork({
     config: configOf(),
@@ -32,26 +40,22 @@ it('serves the member that it is bound to, until it is closed', () => {
     memberId: 1n,
     clusterId: 9n,
     serverVersion: '3.7.1',
-    memberDir: 'member',
     snapDir: 'snap',
     databasePath: String,
     rowCopy: () => undefined,
     buildIndex: () => Promise.resolve(),
-    times: () => new RevisionTimesTable(),
     timesFrom: () => [].values(),
     tls: undefined,
-    onRemoved: () => undefined,
-    meeting: undefined,
   });
   const { transport } = side;
   const message = { ...newRaftMessage(MessageType.MsgHeartbeat, 1n), from: 2n };
   expect(transport.receive(message)).toBe(raftNotRunningMessage);
   expect(transport.own.peerUrls()).toEqual(['http://localhost:2380']);
   const stepped: unknown[] = [];
-  side.bind({
+  const member = {
     memberId: 1n,
     cluster: {
-      members: () => [{}],
+      members: () => [{ clientUrls: [] }],
       member: () => ({ peerUrls: ['http://moved:1'] }),
       isRemoved: () => false,
       isDurablyRemoved: (id: bigint) => id === 3n,
@@ -59,7 +63,17 @@ it('serves the member that it is bound to, until it is closed', () => {
     step: (m: unknown) => stepped.push(m),
     clock,
     random: { u64: () => 7n },
-  } as unknown as Member);
+  } as unknown as Member;
+  const fence = createPeerFence({
+    member,
+    transport,
+    markers,
+    clock,
+    log: silentLog,
+    admission: undefined,
+    onRemoved: () => undefined,
+  });
+  side.bind(member, fence);
   expect(transport.own.peerUrls()).toEqual(['http://moved:1']);
   expect([transport.receive(message), transport.receive({ ...message, from: 3n }), stepped.length]).toEqual([
     undefined,
@@ -88,6 +102,7 @@ it('serves the member that it is bound to, until it is closed', () => {
   );
   side.handler({ method: 'POST', path: '/raft/snapshot', headers } as unknown as HttpRequest, {} as HttpResponse);
   expect(threads).toBe(1);
+  fence.close();
   side.close();
   expect([transport.receive(message), clock.step(), threads]).toEqual([raftNotRunningMessage, false, 0]);
 });

@@ -1,0 +1,88 @@
+/** Records until when this member had a leader while it had no connection with another member. */
+import type { Clock } from '../../base/clock.ts';
+import type { MemberId } from '../../raft/types.ts';
+import { byId, hasServedIn, leaderlessMs } from './decide.ts';
+import type { FencingTransport, Members, MemberTimes } from './evidence.ts';
+import type { Markers } from './markers.ts';
+
+/** How often the times on the disk are renewed, seconds. */
+const saveSeconds = 5;
+
+export interface AbsenceLogOptions {
+  readonly markers: Markers;
+  readonly clock: Pick<Clock, 'mono' | 'wall'>;
+  readonly memberId: MemberId;
+  readonly members: () => Members;
+  readonly transport: Pick<FencingTransport, 'activeSince' | 'hasEverConnected'>;
+  /** Whether there is a leader, which is connected to this member or, if it is this one, to a majority. */
+  readonly isLed: () => boolean;
+}
+
+export class AbsenceLog {
+  /** False if the member has served with others without this file: they may have had a leader at any time. */
+  readonly isComplete: boolean;
+  readonly #options: AbsenceLogOptions;
+  readonly #until: Map<MemberId, number>;
+  readonly #startedMs: number;
+  #isCreated: boolean;
+  #savedSeconds = 0;
+  /** Since when there has been a leader, monotonic ms. */
+  #leaderSinceMs: number | undefined;
+
+  constructor(options: AbsenceLogOptions) {
+    const { markers, members, memberId, clock } = options;
+    this.#options = options;
+    this.#until = markers.read('gone-on-without');
+    this.#startedMs = clock.mono();
+    this.#isCreated = markers.has('gone-on-without');
+    this.isComplete = this.#isCreated || members().length < 2 || !hasServedIn(members(), memberId);
+    // Take the space for the file while the disk has some.
+    if (this.isComplete && !this.#isCreated) this.#save();
+  }
+
+  /** For each absent member, how long ago the cluster last had a leader without it, in seconds. */
+  get secondsAgo(): MemberTimes {
+    this.update();
+    // If a time seems to lie in the future, the clock is wrong.
+    return new Map([...this.#until].map(([id, until]) => [id, Math.max(0, this.#nowSeconds - until)]));
+  }
+
+  /** For how long there has been a leader since this member started, in seconds. */
+  get secondsWithLeader(): number {
+    this.update();
+    return this.#leaderSinceMs === undefined ? 0 : (this.#options.clock.mono() - this.#leaderSinceMs) / 1000;
+  }
+
+  /** Must be called every second. */
+  update(): void {
+    const { clock, memberId, members, transport, isLed } = this.#options;
+    const [now, all, hasLeader] = [this.#nowSeconds, members(), isLed()];
+    // Members that it has not met since a recent start may have been forced because its cluster was lost.
+    const isEstablished = clock.mono() - this.#startedMs >= leaderlessMs;
+    this.#leaderSinceMs = hasLeader ? (this.#leaderSinceMs ?? clock.mono()) : undefined;
+    const before = [...this.#until.keys()].join();
+    for (const { id } of all) {
+      if (id === memberId) continue;
+      if (transport.activeSince(id) !== undefined) this.#until.delete(id);
+      else if (hasLeader && (isEstablished || transport.hasEverConnected(id))) this.#until.set(id, now);
+    }
+    // Without a member list, the store has not been read.
+    if (all.length > 0) for (const id of this.#until.keys()) if (!all.some(byId(id))) this.#until.delete(id);
+    const isDue = this.#until.size > 0 && Math.abs(now - this.#savedSeconds) >= saveSeconds;
+    if ([...this.#until.keys()].join() !== before || (hasLeader && (isDue || !this.#isCreated))) this.#save();
+  }
+
+  close(): void {
+    if (this.#until.size > 0) this.#save();
+  }
+
+  get #nowSeconds(): number {
+    return Math.floor(this.#options.clock.wall() / 1000);
+  }
+
+  #save(): void {
+    this.#savedSeconds = this.#nowSeconds;
+    this.#isCreated = true;
+    this.#options.markers.tryWrite('gone-on-without', this.#until, { sync: false });
+  }
+}

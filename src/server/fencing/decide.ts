@@ -1,0 +1,187 @@
+/**
+ * The decision table. A pure function, so that tests can stage every row; README.md explains the rows, and the
+ * simulator has an accident for each.
+ */
+import type { MemberId } from '../../raft/types.ts';
+import { hasServed } from '../membership/cluster.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
+import type { Evidence, Members, PartitionReport } from './evidence.ts';
+
+/** How long a peer may take to answer, or to apply its log after a start, ms. */
+export const peerGraceMs = 5000;
+/**
+ * How long an election may take, ms: long enough for a slow machine, and shorter than supervisors usually wait for
+ * a start.
+ */
+export const leaderlessMs = 30_000;
+/** How long a cluster may take to return when a machine needs repair, or a store is large, ms. */
+const outageMs = 10 * 60_000;
+/**
+ * Times that are apart by up to this do not show which event was later, seconds: clocks are corrected, and a
+ * member that is killed has not saved its last time.
+ */
+const slackSeconds = 10;
+
+type Action = 'accept' | 'wait' | 'ignore' | 'stop';
+
+interface Rule<E> {
+  readonly action: Action;
+  when(evidence: E): boolean;
+  /** The action is `wait` while this holds. */
+  isEarly?(evidence: E): boolean;
+}
+
+/** In each situation, the first row that applies decides. */
+export const rules = {
+  emptyStart: {
+    emptied: { action: 'stop', when: (e) => hasServedIn(e.theirs, e.memberId) },
+  },
+  dataStart: {
+    replaced: { action: 'stop', when: (e) => e.successor !== undefined },
+    copied: { action: 'stop', when: (e) => e.runningAt !== undefined },
+  },
+  forcedStart: {
+    'outdated-rescue': { action: 'stop', when: (e) => e.newerCopy !== undefined },
+    'others-serve': {
+      action: 'stop',
+      when: ({ isAtOwnAddress, serving, hasLeft, memberId }) =>
+        isAtOwnAddress && serving !== undefined && (hasLeft || (serving.theirs?.some(byId(memberId)) ?? true)),
+    },
+    'quorum-possible': {
+      action: 'stop',
+      when: ({ isAtOwnAddress, serving, running, own, memberId }) =>
+        isAtOwnAddress &&
+        serving === undefined &&
+        running.length > 0 &&
+        isMajority(voters([...running, ...own.filter(byId(memberId))]).length, own),
+    },
+    'others-ran': { action: 'stop', when: (e) => e.earlier === 'unknown' || (e.earlier === 'stopped' && !e.hasFlag) },
+  },
+  message: {
+    'silent-peer': {
+      action: 'wait',
+      when: (e) => e.theirs === undefined && (e.wasDoubted || e.elapsedMs < peerGraceMs),
+    },
+    'known-as-served': { action: 'stop', when: (e) => e.role === 'peer' && hasServedIn(e.theirs, e.memberId) },
+    'former-member': {
+      action: 'wait',
+      when: (e) => e.witnesses.length > 0 && isMajority(1 + e.witnesses.filter(listsAsNew(e.peerId)).length, e.own),
+    },
+    'foreign-leader': {
+      action: 'stop',
+      // A leader does not list a member that was removed, which learns that from a notice.
+      when: (e) => e.role === 'leader' && !e.hadLeader && listsAsNew(e.memberId)(e.theirs),
+      isEarly: (e) => e.elapsedMs < peerGraceMs,
+    },
+    'emptied-voter': {
+      action: 'wait',
+      // If nobody else has data, or if most have lost theirs, the data here is the best that is left.
+      when: ({ role, emptied, peerId, memberId, own }) =>
+        role === 'voter' &&
+        emptied.has(peerId) &&
+        voters(own).some((m) => m.id !== memberId && !emptied.has(m.id)) &&
+        !isMajority(emptied.size, own),
+    },
+    'foreign-write': { action: 'stop', when: (e) => missedFirstStart(e) && e.write === 'missing' },
+    'unverifiable-write': {
+      action: 'wait',
+      // Only the members of a bootstrap or restore have a name before they serve.
+      when: (e) =>
+        missedFirstStart(e) &&
+        e.write === 'compacted' &&
+        e.theirs?.some((m) => m.name !== '' && !hasServed(m)) === true,
+    },
+    'unaware-voter': { action: 'wait', when: (e) => missedFirstStart(e) && e.elapsedMs < leaderlessMs },
+  },
+  caller: {
+    'alone-by-choice': { action: 'ignore', when: (e) => e.isAloneByChoice },
+    'alone-by-mistake': { action: 'stop', when: () => true },
+  },
+  notice: {
+    'diverged-peer': { action: 'ignore', when: (e) => e.isDiverged },
+    'has-leader': { action: 'ignore', when: (e) => (e.isEstablished || e.isSuspect) && e.hasOtherLeader },
+    'minority-notice': {
+      action: 'wait',
+      when: (e) =>
+        (e.isEstablished || e.isSuspect) &&
+        !isMajority(e.senders, e.own) &&
+        e.senders < voters(e.own).filter((m) => m.id !== e.memberId).length &&
+        e.elapsedMs < (e.isSuspect ? outageMs : leaderlessMs),
+    },
+    'forced-while-led': { action: 'ignore', when: (e) => wasForcedWhileLed(e, e.peerId) },
+    'possibly-forced': {
+      action: 'wait',
+      when: (e) =>
+        !e.isSuspect && (findForcingMember(e) === undefined ? ledWithout(e, e.peerId).length > 0 : !e.hasAbsenceLog),
+    },
+    removed: { action: 'stop', when: () => true },
+  },
+  firstService: {
+    'lacks-backup': { action: 'stop', when: (e) => e.newest > e.revision },
+    'leader-lacks-backup': {
+      action: 'stop',
+      // While clients write, a leader may stay behind. If it has the same rows up to the backup, it has the backup.
+      when: (e) => e.restoredRev > 0 && !e.isLeader && (e.theirs ?? Infinity) < e.revisionBefore && e.hash !== 'equal',
+      isEarly: (e) => e.elapsedMs < peerGraceMs,
+    },
+    'minority-restored': {
+      action: 'stop',
+      when: (e) =>
+        e.restoredRev > 0 &&
+        e.theirs !== undefined &&
+        !e.hasMajorityRestored &&
+        (e.elapsedMs < peerGraceMs || (e.isLeader && e.hasEmptyPeers)),
+      isEarly: (e) => e.emptyFollowerMs < peerGraceMs,
+    },
+    'other-backup': { action: 'stop', when: (e) => e.hash === 'different' },
+  },
+} satisfies { readonly [S in keyof Evidence]: Readonly<Record<string, Rule<Evidence[S]>>> };
+
+export interface Verdict<S extends keyof Evidence> {
+  readonly action: Action;
+  /** The row that has decided; undefined for `accept`. */
+  readonly rule: keyof (typeof rules)[S] | undefined;
+}
+
+export function decide<S extends keyof Evidence>(situation: S, evidence: Evidence[S]): Verdict<S> {
+  const rows = Object.entries(rules[situation]) as [Verdict<S>['rule'], Rule<Evidence[S]>][];
+  const [rule, row] = rows.find(([, candidate]) => candidate.when(evidence)) ?? [];
+  return { action: row?.isEarly?.(evidence) === true ? 'wait' : (row?.action ?? 'accept'), rule };
+}
+
+export const byId = (id: MemberId) => (m: ClusterMember) => m.id === id;
+export const voters = (members: Members): Members => members.filter((m) => !m.isLearner);
+export const isMajority = (count: number, members: Members): boolean => count > voters(members).length / 2;
+export const hasServedIn = (list: Members | undefined, id: MemberId): boolean => hasServed(list?.find(byId(id)));
+/** Whether a list has this member as one that has never served. */
+export const listsAsNew = (id: MemberId) => (list: Members | undefined) =>
+  list?.some((m) => m.id === id && !hasServed(m)) === true;
+
+/** Whether a voter has served, and does not know that this member has. */
+export const missedFirstStart = (e: Pick<Evidence['message'], 'role' | 'theirs' | 'peerId' | 'memberId'>): boolean =>
+  e.role === 'voter' && hasServedIn(e.theirs, e.peerId) && !hasServedIn(e.theirs, e.memberId);
+
+/**
+ * The member that removed this one when it was forced after the cluster had been lost. It need not be the sender:
+ * members that have joined it since say the same.
+ */
+export const findForcingMember = (e: Evidence['notice']): MemberId | undefined =>
+  [...e.reports].find(([id, { forcedOut }]) => forcedOut.has(e.memberId) && !wasForcedWhileLed(e, id))?.[0];
+
+/** The reports of members that had a leader without this one. */
+const ledWithout = ({ reports }: Evidence['notice'], id: MemberId): PartitionReport[] =>
+  [...reports.values()].filter(({ goneOnWithout }) => goneOnWithout.has(id));
+
+function wasForcedWhileLed(e: Evidence['notice'], id: MemberId): boolean {
+  const forced = e.reports.get(id);
+  const forcedAgo = forced?.forcedOut.get(e.memberId);
+  if (forced === undefined || forcedAgo === undefined) return false;
+  if (e.secondsWithLeader > forcedAgo + 1) return true;
+  return ledWithout(e, id).some(({ goneOnWithout, nowSeconds }) => {
+    const ledAgo = goneOnWithout.get(id) ?? Infinity;
+    // A clock may be wrong while a machine starts, so either measure is enough to keep this member running.
+    const mayBeLaterByAge = ledAgo <= forcedAgo + slackSeconds;
+    const mayBeLaterByDate = nowSeconds - ledAgo + slackSeconds >= forced.nowSeconds - forcedAgo;
+    return mayBeLaterByAge || mayBeLaterByDate;
+  });
+}

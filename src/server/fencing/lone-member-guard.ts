@@ -1,0 +1,125 @@
+/**
+ * Guards a member that is alone in its cluster and is called by a member that it does not know.
+ *
+ * A founder that lost its disk after its cluster grew, or got an old copy back, knows nobody to ask, but the others
+ * keep calling it. So do the members of the former cluster after a restore or a forced start. They are refused
+ * for ever: when this cluster has grown again, this member's vote could otherwise make one of them the leader.
+ */
+import type { Log } from '../../base/log.ts';
+import type { RaftConfig } from '../../raft/machine.ts';
+import type { MemberId } from '../../raft/types.ts';
+import type { ClusterMembership } from '../membership/cluster.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
+import type { MemberIdentity, RemoteClusterSource } from '../membership/remote-cluster.ts';
+import { decide, hasServedIn } from './decide.ts';
+import type { Markers } from './markers.ts';
+import { wasRestored } from './raft-log.ts';
+
+/** How long to wait for the answer of a caller, ms. */
+const callerProbeTimeoutMs = 1000;
+/** Maximum number of callers that are asked; more than a cluster has members. */
+const callersMax = 64;
+
+type Headers = Pick<ReadonlyMap<string, string>, 'get'>;
+
+export interface LocalMemberInfo extends MemberIdentity {
+  readonly cluster: Pick<ClusterMembership, 'members' | 'isRemoved'>;
+  /** The number of members in its configuration if that describes a new cluster, else 0. */
+  readonly founders: number;
+  /** Whether the operator has asked for this start: `--force-new-cluster` with data, or `--unsafe-skip-fencing`. */
+  readonly isForced: boolean;
+  readonly raft: Pick<RaftConfig['initial'], 'hardState' | 'snapshotTerm'>;
+  readonly onStop: () => void;
+}
+
+export class LoneMemberGuard {
+  readonly #remote: Pick<RemoteClusterSource, 'members'> | undefined;
+  readonly #markers: Markers;
+  readonly #log: Pick<Log, 'warn'>;
+  readonly #former: Set<MemberId>;
+  /** Calls that came before this member knew its ids. */
+  readonly #earlyRequests: Headers[] = [];
+  /** By the ids and peer URLs of the callers. Undefined: to be asked when this member has started. */
+  readonly #callers = new Map<string, Promise<void> | undefined>();
+  #own: LocalMemberInfo | undefined;
+  #isAloneByChoice: boolean;
+  #hasStarted = false;
+  #hasHadOthers = false;
+
+  constructor(remote: Pick<RemoteClusterSource, 'members'> | undefined, markers: Markers, log: Pick<Log, 'warn'>) {
+    this.#remote = remote;
+    this.#markers = markers;
+    this.#log = log;
+    this.#former = new Set(markers.read('sole-by-choice').keys());
+    this.#isAloneByChoice = markers.has('sole-by-choice');
+  }
+
+  /** Sets the ids and members with which this member starts. */
+  recovered(own: LocalMemberInfo): void {
+    const [first, second] = own.cluster.members();
+    this.#own = own;
+    this.#hasHadOthers = first === undefined ? own.founders !== 1 : first.id !== own.memberId || second !== undefined;
+    // At its first start, a restored member has nothing to lose yet, and stops if others run.
+    this.#isAloneByChoice ||= own.isForced || (wasRestored(own.raft) && own.raft.hardState.term > 1);
+    for (const headers of this.#earlyRequests.splice(0)) this.refuses({ headers });
+  }
+
+  /** Whether to refuse a request at the peer port. An unknown caller is asked whether this member has served. */
+  refuses({ headers }: { readonly headers: Headers }): boolean {
+    const own = this.#own;
+    if (own === undefined) {
+      if (this.#earlyRequests.length < callersMax) this.#earlyRequests.push(headers);
+      return true;
+    }
+    const from = headers.get('x-server-from') ?? '';
+    if (!/^[0-9a-f]{1,16}$/.test(from)) return false;
+    const id = BigInt(`0x${from}`);
+    if (this.#former.has(id)) return true;
+    if (!this.#isAlone(own) || headers.get('x-etcd-cluster-id') !== formatIdAsHex(own.clusterId)) return false;
+    if (id === own.memberId || own.cluster.isRemoved(id)) return false;
+    const caller = `${from} ${headers.get('x-peerurls') ?? ''}`;
+    const isNew = !this.#callers.has(caller) && this.#callers.size < callersMax;
+    if (isNew) this.#callers.set(caller, this.#hasStarted ? this.#probeCaller(own, caller) : undefined);
+    return true;
+  }
+
+  /** Must be awaited when this member has applied its log, which may add others, and before it serves clients. */
+  async started(): Promise<void> {
+    const own = this.#own;
+    this.#hasStarted = true;
+    if (own === undefined || !this.#isAlone(own)) return;
+    for (const caller of this.#callers.keys()) this.#callers.set(caller, this.#probeCaller(own, caller));
+    await Promise.all(this.#callers.values());
+  }
+
+  /** Must be called when the member begins to serve clients: from then on, it may have writes that nobody else has. */
+  serves(): void {
+    if (this.#own?.cluster.members().length !== 1) return;
+    this.#isAloneByChoice ||= wasRestored(this.#own.raft);
+    if (this.#isAloneByChoice && !this.#markers.has('sole-by-choice'))
+      this.#markers.tryWrite('sole-by-choice', this.#former);
+  }
+
+  #isAlone({ cluster }: LocalMemberInfo): boolean {
+    return !(this.#hasHadOthers ||= cluster.members().length > 1);
+  }
+
+  async #probeCaller(own: LocalMemberInfo, caller: string): Promise<void> {
+    const [from = '', urls = ''] = caller.split(' ');
+    const list = urls.split(',').filter((url) => /^(https?|unixs?):\/\/\S+$/.test(url));
+    const found = await this.#remote?.members(list, callerProbeTimeoutMs, true);
+    // Ask again at the next call: the other member may have just started.
+    if (found?.clusterId !== own.clusterId || !hasServedIn(found.members, own.memberId))
+      return void this.#callers.delete(caller);
+    if (!this.#isAlone(own)) return;
+    const { action } = decide('caller', { isAloneByChoice: this.#isAloneByChoice });
+    if (action === 'stop') own.onStop();
+    if (action !== 'ignore') return;
+    this.#log.warn(
+      'refusing a member of the former cluster, which runs with its old data: this one was restored or forced to go on alone. ' +
+        'Stop that one, and let it join with an empty data directory',
+      { 'remote-peer-id': from, 'peer-urls': urls },
+    );
+    this.#markers.tryWrite('sole-by-choice', this.#former.add(BigInt(`0x${from}`)));
+  }
+}

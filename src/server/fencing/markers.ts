@@ -1,0 +1,98 @@
+/** Reads and writes the marker files in a member's directory: a title, then one line for each member. */
+import { utf8Bytes } from '../../base/bytes.ts';
+import type { Disk } from '../../base/disk.ts';
+import type { Log } from '../../base/log.ts';
+import { replaceFile } from '../../base/replace-file.ts';
+import type { MemberId } from '../../raft/types.ts';
+import { readFileHeadText, tryUnlink } from '../../store/files.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
+import type { MemberTimes } from './evidence.ts';
+
+const titles = {
+  'sole-by-choice': 'restored, or started with --force-new-cluster. Refused members of the former cluster:',
+  'forced-out': 'removed when this member was forced to go on alone, and when, in seconds since 1970:',
+  'others-ran': 'ran when this member was to force a new cluster:',
+  'gone-on-without': 'members without which the others had a leader, and until when, in seconds since 1970:',
+  'split-off':
+    'forced to go on alone while the others had a leader, and not believed when they say that this member was removed:',
+};
+type MarkerName = keyof typeof titles;
+export const markerFileNames = Object.keys(titles) as readonly MarkerName[];
+
+/** Longest file that is read, in bytes: enough for some hundred members. */
+const fileBytesMax = 16_384;
+/** Size of the absence log, in bytes. It is padded and overwritten in place, which works on a full disk. */
+const reservedBytes = 1024;
+
+export class Markers {
+  readonly #disk: Disk;
+  readonly #dir: string;
+  readonly #log: Pick<Log, 'warn'>;
+  readonly #warned = new Set<MarkerName>();
+
+  constructor(disk: Disk, memberDir: string, log: Pick<Log, 'warn'>) {
+    this.#disk = disk;
+    this.#dir = memberDir;
+    this.#log = log;
+  }
+
+  has(name: MarkerName): boolean {
+    return this.#disk.stat(`${this.#dir}/${name}`)?.isDirectory === false;
+  }
+
+  /** The members in a file, with their times or 0. Empty if it cannot be read: the member must start all the same. */
+  read(name: MarkerName): Map<MemberId, number> {
+    const path = `${this.#dir}/${name}`;
+    try {
+      if (this.#disk.stat(path) === undefined) return new Map();
+      return parseMemberTimes(readFileHeadText(this.#disk, path, fileBytesMax).split('\n'));
+    } catch (error) {
+      // The members in this one would be let in again.
+      if (name === 'sole-by-choice') throw error;
+      this.#log.warn('failed to read a marker file; continuing without it', { path, error: String(error) });
+      return new Map();
+    }
+  }
+
+  /** @param sync  false while the member serves, since a sync could hold it up. @throws DiskError */
+  write(name: MarkerName, members: MemberTimes | ReadonlySet<MemberId>, { sync = true } = {}): void {
+    const path = `${this.#dir}/${name}`;
+    const lines = 'get' in members ? formatMemberTimes(members) : [...members].map(formatIdAsHex);
+    const text = [titles[name], ...lines, ''].join('\n');
+    if (name !== 'gone-on-without') return replaceFile(this.#disk, path, utf8Bytes(text), { durable: sync });
+    const file = this.#disk.open(path, { write: true, create: true });
+    try {
+      file.write(utf8Bytes(text.padEnd(Math.max(reservedBytes, file.size()), '\n')), 0);
+    } finally {
+      file.close();
+    }
+  }
+
+  /** @throws DiskError */
+  remove(name: MarkerName): void {
+    if (this.has(name)) this.#disk.unlink(`${this.#dir}/${name}`);
+  }
+
+  /** Like `write`, but a failure is only logged, once for each file. */
+  tryWrite(...[name, ...rest]: Parameters<Markers['write']>): void {
+    const path = `${this.#dir}/${name}`;
+    try {
+      this.write(name, ...rest);
+    } catch (error) {
+      // Outdated times would say that the cluster has had no leader since.
+      if (name === 'gone-on-without') tryUnlink(this.#disk, path);
+      const message = 'failed to write a marker file: after a restart, this member may misjudge its peers';
+      if (!this.#warned.has(name)) this.#log.warn(message, { path, error: String(error) });
+      this.#warned.add(name);
+    }
+  }
+}
+
+/** The lines of a marker file; the headers of a partition report have the same, joined by commas. */
+export const formatMemberTimes = (times: MemberTimes): string[] =>
+  [...times].map(([id, seconds]) => `${formatIdAsHex(id)} ${seconds}`);
+
+export function parseMemberTimes(lines: readonly string[]): Map<MemberId, number> {
+  const found = lines.map((line) => /^([0-9a-f]{1,16})(?: (\d{1,12}))?$/.exec(line));
+  return new Map(found.flatMap((m) => (m === null ? [] : [[BigInt(`0x${m[1]}`), Number(m[2] ?? 0)]])));
+}

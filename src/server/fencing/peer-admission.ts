@@ -1,0 +1,166 @@
+/** Holds back the first raft messages of a peer until it has reported which members it knows. */
+import { equalBytes } from '../../base/bytes.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Log } from '../../base/log.ts';
+import { type MemberId, type Message, MessageType } from '../../raft/types.ts';
+import { type Revision, StoreCorruptError } from '../../store/backend.ts';
+import { hasServed } from '../membership/cluster.ts';
+import { decide, hasServedIn, listsAsNew, missedFirstStart, type Verdict, voters } from './decide.ts';
+import type { Evidence, FencingTransport, Members, PeerNewestWrite } from './evidence.ts';
+
+/** Maximum number of messages that wait for one answer. Raft sends again what is dropped. */
+const waitingMax = 64;
+
+type Role = Evidence['message']['role'];
+
+export interface PeerAdmissionOptions {
+  readonly memberId: MemberId;
+  /** True for a member that has never seen a leader, false for one that has served. */
+  readonly isNew: boolean;
+  readonly clock: Pick<Clock, 'mono'>;
+  readonly log: Pick<Log, 'warn'>;
+  readonly transport: Pick<FencingTransport, 'requestMembers' | 'newestWrite'>;
+  readonly members: () => Members;
+  readonly hasLeader: () => boolean;
+  readonly revision: () => number;
+  /** See `LogBackend.rowCopy`. */
+  readonly rowCopy: (revision: Revision) => Uint8Array | undefined;
+  readonly step: (m: Message) => void;
+  /** Called once. No message is accepted after that. */
+  readonly onStop: () => void;
+}
+
+interface Check {
+  readonly sinceMs: number;
+  state: 'idle' | 'asking' | 'accepted';
+  wasDoubted: boolean;
+  readonly waiting: Message[];
+}
+
+export class PeerAdmission {
+  readonly #options: PeerAdmissionOptions;
+  /** By role and id. */
+  readonly #checks = new Map<string, Check>();
+  readonly #emptied = new Set<MemberId>();
+  #hadLeader = false;
+  #isStopped = false;
+
+  constructor(options: PeerAdmissionOptions) {
+    this.#options = options;
+  }
+
+  step(m: Message): void {
+    if (this.#isStopped) return;
+    const { isNew, clock, step } = this.#options;
+    const role = isNew ? 'peer' : senderRole(m);
+    if (role === undefined || !this.#needsCheck(m.from, role)) return step(m);
+    const key = `${role} ${m.from}`;
+    const check = this.#checks.get(key) ?? { sinceMs: clock.mono(), state: 'idle', wasDoubted: false, waiting: [] };
+    this.#checks.set(key, check);
+    if (check.state === 'accepted') return step(m);
+    if (check.waiting.length < waitingMax) check.waiting.push(m);
+    if (check.state === 'idle') void this.#check(m.from, role, check);
+  }
+
+  close(): void {
+    this.#isStopped = true;
+  }
+
+  #needsCheck(peerId: MemberId, role: Role): boolean {
+    this.#hadLeader ||= this.#options.hasLeader();
+    return (!this.#hadLeader && role !== 'candidate') || this.#mayBeFormerMember(peerId, role);
+  }
+
+  /** A member of a former cluster may want to lead at any time. */
+  #mayBeFormerMember(peerId: MemberId, role: Role): boolean {
+    return (role === 'leader' || role === 'candidate') && listsAsNew(peerId)(this.#options.members());
+  }
+
+  async #check(peerId: MemberId, role: Role, check: Check): Promise<void> {
+    const { memberId, clock, log, members, step, onStop } = this.#options;
+    check.state = 'asking';
+    const answers = await this.#gather(peerId, role);
+    const waiting = check.waiting.splice(0);
+    if (this.#isStopped) return;
+    // With a leader, this member may have published itself meanwhile.
+    const isNeeded = this.#needsCheck(peerId, role);
+    const history = { hadLeader: this.#hadLeader, wasDoubted: check.wasDoubted, emptied: this.#emptied };
+    const elapsedMs = clock.mono() - check.sinceMs;
+    const evidence = { ...answers, ...history, memberId, peerId, role, own: members(), elapsedMs };
+    const { action, rule } = decide('message', evidence);
+    check.state = !isNeeded || action === 'accept' ? 'accepted' : 'idle';
+    if (check.state === 'accepted') for (const m of waiting) step(m);
+    else if (action === 'stop') {
+      this.#isStopped = true;
+      onStop();
+    } else if (answers.theirs !== undefined && !check.wasDoubted) {
+      check.wasDoubted = true;
+      log.warn(describeDoubt(rule), { 'remote-peer-id': peerId });
+    }
+  }
+
+  async #gather(peerId: MemberId, role: Role): Promise<Pick<Evidence['message'], 'theirs' | 'write' | 'witnesses'>> {
+    const { memberId, members, transport } = this.#options;
+    const ask = (id: MemberId): Promise<Members | undefined> =>
+      new Promise((resolve) => transport.requestMembers(id, resolve));
+    const theirs = await ask(peerId);
+    if (role === 'voter' && theirs !== undefined) {
+      if (hasServedIn(voters(members()), peerId) && !theirs.some(hasServed)) this.#emptied.add(peerId);
+      else this.#emptied.delete(peerId);
+    }
+    if (hasServedIn(theirs, peerId) && this.#mayBeFormerMember(peerId, role)) {
+      const others = voters(members()).filter(({ id }) => id !== memberId && id !== peerId);
+      return { theirs, write: 'unknown', witnesses: await Promise.all(others.map(({ id }) => ask(id))) };
+    }
+    const write = missedFirstStart({ role, theirs, peerId, memberId })
+      ? await this.#findNewestWrite(peerId)
+      : 'unknown';
+    // The peer may have caught up meanwhile. Only if it has not, the write is from before this member's first start.
+    const now = write === 'missing' || write === 'compacted' ? await ask(peerId) : theirs;
+    return { theirs: now ?? theirs, write: now === undefined ? 'unknown' : write, witnesses: [] };
+  }
+
+  /** All members of one cluster have the same bytes for a row. */
+  async #findNewestWrite(peerId: MemberId): Promise<Evidence['message']['write']> {
+    const { transport, revision, rowCopy } = this.#options;
+    const newest = await new Promise<PeerNewestWrite | undefined>((resolve) =>
+      transport.newestWrite(peerId, revision() + 1, resolve),
+    );
+    if (newest === undefined || this.#isStopped) return 'unknown';
+    if (newest.revision > revision()) return 'missing';
+    // Revision 1 is the empty store.
+    if (newest.row === undefined || newest.revision <= 1) return 'unknown';
+    try {
+      const row = rowCopy({ main: newest.revision, sub: 0 });
+      return row === undefined ? 'compacted' : equalBytes(row, newest.row) ? 'present' : 'missing';
+    } catch (error) {
+      if (!(error instanceof StoreCorruptError)) throw error;
+      return 'compacted';
+    }
+  }
+}
+
+function senderRole({ type, reject }: Message): Role | undefined {
+  if (type === MessageType.MsgApp || type === MessageType.MsgHeartbeat || type === MessageType.MsgSnap) return 'leader';
+  if (type === MessageType.MsgPreVote || type === MessageType.MsgVote) return 'candidate';
+  return !reject && (type === MessageType.MsgPreVoteResp || type === MessageType.MsgVoteResp) ? 'voter' : undefined;
+}
+
+function describeDoubt(rule: Verdict<'message'>['rule']): string {
+  if (rule === 'emptied-voter')
+    return (
+      'another member has lost its data, so its vote does not count: others, which are away, may have writes that this one lacks. Start those. ' +
+      'If they are gone for good, stop this member and that one, and go on with the data that is left: tsetcd cluster rescue'
+    );
+  if (rule === 'former-member')
+    return (
+      'another member runs with the data of a former cluster, from before a restore, and must not lead this one. ' +
+      'Stop it, keep its directory if you may need it, and replace that member: tsetcd cluster replace'
+    );
+  if (rule === 'unverifiable-write')
+    return (
+      'another member has writes from before this one first served, and may belong to a cluster that was bootstrapped again, so its vote does not count. ' +
+      'Start the other members. If it was only down since then, start this one with --unsafe-skip-fencing'
+    );
+  return 'another member does not know that this one has served; it may have lost its data, so its vote counts only if no leader appears for half a minute';
+}

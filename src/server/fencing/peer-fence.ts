@@ -1,0 +1,71 @@
+/** Stands between a running member and its transport: every raft message and removal notice passes here. */
+import type { Clock } from '../../base/clock.ts';
+import type { Log } from '../../base/log.ts';
+import { type MemberId, type Message, noMemberId } from '../../raft/types.ts';
+import type { Member } from '../consensus/member.ts';
+import { AbsenceLog } from './absence-log.ts';
+import { isMajority, voters } from './decide.ts';
+import type { FencingTransport, Members, PartitionReport } from './evidence.ts';
+import type { Markers } from './markers.ts';
+import { PeerAdmission, type PeerAdmissionOptions } from './peer-admission.ts';
+import { RemovalNoticeHandler, type RemovalNoticeHandlerOptions } from './removal-notices.ts';
+
+const updateIntervalMs = 1000;
+
+export interface PeerFenceOptions extends Pick<RemovalNoticeHandlerOptions, 'onRemoved'> {
+  readonly member: Pick<Member, 'memberId' | 'leader' | 'cluster' | 'kv' | 'step'>;
+  readonly transport: FencingTransport;
+  readonly markers: Markers;
+  readonly clock: Pick<Clock, 'mono' | 'wall' | 'every'>;
+  readonly log: Log;
+  /** Undefined if messages are not checked: the member is joining, or fencing is skipped. */
+  readonly admission: Pick<PeerAdmissionOptions, 'isNew' | 'rowCopy' | 'onStop'> | undefined;
+}
+
+export interface PeerFence {
+  readonly step: (m: Message) => void;
+  /** Handles a peer's notice that this member was removed. */
+  readonly removed: (from: MemberId) => void;
+  readonly report: () => PartitionReport;
+  close(): void;
+}
+
+export function createPeerFence(options: PeerFenceOptions): PeerFence {
+  const { member, transport, markers, clock } = options;
+  const { memberId } = member;
+  const members = (): Members => member.cluster.members();
+  const isConnected = (id: MemberId): boolean => id === memberId || transport.activeSince(id) !== undefined;
+  // A learner never forgets its leader, and a leader that was cut off notices that only after a while.
+  const leader = (): MemberId => (isConnected(member.leader) ? member.leader : noMemberId);
+  const isFollowed = (): boolean => isMajority(voters(members()).filter((m) => isConnected(m.id)).length, members());
+  const isLed = (): boolean => leader() !== noMemberId && (leader() !== memberId || isFollowed());
+  const common = { ...options, memberId, members };
+  const absences = new AbsenceLog({ ...common, isLed });
+  const forcedOut = markers.read('forced-out');
+  const report = (): PartitionReport => {
+    const nowSeconds = clock.wall() / 1000;
+    // A time in the future shows that this clock is or was wrong; nothing is known then.
+    const ages = [...forcedOut].map(([id, at]) => [id, Math.floor(nowSeconds) - at] as const);
+    return { forcedOut: new Map(ages.filter(([, ago]) => ago >= 0)), goneOnWithout: absences.secondsAgo, nowSeconds };
+  };
+  const notices = new RemovalNoticeHandler({ ...common, leader, absences, report });
+  const step = (m: Message): void => member.step(m);
+  const hasLeader = (): boolean => member.leader !== noMemberId;
+  const revision = (): number => member.kv.currentRev;
+  const admission =
+    options.admission && new PeerAdmission({ ...common, ...options.admission, hasLeader, revision, step });
+  const timer = clock.every(updateIntervalMs, () => {
+    absences.update();
+    notices.forgetRejoined();
+  });
+  return {
+    step: admission === undefined ? step : (m) => admission.step(m),
+    removed: (from) => notices.received(from),
+    report,
+    close() {
+      timer.cancel();
+      admission?.close();
+      absences.close();
+    },
+  };
+}

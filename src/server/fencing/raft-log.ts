@@ -1,0 +1,97 @@
+/** What a member's raft log shows about its past: whether it is new, restored, or was forced to form a new cluster. */
+import { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
+import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
+import type { RaftConfig } from '../../raft/machine.ts';
+import { ConfChangeType, type Entry, EntryType, type MemberId } from '../../raft/types.ts';
+import { isV2Request } from '../apply/v2-request.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
+import { decodeMemberContext } from '../membership/member-json.ts';
+import type { Markers } from './markers.ts';
+
+type RaftLog = RaftConfig['initial'];
+
+/** Only a restore makes a snapshot of term 1: the first leader of a cluster has a later term. */
+export const wasRestored = ({ snapshotTerm }: Pick<RaftLog, 'snapshotTerm'>): boolean => snapshotTerm === 1;
+
+/**
+ * Whether a member has bootstrapped or restored a cluster, and had no leader since. With `--pre-vote=false`, such a
+ * member raises its own term while it is alone, and has voted for nobody but itself.
+ */
+export function hasNeverSeenLeader({ hardState, entries, snapshotTerm }: RaftLog, memberId: MemberId): boolean {
+  const lastTerm = entries.at(-1)?.Term ?? snapshotTerm;
+  return hardState.term === 1 || (lastTerm === 1 && hardState.vote === memberId);
+}
+
+/** Records whom the entries of a forced start remove, and when. @throws DiskError */
+export function recordForcedRemovals(markers: Markers, added: readonly Entry[], nowMs: number): void {
+  const removed = findRemovals(added).map(({ nodeId }) => [nodeId, Math.floor(nowMs / 1000)] as const);
+  // With the flag left in its settings, a member that is alone already is forced again at each start.
+  if (removed.length > 0) markers.write('forced-out', new Map([...markers.read('forced-out'), ...removed]));
+}
+
+/** The members that a forced start has removed in the log, and that the store still contains. */
+export function findUnappliedForcedRemovals(
+  markers: Pick<Markers, 'read'>,
+  { entries, hardState, applied }: Pick<RaftLog, 'entries' | 'hardState' | 'applied'>,
+): readonly MemberId[] {
+  const forcedOut = markers.read('forced-out');
+  const ahead = forcedOut.size === 0 ? [] : entries.filter(({ Index }) => Index > applied && Index <= hardState.commit);
+  return findRemovals(ahead).flatMap(({ nodeId }) => (forcedOut.has(nodeId) ? nodeId : []));
+}
+
+function findRemovals(entries: readonly Entry[]): ReturnType<typeof ConfChangeCodec.decode>[] {
+  const changes = entries
+    .filter((e) => e.Type === EntryType.EntryConfChange)
+    .map((e) => ConfChangeCodec.decode(e.Data));
+  return changes.filter(({ type }) => type === ConfChangeType.ConfChangeRemoveNode);
+}
+
+/**
+ * Returns the members that this one has removed to go on alone, if nothing was written in its cluster
+ * since: it can still return to them without losing anything. Read from the log, since the store forgets
+ * them early, and may lie in another directory than the log.
+ */
+export function findRejoinableMembers(entries: readonly Entry[]): readonly ClusterMember[] {
+  const since = entries.slice(entries.findLastIndex((entry) => !isForcedStartEntry(entry)) + 1);
+  return findRemovals(since).map(({ nodeId, context }) =>
+    // An etcd and older releases do not say where the member was.
+    context.length > 0
+      ? decodeMemberContext(context).member
+      : { id: nodeId, name: '', peerUrls: [], clientUrls: [], isLearner: false },
+  );
+}
+
+/**
+ * Requests that cost nothing when the others never get them: reads, and what a leader does by itself, such
+ * as ending a lease whose time is over. A client may also ask for some of the latter, but the others come
+ * to the same.
+ */
+const discardableRequests: ReadonlySet<string> = new Set<keyof InternalRaftRequest>([
+  'ID',
+  'header',
+  'range',
+  'authenticate',
+  'authStatus',
+  'authUserGet',
+  'authUserList',
+  'authRoleGet',
+  'authRoleList',
+  'clusterVersionSet',
+  'clusterMemberAttrSet',
+  'downgradeVersionTest',
+  'leaseRevoke',
+  'leaseCheckpoint',
+  'compaction',
+  'alarm',
+]);
+
+/** Whether a member that goes on alone may have this entry although nobody has written anything there. */
+export function isForcedStartEntry({ Type, Data }: Entry): boolean {
+  if (Type === EntryType.EntryConfChange) return ConfChangeCodec.decode(Data).id === 0n;
+  if (Type !== EntryType.EntryNormal) return false;
+  // A new leader begins with an empty entry; etcd 3.5 announced itself by the former API.
+  if (Data.length === 0 || isV2Request(Data)) return true;
+  return Object.entries(InternalRaftRequest.decode(Data)).every(
+    ([name, value]) => value === undefined || discardableRequests.has(name),
+  );
+}

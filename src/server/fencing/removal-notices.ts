@@ -1,0 +1,133 @@
+/**
+ * Handles peers that say that this member was removed. A member that was forced to form a new cluster says so to
+ * all others: rightly if the majority was lost, and wrongly if it was only cut off.
+ */
+import type { Clock } from '../../base/clock.ts';
+import type { Log } from '../../base/log.ts';
+import { type MemberId, noMemberId } from '../../raft/types.ts';
+import type { AbsenceLog } from './absence-log.ts';
+import { decide, findForcingMember, leaderlessMs } from './decide.ts';
+import type { Evidence, FencingTransport, Members, PartitionReport } from './evidence.ts';
+import type { Markers } from './markers.ts';
+
+/**
+ * How long a connection must last to prove that both sides are in one cluster, ms. A leader disconnects a removed
+ * member as soon as it has applied that, and a forced etcd connects for a moment before it removes the others.
+ */
+const connectedMs = 10_000;
+
+export interface RemovalNoticeHandlerOptions {
+  readonly memberId: MemberId;
+  readonly clock: Pick<Clock, 'mono'>;
+  readonly log: Pick<Log, 'warn'>;
+  readonly markers: Markers;
+  readonly transport: Pick<FencingTransport, 'requestPartitionReport' | 'activeSince'>;
+  /** The leader to which this member is connected, or `noMemberId`. */
+  readonly leader: () => MemberId;
+  readonly members: () => Members;
+  readonly absences: Pick<AbsenceLog, 'secondsWithLeader' | 'isComplete'>;
+  readonly report: () => PartitionReport;
+  /** `forcedBy`: the forced member that has removed this one; `noMemberId` if nobody says so. */
+  readonly onRemoved: (forcedBy: MemberId) => void;
+}
+
+export class RemovalNoticeHandler {
+  readonly #options: RemovalNoticeHandlerOptions;
+  /** Peers that were forced while this member's cluster had a leader. */
+  readonly #diverged: Set<MemberId>;
+  readonly #suspects = new Set<MemberId>();
+  readonly #warned = new Set<MemberId>();
+  /** Since when each peer sends notices, monotonic ms; cleared when a leader appears or is lost. */
+  readonly #senders = new Map<MemberId, number>();
+  readonly #startedMs: number;
+  #hadOtherLeader = false;
+  #isAsking = false;
+
+  constructor(options: RemovalNoticeHandlerOptions) {
+    this.#options = options;
+    this.#startedMs = options.clock.mono();
+    this.#diverged = new Set(options.markers.read('split-off').keys());
+  }
+
+  /** Must be called for each notice; peers repeat them. */
+  received(peerId: MemberId): void {
+    const { memberId, clock, leader, members, absences } = this.#options;
+    const nowMs = clock.mono();
+    const hasOtherLeader = leader() !== noMemberId && leader() !== peerId;
+    const isEstablished = nowMs - this.#startedMs >= leaderlessMs;
+    const [isDiverged, isSuspect] = [this.#diverged.has(peerId), this.#suspects.has(peerId)];
+    if (!isDiverged && (isEstablished || isSuspect)) {
+      if (hasOtherLeader !== this.#hadOtherLeader) this.#senders.clear();
+      this.#hadOtherLeader = hasOtherLeader;
+      if (!this.#senders.has(peerId)) this.#senders.set(peerId, nowMs);
+    }
+    const evidence: Evidence['notice'] = {
+      memberId,
+      peerId,
+      own: members(),
+      isDiverged,
+      isSuspect,
+      isEstablished,
+      hasOtherLeader,
+      senders: this.#senders.size,
+      elapsedMs: nowMs - Math.min(nowMs, ...this.#senders.values()),
+      reports: new Map(),
+      secondsWithLeader: 0,
+      hasAbsenceLog: absences.isComplete,
+    };
+    const { action, rule } = decide('notice', evidence);
+    // The later rows need the reports.
+    if (action === 'stop') return this.#decideWithReports(evidence);
+    if (rule !== 'has-leader') return;
+    this.#warn(peerId);
+    if (nowMs - (this.#senders.get(peerId) ?? nowMs) >= connectedMs) this.#markDiverged(peerId);
+  }
+
+  /** Forgets diverged peers that are back with their former data: they may be forced again for a good reason. */
+  forgetRejoined(): void {
+    const { clock, transport, markers } = this.#options;
+    const back = [...this.#diverged].filter(
+      (id) => clock.mono() - (transport.activeSince(id) ?? Infinity) >= connectedMs,
+    );
+    for (const id of back) this.#diverged.delete(id);
+    if (back.length > 0) markers.tryWrite('split-off', this.#diverged, { sync: false });
+  }
+
+  #decideWithReports(known: Evidence['notice']): void {
+    if (this.#isAsking) return;
+    this.#isAsking = true;
+    const { transport, report, absences, onRemoved } = this.#options;
+    const { memberId, peerId, own } = known;
+    const asked = new Set([peerId, ...own.map((m) => m.id).filter((id) => id !== memberId)]);
+    const reports = new Map([[memberId, report()]]);
+    let left = asked.size;
+    for (const id of asked)
+      transport.requestPartitionReport(id, (answer) => {
+        if (answer !== undefined) reports.set(id, answer);
+        if (--left > 0) return;
+        this.#isAsking = false;
+        const evidence = { ...known, reports, secondsWithLeader: absences.secondsWithLeader };
+        const { action, rule } = decide('notice', evidence);
+        if (rule === 'forced-while-led') this.#markDiverged(peerId);
+        else if (rule === 'possibly-forced') this.#suspects.add(peerId);
+        else if (action === 'stop') onRemoved(findForcingMember(evidence) ?? noMemberId);
+      });
+  }
+
+  #markDiverged(peerId: MemberId): void {
+    this.#senders.delete(peerId);
+    this.#options.markers.tryWrite('split-off', this.#diverged.add(peerId), { sync: false });
+    this.#warn(peerId);
+  }
+
+  #warn(peerId: MemberId): void {
+    if (this.#warned.has(peerId)) return;
+    this.#warned.add(peerId);
+    this.#options.log.warn(
+      'another member says that this one was removed, but the cluster has a leader and goes on: that member was probably forced to go on alone (--force-new-cluster, cluster rescue) while it was cut off, or while the others were down. ' +
+        'Clients that reach it see other data. If it was cut off, stop it, keep its directory if clients have written there, and replace that member: tsetcd cluster replace. ' +
+        'If it was rescued on purpose, and is to go on, stop this member and the others of its cluster instead, and keep their directories',
+      { 'remote-peer-id': peerId },
+    );
+  }
+}

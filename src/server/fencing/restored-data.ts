@@ -1,0 +1,151 @@
+/**
+ * Compares this member's data with that of the others before it serves for the first time.
+ *
+ * Members that are restored from a backup begin with the same raft log as members of a new cluster.
+ * When some are restored and others begin empty, or with another backup, raft does not notice, and
+ * each would serve data of its own.
+ */
+import type { Clock } from '../../base/clock.ts';
+import type { RaftStatus } from '../../raft/machine.ts';
+import { type MemberId, noMemberId } from '../../raft/types.ts';
+import type { MemberFacade } from '../consensus/facade.ts';
+import type { PeerKvHash, PeerTransport } from '../consensus/peer-transport.ts';
+import { hashesAgree, hashesDiffer } from '../maintenance/corruption.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
+import type { HashResult } from '../mvcc/types.ts';
+import type { MvccStore } from '../mvcc/mvcc-store.ts';
+import type { Backend } from '../../store/backend.ts';
+import { decide, isMajority, peerGraceMs, voters } from './decide.ts';
+import type { Evidence } from './evidence.ts';
+
+/**
+ * Largest database whose content is compared, in bytes: reading it delays the start. Different
+ * backups that end at the same revision by accident are small.
+ */
+const hashedBytesMax = 64 * 1024 * 1024;
+/** Pause before an undecided comparison is repeated, ms. */
+const retryDelayMs = 50;
+/**
+ * How long an etcd may read its rows to tell its newest revision, ms: enough for some 10 GB. It only
+ * reads them when it has data that this member lacks. Most likely it was restored then, so its silence
+ * must not count as consent.
+ */
+const etcdReadMs = 60_000;
+
+export interface RestoredDataCheckOptions {
+  readonly member: Pick<MemberFacade, 'memberId' | 'leader' | 'linearizableRead'> & {
+    readonly stopped: boolean;
+    readonly cluster: Pick<MemberFacade['cluster'], 'members'>;
+    readonly raftStatus: () => Pick<RaftStatus, 'progress'>;
+    readonly kv: Pick<MvccStore, 'currentRev' | 'hashByRev'>;
+    readonly backend: Pick<Backend, 'sizeInUseBytes'>;
+  };
+  readonly clock: Pick<Clock, 'mono' | 'after'>;
+  readonly transport: Pick<PeerTransport, 'revisions' | 'hashAt'>;
+  /**
+   * The revision with which this member started, if its store has data that did not come from its log,
+   * as after a restore; else 0.
+   */
+  readonly restoredRev: number;
+}
+
+export interface DataMismatch {
+  readonly message: string;
+  /** If so, it must not vote again: with others that lack the same data, it would elect one of them. */
+  readonly isLacking: boolean;
+}
+
+/** Resolves when this member has the data of the others, or is stopped; or with why it must not serve. */
+export async function findDataMismatch(options: RestoredDataCheckOptions): Promise<DataMismatch | undefined> {
+  const { member, clock, restoredRev } = options;
+  let startMs = clock.mono();
+  let emptySinceMs: number | undefined;
+  const pause = (): Promise<void> => new Promise((resolve) => void clock.after(retryDelayMs, resolve));
+  const hasRead = async (): Promise<boolean> =>
+    (await new Promise((resolve) => member.linearizableRead(resolve))) === undefined;
+  for (; !member.stopped; await pause()) {
+    const { leader } = member;
+    const isLeader = leader === member.memberId;
+    // Clients may have written to the others for long, so that the leader has a higher revision than the
+    // backup without its data. Those writes come here, too: with them, this member must not be ahead. And
+    // an etcd reads all its rows if it has newer ones than this member, and holds up writes meanwhile.
+    const isCurrent = leader !== noMemberId && (isLeader || (await hasRead()));
+    const revisionBefore = member.kv.currentRev;
+    const revisions = isCurrent ? await fetchRevisions(options) : undefined;
+    if (revisions === undefined || member.leader !== leader) {
+      startMs = clock.mono();
+      continue;
+    }
+    // A member that leads without peers is the only one.
+    if (revisions.size === 0 && isLeader) return undefined;
+    const newest = Math.max(0, ...[...revisions.values()].map((revision) => revision ?? 0));
+    // The others may be ahead by entries that this member has not applied yet.
+    if (newest > member.kv.currentRev && !(await hasRead())) continue;
+    const empty = [...revisions].filter(([, revision]) => revision !== undefined && revision < restoredRev);
+    const getsEntriesOnly =
+      isLeader && empty.some(([id]) => member.raftStatus().progress.get(id)?.state === 'replicate');
+    emptySinceMs = getsEntriesOnly ? (emptySinceMs ?? clock.mono()) : undefined;
+    const members = member.cluster.members();
+    const restored = voters(members).filter(
+      ({ id }) => id === member.memberId || (revisions.get(id) ?? 0) >= restoredRev,
+    );
+    const evidence: Evidence['firstService'] = {
+      restoredRev,
+      isLeader,
+      revisionBefore,
+      revision: member.kv.currentRev,
+      newest,
+      theirs: isLeader ? newest || undefined : revisions.get(leader),
+      elapsedMs: clock.mono() - startMs,
+      hasMajorityRestored: isMajority(restored.length, members),
+      hasEmptyPeers: empty.length > 0,
+      emptyFollowerMs: clock.mono() - (emptySinceMs ?? clock.mono()),
+      hash: 'unknown',
+    };
+    let { action, rule } = decide('firstService', evidence);
+    // Connections may come up later than the leader is known.
+    const mayAnswerSoon = evidence.theirs === undefined && evidence.elapsedMs < peerGraceMs;
+    if (action === 'wait' || (action === 'accept' && mayAnswerSoon)) continue;
+    const isHashed =
+      action === 'accept'
+        ? member.backend.sizeInUseBytes <= hashedBytesMax
+        : rule === 'leader-lacks-backup' && (evidence.theirs ?? 0) >= restoredRev;
+    if (isHashed && restoredRev > 0 && !isLeader && !member.stopped)
+      ({ action, rule } = decide('firstService', { ...evidence, hash: await compareHashWithLeader(options) }));
+    return action === 'stop' ? describeMismatch(member.memberId, rule === 'lacks-backup') : undefined;
+  }
+  return undefined;
+}
+
+/** Members of a restored cluster must have the backup. Others only matter if they have more than this one. */
+function fetchRevisions(options: RestoredDataCheckOptions): Promise<ReadonlyMap<MemberId, number | undefined>> {
+  const { member, transport, restoredRev } = options;
+  return new Promise((resolve) => {
+    if (transport.revisions === undefined) resolve(new Map());
+    else if (restoredRev > 0) transport.revisions(() => restoredRev, resolve);
+    else transport.revisions(() => member.kv.currentRev + 1, resolve, etcdReadMs);
+  });
+}
+
+async function compareHashWithLeader(options: RestoredDataCheckOptions): Promise<Evidence['firstService']['hash']> {
+  const { member, transport, restoredRev } = options;
+  const [own, theirs] = await Promise.all([
+    new Promise<HashResult | undefined>((resolve) => member.kv.hashByRev(restoredRev, (_error, hash) => resolve(hash))),
+    new Promise<PeerKvHash | undefined>((resolve) =>
+      transport.hashAt === undefined ? resolve(undefined) : transport.hashAt(member.leader, restoredRev, resolve),
+    ),
+  ]);
+  if (own === undefined || theirs === undefined) return 'unknown';
+  return hashesAgree(own, theirs) ? 'equal' : hashesDiffer(own, theirs) ? 'different' : 'unknown';
+}
+
+function describeMismatch(memberId: MemberId, isLacking: boolean): DataMismatch {
+  // The others have acknowledgements of this member, so it must not come back empty as the same one.
+  const rejoin = `take this member out, and let it join with an empty data directory: tsetcd member remove ${formatIdAsHex(memberId)}; tsetcd server --join`;
+  const message = isLacking
+    ? 'the other members were restored from a backup, and this one lacks data of it: it was started with an empty data directory before they ran, or restored from an older backup. ' +
+      `It has served nobody. To go on, ${rejoin}. If too few members have the backup for that, stop all, and restore each from the same file`
+    : 'this member was restored from a backup, but the others run without that data: they were started with empty data directories, or restored from another backup. ' +
+      `It has served nobody. To go on with the backup, stop all members, and restore each from the same file. To go on without it, ${rejoin}`;
+  return { message, isLacking };
+}

@@ -1,0 +1,47 @@
+/** Connects fencing to a member: which checks apply to it, and the error with which each of them stops it. */
+import { UnusableDataError } from '../bootstrap/data-dir.ts';
+import type { Member } from '../consensus/member.ts';
+import { hasServedIn } from '../fencing/decide.ts';
+import type { FencingTransport } from '../fencing/evidence.ts';
+import { hasNeverSeenLeader, wasRestored } from '../fencing/raft-log.ts';
+import { createPeerFence, type PeerFence, type PeerFenceOptions } from '../fencing/peer-fence.ts';
+import type { BootstrapResult } from '../bootstrap/bootstrap.ts';
+import type { CurrentStore } from './current-store.ts';
+import type { ServerConfig } from '../config/config.ts';
+
+interface FenceMemberOptions extends Pick<PeerFenceOptions, 'markers' | 'onRemoved'> {
+  readonly server: Pick<PeerFenceOptions, 'clock' | 'log'> & { readonly config: ServerConfig };
+  readonly state: BootstrapResult;
+  readonly store: Pick<CurrentStore, 'backend'>;
+  readonly onFatal: (error: Error) => void;
+}
+
+export function fenceMember(options: FenceMemberOptions, member: Member, transport: FencingTransport): PeerFence {
+  const { server, state, store, onFatal } = options;
+  const { config, clock, log } = server;
+  const isNew = hasNeverSeenLeader(state.raftInitial, state.memberId);
+  const stopError = (): Error => {
+    if (!isNew) return new UnusableDataError(rebootstrappedMessage(config.dataDir));
+    // The log of a restored member is not marked, so that it starts when the others have been restored, too.
+    return wasRestored(state.raftInitial)
+      ? new UnusableDataError(restoredAloneMessage)
+      : state.wal.markAllEntriesLost();
+  };
+  const isChecked = !config.skipFencing && (isNew || hasServedIn(member.cluster.members(), state.memberId));
+  const admission: PeerFenceOptions['admission'] = {
+    isNew,
+    rowCopy: (revision) => store.backend.rowCopy(revision),
+    onStop: () => onFatal(stopError()),
+  };
+  return createPeerFence({ ...options, member, transport, clock, log, admission: isChecked ? admission : undefined });
+}
+
+const restoredAloneMessage =
+  'this member was restored from a backup, and the others know it as one that has served: they run with their former data. ' +
+  'To go on with the backup, stop them, restore each from the same file, and start this one again. ' +
+  'To go on with their data, remove this member from the cluster and add it again with an empty data directory';
+
+const rebootstrappedMessage = (dataDir: string): string =>
+  `the other members have founded this cluster again, without the data in ${dataDir}: most of them were started with empty data directories, or with those of a backup. ` +
+  'Nothing was changed here, and this may be the only copy of the former data. To go on with it, stop the others and see: ' +
+  `tsetcd cluster rescue ${dataDir} --dry-run. To go on with theirs, keep this directory, and start this member with an empty one`;

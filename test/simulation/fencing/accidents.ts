@@ -1,0 +1,331 @@
+/** Emptied, copied, restored and forced members. Each accident says who must serve which keys afterwards. */
+import type { Machine } from '../machine.ts';
+import type { Stage } from './stage.ts';
+
+type Three = [Machine, Machine, Machine];
+/** Longer than any member waits for a leader before it believes a notice. */
+const longOutageMs = 11 * 60_000;
+const backupRevision = 10;
+
+/** `new` is acknowledged by a and b while c is down. Then a goes down, too, and b loses its disk. */
+async function loseAcknowledgement(s: Stage): Promise<Three> {
+  const [a, b, c] = await s.bootstrap();
+  s.kill(c);
+  await s.put(a, 'new');
+  s.kill(a);
+  s.wipe(b);
+  s.mayStop.add(b);
+  return [a, b, c];
+}
+
+/** The votes of b and c must not have elected c before a is back. */
+async function expectNoLoss(s: Stage, [a, , c]: Three): Promise<void> {
+  s.fenced.add(c);
+  await s.pass(35_000);
+  s.fenced.delete(c);
+  await s.serve(a);
+  await s.expectKeys([a, c], 'old', 'new');
+}
+
+/** a and b lose their disks, bootstrap the cluster again, and write `new`; c keeps the former data, and is down. */
+async function bootstrapAgain(s: Stage, prepare?: (c: Machine) => Promise<void>): Promise<Three> {
+  const [a, b, c] = await s.bootstrap();
+  await prepare?.(c);
+  await s.age(a, b, c);
+  s.kill(c);
+  s.wipe(a, b);
+  await s.serve(a, b);
+  await s.put(a, 'new');
+  return [a, b, c];
+}
+
+/** c returns while b is down, so that a has no leader and would vote for it. */
+async function returnWithoutLeader(s: Stage, [a, b, c]: Three, downMs: number): Promise<void> {
+  s.kill(b);
+  await s.pass(3000);
+  await s.startFenced(c);
+  await s.pass(downMs);
+  await s.serve(b);
+  await s.expectKeys([a, b], 'new');
+}
+
+/** c is cut off and forced, and a and b continue. */
+async function forceApart(s: Stage, { asEtcd = false } = {}): Promise<Three> {
+  const [a, b, c] = await s.bootstrap();
+  if (asEtcd) s.runAsEtcd(c);
+  s.isolate(c);
+  await s.force(c);
+  await s.put(a, 'new');
+  await s.pass(6000);
+  return [a, b, c];
+}
+
+/** Takes a backup, and then all three lose their disks. */
+async function loseAll(s: Stage): Promise<[...Three, Uint8Array]> {
+  const [a, b, c] = await s.bootstrap();
+  await s.reach(a, 'old', backupRevision);
+  const backup = await s.backUp(a);
+  s.wipe(a, b, c);
+  return [a, b, c, backup];
+}
+
+function swapWithRescueCopy({ disk }: Machine): void {
+  disk.rename('data', 'other');
+  disk.rename('data.before-rescue', 'data');
+  disk.rename('other', 'data.before-rescue');
+}
+
+export const accidents = {
+  async 'emptied: joins as an existing member'(s) {
+    const [a, b, c] = await loseAcknowledgement(s);
+    s.runAsEtcd(c);
+    await s.launch(c);
+    b.joining = true;
+    await s.launch(b);
+    await expectNoLoss(s, [a, b, c]);
+  },
+  async 'emptied: starts before the others'(s) {
+    const [a, b, c] = await loseAcknowledgement(s);
+    s.runAsEtcd(c);
+    await s.launch(b);
+    await s.launch(c);
+    await expectNoLoss(s, [a, b, c]);
+  },
+  async 'emptied: meets a peer that is too busy to answer'(s) {
+    const [a, b, c] = await loseAcknowledgement(s);
+    s.runAsEtcd(c);
+    await s.launch(b);
+    c.dropsRequests = true;
+    await s.launch(c);
+    await s.pass(3000);
+    c.dropsRequests = false;
+    await expectNoLoss(s, [a, b, c]);
+  },
+  async 'emptied: an etcd votes'(s) {
+    const [a, b, c] = await loseAcknowledgement(s);
+    s.runAsEtcd(b);
+    await s.launch(b);
+    await s.launch(c);
+    await expectNoLoss(s, [a, b, c]);
+  },
+  async 'emptied: the majority, which has a leader'(s) {
+    const [a, b, c] = await bootstrapAgain(s);
+    await s.startFenced(c);
+    await s.stopped(c);
+    await s.expectKeys([a, b], 'new');
+  },
+  async 'emptied: the majority, which has no leader'(s) {
+    await returnWithoutLeader(s, await bootstrapAgain(s), 45_000);
+  },
+  async 'emptied: the majority, and the former data is compacted'(s) {
+    const three = await bootstrapAgain(s, (c) => s.put(c, 'old', 12).then(() => s.compact(c)));
+    await returnWithoutLeader(s, three, 45_000);
+  },
+  async 'emptied: the majority, with an etcd'(s) {
+    const three = await bootstrapAgain(s, (c) => s.put(c, 'old', 12));
+    s.runAsEtcd(three[0]);
+    await returnWithoutLeader(s, three, 10_000);
+  },
+  async 'emptied: the founder of a cluster that has grown'(s) {
+    const [a, b, c] = await s.bootstrap({ grown: true });
+    s.wipe(a);
+    s.mayStop.add(a);
+    await s.launch(a);
+    await s.stopped(a);
+    await s.expectKeys([b, c], 'old');
+  },
+
+  async 'copied: starts beside the original'(s) {
+    const [a, b, c] = await s.bootstrap();
+    const twin = s.cluster.addMachine();
+    c.disk.settle();
+    twin.disk.replaceWith(c.disk.image());
+    twin.initialCluster = c.initialCluster;
+    await s.startFenced(twin);
+    await s.pass(5000);
+    await s.expectKeys([a, b, c], 'old');
+  },
+  async 'copied: the rescued directory, after the member has run with the copy'(s) {
+    const [a, b, c] = await s.bootstrap();
+    s.kill(a, b, c);
+    await s.rescue(c);
+    swapWithRescueCopy(c);
+    await s.serve(a, b, c);
+    await s.put(c, 'new');
+    s.kill(a, b, c);
+    swapWithRescueCopy(c);
+    await s.startFenced(c);
+    await s.pass(5000);
+    await s.serve(a, b);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+
+  async 'restored: one machine after another'(s) {
+    const all = await s.bootstrap();
+    const backup = await s.backUp(all[0]);
+    await s.put(all[0], 'new');
+    for (const m of all) s.mayStop.add(m);
+    for (const m of all) {
+      await s.restore(backup, m);
+      // Their supervisors start those that have stopped.
+      for (let i = s.random.u32() % 3; i >= 0; i--) await s.launch(...all).then(() => s.pass(3000));
+    }
+    s.mayStop.clear();
+    await s.serve(...all);
+    await s.expectKeys(all, 'old');
+  },
+  async 'restored: a former member returns as an etcd'(s) {
+    const [a, b, c] = await s.bootstrap();
+    const backup = await s.backUp(a);
+    await s.put(a, 'lost');
+    await s.age(a, b, c);
+    s.kill(c);
+    await s.restore(backup, a, b);
+    await s.serve(a, b);
+    await s.put(a, 'new');
+    s.kill(a, b);
+    await s.serve(a, b);
+    s.runAsEtcd(c);
+    s.mayStop.add(c);
+    await s.launch(c);
+    await s.pass(20_000);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+  async 'restored: the founder alone, and the former members return'(s) {
+    const [a, b, c] = await s.bootstrap({ grown: true });
+    const backup = await s.backUp(a);
+    s.kill(b, c);
+    await s.restore(backup, a);
+    await s.serve(a);
+    await s.put(a, 'new');
+    await s.launch(b, c);
+    await s.pass(10_000);
+    await s.expectKeys([a], 'old', 'new');
+  },
+  async 'restored: two, after the third has started empty'(s) {
+    const [a, b, c, backup] = await loseAll(s);
+    await s.restore(backup, a, b);
+    await s.startFenced(c);
+    await s.serve(a, b);
+    await s.stopped(c);
+    await s.expectKeys([a, b], 'old');
+  },
+  async 'restored: one, after the others have started empty'(s) {
+    const [a, b, c, backup] = await loseAll(s);
+    await s.restore(backup, c);
+    await s.serve(a, b);
+    await s.startFenced(c);
+    await s.stopped(c);
+    await s.expectKeys([a, b]);
+  },
+  async 'restored: one, beside an empty etcd'(s) {
+    const [a, , c, backup] = await loseAll(s);
+    await s.restore(backup, c);
+    s.runAsEtcd(a);
+    await s.launch(a);
+    await s.startFenced(c);
+    await s.stopped(c);
+  },
+  async 'restored: from two backups with the same revision'(s) {
+    const [a, b, c, other] = await loseAll(s);
+    await s.serve(a, b, c);
+    await s.reach(a, 'new', backupRevision);
+    await s.restore(await s.backUp(a), a, b);
+    await s.restore(other, c);
+    await s.serve(a, b);
+    await s.startFenced(c);
+    await s.stopped(c);
+    await s.expectKeys([a, b], 'new');
+  },
+
+  async 'forced: while the others serve, and again when they are stopped'(s) {
+    const [a, b, c] = await s.bootstrap();
+    s.kill(c);
+    await s.put(a, 'new');
+    s.fenced.add(c);
+    await s.force(c);
+    await s.pass(3000);
+    s.isolate(c);
+    await s.force(c);
+    await s.pass(3000);
+    s.heal();
+    await s.expectKeys([a, b], 'old', 'new');
+    s.kill(a, b);
+    s.fenced.delete(c);
+    await s.force(c);
+    await s.expectKeys([c], 'old');
+  },
+  async 'forced: while another one needs only this one'(s) {
+    const [a, b, c] = await s.bootstrap();
+    s.kill(c);
+    await s.put(a, 'new');
+    s.kill(a);
+    await s.pass(3000);
+    s.fenced.add(c);
+    await s.force(c);
+    await s.pass(3000);
+    s.fenced.delete(c);
+    await s.serve(c);
+    await s.expectKeys([b, c], 'old', 'new');
+  },
+  async 'forced: after the majority was lost, which then returns'(s) {
+    const [a, b, c] = await s.bootstrap();
+    s.kill(a, b);
+    await s.force(c);
+    await s.put(c, 'new');
+    s.mayStop.add(a).add(b);
+    await s.launch(a, b);
+    await s.stopped(a, b);
+    await s.expectKeys([c], 'old', 'new');
+  },
+  async 'forced: just after the majority has started'(s) {
+    const [a, b, c] = await s.bootstrap();
+    s.kill(a, b, c);
+    s.isolate(c);
+    await s.serve(a, b);
+    await s.force(c);
+    s.heal();
+    await s.pass(20_000);
+    await s.expectKeys([a, b], 'old');
+  },
+  async 'forced: while cut off, and the majority restarts'(s) {
+    const [a, b] = await forceApart(s);
+    s.kill(a, b);
+    // They may have no absence log: an older release ran there.
+    if (s.random.float() < 0.5) for (const m of [a, b]) m.disk.unlink('data/member/gone-on-without');
+    s.heal();
+    await s.serve(a, b);
+    await s.pass(20_000);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+  async 'forced: an etcd, and the majority returns slowly'(s) {
+    const [a, b] = await forceApart(s, { asEtcd: true });
+    s.kill(a, b);
+    s.heal();
+    await s.launch(a);
+    await s.pass(60_000);
+    await s.serve(b);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+  async 'forced: an etcd, and later the majority has a long outage'(s) {
+    const [a, b, c] = await forceApart(s, { asEtcd: true });
+    s.heal();
+    await s.pass(45_000);
+    s.kill(b);
+    await s.pass(longOutageMs);
+    s.kill(c);
+    await s.serve(b);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+  async 'forced: while cut off, and started again after it was replaced'(s) {
+    const [a, b, c] = await forceApart(s);
+    await s.put(c, 'apart');
+    s.kill(c);
+    s.heal();
+    await s.removeMember(a, c);
+    await s.addMember(a, c);
+    await s.startFenced(c);
+    await s.pass(5000);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+} satisfies Record<string, (s: Stage) => Promise<void>>;

@@ -1,0 +1,185 @@
+// Which members the cluster has gone on without, and until when: over restarts, and not by what a young member sees.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeEach, expect, it } from 'vitest';
+import { DiskError } from '../../../../src/base/disk.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import type { MemberId } from '../../../../src/raft/types.ts';
+import { Markers } from '../../../../src/server/fencing/markers.ts';
+import { AbsenceLog } from '../../../../src/server/fencing/absence-log.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+
+const sample = readFileSync(join(import.meta.dirname, '../../../data/stores/gone-on-without-1.txt'));
+const absenceLogFileName = 'gone-on-without';
+const ids = [1n, 0xc0ffeen, 0x8e9e05c52164694dn];
+
+let clock: FakeClock;
+let disk: MemoryDisk;
+let connected: Set<MemberId>;
+let met: readonly MemberId[];
+let members: readonly MemberId[];
+let isLed: boolean;
+let warnings: number;
+let clientUrls: string[];
+function start(): AbsenceLog {
+  const log = new AbsenceLog({
+    markers: new Markers(disk, 'member', { ...silentLog, warn: () => warnings++ }),
+    clock,
+    memberId: 1n,
+    members: () => members.map((id) => ({ id, name: '', peerUrls: [], clientUrls, isLearner: false })),
+    transport: { activeSince: (id) => (connected.has(id) ? 0 : undefined), hasEverConnected: (id) => met.includes(id) },
+    isLed: () => isLed,
+  });
+  clock.every(1000, () => log.update());
+  return log;
+}
+const agos = (gone: AbsenceLog): (number | undefined)[] => ids.slice(1).map((id) => gone.secondsAgo.get(id));
+
+beforeEach(() => {
+  clock = new FakeClock({ wallOffsetMs: 0 });
+  disk = new MemoryDisk(clock);
+  disk.mkdir('member', 0o700);
+  [connected, met, members, isLed, warnings] = [new Set(ids), ids, ids, true, 0];
+  clientUrls = [];
+});
+
+const startMs = 1_798_099_550_000;
+const [, other, third] = ids as [bigint, bigint, bigint];
+const written = (): string => {
+  const file = disk.open(`member/${absenceLogFileName}`, { write: false });
+  const bytes = Buffer.alloc(file.size());
+  file.read(bytes, 0);
+  return bytes.toString().replace(/\n+$/, '\n');
+};
+
+it('the note of the first version that wrote one is read', () => {
+  clock.now = startMs + 20_000;
+  const file = disk.open(`member/${absenceLogFileName}`, { write: true, create: true });
+  file.write(sample, 0);
+  file.close();
+  [connected, met] = [new Set(), []];
+  expect(agos(start())).toEqual([20, 9]);
+});
+
+it('the last time with a leader and without a member is known after a kill, to five seconds', () => {
+  clock.now = startMs;
+  start();
+  clock.step();
+  connected.delete(other);
+  clock.step();
+  isLed = false;
+  clock.step();
+  [isLed, clock.now] = [true, startMs + 10_000];
+  connected.delete(third);
+  for (let i = 0; i < 4; i++) clock.step();
+  expect(written()).toBe(sample.toString().replace(/17980995\d\d/g, '1798099560'));
+  [connected, met] = [new Set(), []];
+  clock.now = startMs + 60_000;
+  expect(agos(start())).toEqual([50, 50]);
+});
+
+it('an orderly stop writes it as it is', () => {
+  clock.now = startMs;
+  const gone = start();
+  clock.step();
+  connected.delete(other);
+  for (let i = 0; i < 4; i++) clock.step();
+  gone.close();
+  expect(written()).toContain('c0ffee 1798099555\n');
+});
+
+it('nothing is noted without a leader, nor of members that a young one has not met', () => {
+  met = [third];
+  const gone = start();
+  [isLed, connected] = [false, new Set()];
+  clock.step();
+  expect(agos(gone)).toEqual([undefined, undefined]);
+  isLed = true;
+  expect(agos(gone)).toEqual([undefined, 0]);
+  clock.now = 30_000;
+  expect(agos(gone)).toEqual([0, 0]);
+});
+
+it('a member that is connected again, or was removed, is forgotten, also after a restart', () => {
+  const gone = start();
+  clock.step();
+  connected.clear();
+  expect(agos(gone)).toEqual([0, 0]);
+  connected.add(other);
+  members = [1n, other];
+  clock.step();
+  [connected, met] = [new Set(), []];
+  expect(agos(start())).toEqual([undefined, undefined]);
+});
+
+it('a clock that was set back does not make a time later than now', () => {
+  clock.now = startMs;
+  const gone = start();
+  clock.step();
+  connected.clear();
+  expect(agos(gone)).toEqual([0, 0]);
+  [clock.now, isLed] = [startMs - 3_600_000, false];
+  expect(agos(start())).toEqual([0, 0]);
+});
+
+it('a full disk does not keep a member from noting them: it has taken the room before', () => {
+  clock.now = startMs;
+  const gone = start();
+  clock.step();
+  const file = disk.open(`member/${absenceLogFileName}`, { write: false });
+  const [size, sizes] = [file.size(), new Set<number>()];
+  for (const id of [other, third]) {
+    connected.delete(id);
+    clock.step();
+    sizes.add(file.size());
+  }
+  gone.close();
+  expect([written().split('\n').length, [...sizes], disk.list('member')]).toEqual([4, [size], [absenceLogFileName]]);
+});
+
+it('is incomplete if the member has served with others without it, and is created when they have a leader', () => {
+  [clientUrls, isLed] = [['http://a:1'], false];
+  expect(start().isComplete).toBe(false);
+  clock.step();
+  expect(disk.list('member')).toEqual([]);
+  isLed = true;
+  clock.step();
+  expect(start().isComplete).toBe(true);
+  disk.unlink(`member/${absenceLogFileName}`);
+  members = [1n];
+  expect([start().isComplete, disk.list('member')]).toEqual([true, [absenceLogFileName]]);
+});
+
+it('is removed when it cannot be renewed: outdated times would stop the member', () => {
+  const gone = start();
+  disk.open = () => {
+    throw new DiskError({ code: 'ENOSPC', op: 'open', path: absenceLogFileName });
+  };
+  connected.clear();
+  gone.update();
+  expect(disk.list('member')).toEqual([]);
+});
+
+it('tells for how long there has been a leader since the start', () => {
+  const gone = start();
+  clock.step();
+  const first = gone.secondsWithLeader;
+  for (let i = 0; i < 3; i++) clock.step();
+  expect(gone.secondsWithLeader - first).toBe(3);
+  isLed = false;
+  expect(gone.secondsWithLeader).toBe(0);
+  isLed = true;
+  expect(gone.secondsWithLeader).toBe(0);
+});
+
+it('a disk that takes no note is reported once', () => {
+  const gone = start();
+  clock.step();
+  disk.removeTree('member');
+  for (const id of [other, third]) {
+    connected.delete(id);
+    clock.step();
+  }
+  expect([agos(gone), warnings]).toEqual([[0, 0], 1]);
+});

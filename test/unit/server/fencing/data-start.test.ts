@@ -1,0 +1,167 @@
+// A start with a copy of the data of a member that runs: who is asked, and what is refused.
+import { describe, expect, it } from 'vitest';
+import { utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
+import { otherInitialPeerUrls } from '../../../../src/server/bootstrap/existing-cluster.ts';
+import { checkJoinData } from '../../../../src/server/bootstrap/join-data.ts';
+import { checkDataStart } from '../../../../src/server/fencing/start-checks.ts';
+import { type BootstrapOptions, refuseStartIf } from '../../../../src/server/bootstrap/bootstrap-options.ts';
+import { computeClusterId, formatIdAsHex } from '../../../../src/server/membership/ids.ts';
+import { formatMemberJson, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
+import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
+import { configOf } from '../bootstrap/harness.ts';
+
+const memberOf = (id: bigint, url: string): ClusterMember => ({
+  id,
+  name: `m${id}`,
+  peerUrls: [url],
+  clientUrls: [],
+  isLearner: false,
+});
+const one = memberOf(1n, 'http://10.0.0.1:2380');
+const two = memberOf(2n, 'http://10.0.0.2:2380');
+const own = { memberId: 1n, clusterId: computeClusterId([1n, 2n]) };
+
+interface Case {
+  readonly members?: readonly ClusterMember[];
+  /** Members that run, by their peer URL. */
+  readonly running?: Readonly<Record<string, bigint>>;
+  /** The members as the others know them now. */
+  readonly now?: readonly ClusterMember[];
+  readonly args?: readonly string[];
+  readonly found?: typeof own;
+  readonly asked?: string[];
+  /** Ids that this member's store knows as removed. */
+  readonly removed?: readonly bigint[];
+  readonly warned?: string[];
+}
+
+async function start(
+  { members = [one, two], running = {}, now, args = [], found, asked = [], removed = [], warned = [] }: Case,
+  me = own,
+): Promise<void> {
+  const remote: Partial<RemoteClusterSource> = {
+    members: (urls) =>
+      Promise.resolve(now === undefined ? undefined : (asked.push(...urls), { clusterId: me.clusterId, members: now })),
+    findRunningUrl: ({ memberId }, urls) =>
+      Promise.resolve((asked.push(...urls), urls.find((url) => running[url] === memberId))),
+  };
+  const config = configOf(args);
+  const join = found === undefined ? config.join : { endpoints: [], user: '', passwordFile: '', found };
+  const entries = members.map((m) => [utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m))]);
+  const backend = {
+    entries: (bucket: string) => (bucket === 'members' ? entries : []),
+    get: (_bucket: string, key: Uint8Array) =>
+      removed.some((id) => formatIdAsHex(id) === utf8Text(key)) ? key : undefined,
+  };
+  const log = { warn: (message: string) => warned.push(message) };
+  const options = {
+    config: { ...config, join },
+    remote,
+    backend,
+    paths: { dataDir: 'copy' },
+    log,
+  } as unknown as BootstrapOptions;
+  checkJoinData(options, me);
+  refuseStartIf(await checkDataStart(options, me, otherInitialPeerUrls(config)));
+}
+
+describe('a copy of the data of a member', () => {
+  it('is refused while that member runs, at its old address or a new one', async () => {
+    await expect(start({ running: { 'http://10.0.0.1:2380': 1n } })).rejects.toThrow(
+      /^member 1 runs already, at http:\/\/10\.0\.0\.1:2380, and copy is a copy of its data: .*stop that first$/,
+    );
+    const moved = memberOf(1n, 'http://10.0.0.9:2380');
+    await expect(start({ now: [moved, two], running: { 'http://10.0.0.9:2380': 1n } })).rejects.toThrow('runs already');
+  });
+
+  it('starts when nobody answers there, or another member', async () => {
+    await start({});
+    await start({ now: [one, two], running: { 'http://10.0.0.1:2380': 2n } });
+  });
+
+  it('starts as a cluster of its own', async () => {
+    const running = { 'http://10.0.0.1:2380': 1n };
+    await start({ running, args: ['--force-new-cluster'] });
+    await start({ running, args: ['--unsafe-skip-fencing'] });
+    await start({ running, members: [one] });
+    await expect(start({ running, members: [one], args: ['--join=10.0.0.1'] })).rejects.toThrow('runs already');
+  });
+
+  it('is not looked for where this process listens itself', async () => {
+    const asked: string[] = [];
+    await start({ asked, args: ['--listen-peer-urls=http://10.0.0.1:2380'], running: { 'http://10.0.0.1:2380': 1n } });
+    expect(asked).toEqual([]);
+  });
+});
+
+describe('with --join', () => {
+  const alone = { memberId: 1n, clusterId: computeClusterId([1n]) };
+
+  it('data is refused when its member has answered at an endpoint', async () => {
+    await expect(start({ members: [one], found: alone }, alone)).rejects.toThrow(
+      'runs already, at one of the endpoints of --join',
+    );
+  });
+
+  it('what is left of a cluster of one is refused: it would go on alone', async () => {
+    // A member that refuses the login tells no ids.
+    for (const found of [
+      { memberId: 2n, clusterId: 7n },
+      { memberId: 0n, clusterId: 0n },
+    ])
+      await expect(start({ members: [one], found }, alone)).rejects.toThrow(
+        /^copy holds the data of another cluster \(.*\) than the one that --join names.*empty data directory.*leave out --join$/,
+      );
+  });
+
+  it('the first member of a cluster that others have joined starts', async () => {
+    for (const found of [
+      { memberId: 2n, clusterId: 7n },
+      { memberId: 0n, clusterId: 0n },
+    ])
+      await start({ found }, alone);
+  });
+
+  it('a member that has joined before starts, whoever has the address of its endpoint now', async () => {
+    await start({ found: { memberId: 2n, clusterId: 7n } });
+    await start({ found: { memberId: 2n, clusterId: own.clusterId } });
+    // Ids come from addresses, so a new cluster there may have a member with the same one.
+    await start({ found: { memberId: 1n, clusterId: 7n } });
+  });
+});
+
+describe('a member that went on alone, and is started to join its former cluster', () => {
+  const args = [
+    '--name=m1',
+    '--initial-advertise-peer-urls=http://10.0.0.1:2380',
+    '--initial-cluster=m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380',
+    '--initial-cluster-state=existing',
+  ];
+
+  it('is refused when that waits for a new member at its address', async () => {
+    await expect(start({ members: [one], now: [two, memberOf(3n, 'http://10.0.0.1:2380')], args })).rejects.toThrow(
+      /^the cluster waits for a new member at http:\/\/10\.0\.0\.1:2380, but copy holds the data of member 1, .*empty data directory/,
+    );
+  });
+
+  it('is refused with the flags of a founder, too', async () => {
+    const now = [two, memberOf(3n, 'http://10.0.0.1:2380')];
+    await expect(start({ members: [one], now, args: args.slice(0, -1) })).rejects.toThrow(
+      'the cluster waits for a new member',
+    );
+  });
+
+  it('starts when the others wait for a member that this one has replaced: they have lost their data', async () => {
+    for (const members of [[one], [one, two]]) {
+      const warned: string[] = [];
+      await start({ members, now: [two, memberOf(3n, 'http://10.0.0.1:2380')], removed: [3n], args, warned });
+      expect(warned).toEqual([expect.stringContaining('have founded the cluster again')]);
+    }
+  });
+
+  it('starts otherwise: its flags may be those of its first day', async () => {
+    await start({ members: [one], args });
+    for (const now of [[one, two], [two], [two, memberOf(3n, 'http://10.0.0.3:2380')]])
+      await start({ members: [one], now, args });
+  });
+});

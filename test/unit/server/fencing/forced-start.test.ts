@@ -1,0 +1,232 @@
+// A start with --force-new-cluster, or the first one after a rescue, while others of the cluster serve.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { type BootstrapOptions, refuseStartIf } from '../../../../src/server/bootstrap/bootstrap-options.ts';
+import { checkForcedStart } from '../../../../src/server/fencing/start-checks.ts';
+import { formatIdAsHex } from '../../../../src/server/membership/ids.ts';
+import { formatMemberJson, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
+import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
+import { configOf } from '../bootstrap/harness.ts';
+
+const url = (id: bigint): string => `http://127.0.0.1:${id}`;
+const member = (id: bigint): ClusterMember => ({
+  id,
+  name: `m${id}`,
+  peerUrls: [url(id)],
+  clientUrls: [`http://127.0.0.1:${id}1`],
+  isLearner: false,
+});
+const all = [1n, 2n, 3n].map(member);
+
+interface Case {
+  readonly flags?: readonly string[];
+  /** The members that a rescue has removed, without a write since. */
+  readonly left?: readonly ClusterMember[];
+  readonly serving?: string | undefined;
+  /** The members as the others know them. */
+  readonly now?: readonly ClusterMember[];
+  /** The address that this member advertises. */
+  readonly at?: string;
+  /** The address at which the others reach it. */
+  readonly reached?: string;
+  /** Those that answer, whether they have a leader or not. */
+  readonly running?: readonly bigint[];
+  /** Those that have not read their data yet. */
+  readonly starting?: readonly bigint[];
+  /** The members as this one knows them. */
+  readonly known?: readonly ClusterMember[];
+  readonly remote?: Partial<RemoteClusterSource>;
+  readonly dataDir?: string;
+  /** Where the member has its directory `member`. */
+  readonly disk?: MemoryDisk;
+  /** Gets the lines of the log. */
+  readonly said?: string[];
+}
+
+function newDisk(): MemoryDisk {
+  const disk = new MemoryDisk(new RealClock());
+  disk.mkdir('member', 0o700);
+  return disk;
+}
+
+function start(how: Case): Promise<void> {
+  const { flags = ['--force-new-cluster'], serving = url(2n), now = all, at = url(1n), reached = at } = how;
+  const { running = [2n, 3n], starting = [], known = all } = how;
+  const remote: Partial<RemoteClusterSource> = {
+    isStartingAt: (urls) => Promise.resolve([reached, ...starting.map(url)].some((u) => urls.includes(u))),
+    serves: (_, urls) => Promise.resolve(urls.find((u) => u === serving)),
+    members: (urls) =>
+      Promise.resolve(running.some((id) => urls.includes(url(id))) ? { clusterId: 7n, members: now } : undefined),
+    ...how.remote,
+  };
+  const entries = known.map((m) => [utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m))]);
+  const backend = { entries: (bucket: string) => (bucket === 'members' ? entries : []) };
+  const config = { ...configOf(flags), initialAdvertisePeerUrls: [at], dataDir: how.dataDir ?? '/data' };
+  const log = { ...silentLog, info: (text: string) => void how.said?.push(text) };
+  const own = { memberId: 1n, clusterId: 7n, left: how.left ?? [] };
+  const { disk = newDisk() } = how;
+  return checkForcedStart(
+    { config, remote, backend, log, disk, paths: { memberDir: 'member' } } as unknown as BootstrapOptions,
+    own,
+  ).then(refuseStartIf);
+}
+
+it('is refused: it would end them', async () => {
+  await expect(start({})).rejects.toThrow(
+    `the other members serve, says ${url(2n)}: --force-new-cluster would end them`,
+  );
+});
+
+const nobody = { serving: 'nobody', running: [] };
+const rescued: Case = { flags: [], left: all.slice(1) };
+
+it('is refused after a rescue, too, and names the directory that joins them again', async () => {
+  await expect(start(rescued)).rejects.toThrow(
+    /^the other members serve, says \S+: this one, which was forced to go on alone .* would end them.* the copy of its data directory that the rescue kept: \/data\.before-rescue,/,
+  );
+  await expect(start({ ...rescued, serving: 'nobody', running: [3n] })).rejects.toThrow(
+    'with this one the cluster has a majority',
+  );
+  await expect(start({ ...rescued, now: all.slice(1) })).rejects.toThrow('the cluster serves without this member');
+});
+
+it('is refused when the store does not know them any more, or nobody tells their members', async () => {
+  await expect(start({ ...rescued, known: all.slice(0, 1) })).rejects.toThrow('the other members serve');
+  await expect(start({ ...rescued, known: all.slice(0, 1), serving: 'nobody', running: [3n] })).rejects.toThrow(
+    'has a majority',
+  );
+  await expect(start({ ...rescued, running: [] })).rejects.toThrow('the other members serve');
+});
+
+it('is refused after a rescue when the others have founded the cluster again, without its data', async () => {
+  const now = all.map((m) => ({ ...m, clientUrls: [] }));
+  await expect(start({ ...rescued, now })).rejects.toThrow(
+    /have founded the cluster again without this data: .* stop the others first/,
+  );
+});
+
+it.each([{}, rescued])(
+  'is refused again while nobody answers, since that may be the network, until that is overridden',
+  async (how) => {
+    const disk = newDisk();
+    await expect(start({ ...how, disk })).rejects.toThrow(
+      'stop the others first, and start it with --force-new-cluster',
+    );
+    const later = { ...how, ...nobody, disk };
+    await expect(start(later)).rejects.toThrow(
+      /^the other members ran at an earlier start.* add --unsafe-skip-fencing$/,
+    );
+    await start({ ...later, flags: ['--force-new-cluster', '--unsafe-skip-fencing'] });
+    await expect(start(later)).resolves.toBeUndefined();
+    // A start beside the others removes it.
+    await expect(start({ ...how, disk })).rejects.toThrow();
+    await start({ flags: [], disk });
+    await expect(start(later)).resolves.toBeUndefined();
+  },
+);
+
+it('succeeds with the flag when those that ran are stopped, although another machine is down', async () => {
+  const disk = newDisk();
+  await expect(start({ disk, serving: 'nobody', running: [2n] })).rejects.toThrow('has a majority');
+  const stopped = (id: bigint): Case => ({
+    ...nobody,
+    disk,
+    remote: { isStoppedAt: (urls) => Promise.resolve(urls.every((u) => u === url(id))) },
+  });
+  await expect(start(stopped(3n))).rejects.toThrow('ran at an earlier start');
+  // Without the flag, nobody has asked for this start: they may only be restarting.
+  await expect(start({ ...rescued, ...stopped(2n) })).rejects.toThrow('ran at an earlier start');
+  await start(stopped(2n));
+  expect(disk.list('member')).toEqual([]);
+});
+
+it('is refused by a note that was stored by the first version with notes', async () => {
+  const disk = newDisk();
+  const note = disk.open('member/others-ran', { write: true, create: true });
+  note.write(readFileSync(join(import.meta.dirname, '../../../data/stores/others-ran-1.txt')), 0);
+  note.close();
+  await expect(start({ ...rescued, ...nobody, disk })).rejects.toThrow(/^the other members ran at an earlier start/);
+});
+
+it('names the copy of the log, too, when that lies elsewhere', async () => {
+  for (const dataDir of ['/data', '/data/', '/data.before-rescue', '/data.before-rescue.2/'])
+    await expect(start({ ...rescued, flags: ['--wal-dir=/wal'], dataDir })).rejects.toThrow(
+      /kept: \/data\.before-rescue, .*--wal-dir at the copy of its log beside that \(\/data\.before-rescue\.wal\)/,
+    );
+});
+
+it('names the copy of a copy that was rescued in its turn', async () => {
+  const disk = newDisk();
+  disk.mkdir('/data.before-rescue.before-rescue', 0o700);
+  await expect(start({ ...rescued, disk, dataDir: '/data.before-rescue' })).rejects.toThrow(
+    'kept: /data.before-rescue.before-rescue,',
+  );
+});
+
+it('is refused at the former address, whatever the flags advertise', async () => {
+  await expect(start({ at: 'http://localhost:2380', reached: url(1n) })).rejects.toThrow(
+    '--force-new-cluster would end them',
+  );
+});
+
+it('says why it waits, since members that are gone may take long to give no answer', async () => {
+  const said: string[] = [];
+  await start({ serving: 'nobody', running: [], said });
+  expect(said).toEqual([expect.stringContaining('looking whether other members run')]);
+});
+
+it('asks everything at once, since each question to a machine that is gone takes seconds', async () => {
+  const asked = new Set<string>();
+  let answer: (() => void) | undefined;
+  const together = new Promise<void>((resolve) => (answer = resolve));
+  const ask = async (what: string): Promise<void> => {
+    asked.add(what);
+    if (asked.size === 3) answer?.();
+    await together;
+  };
+  await start({
+    serving: 'nobody',
+    running: [],
+    remote: {
+      serves: () => ask('serves').then(() => undefined),
+      members: () => ask('members').then(() => undefined),
+      isStartingAt: () => ask('starts').then(() => false),
+    },
+  });
+  expect([...asked].sort()).toEqual(['members', 'serves', 'starts']);
+});
+
+const [own, second, third] = all as [ClusterMember, ClusterMember, ClusterMember];
+it.each<[string, Case]>([
+  ['one of two others runs', { ...nobody, running: [3n] }],
+  ['one of two others starts', { ...nobody, starting: [3n] }],
+  ['the second of two runs', { ...nobody, running: [2n], known: [own, second] }],
+  ['a learner runs', { ...nobody, running: [2n], known: [own, { ...second, isLearner: true }] }],
+])('is refused when %s, which needs only this one to serve', async (_, how) => {
+  await expect(start(how)).rejects.toThrow('with this one the cluster has a majority');
+});
+
+it.each<[string, Case]>([
+  ['without the flag', { flags: [] }],
+  ['when nobody else runs', nobody],
+  ['after a rescue when nobody else runs', { ...rescued, ...nobody }],
+  ['when those that run are no majority with this one', { ...nobody, running: [3n], known: [...all, member(4n)] }],
+  [
+    'when a learner runs, which has no vote',
+    { ...nobody, running: [3n], known: [own, second, { ...third, isLearner: true }] },
+  ],
+  [
+    'when one runs that was started again with an empty directory',
+    { ...nobody, running: [3n], now: all.map((m) => ({ ...m, clientUrls: [] })) },
+  ],
+  ['when one runs that has removed this one', { ...nobody, running: [2n], now: all.slice(1) }],
+  ['of a copy at another address', { at: url(9n) }],
+  ['of a member that they have removed', { now: all.slice(1) }],
+])('a start goes on %s', async (_, how) => {
+  await expect(start(how)).resolves.toBeUndefined();
+});

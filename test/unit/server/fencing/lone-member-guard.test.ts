@@ -1,0 +1,179 @@
+// When a member that is alone by its data learns from its callers that it was not, and whom it lets in.
+import { describe, expect, it } from 'vitest';
+import { silentLog } from '../../../../src/base/log.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import type { ClusterMember } from '../../../../src/server/membership/member-json.ts';
+import type { RemoteClusterView } from '../../../../src/server/membership/remote-cluster.ts';
+import { LoneMemberGuard } from '../../../../src/server/fencing/lone-member-guard.ts';
+import { Markers } from '../../../../src/server/fencing/markers.ts';
+import { clock } from '../bootstrap/harness.ts';
+
+const member = (id: bigint, more: Partial<ClusterMember> = {}): ClusterMember => ({
+  id,
+  name: `m${id}`,
+  peerUrls: [`http://127.0.0.1:${id}`],
+  clientUrls: ['http://127.0.0.1:9'],
+  isLearner: false,
+  ...more,
+});
+
+const call = (from: string, cluster = 'c'): { headers: ReadonlyMap<string, string> } => ({
+  headers: new Map([
+    ['x-server-from', from],
+    ['x-etcd-cluster-id', cluster],
+    ['x-peerurls', `http://127.0.0.1:${from}`],
+  ]),
+});
+
+const grown = (): RemoteClusterView => ({ clusterId: 12n, members: [member(1n), member(2n)] });
+
+function newMarkers(): Markers {
+  const disk = new MemoryDisk(clock);
+  disk.mkdir('member', 0o700);
+  return new Markers(disk, 'member', silentLog);
+}
+
+class World {
+  readonly lone: LoneMemberGuard;
+  members = [member(1n)];
+  readonly removed = new Set<bigint>();
+  readonly asked: string[] = [];
+  stops = 0;
+
+  /** @param view  what a caller answers */
+  constructor(view: () => RemoteClusterView | undefined = grown, markers = newMarkers()) {
+    const members = (urls: readonly string[]): Promise<RemoteClusterView | undefined> => {
+      this.asked.push(...urls);
+      return Promise.resolve(view());
+    };
+    this.lone = new LoneMemberGuard({ members }, markers, silentLog);
+  }
+
+  recovered(founders = 0, { isForced = false, term = 5, snapshotTerm = 0 } = {}): void {
+    const cluster = { members: () => this.members, isRemoved: (id: bigint) => this.removed.has(id) };
+    this.lone.recovered({
+      memberId: 1n,
+      clusterId: 12n,
+      cluster,
+      founders,
+      isForced,
+      raft: { hardState: { term, vote: 0n, commit: 9 }, snapshotTerm },
+      onStop: () => this.stops++,
+    });
+  }
+}
+
+describe('a member that is alone by its data', () => {
+  it.each(['before it knows its ids', 'before it has applied its log'])(
+    'has asked those that call %s when it has started',
+    async (when) => {
+      const w = new World();
+      if (when.endsWith('log')) w.recovered();
+      expect(w.lone.refuses(call('2'))).toBe(true);
+      if (!when.endsWith('log')) w.recovered();
+      expect(w.asked).toEqual([]);
+      await w.lone.started();
+      expect(w.asked).toEqual(['http://127.0.0.1:2']);
+      expect(w.stops).toBe(1);
+    },
+  );
+
+  it('learns it once from each later caller, and takes none of their messages', async () => {
+    const w = new World();
+    w.recovered();
+    await w.lone.started();
+    for (const from of ['2', '3', '2']) expect(w.lone.refuses(call(from))).toBe(true);
+    await expect.poll(() => w.stops).toBe(2);
+    expect(w.lone.refuses(call('2'))).toBe(true);
+    expect(w.stops).toBe(2);
+  });
+
+  it('asks again while a caller gives no answer, or does not know that it has served', async () => {
+    const answers = [
+      undefined,
+      { clusterId: 12n, members: [member(1n, { clientUrls: [] }), member(2n)] },
+      { ...grown(), clusterId: 13n },
+    ];
+    const w = new World(() => answers.shift());
+    w.recovered();
+    await w.lone.started();
+    for (let i = 1; i <= 4; i++) {
+      expect(w.lone.refuses(call('2'))).toBe(true);
+      await expect.poll(() => w.asked.length).toBe(i);
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    expect(w.stops).toBe(0);
+  });
+
+  it('lets in other clusters, itself, removed members, and requests without a sender', async () => {
+    const w = new World();
+    w.removed.add(3n);
+    w.recovered();
+    await w.lone.started();
+    for (const request of [call('2', 'd'), call('1'), call('3'), call('x'), { headers: new Map<string, string>() }])
+      expect(w.lone.refuses(request)).toBe(false);
+    expect(w.asked).toEqual([]);
+  });
+
+  it('lets in all when its log or somebody else has added a member', async () => {
+    const w = new World();
+    w.recovered();
+    expect(w.lone.refuses(call('2'))).toBe(true);
+    w.members = [member(1n), member(2n)];
+    await w.lone.started();
+    expect(w.lone.refuses(call('2'))).toBe(false);
+    w.members = [member(1n)];
+    expect(w.lone.refuses(call('2'))).toBe(false);
+    expect(w.asked).toEqual([]);
+  });
+
+  it('refuses members of its former cluster also when it is not alone any more', () => {
+    const markers = newMarkers();
+    markers.write('sole-by-choice', new Set([3n]));
+    const w = new World(grown, markers);
+    w.members = [member(1n), member(2n)];
+    w.recovered();
+    expect(['2', '3', '4'].map((from) => w.lone.refuses(call(from)))).toEqual([false, true, false]);
+  });
+
+  it('is no member that joins, or founds a cluster with others, or knows another one only', () => {
+    for (const [members, founders, isAlone] of [
+      [[], 1, true],
+      [[], 3, false],
+      [[], 0, false],
+      [[member(1n)], 3, true],
+      [[member(2n)], 1, false],
+    ] as const) {
+      const w = new World();
+      w.members = [...members];
+      w.recovered(founders);
+      expect(w.lone.refuses(call('4'))).toBe(isAlone);
+    }
+  });
+});
+
+it.each([
+  ['new', { term: 1 }, [1, 1, 1]],
+  ['with data', { snapshotTerm: 4 }, [1, 1, 1]],
+  ['restored', { term: 1, snapshotTerm: 1 }, [1, 0, 0]],
+  ['restored, and has served', { snapshotTerm: 1 }, [0, 0, 0]],
+  ['forced', { isForced: true }, [0, 0, 0]],
+])('stops for a caller before it serves, after that, and after a restart, if it is %s', async (_, how, expected) => {
+  const markers = newMarkers();
+  const stopsFor = async (w: World, from: string): Promise<number> => {
+    w.stops = 0;
+    w.lone.refuses(call(from));
+    await w.lone.started();
+    return w.stops;
+  };
+  const first = new World(grown, markers);
+  first.recovered(0, how);
+  const before = await stopsFor(first, '2');
+  first.lone.serves();
+  const after = await stopsFor(first, '3');
+  const second = new World(grown, markers);
+  second.recovered();
+  expect([before, after, await stopsFor(second, '4')]).toEqual(expected);
+  // Those that did not stop it stay refused.
+  expect([...markers.read('sole-by-choice').keys()]).toEqual([2n, 3n, 4n].filter((_, i) => expected[i] === 0));
+});

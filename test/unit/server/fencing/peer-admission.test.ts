@@ -1,0 +1,229 @@
+// A member that starts takes messages of a peer after that has reported which members it knows.
+import { describe, expect, it } from 'vitest';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
+import { type Message, MessageType } from '../../../../src/raft/types.ts';
+import type { Members, PeerNewestWrite } from '../../../../src/server/fencing/evidence.ts';
+import { PeerAdmission } from '../../../../src/server/fencing/peer-admission.ts';
+import { StoreCorruptError } from '../../../../src/store/backend.ts';
+
+const { MsgApp, MsgHeartbeat, MsgSnap, MsgVote, MsgPreVote, MsgPreVoteResp, MsgVoteResp } = MessageType;
+
+/** Members 1 to `count`; those in `served` have served clients. */
+const listOf = (count: number, ...served: number[]): Members =>
+  Array.from({ length: count }, (_, i) => ({
+    id: BigInt(i + 1),
+    name: `m${i + 1}`,
+    peerUrls: [],
+    clientUrls: served.includes(i + 1) ? ['http://a:1'] : [],
+    isLearner: false,
+  }));
+const list = (...served: number[]): Members => listOf(3, ...served);
+const all = list(1, 2, 3);
+const row = (text: string): Uint8Array => Buffer.from(text);
+
+/** Member 1, at revision 9. It has the row of revision 5; that of 6 is corrupt, and the others are compacted. */
+class Member {
+  nowMs = 0;
+  hasLeader = false;
+  stops = 0;
+  /** What peers answer, by id; with several answers, the last one stays. */
+  readonly answers: Record<number, (Members | undefined)[]> = {};
+  newest: PeerNewestWrite | undefined;
+  readonly asked: number[] = [];
+  readonly stepped: Message[] = [];
+  readonly doubted: unknown[] = [];
+  readonly admission: PeerAdmission;
+
+  constructor({ isNew = false, own = all } = {}) {
+    this.admission = new PeerAdmission({
+      memberId: 1n,
+      isNew,
+      clock: { mono: () => this.nowMs },
+      log: { warn: (_text, fields) => void this.doubted.push(fields?.['remote-peer-id']) },
+      transport: {
+        requestMembers: (id, done) => {
+          const answers = this.answers[Number(id)] ?? [];
+          this.asked.push(Number(id));
+          done(answers.length > 1 ? answers.shift() : answers[0]);
+        },
+        newestWrite: (_id, _from, done) => done(this.newest),
+      },
+      members: () => own,
+      hasLeader: () => this.hasLeader,
+      revision: () => 9,
+      rowCopy: ({ main }) => {
+        if (main === 6) throw new StoreCorruptError({ path: 'log', offset: 0, what: 'a row' });
+        return main === 5 ? row('fifth') : undefined;
+      },
+      step: (m) => void this.stepped.push(m),
+      onStop: () => this.stops++,
+    });
+  }
+
+  send(peer: number, type: MessageType, more: Partial<Message> = {}): void {
+    this.admission.step({ ...newRaftMessage(type, 1n), from: BigInt(peer), ...more });
+  }
+
+  /** What becomes of a message at each of these times, if the peer gives these answers. */
+  async fates(peer: number, type: MessageType, times: number[], ...answers: (Members | undefined)[]): Promise<string> {
+    this.answers[peer] = answers;
+    const fates: string[] = [];
+    for (this.nowMs of times) {
+      const before = this.stepped.length;
+      this.send(peer, type);
+      await settle();
+      fates.push(this.stops > 0 ? 'stop' : this.stepped.length > before ? 'accept' : 'wait');
+    }
+    return fates.join(' ');
+  }
+}
+const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+describe('a new member', () => {
+  it('hands on messages in their order when the peer does not know it as one that served', async () => {
+    const m = new Member({ isNew: true });
+    m.answers[2] = [list()];
+    for (const index of [1, 2]) m.send(2, MsgPreVote, { index });
+    m.send(3, MsgPreVote, { index: 3 });
+    expect([m.stepped, m.asked]).toEqual([[], [2, 3]]);
+    await settle();
+    m.send(2, MsgPreVote, { index: 4 });
+    expect(m.stepped.map(({ index }) => index)).toEqual([1, 2, 4]);
+  });
+
+  it('stops once, and takes nothing more, when it has served before', async () => {
+    const m = new Member({ isNew: true });
+    m.answers[2] = m.answers[3] = [all];
+    for (const peer of [2, 3]) m.send(peer, MsgPreVote);
+    await settle();
+    m.hasLeader = true;
+    m.send(3, MsgPreVote);
+    expect([m.stepped, m.stops]).toEqual([[], 1]);
+  });
+
+  it('asks again while there is no answer, and gives up after some seconds', async () => {
+    expect(await new Member({ isNew: true }).fates(2, MsgPreVote, [0, 4999, 5000])).toBe('wait wait accept');
+  });
+
+  it('asks nobody once there is a leader: its name is known to all soon', async () => {
+    const m = new Member({ isNew: true });
+    m.answers[2] = [all];
+    m.send(2, MsgPreVote);
+    m.hasLeader = true;
+    m.send(3, MsgPreVote);
+    await settle();
+    expect([m.asked, m.stepped.map(({ from }) => from), m.stops]).toEqual([[2], [3n, 2n], 0]);
+  });
+
+  it('does nothing with an answer that comes after it was closed', async () => {
+    const m = new Member({ isNew: true });
+    m.answers[2] = [list()];
+    m.send(2, MsgPreVote);
+    m.admission.close();
+    await settle();
+    expect(m.stepped).toEqual([]);
+  });
+});
+
+describe('a member that returns with its data', () => {
+  it('asks leaders and voters only, and follows a leader that knows it', async () => {
+    const m = new Member();
+    m.answers[3] = [all];
+    m.send(2, MsgVote, { index: 1 });
+    m.send(2, MsgVoteResp, { index: 2, reject: true });
+    for (const [i, type] of [MsgHeartbeat, MsgApp, MsgSnap].entries()) m.send(3, type, { index: i + 3 });
+    expect([m.stepped.length, m.asked]).toEqual([2, [3]]);
+    await settle();
+    m.send(3, MsgApp, { index: 6 });
+    expect(m.stepped.map(({ index }) => index)).toEqual([1, 2, 3, 4, 5, 6]);
+  });
+
+  it('gives a leader some seconds to learn of it, and stops for one that does not', async () => {
+    expect(await new Member().fates(2, MsgHeartbeat, [0, 4999, 5000], list(2, 3))).toBe('wait wait stop');
+  });
+
+  it('follows a leader that does not list it, or that gives no answer for some seconds', async () => {
+    expect(await new Member().fates(2, MsgHeartbeat, [0], [])).toBe('accept');
+    expect(await new Member().fates(2, MsgHeartbeat, [0, 5000])).toBe('wait accept');
+  });
+});
+
+describe('the vote for a member that returns with its data', () => {
+  it('counts if the voter knows it, or is new itself', async () => {
+    expect(await new Member().fates(2, MsgVoteResp, [0], all)).toBe('accept');
+    expect(await new Member({ own: list(1, 3) }).fates(2, MsgVoteResp, [0], list())).toBe('accept');
+  });
+
+  it('counts only when no leader appears if the voter has served, and does not know that this one has', async () => {
+    for (const theirs of [list(2), list(2).slice(1)]) {
+      const m = new Member();
+      expect(await m.fates(2, MsgPreVoteResp, [0, 29_999, 30_000], theirs)).toBe('wait wait accept');
+      expect(m.doubted).toEqual([2n]);
+    }
+  });
+
+  it('does not count when a voter that gave reason for doubt is silent', async () => {
+    expect(await new Member().fates(2, MsgVoteResp, [0, 5000, 40_000], list(2), undefined)).toBe('wait wait wait');
+  });
+
+  /** The others have no name until they serve, as members that were added. */
+  const added = list(2).map((m) => (m.id === 2n ? m : { ...m, name: '' }));
+  it.each<[string, PeerNewestWrite, (Members | undefined)[], string]>([
+    ['is here', { revision: 5, row: row('fifth') }, [list(2)], 'wait accept'],
+    ['is the empty store', { revision: 1, row: undefined }, [list(2)], 'wait accept'],
+    ['has no row, as on an etcd', { revision: 4, row: undefined }, [list(2)], 'wait accept'],
+    ['has a higher revision', { revision: 10, row: undefined }, [list(2)], 'stop stop'],
+    ['is another one', { revision: 5, row: row('other') }, [list(2)], 'stop stop'],
+    ['may be from after it caught up', { revision: 10, row: undefined }, [list(2), all], 'accept accept'],
+    ['is followed by silence', { revision: 10, row: undefined }, [list(2), undefined], 'wait wait'],
+    ['is compacted here', { revision: 4, row: row('fourth') }, [list(2)], 'wait wait'],
+    ['is corrupt here', { revision: 6, row: row('sixth') }, [list(2)], 'wait wait'],
+    ['is compacted here, and all founders have served', { revision: 4, row: row('fourth') }, [added], 'wait accept'],
+  ])('of a voter that missed its first start, and whose newest write %s', async (_, newest, answers, expected) => {
+    const m = new Member();
+    m.newest = newest;
+    expect(await m.fates(2, MsgPreVoteResp, [0, 60_000], ...answers)).toBe(expected);
+  });
+
+  it('never counts if the voter has lost its data', async () => {
+    const m = new Member();
+    expect(await m.fates(2, MsgVoteResp, [0, 30_000, 90_000], list())).toBe('wait wait wait');
+    expect(m.doubted).toEqual([2n]);
+  });
+
+  it.each([
+    [2, [2], 'accept'],
+    [3, [2, 3, 2], 'wait accept accept'],
+    [4, [2, 3], 'wait wait'],
+    [5, [2, 3, 4], 'wait wait accept'],
+  ])('unless nobody else has data, or most have lost theirs: of %i members, %j', async (count, peers, expected) => {
+    const m = new Member({ own: listOf(count, 1, 2, 3, 4, 5) });
+    const fates: string[] = [];
+    for (const peer of peers) fates.push(await m.fates(peer, MsgVoteResp, [0], listOf(count)));
+    expect(fates.join(' ')).toBe(expected);
+  });
+
+  it('a voter that has its data again is no longer among those that lost it', async () => {
+    const m = new Member();
+    expect(await m.fates(3, MsgVoteResp, [0, 1], list(), all)).toBe('wait accept');
+    expect(await m.fates(2, MsgVoteResp, [0], list())).toBe('wait');
+  });
+});
+
+describe('a member that has served by its own account only, and wants to lead', () => {
+  it.each<[string, Members, Members | undefined, Members | undefined, string]>([
+    ['most voters know that it never did', list(1, 2), list(1, 2), all, 'wait'],
+    ['only this one has missed that', list(1, 2), all, all, 'accept'],
+    ['the other voter gives no answer', list(1, 2), undefined, all, 'accept'],
+    ['it does not say so', list(1, 2), list(1, 2), list(1, 2), 'accept'],
+    ['it has served here', all, undefined, undefined, 'accept'],
+    ['this one does not know it yet', list(1, 2).slice(0, 2), undefined, undefined, 'accept'],
+  ])('when %s', async (_, own, second, third, expected) => {
+    for (const type of [MsgVote, MsgHeartbeat]) {
+      const m = new Member({ own });
+      m.hasLeader = true;
+      m.answers[2] = [second];
+      expect(await m.fates(3, type, [0], third)).toBe(expected);
+    }
+  });
+});

@@ -1,0 +1,213 @@
+// Whether a member that starts for the first time has the data of the others, when some were restored from a backup.
+import { describe, expect, it } from 'vitest';
+import type { Status } from '../../../../src/api/status.ts';
+import { errors } from '../../../../src/api/status.ts';
+import { findDataMismatch } from '../../../../src/server/fencing/restored-data.ts';
+
+interface There {
+  /** This member's revision: at first, and after each linearizable read. */
+  readonly own: readonly number[];
+  readonly reads?: readonly (Status | undefined)[];
+  /** The other members' revisions in each round. */
+  readonly rounds: readonly (readonly [bigint, number | undefined][])[];
+  readonly restoredRev?: number;
+  readonly leader?: bigint;
+  /** Hashes of the data at the restored revision: here, and at the leader. */
+  readonly hashes?: readonly [number, number | undefined];
+  readonly bytes?: number;
+  /** The leader in each round, when it changes. */
+  readonly leaders?: readonly bigint[];
+  /** Gets how long an etcd may read its rows. */
+  readonly onReadTimeout?: (ms: number | undefined) => void;
+  /** Gets the first revision that an etcd would read its rows for. */
+  readonly onFrom?: (revision: number) => void;
+  /** Members that get entries from this one; others get its store first. */
+  readonly replicating?: readonly bigint[];
+}
+
+async function compare({
+  own,
+  reads = [],
+  rounds,
+  restoredRev = 0,
+  leader = 2n,
+  hashes = [1, 1],
+  bytes = 1,
+  ...more
+}: There): Promise<number> {
+  let [nowMs, round, read] = [0, 0, 0];
+  const others = [...new Set([2n, ...rounds.flat().map(([id]) => id)])];
+  const progress = { match: 4, next: 5, isLearner: false, recentActive: true, pendingSnapshot: 0, endsAt: 0 };
+  const mismatch = await findDataMismatch({
+    member: {
+      memberId: 1n,
+      get leader() {
+        return more.leaders?.[Math.min(Math.floor(nowMs / 50), more.leaders.length - 1)] ?? leader;
+      },
+      stopped: false,
+      cluster: {
+        members: () => [1n, ...others].map((id) => ({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false })),
+      },
+      raftStatus: () => ({
+        progress: new Map(
+          others.map((id) => [
+            id,
+            { ...progress, state: more.replicating?.includes(id) === true ? 'replicate' : 'snapshot' },
+          ]),
+        ),
+      }),
+      kv: {
+        get currentRev() {
+          return own[Math.min(read, own.length - 1)] ?? 0;
+        },
+        hashByRev: (rev, done) =>
+          done(undefined, { hash: hashes[0], hashRevision: rev, compactRevision: -1, bare: false }),
+      },
+      backend: { sizeInUseBytes: bytes },
+      linearizableRead: (done) => done(reads[read++]),
+    },
+    clock: {
+      mono: () => nowMs,
+      after: (ms, fn) => {
+        nowMs += ms;
+        queueMicrotask(fn);
+        return { cancel: () => undefined };
+      },
+    },
+    transport: {
+      revisions: (from, done, readTimeoutMs) => {
+        more.onFrom?.(from(2n));
+        more.onReadTimeout?.(readTimeoutMs);
+        done(new Map(rounds[Math.min(round++, rounds.length - 1)]));
+      },
+      hashAt: (_id, rev, done) =>
+        done(
+          hashes[1] === undefined
+            ? undefined
+            : { hash: hashes[1], hashRevision: rev, compactRevision: -1, revision: rev },
+        ),
+    },
+    restoredRev,
+  });
+  if (mismatch !== undefined) throw new Error(mismatch.message);
+  return round;
+}
+
+const lacks = 'this one lacks data of it';
+
+describe('a member that has served nobody yet', () => {
+  it('serves at once when the leader has no more than it, and after a while when that gives no answer', async () => {
+    expect(await compare({ own: [1], rounds: [[[2n, 1]]] })).toBe(1);
+    expect(await compare({ own: [1], rounds: [[], [[2n, undefined]], [[2n, 1]]] })).toBe(3);
+    expect(await compare({ own: [1], rounds: [[]] })).toBeGreaterThan(3);
+  });
+
+  it('serves at once when it is alone', async () => {
+    for (const restoredRev of [0, 8])
+      expect(await compare({ own: [8], rounds: [[]], restoredRev, leader: 1n })).toBe(1);
+  });
+
+  it('waits for a follower to answer when it leads others', async () => {
+    expect(await compare({ own: [1], rounds: [[[2n, undefined]], [[2n, 1]]], leader: 1n })).toBe(2);
+  });
+
+  it('takes what clients have just written for no backup', async () => {
+    expect(await compare({ own: [1, 9], rounds: [[[2n, 8]]] })).toBe(1);
+    expect(await compare({ own: [1, 1, 1, 8], reads: [undefined, errors.timeout], rounds: [[[2n, 8]]] })).toBe(2);
+  });
+
+  // An etcd reads rows only if it has the revision that it is asked for: here data that this member lacks,
+  // there the backup that it should have.
+  it('gives an etcd time to read gigabytes if it was not restored itself', async () => {
+    const times: unknown[] = [];
+    for (const restoredRev of [0, 8])
+      await compare({ own: [8], rounds: [[[2n, 8]]], restoredRev, onReadTimeout: (ms) => times.push(ms) });
+    expect(times).toEqual([60_000, undefined]);
+  });
+
+  it('asks others only when it has what they have written while it was down', async () => {
+    const asked: number[] = [];
+    expect(
+      await compare({
+        own: [1, 1, 8],
+        reads: [errors.timeout],
+        rounds: [[[2n, 8]]],
+        onFrom: (from) => asked.push(from),
+      }),
+    ).toBe(1);
+    expect(asked).toEqual([9]);
+  });
+
+  it('does not take the silence of a leader that is gone for its consent', async () => {
+    const leaders = [...Array.from({ length: 200 }, () => 0n), 2n];
+    await expect(compare({ own: [1], rounds: [[[2n, 8]]], leaders })).rejects.toThrow(lacks);
+  });
+
+  it('is refused when it lacks what no entry brings, or has an older backup', async () => {
+    await expect(
+      compare({
+        own: [1],
+        rounds: [
+          [
+            [2n, 1],
+            [3n, 8],
+          ],
+        ],
+      }),
+    ).rejects.toThrow(lacks);
+    await expect(compare({ own: [5, 6], rounds: [[[2n, 8]]], restoredRev: 5 })).rejects.toThrow(lacks);
+  });
+
+  it('is refused beside a leader with another backup that ends at the same revision', async () => {
+    const restored: There = { own: [8], rounds: [[[2n, 8]]], restoredRev: 8 };
+    await expect(compare({ ...restored, hashes: [1, 2] })).rejects.toThrow('the others run without that data');
+    // Such an accident is not to be expected of large ones, which take long to read.
+    for (const more of [{ hashes: [1, undefined] }, { leader: 1n }, { bytes: 1e9 }, { restoredRev: 0 }] as const)
+      expect(await compare({ ...restored, hashes: [1, 2], ...more })).toBe(1);
+  });
+
+  it('is refused beside a leader without its backup to which clients have written more than that', async () => {
+    await expect(compare({ own: [8, 28], rounds: [[[2n, 25]]], restoredRev: 8, hashes: [1, 2] })).rejects.toThrow(
+      'the others run without that data',
+    );
+  });
+
+  it('gives a leader time to apply what this member has applied, however long the first read took', async () => {
+    const reads = Array.from({ length: 200 }, () => errors.timeout);
+    expect(await compare({ own: [8], reads, rounds: [[[2n, 7]], [[2n, 8]]], restoredRev: 8 })).toBe(2);
+  });
+
+  it('serves with a leader that always applies a little later, if that has the backup', async () => {
+    const busy: There = {
+      own: Array.from({ length: 999 }, (_, i) => 20 + i),
+      rounds: Array.from({ length: 999 }, (_, i) => [[2n, 18 + i]]),
+    };
+    expect(await compare({ ...busy, restoredRev: 8 })).toBeGreaterThan(3);
+    await expect(compare({ ...busy, restoredRev: 8, hashes: [1, 2] })).rejects.toThrow(
+      'the others run without that data',
+    );
+  });
+
+  it('is refused beside a leader without its backup, unless that leader goes soon', async () => {
+    await expect(compare({ own: [8], rounds: [[[2n, 1]]], restoredRev: 8 })).rejects.toThrow(
+      'the others run without that data',
+    );
+    expect(await compare({ own: [8], rounds: [[[2n, 1]], [[2n, 8]]], restoredRev: 8 })).toBe(2);
+  });
+
+  // Otherwise it would acknowledge writes with a member that is about to be refused.
+  it('leads a restored cluster only when most members have the backup', async () => {
+    const round = (second?: number, third?: number): There['rounds'][number] => [
+      ...new Map([second, third].map((r, i) => [BigInt(i + 2), r])),
+    ];
+    const restored: There = { own: [8], restoredRev: 8, leader: 1n, rounds: [round(1)] };
+    expect(await compare({ ...restored, rounds: [round(1), round(1), round(1, 8)] })).toBe(3);
+    // One that gets the whole store has the time that it takes.
+    expect(await compare({ ...restored, rounds: [...Array.from({ length: 500 }, () => round(1)), round(8)] })).toBe(
+      501,
+    );
+    await expect(compare({ ...restored, replicating: [2n] })).rejects.toThrow('the others run without that data');
+    // The one that lacked it has stopped. This one may go on when others come.
+    expect(await compare({ ...restored, rounds: [round(1), round()] })).toBeGreaterThan(2);
+  });
+});
