@@ -2,15 +2,35 @@
 import { gzipSync } from 'node:zlib';
 import { ar, tarGz } from './archives.mjs';
 
-/** As Debian's etcd-server: a member of one that only this machine reaches runs at once. */
-const scripts = {
+/**
+ * Like Debian's etcd-server, the package starts a single member on localhost. Where an etcd has data, that member would
+ * replace it by an empty cluster on the same port, so the service is then neither started nor enabled.
+ */
+export const maintainerScripts = {
   postinst: `#!/bin/sh
 set -e
+
+# Prints the data directory of an etcd on this machine: a configured one, or one in the usual place.
+find_etcd_data() {
+  {
+    sed -n -E 's/^[[:space:]]*(export +)?(ETCD_DATA_DIR=|data-dir: *)["'\\'']?([^"'\\''#]*[^"'\\''# ]).*/\\3/p' \\
+      "$DPKG_ROOT/etc/default/etcd" "$DPKG_ROOT"/etc/etcd/*.conf "$DPKG_ROOT"/etc/etcd/*.y*ml 2>/dev/null || true
+    for dir in "$DPKG_ROOT/var/lib/etcd" "$DPKG_ROOT"/var/lib/etcd/*; do echo "\${dir#"$DPKG_ROOT"}"; done
+  } | while read -r dir; do
+    if [ -d "$DPKG_ROOT$dir/member" ]; then echo "$dir"; break; fi
+  done
+}
+
 if [ "$1" = configure ]; then
   getent passwd tsetcd >/dev/null || adduser --system --group --quiet --home /var/lib/tsetcd --no-create-home tsetcd
-  [ -d /var/lib/tsetcd ] || install -d -o tsetcd -g tsetcd -m 0700 /var/lib/tsetcd
+  [ -d "$DPKG_ROOT/var/lib/tsetcd" ] || install -d -o tsetcd -g tsetcd -m 0700 "$DPKG_ROOT/var/lib/tsetcd"
 fi
-if [ -x /usr/bin/deb-systemd-helper ]; then
+etcd_data=
+[ -d "$DPKG_ROOT/var/lib/tsetcd/data/member" ] || etcd_data=$(find_etcd_data)
+if [ -n "$etcd_data" ]; then
+  echo "tsetcd.service is not enabled or started by this installation: $etcd_data has the data of an etcd, and tsetcd would start without it." >&2
+  echo 'To move the data, see "The Debian package" in /usr/share/doc/tsetcd/docs/runbooks/move-from-etcd.md.' >&2
+elif command -v deb-systemd-helper >/dev/null; then
   deb-systemd-helper unmask tsetcd.service >/dev/null || true
   if deb-systemd-helper --quiet was-enabled tsetcd.service; then
     deb-systemd-helper enable tsetcd.service >/dev/null || true
@@ -18,9 +38,10 @@ if [ -x /usr/bin/deb-systemd-helper ]; then
     deb-systemd-helper update-state tsetcd.service >/dev/null || true
   fi
 fi
-if [ -d /run/systemd/system ]; then
+if [ -d "$DPKG_ROOT/run/systemd/system" ]; then
   systemctl --system daemon-reload >/dev/null || true
-  if [ -n "$2" ]; then action=restart; else action=start; fi
+  # try-restart affects only a service that is running already.
+  if [ -n "$etcd_data" ]; then action=try-restart; elif [ -n "$2" ]; then action=restart; else action=start; fi
   deb-systemd-invoke $action tsetcd.service >/dev/null || true
 fi
 `,
@@ -80,7 +101,7 @@ Description: etcd 3.7 in TypeScript: server, control tool and offline tool
   const about = [
     { path: './control', content: control },
     { path: './conffiles', content: '/etc/tsetcd/etcd.conf.yml\n' },
-    ...Object.entries(scripts).map(entry),
+    ...Object.entries(maintainerScripts).map(entry),
   ];
   return {
     name: `tsetcd_${version}_${architectures[arch]}.deb`,
