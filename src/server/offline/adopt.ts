@@ -9,7 +9,7 @@ import { installConvertedStore, setAsideCorruptDatabase } from '../bootstrap/dat
 import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
 import { OfflineToolError } from './errors.ts';
 import { lockWal } from './member-dir.ts';
-import { buildStoreFromEtcdDb, readRaftState } from './migrate-data-dir.ts';
+import { buildStoreFromEtcdDb, readRaftState, refuseNewerEtcd } from './migrate-data-dir.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 
 /** The caller holds the directory's lock. @throws DataDirLockedError, DataRefused, DiskError */
@@ -34,6 +34,7 @@ async function adopt(tool: OfflineToolContext, paths: DataDirPaths): Promise<voi
   const built = `${paths.snapDir}/tmp-db-adopted`;
   disk.removeTree(built);
   try {
+    refuseNewerEtcd(tool, paths.databaseFile);
     const raft = readRaftState(tool, paths);
     await buildStoreFromEtcdDb(tool, paths, raft, built);
   } catch (error) {

@@ -10,6 +10,7 @@ import { checkJoinableClusterVersion } from '../membership/remote-cluster.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { Disk } from '../../base/disk.ts';
+import { compareMinorVersions, etcdServerVersion, majorMinorVersion } from '../../base/version.ts';
 import { applyChangeToConfig } from '../../raft/confchange/changer.ts';
 import { decodeConfChangeEntry } from '../../raft/confchange/codec.ts';
 import { configToConfState } from '../../raft/confchange/config.ts';
@@ -91,10 +92,10 @@ function refuseOldCluster(tool: OfflineToolContext, database: string): void {
   const file = tool.disk.open(database, { write: false });
   try {
     const store = new BoltStore(new BoltReader(file, { onDamage: tool.salvage?.leftOut }));
-    const version = [...store.entries('cluster')].find(([key]) => utf8Text(key) === 'clusterVersion')?.[1];
+    const version = readClusterVersion(store);
     if (
       version === undefined ||
-      checkJoinableClusterVersion(utf8Text(version)) === undefined ||
+      checkJoinableClusterVersion(version) === undefined ||
       readMembers(store).length < 2
     )
       return;
@@ -105,6 +106,33 @@ function refuseOldCluster(tool: OfflineToolContext, database: string): void {
     'this is one of several members of a cluster older than 3.6, which would stop beside it: upgrade the cluster first, or stop and move all members ' +
       'and say so with --whole-cluster',
   );
+}
+
+/**
+ * Refuses the database of a newer etcd, on which no member would start. Call this before the raft log
+ * is read: from 3.8 on there are no `.snap` files, without which the log may seem to have a gap.
+ * @throws OfflineToolError, BoltFormatError, DiskError
+ */
+export function refuseNewerEtcd(tool: OfflineToolContext, database: string): void {
+  const file = tool.disk.open(database, { write: false });
+  try {
+    const store = new BoltStore(new BoltReader(file, { onDamage: tool.salvage?.leftOut }));
+    const newer = [readStorageVersion(store.entries('meta')), readClusterVersion(store) ?? ''].find(
+      (version) => compareMinorVersions(version, etcdServerVersion) > 0,
+    );
+    if (newer === undefined) return;
+    const own = majorMinorVersion(etcdServerVersion);
+    throw new OfflineToolError(
+      `${database} was written by etcd ${majorMinorVersion(newer)}, and this program equals ${own}: downgrade the cluster to etcd ${own} first (etcdctl downgrade enable ${own})`,
+    );
+  } finally {
+    file.close();
+  }
+}
+
+function readClusterVersion(store: StoreContent): string | undefined {
+  const version = store.entries('cluster').find(([key]) => utf8Text(key) === 'clusterVersion')?.[1];
+  return version === undefined ? undefined : utf8Text(version);
 }
 
 /** Builds a store in `dir` from etcd's database in `old`. @throws OfflineToolError, BoltFormatError */
@@ -121,6 +149,7 @@ export async function buildStoreFromEtcdDb(
     const confState = confStateAt(raft, store, position.index);
     const builder = buildBackend({
       ...defaultBackendOptions,
+      ...tool.memory,
       disk: tool.disk,
       clock: tool.clock,
       log: tool.storageLog,
@@ -206,6 +235,7 @@ function migrateDataDir(
             : `${old.paths.dataDir} is a data directory of etcd already`,
         );
       checkNewDataDir(disk, to, toWalDir);
+      if (kind === 'etcd') refuseNewerEtcd(tool, old.database);
       const raft = readRaftState(tool, old.paths);
       const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(raft.wal.metadata);
       if (kind === 'etcd' && options.wholeCluster !== true)

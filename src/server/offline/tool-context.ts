@@ -3,6 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import type { HostResolver } from '../bootstrap/url-comparer.ts';
+import type { BackendOptions } from '../../store/backend.ts';
 import type { SkippedCorruptionReporter } from './salvage.ts';
 
 export interface OfflineToolContext {
@@ -21,6 +22,8 @@ export interface OfflineToolContext {
   readonly resolveHost?: HostResolver | undefined;
   /** Skips and reports damaged rows. Without it, the first damaged row ends the tool. */
   readonly salvage?: SkippedCorruptionReporter | undefined;
+  /** Smaller sizes than the store's defaults, for a conversion under a memory limit. */
+  readonly memory?: Pick<BackendOptions, 'cacheBytes' | 'bufferBytes'> | undefined;
   /** Called at intervals, for a progress display. */
   readonly progress?: ((done: OfflineToolProgress) => void) | undefined;
 }

@@ -9,6 +9,7 @@ import {
   UnusableDataError,
 } from '../../../../src/server/bootstrap/data-dir.ts';
 import { convertEtcdDatabaseInPlace } from '../../../../src/server/offline/adopt.ts';
+import { migrateFromEtcd } from '../../../../src/server/offline/migrate-data-dir.ts';
 import type { OfflineToolContext } from '../../../../src/server/offline/tool-context.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { etcdAt } from './etcd-dir.ts';
@@ -79,6 +80,18 @@ it('a file that does not fit the log is refused, with what can be done where the
     code: 'data-refused',
     message: `${refused}; to go on with ${db}.store, remove the file`,
   });
+});
+
+it.each([
+  ['storage', { version: '3.8.0' }],
+  ['cluster', { version: '3.7.0', cluster: '3.8.0' }],
+])('a file with the %s version of etcd 3.8 is refused and stays unchanged', async (_, versions) => {
+  await etcdAt(disk, '/e', { index: 3, ...versions }, { ...logged, snapshots: [] });
+  const before = load(disk, db);
+  const refusal = /written by etcd 3\.8.*downgrade enable 3\.7/;
+  await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toThrow(refusal);
+  await expect(migrateFromEtcd(tool, { dataDir: '/e', walDir: '', to: '/n', toWalDir: '' })).rejects.toThrow(refusal);
+  expect([load(disk, db), disk.stat('/n')]).toEqual([before, undefined]);
 });
 
 it('a sound file takes the place of the store beside it', async () => {
