@@ -1,6 +1,6 @@
 /** Limits the memory that V8 keeps for a member. */
 import { PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { Clock, Timer } from '../base/clock.ts';
 
@@ -87,6 +87,37 @@ export function collectGarbageWhenIdle(clock: Clock, heap: HeapControl): Timer {
     });
   });
 }
+
+/** Growth of the memory in buffers after which V8 collects by itself, whatever the memory limit. */
+const v8ExternalGrowthBytes = 64 * 2 ** 20;
+/** Interval of checks of that memory under a small limit, ms. */
+const externalCheckIntervalMs = 50;
+
+/**
+ * Collects garbage whenever the memory in buffers has grown by `growthBytes`. Large values leave
+ * dead buffers behind, and a small container cannot hold as many as V8 would.
+ * @returns undefined if V8 collects early enough by itself
+ */
+export function collectGarbageOnBufferGrowth(
+  clock: Clock,
+  growthBytes: number,
+  heap: Pick<HeapControl, 'collect'> & { externalBytes(): number },
+): Timer | undefined {
+  if (growthBytes >= v8ExternalGrowthBytes) return undefined;
+  let lowestBytes = heap.externalBytes();
+  return clock.every(externalCheckIntervalMs, () => {
+    const bytes = heap.externalBytes();
+    if (bytes - lowestBytes < growthBytes) {
+      lowestBytes = Math.min(lowestBytes, bytes);
+      return;
+    }
+    heap.collect();
+    lowestBytes = heap.externalBytes();
+  });
+}
+
+/** Memory in buffers, including dead ones that were not collected yet. */
+export const externalBytes = (): number => getHeapStatistics().external_memory;
 
 export const realHeapControl: Omit<HeapControl, 'release' | 'trim'> = {
   cpuMs: () => {

@@ -4,12 +4,24 @@ import type { Log, LogFields } from '../base/log.ts';
 import { type HelperThreadChannel, notifyHelperExited } from './helper-thread.ts';
 import { startWorkerThread } from './start-worker.ts';
 
+interface StoreMemory {
+  readonly cacheBytes: number;
+  readonly bufferBytes: number;
+}
+
+interface StoreBuilderOptions {
+  readonly unsafeNoFsync: boolean;
+  readonly memory?: StoreMemory | undefined;
+}
+
 export interface StoreBuildJob {
   /** A bbolt file; without it, `to` is a store whose index is missing. */
   readonly from?: string | undefined;
   /** The store's directory. */
   readonly to: string;
   readonly unsafeNoFsync: boolean;
+  /** Sizes for a member with little memory, which also starts no further threads; absent: the store's defaults. */
+  readonly memory?: StoreMemory | undefined;
   /** For a thread that helps another one with its job. */
   readonly helper?: HelperThreadChannel;
 }
@@ -75,12 +87,8 @@ function startHelper(job: StoreBuildJob, helper: HelperThreadChannel, log: Log |
  * Builds a store's directory from a bbolt file; resolves when everything is synced.
  * @throws StoreBuildError
  */
-export function createStoreBuilder({
-  unsafeNoFsync,
-}: {
-  readonly unsafeNoFsync: boolean;
-}): (from: string, to: string) => Promise<void> {
-  return (from, to) => run({ from, to, unsafeNoFsync });
+export function createStoreBuilder({ unsafeNoFsync, memory }: StoreBuilderOptions): (from: string, to: string) => Promise<void> {
+  return (from, to) => run({ from, to, unsafeNoFsync, memory });
 }
 
 /**
@@ -88,10 +96,6 @@ export function createStoreBuilder({
  * damaged rows, which only the member itself may judge.
  * @throws StoreBuildError
  */
-export function createIndexBuilder({
-  unsafeNoFsync,
-}: {
-  readonly unsafeNoFsync: boolean;
-}): (dir: string, log: Log) => Promise<void> {
-  return (dir, log) => run({ to: dir, unsafeNoFsync }, log);
+export function createIndexBuilder({ unsafeNoFsync, memory }: StoreBuilderOptions): (dir: string, log: Log) => Promise<void> {
+  return (dir, log) => run({ to: dir, unsafeNoFsync, memory }, log);
 }

@@ -493,6 +493,8 @@ export interface BackendOptions {
   readonly segmentBytes: number;
   /** Memory for index pages and recent rows. */
   readonly cacheBytes: number;
+  /** Memory for rows that wait for the disk, and for rows that are sorted to build an index; 64 MiB by default. */
+  readonly bufferBytes?: number | undefined;
   /** Log bytes after which the index is checkpointed, so that a restart reads little. */
   readonly checkpointBytes: number;
   /**

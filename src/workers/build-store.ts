@@ -36,11 +36,11 @@ const log: Log = {
   error: (message, fields) => postResult({ level: 'error', message, fields }),
 };
 
-async function build({ from, to, unsafeNoFsync }: StoreBuildJob): Promise<void> {
+async function build({ from, to, unsafeNoFsync, memory }: StoreBuildJob): Promise<void> {
   const disk = new RealDisk({ unsafeNoFsync });
   const clock = new RealClock();
   if (from !== undefined) {
-    await buildStoreFromBolt({ disk, clock, log: silentLog, from, to, sliceMs });
+    await buildStoreFromBolt({ disk, clock, log: silentLog, from, to, sliceMs, memory });
     return;
   }
   removeCorruptIndex(disk, to);
@@ -53,7 +53,7 @@ async function build({ from, to, unsafeNoFsync }: StoreBuildJob): Promise<void> 
     log,
     dir: to,
     opensDamaged: true,
-    startSegmentHelper,
+    ...(memory ?? { startSegmentHelper }),
   });
   // Do not write this index: the member would open the store without reading every row, and not
   // notice the damage.

@@ -3,6 +3,7 @@
  * environment or a config file, without starting anything.
  */
 import { findDefaultRouteAddress } from '../../host/default-host.ts';
+import { readMemoryLimitBytes } from '../../host/memory-limit.ts';
 import { buildServerConfig } from '../../server/config/build-config.ts';
 import { flagEnvVarName, configFileOnlySettings, serverFlagTable } from '../../server/config/flag-table.ts';
 import { formatServerFlagValue } from '../../server/config/flag-values.ts';
@@ -13,7 +14,7 @@ export function explainConfig(
   options: RawServerOptions,
   given: { readonly argv: readonly string[]; readonly env: NodeJS.ProcessEnv },
 ): string {
-  const { remarks } = buildServerConfig(options, findDefaultRouteAddress);
+  const { remarks } = buildServerConfig(options, findDefaultRouteAddress, readMemoryLimitBytes());
   const lines: string[] = [];
   const flags = serverFlagTable.filter((f) =>
     given.argv.some((a) => a.replace(/^--?/, '').split('=', 1)[0] === f.name && a.startsWith('-')),

@@ -14,7 +14,7 @@ import { setFailpoints } from '../../base/failpoint.ts';
 import { findDefaultRouteAddress } from '../../host/default-host.ts';
 import { createLog, type HostLog, openLogSink, type LogLevel } from '../../host/log/log.ts';
 import { deferV8Optimisation } from '../../host/v8-optimizer.ts';
-import { collectGarbageWhenIdle, limitHeapGrowth, realHeapControl } from '../../host/heap.ts';
+import { collectGarbageOnBufferGrowth, collectGarbageWhenIdle, externalBytes, limitHeapGrowth, realHeapControl } from '../../host/heap.ts';
 import { limitMallocRetention } from '../../host/malloc.ts';
 import {
   ExitCode,
@@ -27,6 +27,7 @@ import { PasswordWorker } from '../../host/password-worker.ts';
 import { processMetricReaders, readMemoryUsage } from '../../host/process-metrics.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import { RealDisk } from '../../host/disk/real-disk.ts';
+import { readMemoryLimitBytes } from '../../host/memory-limit.ts';
 import { RealRandom } from '../../host/real-random.ts';
 import { startRuntimeMetrics } from '../../host/runtime-metrics.ts';
 import { TlsFilesError } from '../../host/tls/tls-files-error.ts';
@@ -38,6 +39,7 @@ import { buildServerConfig, type ServerConfigResult, parseZapLogLevel } from '..
 import type { ServerConfig } from '../../server/config/config.ts';
 import { parseJoinAddress } from '../../server/config/join.ts';
 import { parseLogRotation } from '../../server/config/log-rotation.ts';
+import { reducedStoreMemory } from '../../server/config/memory-budget.ts';
 import { ConfigError } from '../../server/config/config-error.ts';
 import { type RawServerOptions, readServerOptions } from '../../server/config/options.ts';
 import { serverHelpText, serverUsageText, serverVersionText } from '../../server/config/usage.ts';
@@ -165,6 +167,7 @@ export async function runServer(
     const clock = new RealClock();
     limitHeapGrowth();
     collectGarbageWhenIdle(clock, { ...realHeapControl, release: () => started.releaseMemory(), trim });
+    collectGarbageOnBufferGrowth(clock, server.bufferBytes, { ...realHeapControl, externalBytes });
     deferV8Optimisation(clock);
   } catch (error) {
     if (stopping) return;
@@ -206,6 +209,7 @@ function createServerDependencies(
 ): Omit<ServerOptions, 'onFatal'> {
   const clock = new RealClock();
   const random = new RealRandom();
+  const builder = { unsafeNoFsync: server.unsafeNoFsync, memory: reducedStoreMemory(server) };
   return {
     config: server,
     disk,
@@ -233,8 +237,8 @@ function createServerDependencies(
       level: () => log.level,
       setLevel: (name) => setLogLevel(log, name),
     },
-    buildStore: createStoreBuilder(server),
-    buildIndex: createIndexBuilder(server),
+    buildStore: createStoreBuilder(builder),
+    buildIndex: createIndexBuilder(builder),
     onLongStart: extendSystemdStartTimeout,
     auditSink: server.audit === undefined ? undefined : openAuditFile(server.audit, log),
     listen: true,
@@ -419,7 +423,7 @@ async function configure(
     }
     log = openConfiguredLog(options, isHumanReadableLog(program, options)) ?? fallback;
     const towards = await localAddressForJoin(options);
-    const config = buildServerConfig(options, () => towards ?? findDefaultRouteAddress());
+    const config = buildServerConfig(options, () => towards ?? findDefaultRouteAddress(), readMemoryLimitBytes());
     const onReady = isHumanReadableLog(program, options) ? summarizeStart(log, config.config, options) : undefined;
     for (const r of config.remarks) log[r.level](r.message, r.fields);
     log.info('Running: ', { args });

@@ -14,6 +14,7 @@ import {
 import { parseJoinConfig, deriveAdvertiseUrls } from './join.ts';
 import { ConfigError } from './config-error.ts';
 import type { RawServerOptions, DeferredLogMessage } from './options.ts';
+import { memoryLimitBytesMin, planMemoryBudget } from './memory-budget.ts';
 import { parseLogRotation } from './log-rotation.ts';
 import {
   checkHttp2CipherSuites,
@@ -69,11 +70,13 @@ function buildAuditConfig(
 /**
  * @param defaultHost  returns this machine's external address. Called only for a member that
  * listens on all interfaces and advertises no address; it then advertises this one
+ * @param memoryLimitBytes  the memory that the process may use, from which caches are sized
  * @throws ConfigError of kind `verify` or `setup`
  */
 export function buildServerConfig(
   options: RawServerOptions,
   defaultHost: () => string | undefined = () => undefined,
+  memoryLimitBytes = Infinity,
 ): ServerConfigResult {
   const remarks: DeferredLogMessage[] = [...options.remarks];
   const flags = typedFlagValues(options);
@@ -112,6 +115,7 @@ export function buildServerConfig(
     ...place,
     ...buildRaftSettings(flags),
     ...buildStoreSettings(flags, gate),
+    ...buildMemorySettings(flags, memoryLimitBytes, remarks),
     ...compaction,
     ...buildRequestSettings(flags, gate),
     ...tls,
@@ -123,6 +127,25 @@ export function buildServerConfig(
 
 type TypedFlagValues = ReturnType<typeof typedFlagValues>;
 type FeatureGateLookup = (name: string) => boolean;
+
+function buildMemorySettings(
+  { given, number }: TypedFlagValues,
+  limitBytes: number,
+  remarks: DeferredLogMessage[],
+): Pick<ServerConfig, 'backendCacheBytes' | 'bufferBytes'> {
+  const { cacheBytes, bufferBytes } = planMemoryBudget(limitBytes);
+  const backendCacheBytes = given('backend-cache-bytes') ? number('backend-cache-bytes') : cacheBytes;
+  const fields = { 'memory-limit-bytes': limitBytes, 'backend-cache-bytes': backendCacheBytes };
+  if (limitBytes < memoryLimitBytesMin) {
+    const message = `the memory limit is below ${memoryLimitBytesMin / 2 ** 20} MiB, so the member may be killed under load; raise the limit`;
+    remarks.push({ level: 'warn', message, fields });
+  } else if (backendCacheBytes > limitBytes / 2) {
+    const message = '--backend-cache-bytes is more than half of the memory limit, so the member may be killed; lower it';
+    remarks.push({ level: 'warn', message, fields });
+  } else if (bufferBytes < planMemoryBudget(Infinity).bufferBytes)
+    remarks.push({ level: 'info', message: 'reduced caches and buffers to fit the memory limit', fields });
+  return { backendCacheBytes, bufferBytes };
+}
 
 /** Typed access to the values of flags. */
 function typedFlagValues(options: RawServerOptions) {
@@ -323,7 +346,6 @@ function buildStoreSettings({ number, bool }: TypedFlagValues, gate: FeatureGate
     quotaBackendBytes: quota === 0 ? quotaBytesDefault : quota,
     backendBatchIntervalMs: number('backend-batch-interval') <= 0 ? 100 : number('backend-batch-interval'),
     backendBatchLimit: number('backend-batch-limit') <= 0 ? 10_000 : number('backend-batch-limit'),
-    backendCacheBytes: number('backend-cache-bytes'),
     snapshotSendBytesPerSecond: number('snapshot-send-bytes-per-second'),
     compactionBatchLimit: number('compaction-batch-limit') <= 0 ? 1000 : number('compaction-batch-limit'),
     compactionSleepMs: number('compaction-sleep-interval') <= 0 ? 10 : number('compaction-sleep-interval'),

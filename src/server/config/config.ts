@@ -57,6 +57,8 @@ export interface ServerConfig {
   readonly backendBatchIntervalMs: number;
   readonly backendBatchLimit: number;
   readonly backendCacheBytes: number;
+  /** See `MemoryBudget.bufferBytes`. */
+  readonly bufferBytes: number;
   readonly snapshotSendBytesPerSecond: number;
   readonly autoCompactionMode: '' | 'periodic' | 'revision';
   readonly autoFreeSpace: boolean;

@@ -108,7 +108,7 @@ section('Member', (flag) => {
     'backend-cache-bytes',
     'uint',
     '100663296',
-    'Memory for the index, which takes some 100 bytes a key. Reads and writes in random order are slower when it does not fit.',
+    'Memory for the index, which takes some 100 bytes a key. Reads and writes in random order are slower when it does not fit. The default shrinks with a memory limit below 1 GiB.',
   );
   flag(
     'snapshot-send-bytes-per-second',

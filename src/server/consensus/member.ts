@@ -317,6 +317,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
       snapshotCount: config.snapshotCount,
       snapshotCatchupEntries: config.snapshotCatchupEntries,
       snapshotIndex,
+      retainedLogBytes: config.bufferBytes,
       logCutEntries,
       prefersLog,
       keepsLog,

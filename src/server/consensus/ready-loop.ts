@@ -73,13 +73,13 @@ const waitingPerCutEntry = 8;
  * for a member without peers. A limit on the number of entries alone would let entries of a
  * megabyte each hold gigabytes.
  */
-const retainedLogBytes = 64 * 1024 * 1024;
+const retainedLogBytesDefault = 64 * 1024 * 1024;
 const retainedLogBytesSingle = 4 * 1024 * 1024;
 /**
- * The same while a store is sent to a member, which needs the entries after it. It gets older ones
+ * It keeps this many times as much while a store is sent to a member, which needs the entries after it. It gets older ones
  * from the write-ahead log, whose segments are kept meanwhile, in up to half of the free space.
  */
-const retainedLogBytesWhileSending = 256 * 1024 * 1024;
+const retainedLogFactorWhileSending = 4;
 /**
  * A member that is behind gets entries from the write-ahead log instead of the store if the store
  * is at least this large, and this many times as large as the entries. A small store arrives within
@@ -111,6 +111,8 @@ export interface ReadyLoopOptions {
   readonly snapshotCatchupEntries: number;
   /** Index of the newest raft snapshot on disk. */
   readonly snapshotIndex: number;
+  /** Bytes of applied entries kept in memory for slow followers; absent: 64 MiB. */
+  readonly retainedLogBytes?: number | undefined;
   /** Applied entries between two cuts of the in-memory log; absent: 100. */
   readonly logCutEntries?: number | undefined;
   /**
@@ -899,8 +901,9 @@ export class ReadyLoop {
       neededAfter,
       this.#applied - (alone && this.#raft.firstIndex > 1 ? 0 : this.#options.snapshotCatchupEntries),
     );
+    const { retainedLogBytes = retainedLogBytesDefault } = this.#options;
     const kept =
-      neededAfter < Infinity ? retainedLogBytesWhileSending : alone ? retainedLogBytesSingle : retainedLogBytes;
+      neededAfter < Infinity ? retainedLogFactorWhileSending * retainedLogBytes : alone ? retainedLogBytesSingle : retainedLogBytes;
     let passed = 0;
     while (passed < cuts.length && this.#appliedBytes - (cuts[passed] as { bytes: number }).bytes >= kept) passed++;
     if (passed > 0) upTo = Math.max(upTo, (cuts[passed - 1] as { index: number }).index);

@@ -29,11 +29,6 @@ import type { CleanupStack } from './cleanup-stack.ts';
 /** etcd's raft settings. */
 const maxSizePerMsgBytes = 1 << 20;
 const maxInflightMsgs = 512;
-/**
- * Maximum number of bytes of committed entries that wait to be applied, so that a slow apply cannot
- * fill the memory.
- */
-const maxCommittedBytes = 64 << 20;
 
 export interface MemberAssemblyOptions {
   readonly server: ServerOptions;
@@ -195,7 +190,8 @@ function createRaftNode(
     checkQuorum: true,
     maxSizePerMsgBytes: sizes?.raftMessageBytes ?? maxSizePerMsgBytes,
     maxInflightMsgs,
-    maxCommittedBytes,
+    // Limits the entries that wait to be applied, so that a slow apply cannot fill the memory.
+    maxCommittedBytes: config.bufferBytes,
     quietCommits: true,
     random,
     log: log.named('raft'),

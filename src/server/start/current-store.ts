@@ -86,6 +86,7 @@ export class CurrentStore {
     const store = openBackend({
       ...defaultBackendOptions,
       cacheBytes: config.backendCacheBytes,
+      bufferBytes: config.bufferBytes,
       openSegmentsMax: openSegmentLimit(server.figures?.maxFds() ?? 0),
       ...server.sizes?.store,
       disk: this.#disk,

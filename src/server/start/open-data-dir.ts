@@ -6,6 +6,7 @@ import { checkInitialCluster, isDataDirInitialized } from '../bootstrap/bootstra
 import { type DataDirPaths, resolveDataDirPaths, UnusableDataError, openDataDir } from '../bootstrap/data-dir.ts';
 import { isPlaceholderWithoutStore, reconcileDatabaseFile } from '../bootstrap/database-file.ts';
 import type { PeerUrlComparer } from '../bootstrap/url-comparer.ts';
+import { reducedStoreMemory } from '../config/memory-budget.ts';
 import { formatDuration } from '../../base/duration.ts';
 import type { ServerOptions } from '../server.ts';
 import { logServerStart } from './start-log.ts';
@@ -51,11 +52,11 @@ function foreignDatabase(paths: DataDirPaths): string {
 }
 
 /** Replaces a database that etcd or its tools wrote by a store. */
-async function convertBoltDatabase({ disk, clock, log }: ServerOptions, paths: DataDirPaths): Promise<void> {
+async function convertBoltDatabase({ config, disk, clock, log }: ServerOptions, paths: DataDirPaths): Promise<void> {
   const start = clock.mono();
   log.info('taking over the bbolt file of an etcd', { path: paths.databaseFile });
   const { convertEtcdDatabaseInPlace } = await import('../offline/adopt.ts');
-  await convertEtcdDatabaseInPlace({ disk, clock, log, storageLog: log, lockTimeoutMs: 1 }, paths);
+  await convertEtcdDatabaseInPlace({ disk, clock, log, storageLog: log, lockTimeoutMs: 1, memory: reducedStoreMemory(config) }, paths);
   log.info('took over the bbolt file of an etcd', {
     path: paths.databaseFile,
     took: formatDuration(clock.mono() - start),

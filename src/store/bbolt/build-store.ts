@@ -5,6 +5,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
+import type { BackendOptions } from '../backend.ts';
 import { buildBackend } from '../revlog/build-backend.ts';
 import { defaultBackendOptions } from '../revlog/log-backend.ts';
 import { BoltReader } from './bolt-reader.ts';
@@ -22,6 +23,7 @@ export interface BuildStoreFromBoltOptions {
    * Length of one slice, ms, for a thread that has nothing else to do. Omitted on the event loop.
    */
   readonly sliceMs?: number;
+  readonly memory?: Pick<BackendOptions, 'cacheBytes' | 'bufferBytes'> | undefined;
 }
 
 export async function buildStoreFromBolt({
@@ -31,11 +33,12 @@ export async function buildStoreFromBolt({
   from,
   to,
   sliceMs,
+  memory,
 }: BuildStoreFromBoltOptions): Promise<void> {
   const file = disk.open(from, { write: false });
   try {
     const builder = buildBackend(
-      { ...defaultBackendOptions, disk, clock, log, dir: to },
+      { ...defaultBackendOptions, ...memory, disk, clock, log, dir: to },
       { inSlices: sliceMs === undefined },
     );
     await importBolt(new BoltStore(new BoltReader(file)), builder, {

@@ -38,9 +38,9 @@ const recentBytesMax = 4 * 1024 * 1024;
  * Unwritten bytes in memory from which on apply waits for the disk: a second or two of the fastest
  * writes.
  */
-const unwrittenBytesMax = 64 * 1024 * 1024;
-/** Unwritten bytes in memory from which on background work pauses, well before apply has to. */
-const busyBytes = unwrittenBytesMax / 4;
+const unwrittenBytesDefault = 64 * 1024 * 1024;
+/** Share of that limit from which on background work pauses, well before apply has to. */
+const busyShare = 0.25;
 /**
  * If no new segment can be created, the last one may grow to this size. Offsets allow much more.
  */
@@ -238,13 +238,17 @@ export class LogCommitter {
     return this.#bytesSince + this.#bytesInFlight + (checkpoints.isInProgress ? pages.excessBytes : 0);
   }
 
+  get #unwrittenBytesMax(): number {
+    return this.#parts.options.bufferBytes ?? unwrittenBytesDefault;
+  }
+
   get isBehind(): boolean {
     const { isEntryOpen, failure, isClosed } = this.#parts;
-    return this.unwrittenBytes > unwrittenBytesMax && !isEntryOpen && failure === undefined && !isClosed;
+    return this.unwrittenBytes > this.#unwrittenBytesMax && !isEntryOpen && failure === undefined && !isClosed;
   }
 
   get isBusy(): boolean {
-    return this.unwrittenBytes > busyBytes;
+    return this.unwrittenBytes > this.#unwrittenBytesMax * busyShare;
   }
 
   onCaughtUp(callback: () => void): void {

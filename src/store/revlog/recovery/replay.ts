@@ -262,7 +262,7 @@ export class LogReplay {
     const load = new IndexBulkLoader(index, {
       disk,
       dir,
-      ...(shared === undefined ? {} : { batchBytes: workerSortBatchBytes }),
+      batchBytes: shared === undefined ? options.bufferBytes : workerSortBatchBytes,
     });
     const killed = new RevisionSet();
     this.#building = { load, killed, copier: WasmRowCopier.make(), row: new RowRecordReader() };

@@ -33,7 +33,7 @@ export interface IndexSorterOptions {
   readonly disk: Disk;
   /** Directory for temporary files. A start removes those that a crash has left. */
   readonly dir: string;
-  readonly batchBytes?: number;
+  readonly batchBytes?: number | undefined;
   /** Beginning of the names of temporary files. */
   readonly prefix?: string;
 }

@@ -1,0 +1,35 @@
+/** Sizes a member's caches and buffers from its memory limit. */
+import type { ServerConfig } from './config.ts';
+
+const mebibyte = 1024 * 1024;
+/** From this limit on, everything has its full size. Below, sizes shrink in proportion. */
+const fullSizeLimitBytes = 1024 * mebibyte;
+/** Smallest limit that a member was measured to serve in. Sizes do not shrink below it. */
+export const memoryLimitBytesMin = 128 * mebibyte;
+
+export interface MemoryBudget {
+  /** The default of `--backend-cache-bytes`. */
+  readonly cacheBytes: number;
+  /**
+   * Size of each large buffer: raft entries kept for slow followers, entries waiting to be applied,
+   * rows waiting for the disk, and rows being sorted for an index.
+   */
+  readonly bufferBytes: number;
+}
+
+const fullBudget: MemoryBudget = { cacheBytes: 96 * mebibyte, bufferBytes: 64 * mebibyte };
+
+/** The sizes for building a store beside the member; undefined where memory is no concern. */
+export function reducedStoreMemory({
+  backendCacheBytes,
+  bufferBytes,
+}: Pick<ServerConfig, 'backendCacheBytes' | 'bufferBytes'>): MemoryBudget | undefined {
+  return bufferBytes < fullBudget.bufferBytes ? { cacheBytes: backendCacheBytes, bufferBytes } : undefined;
+}
+
+/** @param limitBytes  may be Infinity */
+export function planMemoryBudget(limitBytes: number): MemoryBudget {
+  const share = Math.min(1, Math.max(limitBytes, memoryLimitBytesMin) / fullSizeLimitBytes);
+  const scale = (bytes: number): number => Math.floor((bytes * share) / mebibyte) * mebibyte;
+  return { cacheBytes: scale(fullBudget.cacheBytes), bufferBytes: scale(fullBudget.bufferBytes) };
+}
