@@ -23,7 +23,10 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { flagsOf } from './flags.mjs';
 
+/** The newest version of etcd's tests that module proxies serve. */
 const version = 'v3.7.4';
+/** The version that these tests are told to expect of the programs. */
+const expectedVersion = '3.7.5';
 /** The newest version of etcd's root module that module proxies serve; only an example of a configuration is taken from it. */
 const exampleVersion = 'v3.7.1';
 const top = join(dirname(fileURLToPath(import.meta.url)), '..');
@@ -76,7 +79,7 @@ function excuse(name, output) {
   return parts.length > 0 && parts.every((p) => expected.test(p)) ? reason : undefined;
 }
 
-const binaryOf = (suite) => join(cache, `etcd-tests-${version}-${suite}.test`);
+const binaryOf = (suite) => join(cache, `etcd-tests-${version}-for-${expectedVersion}-${suite}.test`);
 
 /** Whether a suite is compiled. */
 export const isPrepared = (suite) => existsSync(binaryOf(suite));
@@ -113,7 +116,8 @@ export function prepare(wanted = suites) {
   // Its siblings come as modules of the same version, not from the folders beside it.
   const mod = readFileSync(join(module, 'go.mod'), 'utf8');
   writeFileSync(join(module, 'go.mod'), mod.replace(/^replace \([^)]*\)\n/ms, ''));
-  for (const suite of missing) go(['test', '-c', '-tags', 'e2e', '-o', binaryOf(suite), `./${suite}`], { cwd: module });
+  const ldflags = `-ldflags=-X go.etcd.io/etcd/api/v3/version.Version=${expectedVersion}`;
+  for (const suite of missing) go(['test', '-c', '-tags', 'e2e', ldflags, '-o', binaryOf(suite), `./${suite}`], { cwd: module });
 }
 
 /** A folder of programs for the tests: links to this checkout's. The caller removes it. */

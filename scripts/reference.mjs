@@ -1,4 +1,4 @@
-// Installs the real things that tests run beside tsetcd into .cache/reference: etcd, etcdctl, etcdutl and benchmark 3.7.4, our own Go programs on
+// Installs the real things that tests run beside tsetcd into .cache/reference: etcd, etcdctl, etcdutl and benchmark 3.7.5, our own Go programs on
 // clientv3, h2spec, age and versitygw, which speaks S3 (where Go is), etcdctl 3.5.1, python-etcd3 and etcd3gw (where Python is), jetcd (where Java and
 // Maven are), the npm package etcd3. Also etcd 3.5 and 3.6 (where Go is) and Debian 12's 3.4, for the tests of the
 // client library. Does only what is missing. With the argument "rust" also the program on the crate etcd-client, which

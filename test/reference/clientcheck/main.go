@@ -446,7 +446,7 @@ func maintenance(ctx context.Context, c *clientv3.Client) error {
 	if err != nil {
 		return err
 	}
-	if err := want(s.Version == "3.7.4" && s.Leader != 0 && s.DbSize > 0, "status %v", s); err != nil {
+	if err := want(s.Version == "3.7.5" && s.Leader != 0 && s.DbSize > 0, "status %v", s); err != nil {
 		return err
 	}
 	if _, err := c.HashKV(ctx, ep, 0); err != nil {

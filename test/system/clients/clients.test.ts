@@ -101,7 +101,7 @@ describe.each([
 });
 
 describe.each([
-  ['etcdctl 3.7.4', reference('etcdctl')],
+  ['etcdctl 3.7.5', reference('etcdctl')],
   ['etcdctl 3.5.1', existsSync(python) ? join(python, 'etcdctl') : undefined],
 ])('%s', (_name, path) => {
   const ctl = async (...args: string[]): Promise<string> => {

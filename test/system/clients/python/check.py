@@ -79,7 +79,7 @@ def lock():
 
 
 def members():
-    assert [m.name for m in c.members] and c.status().version == "3.7.4"
+    assert [m.name for m in c.members] and c.status().version == "3.7.5"
 
 
 def wrong():

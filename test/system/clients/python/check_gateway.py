@@ -82,7 +82,7 @@ def lock():
 
 
 def rest():
-    assert c.status()["version"] == "3.7.4"
+    assert c.status()["version"] == "3.7.5"
     assert len(c.members()) == 1
     try:
         c.put("", "x")
