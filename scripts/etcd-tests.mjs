@@ -117,7 +117,8 @@ export function prepare(wanted = suites) {
   const mod = readFileSync(join(module, 'go.mod'), 'utf8');
   writeFileSync(join(module, 'go.mod'), mod.replace(/^replace \([^)]*\)\n/ms, ''));
   const ldflags = `-ldflags=-X go.etcd.io/etcd/api/v3/version.Version=${expectedVersion}`;
-  for (const suite of missing) go(['test', '-c', '-tags', 'e2e', ldflags, '-o', binaryOf(suite), `./${suite}`], { cwd: module });
+  for (const suite of missing)
+    go(['test', '-c', '-tags', 'e2e', ldflags, '-o', binaryOf(suite), `./${suite}`], { cwd: module });
 }
 
 /** A folder of programs for the tests: links to this checkout's. The caller removes it. */

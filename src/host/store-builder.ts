@@ -87,7 +87,10 @@ function startHelper(job: StoreBuildJob, helper: HelperThreadChannel, log: Log |
  * Builds a store's directory from a bbolt file; resolves when everything is synced.
  * @throws StoreBuildError
  */
-export function createStoreBuilder({ unsafeNoFsync, memory }: StoreBuilderOptions): (from: string, to: string) => Promise<void> {
+export function createStoreBuilder({
+  unsafeNoFsync,
+  memory,
+}: StoreBuilderOptions): (from: string, to: string) => Promise<void> {
   return (from, to) => run({ from, to, unsafeNoFsync, memory });
 }
 
@@ -96,6 +99,9 @@ export function createStoreBuilder({ unsafeNoFsync, memory }: StoreBuilderOption
  * damaged rows, which only the member itself may judge.
  * @throws StoreBuildError
  */
-export function createIndexBuilder({ unsafeNoFsync, memory }: StoreBuilderOptions): (dir: string, log: Log) => Promise<void> {
+export function createIndexBuilder({
+  unsafeNoFsync,
+  memory,
+}: StoreBuilderOptions): (dir: string, log: Log) => Promise<void> {
   return (dir, log) => run({ to: dir, unsafeNoFsync, memory }, log);
 }

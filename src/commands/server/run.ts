@@ -14,7 +14,13 @@ import { setFailpoints } from '../../base/failpoint.ts';
 import { findDefaultRouteAddress } from '../../host/default-host.ts';
 import { createLog, type HostLog, openLogSink, type LogLevel } from '../../host/log/log.ts';
 import { deferV8Optimisation } from '../../host/v8-optimizer.ts';
-import { collectGarbageOnBufferGrowth, collectGarbageWhenIdle, externalBytes, limitHeapGrowth, realHeapControl } from '../../host/heap.ts';
+import {
+  collectGarbageOnBufferGrowth,
+  collectGarbageWhenIdle,
+  externalBytes,
+  limitHeapGrowth,
+  realHeapControl,
+} from '../../host/heap.ts';
 import { limitMallocRetention } from '../../host/malloc.ts';
 import {
   ExitCode,

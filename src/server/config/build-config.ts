@@ -140,7 +140,8 @@ function buildMemorySettings(
     const message = `the memory limit is below ${memoryLimitBytesMin / 2 ** 20} MiB, so the member may be killed under load; raise the limit`;
     remarks.push({ level: 'warn', message, fields });
   } else if (backendCacheBytes > limitBytes / 2) {
-    const message = '--backend-cache-bytes is more than half of the memory limit, so the member may be killed; lower it';
+    const message =
+      '--backend-cache-bytes is more than half of the memory limit, so the member may be killed; lower it';
     remarks.push({ level: 'warn', message, fields });
   } else if (bufferBytes < planMemoryBudget(Infinity).bufferBytes)
     remarks.push({ level: 'info', message: 'reduced caches and buffers to fit the memory limit', fields });

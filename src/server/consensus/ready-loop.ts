@@ -903,7 +903,11 @@ export class ReadyLoop {
     );
     const { retainedLogBytes = retainedLogBytesDefault } = this.#options;
     const kept =
-      neededAfter < Infinity ? retainedLogFactorWhileSending * retainedLogBytes : alone ? retainedLogBytesSingle : retainedLogBytes;
+      neededAfter < Infinity
+        ? retainedLogFactorWhileSending * retainedLogBytes
+        : alone
+          ? retainedLogBytesSingle
+          : retainedLogBytes;
     let passed = 0;
     while (passed < cuts.length && this.#appliedBytes - (cuts[passed] as { bytes: number }).bytes >= kept) passed++;
     if (passed > 0) upTo = Math.max(upTo, (cuts[passed - 1] as { index: number }).index);

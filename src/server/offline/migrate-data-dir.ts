@@ -93,11 +93,7 @@ function refuseOldCluster(tool: OfflineToolContext, database: string): void {
   try {
     const store = new BoltStore(new BoltReader(file, { onDamage: tool.salvage?.leftOut }));
     const version = readClusterVersion(store);
-    if (
-      version === undefined ||
-      checkJoinableClusterVersion(version) === undefined ||
-      readMembers(store).length < 2
-    )
+    if (version === undefined || checkJoinableClusterVersion(version) === undefined || readMembers(store).length < 2)
       return;
   } finally {
     file.close();

@@ -56,7 +56,10 @@ async function convertBoltDatabase({ config, disk, clock, log }: ServerOptions, 
   const start = clock.mono();
   log.info('taking over the bbolt file of an etcd', { path: paths.databaseFile });
   const { convertEtcdDatabaseInPlace } = await import('../offline/adopt.ts');
-  await convertEtcdDatabaseInPlace({ disk, clock, log, storageLog: log, lockTimeoutMs: 1, memory: reducedStoreMemory(config) }, paths);
+  await convertEtcdDatabaseInPlace(
+    { disk, clock, log, storageLog: log, lockTimeoutMs: 1, memory: reducedStoreMemory(config) },
+    paths,
+  );
   log.info('took over the bbolt file of an etcd', {
     path: paths.databaseFile,
     took: formatDuration(clock.mono() - start),

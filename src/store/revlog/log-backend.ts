@@ -136,7 +136,12 @@ export class LogBackend implements Backend {
       isDisposed: () => parts.isDisposed,
     });
     if (parts.isBuild) this.#build = new StoreBuildWriter(parts);
-    if (how.build === 'at once') this.#load = new IndexBulkLoader(parts.index, { disk: parts.disk, dir: parts.dir, batchBytes: options.bufferBytes });
+    if (how.build === 'at once')
+      this.#load = new IndexBulkLoader(parts.index, {
+        disk: parts.disk,
+        dir: parts.dir,
+        batchBytes: options.bufferBytes,
+      });
   }
 
   /** Rows that were damaged when the store was opened; only with `opensDamaged`. */
