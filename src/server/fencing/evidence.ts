@@ -59,7 +59,7 @@ export interface Evidence {
     readonly serving: { readonly url: string; readonly theirs: Members | undefined } | undefined;
     /** The others that run with their data. */
     readonly running: Members;
-    /** Those that ran when an earlier start was refused: `stopped` if all their ports refuse connections. */
+    /** The members that ran when an earlier start was refused: `stopped` if they refuse connections. */
     readonly earlier: 'none' | 'stopped' | 'unknown';
   };
   /** The first raft message of a peer in a role. */
@@ -98,7 +98,7 @@ export interface Evidence {
     /** How many peers have sent a notice since there is no leader, and for how long. */
     readonly senders: number;
     readonly elapsedMs: number;
-    /** Of this member and of those that answered. */
+    /** The reports of this member and of the peers that answered. */
     readonly reports: ReadonlyMap<MemberId, PartitionReport>;
     readonly secondsWithLeader: number;
     /** False if the member has run without an absence log: it could not be written, or an older release ran. */
