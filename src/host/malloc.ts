@@ -3,6 +3,7 @@
  * for later. The single executable can change this itself, since it has Node's foreign function
  * interface. For other installations, the service unit sets it in the environment.
  */
+import { isLinux } from './platform/os.ts';
 import { readEmbeddedAsset } from './single-executable.ts';
 
 /** Parameters for glibc's `mallopt`. */
@@ -38,7 +39,7 @@ export function limitMallocRetention(ffi: MallocFfi | undefined = loadExecutable
 }
 
 function loadExecutableFfi(): MallocFfi | undefined {
-  return readEmbeddedAsset('workers/disk.cjs') === undefined
+  return !isLinux || readEmbeddedAsset('workers/disk.cjs') === undefined
     ? undefined
     : (process.getBuiltinModule('node:ffi') as unknown as MallocFfi);
 }

@@ -23,7 +23,7 @@ beforeAll(async () => {
   await build({
     stdin: {
       contents: `
-        import { RealDisk } from '${source}/host/real-disk.ts';
+        import { RealDisk } from '${source}/host/disk/real-disk.ts';
         const [what, path] = process.argv.slice(2);
         const disk = new RealDisk();
         if (what === 'lock') {
