@@ -262,12 +262,7 @@ describe('tidy', () => {
     // The roles turn into each other. Finding them also shows that the search works.
     const isAmongRoles = (cycle: readonly string[]): boolean => cycle.every((f) => f.startsWith('raft/'));
     expect(cycles.some(isAmongRoles)).toBe(true);
-    // These end when `ServerOptions` and the peers' admission have files of their own.
-    const isInStartUp = (cycle: readonly string[]): boolean =>
-      cycle.includes('server/server.ts') || cycle.includes('server/peer/peer-admission.ts');
-    expect(
-      cycles.filter((cycle) => !isAmongRoles(cycle) && !isInStartUp(cycle)).map((cycle) => cycle.join(' → ')),
-    ).toEqual([]);
+    expect(cycles.filter((cycle) => !isAmongRoles(cycle)).map((cycle) => cycle.join(' → '))).toEqual([]);
   });
 
   it('no directory has too many files of code', () => {

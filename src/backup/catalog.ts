@@ -124,7 +124,7 @@ export function parseManifest(file: string, bytes: Uint8Array): Manifest {
   try {
     ({ sum, ...o } = Object(JSON.parse(Buffer.from(bytes).toString('utf8'))) as typeof o & { readonly sum?: unknown });
   } catch {
-    throw new BackupError(`${file} is no entry of a catalogue`);
+    throw new BackupError(`${file} is not a valid backup manifest`);
   }
   if (typeof o.format === 'number' && o.format > formatVersion)
     throw new BackupError(`${file} was written by a newer version`, 'use a newer tsetcd');
@@ -142,7 +142,7 @@ export function parseManifest(file: string, bytes: Uint8Array): Manifest {
       (Array.isArray(o.recipients) && o.recipients.every((one) => typeof one === 'string'))) &&
     !Number.isNaN(timeMs) &&
     manifestFileName(parseBackupFileName(o.name as string)?.stem ?? '') === file;
-  if (!sound) throw new BackupError(`${file} is no entry of a catalogue`);
+  if (!sound) throw new BackupError(`${file} is not a valid backup manifest`);
   const isAltered = sum !== undefined && sum !== manifestChecksum(o);
   const { trace, ...rest } = o as unknown as Manifest;
   // Ignore a trace that another version wrote in a different form. If it is needed, the backup is
@@ -172,7 +172,7 @@ export async function readBackupCatalog(
   const wrong = new Map<string, string>();
   const problems = (await findBackupsWithoutManifest(place, all)).map(
     (name) =>
-      `${name} has no ${manifestFileName(parseBackupFileName(name)?.stem ?? '')}; \`backup relist\` makes it anew`,
+      `${name} has no ${manifestFileName(parseBackupFileName(name)?.stem ?? '')}; \`backup relist\` rebuilds it`,
   );
   const read = async (name: string): Promise<void> => {
     try {
@@ -278,9 +278,9 @@ export async function readManifestByName(place: BackupStorage, name: string): Pr
   const entry = stem === undefined ? undefined : await readManifest(place, manifestFileName(stem));
   const file = stem === undefined ? undefined : await place.stat(backupDataFileName(stem));
   if (entry === undefined && file !== undefined)
-    throw new BackupError(`${file.name} has no entry in ${place.name}`, '`backup relist` makes it anew');
+    throw new BackupError(`${file.name} has no manifest in ${place.name}`, '`backup relist` rebuilds it');
   if (entry === undefined)
-    throw new BackupError(`no backup ${name} in ${place.name}`, '`backup list` shows what is there');
+    throw new BackupError(`no backup ${name} in ${place.name}`, '`backup list` shows the available backups');
   const wrong = describeFileMismatch(entry, file);
   if (wrong !== undefined) throw new BackupError(wrong);
   const lack =

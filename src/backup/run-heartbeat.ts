@@ -86,7 +86,7 @@ export class BackupRunHeartbeat {
     this.#trackHeartbeatGap();
     if (this.#quiet > this.#silenceMs / 2)
       throw new BackupError(
-        `${this.#place.name} could not be written to for ${Math.round(this.#quiet / 1000)} s, and others may have cleared parts of the backup`,
+        `${this.#place.name} could not be written to for ${Math.round(this.#quiet / 1000)} s, and other jobs may have deleted parts of the backup`,
       );
   }
 
@@ -162,7 +162,7 @@ export async function cleanUpKilledBackupRuns(
   }
   if (cleared.length < unfinished)
     tell(
-      `what ${pluralizeCount(unfinished - cleared.length, 'unfinished backup')} had left could not be removed: ${why}`,
+      `the files of ${pluralizeCount(unfinished - cleared.length, 'unfinished backup')} could not be removed: ${why}`,
     );
   return cleared;
 }

@@ -109,7 +109,7 @@ function describeClockSkew({ name }: BackupStorage, timeMs: number, placeMs: num
   if (!(Math.abs(placeMs - timeMs) > clockSkewWarningMs) || !Number.isFinite(placeMs)) return [];
   const [here, there] = [timeMs, placeMs].map((ms) => new Date(ms).toISOString());
   return [
-    `the clock of this machine says ${here}, and that of ${name} ${there}: \`restore --at\` goes by the first, so look which is wrong`,
+    `the clock of this machine says ${here}, and that of ${name} ${there}: \`restore --at\` uses this machine's clock, so check which one is wrong`,
   ];
 }
 
@@ -140,7 +140,7 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
     );
     const { bytes, sha256 } = await hashBackupFile(stage.file);
     if (bytes !== taken.bytes || sha256 !== taken.sha256)
-      throw new BackupError(`${place.name} does not give back what was written to it`);
+      throw new BackupError(`${place.name} returned different data than was written to it`);
     const snapshot = seal === undefined ? stage.file : seal.reader(stage.file);
     const newest = taken.since === undefined ? snapshot : DifferentialBackup.in(snapshot)?.snapshot;
     if (newest === undefined) throw new TypeError('no difference');

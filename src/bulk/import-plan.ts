@@ -62,7 +62,7 @@ export async function refuseDuplicateKeys(file: KeyValueFile): Promise<void> {
     const before = seen.get(key);
     if (before !== undefined)
       throw invalidInputError(
-        `${file.name}:${line}: key ${quoteIfUnprintable(entry.key)} stands in line ${before} already`,
+        `${file.name}:${line}: key ${quoteIfUnprintable(entry.key)} is already defined in line ${before}`,
       );
     if (seen.size === rememberedKeys)
       throw invalidInputError(`${file.name}: more than ${rememberedKeys} keys that are not in order: sort the file`);

@@ -81,7 +81,7 @@ const revokeMs = 1000;
 /** @throws TypeError */
 export function checkTtl(seconds: unknown): void {
   if (!Number.isSafeInteger(seconds) || (seconds as number) <= 0)
-    throw new TypeError(`a ttl is a whole number of seconds, not ${String(seconds)}`);
+    throw new TypeError(`a ttl must be a whole number of seconds, not ${String(seconds)}`);
 }
 
 /** @throws TypeError for a session in place of a client, and other mistakes */
@@ -381,7 +381,7 @@ export class Txn {
   then(...operations: readonly MessageInit<RequestOp>[]): this {
     const [, reject] = operations as readonly unknown[];
     if (operations.some((o) => typeof o === 'function')) {
-      const error = new TypeError('a transaction is no promise: send it with commit(), or hand it on within an object');
+      const error = new TypeError('a Txn cannot be awaited or returned from an async function: call commit() first');
       if (typeof reject !== 'function') throw error;
       (reject as (error: Error) => void)(error);
       return this;
@@ -428,7 +428,7 @@ export class Client {
   /** Opens its own connection for options, or uses an existing layer. */
   constructor(options: ClientOptions | CallLayer) {
     if (typeof options !== 'object' || options === null || !('call' in options || 'connect' in options))
-      throw new TypeError('a client is made by connect({ endpoints })');
+      throw new TypeError('create a client with connect({ endpoints })');
     this.connection = 'call' in options ? options : new FailoverConnection(options);
     this.#watches = new WatchClient(this.connection);
     this.#leases = new LeaseKeeper(this.connection);

@@ -61,7 +61,7 @@ function resolveClientOptions(given: ConnectOptions | string | readonly string[]
   const { endpoints: where = `127.0.0.1:${defaultPort}` } = more;
   const endpoints: unknown = typeof where === 'string' ? where.split(',') : (where ?? [`127.0.0.1:${defaultPort}`]);
   if (!Array.isArray(endpoints) || endpoints.some((e) => typeof e !== 'string'))
-    throw new TypeError('endpoints must be a list of texts such as "127.0.0.1:2379"');
+    throw new TypeError('endpoints must be a list of strings such as "127.0.0.1:2379"');
   return {
     connect: connectGrpcJs,
     ...more,

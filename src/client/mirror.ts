@@ -79,7 +79,8 @@ export class Syncer {
 
   /** Every change after the base. @throws TypeError while the revision of the base is unknown */
   updates(): Watcher {
-    if (this.#revision === 0) throw new TypeError('updates follow a base: read it first, or name a revision');
+    if (this.#revision === 0)
+      throw new TypeError('read the initial snapshot first, or specify a revision to watch from');
     return this.#client.watchRange({ key: this.#key, rangeEnd: this.#end }, { startRevision: this.#revision + 1 });
   }
 }

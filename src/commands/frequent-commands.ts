@@ -15,7 +15,7 @@ export const createRootCommand = (commands: readonly CommandSpec[]): CommandSpec
       name: 'version',
       short: 'v',
       type: 'bool',
-      usage: 'print the versions of the program and of the API',
+      usage: 'print the program and API versions',
       tsetcdOnly: true,
     },
   ],

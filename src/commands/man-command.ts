@@ -10,12 +10,12 @@ export const manCommand: CommandSpec = {
   args: '[command...]',
   group: 'Utility commands',
   tsetcdOnly: true,
-  summary: 'Show a manual page, or write all of them into a folder',
+  summary: 'Show or install the manual pages',
   about: [
-    'Shows the manual page of a command, of the program without one. Where there is no `man`, and in a pipe, it is the source of the page.',
-    'The program carries its pages in itself: `--to` writes them to where `man` looks for them.',
+    "Shows the manual page of a command, or of the program. In a pipe, or if `man` is not installed, it prints the page's roff source.",
+    'The pages are built into the program; `--to` installs them in a directory that `man` searches.',
   ],
-  flags: [{ name: 'to', type: 'string', value: 'folder', usage: 'write all pages into this folder, below `man1`' }],
+  flags: [{ name: 'to', type: 'string', value: 'folder', usage: 'write all pages to `man1` in this directory' }],
   examples: [
     { command: 'man lease grant', about: 'the page of a command' },
     { command: 'man --to /usr/local/share/man', about: 'all pages, for `man tsetcd`' },

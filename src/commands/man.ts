@@ -94,10 +94,10 @@ const exitStatus = `.SH EXIT STATUS
 Success.
 .TP
 1
-An error of the server, a time\\-out, or a flag that is not understood.
+A server error, a timeout, or an unknown flag.
 .TP
 2
-No connection to work with.
+Connection failure.
 .TP
 3
 Bad input.
@@ -149,7 +149,7 @@ function serverPage(): string {
       )
       .join('')
       .replace(/^\.PP\n/, '')}`,
-    '.SH SIGNALS\nSIGTERM and SIGINT stop the member in order, and so does the end of the terminal that it was started on (not after nohup). SIGUSR2 turns debug lines on and off.\n',
+    '.SH SIGNALS\nSIGTERM and SIGINT shut the member down gracefully, as does closing its terminal (except under nohup). SIGUSR2 toggles debug logging.\n',
     '.SH SEE ALSO\n\\fBtsetcd\\fR(1),\n\\fBtsetcd\\-gateway\\fR(1),\n\\fBtsetcd\\-grpc\\-proxy\\fR(1)\n',
   );
   return out.join('');
@@ -158,15 +158,15 @@ function serverPage(): string {
 const serverVariable = (flag: string): string => `ETCD_${flag.toUpperCase().replaceAll('-', '_')}`;
 
 const serverAbout = [
-  'Runs a member of a cluster: raft, write-ahead log and store, with the flags, environment variables and configuration file of etcd. Without flags it is a cluster of one with its data in `default.etcd`, and serves clients on port 2379.',
-  'A flag on the command line wins over its variable. With `--config-file` both are left aside: a configuration is never merged. `--check-config` says what a configuration comes to, and starts nothing.',
+  'Runs a member of a cluster: raft, write-ahead log and store, with the flags, environment variables and configuration file of etcd. Without flags it is a single-member cluster with its data in `default.etcd`, and serves clients on port 2379.',
+  'A flag overrides its environment variable. With `--config-file`, both flags and variables are ignored. `--check-config` prints the effective configuration without starting a member.',
   'In a container, `--container-defaults` keeps the data in `/var/lib/tsetcd/data` and listens for clients on all interfaces, unless flags or variables say otherwise. `--check-health` exits with status 0 if the member in the same container, started with `TSETCD_HEALTH_SOCKET=1`, is healthy.',
 ];
 
 const memberExamples = [
   ...serverHelpExamples.map(([about, flags]) => [about, `tsetcd server ${flags}`.trimEnd()] as const),
   [
-    'Shows what a configuration file amounts to, and starts nothing.',
+    'Prints the effective configuration without starting a member.',
     'tsetcd server --config-file=etcd.conf.yml --check-config',
   ],
 ] as const;
@@ -188,8 +188,8 @@ export function renderManPages(clientRoot: CommandSpec): Map<string, string> {
   };
   const about = {
     about: [
-      'One program with four faces: a client of etcd and tsetcd clusters, a member (`tsetcd server`), an offline tool (`tsetcd util`), and, through links named `etcd`, `etcdctl` and `etcdutl`, those programs.',
-      'Commands may be abbreviated as long as they stay unambiguous. Global options may stand anywhere, and each has an environment variable; an option and its variable together are refused.',
+      'One program that is a client for etcd and tsetcd clusters, a server (`tsetcd server`) and an offline tool (`tsetcd util`). Through links named `etcd`, `etcdctl` and `etcdutl`, it behaves as those programs.',
+      'Commands may be abbreviated as long as they stay unambiguous. Global options may appear anywhere, and each has an environment variable; setting both is an error.',
     ],
   };
   walk({ words: ['tsetcd'], spec: { ...clientRoot, ...about }, parent: undefined }, allGlobalFlags);

@@ -8,21 +8,21 @@ import type { CommandSpec } from './cli/spec.ts';
 export const serverCommand: CommandSpec = {
   name: 'server',
   args: '[flags]',
-  group: 'Other programs in this one',
+  group: 'Server and tool commands',
   tsetcdOnly: true,
   summary: 'Run a member of a cluster',
   about: [
-    'Runs a member with the flags, variables and configuration file of etcd; without flags a cluster of one, with its data in `default.etcd` and clients on port 2379. `server --help` lists the flags.',
+    'Runs a member with the flags, variables and configuration file of etcd; without flags, a single-member cluster with its data in `default.etcd` and clients on port 2379. `server --help` lists the flags.',
     'At a terminal it prints a summary, then the log as text. With --log-format=json, or when the log is redirected, it writes the JSON lines of etcd.',
   ],
   examples: [
-    { command: 'server', about: 'a member to try things with' },
+    { command: 'server', about: 'a single member with default settings' },
     {
       command:
         'server --name=m2 --join=10.0.0.1 --listen-peer-urls=http://10.0.0.2:2380 --listen-client-urls=http://10.0.0.2:2379',
-      about: 'one more member of a running cluster',
+      about: 'joins a running cluster',
     },
-    { command: 'server --config-file=etcd.conf.yml --check-config', about: 'what a configuration comes to' },
+    { command: 'server --config-file=etcd.conf.yml --check-config', about: 'prints the effective configuration' },
   ],
   rawArgs: true,
   async rawFlags() {
@@ -33,7 +33,7 @@ export const serverCommand: CommandSpec = {
   },
   run: () => {
     throw badArgsError(
-      'a member is started by `tsetcd server [flags]`: the word is the first one and written out, and global flags are for clients',
+      'start a member with `tsetcd server [flags]`: `server` must be the first argument and spelled out, and global flags apply only to client commands',
     );
   },
 };
@@ -41,9 +41,9 @@ export const serverCommand: CommandSpec = {
 export const utilCommand: CommandSpec = {
   name: 'util',
   args: '[command]',
-  group: 'Other programs in this one',
+  group: 'Server and tool commands',
   tsetcdOnly: true,
-  summary: 'Work on data directories and snapshot files, without a member',
+  summary: 'Work offline on data directories and snapshot files',
   about: ['Does what etcdutl does, and more: `util --help` lists the commands.'],
   examples: [
     { command: 'util snapshot status backup.db', about: 'what is in a snapshot file' },

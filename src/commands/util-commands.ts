@@ -13,7 +13,7 @@ export const etcdutlGlobalFlags: readonly FlagSpec[] = [
     name: 'timeout',
     type: 'duration',
     default: '10s',
-    usage: 'wait so long for a data directory that is in use; 0 for ever',
+    usage: 'how long to wait for a data directory that is in use; 0 waits forever',
   },
   {
     name: 'write-out',
@@ -30,25 +30,28 @@ const dataDir: FlagSpec = {
   name: 'data-dir',
   type: 'string',
   value: 'DIR',
-  usage: 'data directory of a member that does not run',
+  usage: 'data directory of a stopped member',
   complete: 'files',
 };
 const walDir: FlagSpec = {
   name: 'wal-dir',
   type: 'string',
   value: 'DIR',
-  usage: 'its WAL directory, when that lies elsewhere',
+  usage: 'its WAL directory, if it is outside the data directory',
   complete: 'files',
 };
 
 const defrag: CommandSpec = {
   name: 'defrag',
   args: '',
-  summary: 'Give back unused space of a data directory',
-  about: ['Rewrites the database of a member that does not run, so that unused space goes back to the file system.'],
+  summary: 'Defragment a data directory',
+  about: ['Rewrites the database of a stopped member, and returns unused space to the file system.'],
   examples: [
     { command: 'util defrag --data-dir=default.etcd', about: 'a stopped member' },
-    { command: 'util defrag --data-dir=default.etcd --timeout=1m', about: 'waiting a minute for one that stops' },
+    {
+      command: 'util defrag --data-dir=default.etcd --timeout=1m',
+      about: 'waits up to a minute for a member to shut down',
+    },
   ],
   flags: [dataDir],
   required: ['data-dir'],
@@ -60,7 +63,7 @@ const defrag: CommandSpec = {
 const hashkv: CommandSpec = {
   name: 'hashkv',
   args: '<filename>',
-  summary: 'Show a hash of the data in a file',
+  summary: 'Show the key-value hash of a database file',
   about: ['Shows the hash that `endpoint hashkv` gives on a running member. The file is not changed.'],
   examples: [
     { command: 'util hashkv backup.db', about: 'of a snapshot file' },
@@ -69,7 +72,7 @@ const hashkv: CommandSpec = {
       about: 'of a data directory, up to revision 1000',
     },
   ],
-  flags: [{ name: 'rev', type: 'int', usage: 'hash up to this revision; 0 for the latest' }, skipCorruptFlag],
+  flags: [{ name: 'rev', type: 'int', usage: 'hash keys up to this revision; 0 means the latest' }, skipCorruptFlag],
   argCount: 1,
   complete: ['files'],
   async run(inv) {
@@ -93,19 +96,19 @@ const hashkv: CommandSpec = {
 const migrate: CommandSpec = {
   name: 'migrate',
   args: '',
-  summary: 'Make a data directory fit for another minor version',
-  about: ['Changes the storage version of the data directory of a member that does not run.'],
+  summary: 'Migrate a data directory to another storage version',
+  about: ["Changes the storage version of a stopped member's data directory."],
   examples: [
     { command: 'util migrate --data-dir=default.etcd --target-version=3.6', about: 'back to 3.6' },
     {
       command: 'util migrate --data-dir=default.etcd --target-version=3.6 --force',
-      about: 'even if something newer would be lost',
+      about: 'even if data of newer features would be lost',
     },
   ],
   flags: [
     dataDir,
     { name: 'force', type: 'bool', usage: 'set the version even when the data does not allow it' },
-    { name: 'target-version', type: 'string', value: 'X.Y', usage: 'version to become fit for, 3.5 at least' },
+    { name: 'target-version', type: 'string', value: 'X.Y', usage: 'target version, 3.5 or later' },
   ],
   required: ['data-dir', 'target-version'],
   async run(inv) {
@@ -122,7 +125,7 @@ const migrate: CommandSpec = {
 const wholeCluster: FlagSpec = {
   name: 'whole-cluster',
   type: 'bool',
-  usage: 'every member of a cluster older than 3.6 is stopped and moved, not this one alone',
+  usage: 'confirm that all members of a cluster older than 3.6 are stopped and migrated together',
 };
 
 function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary: string, about: string): CommandSpec {
@@ -133,7 +136,7 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
     summary,
     about: [about],
     examples: [
-      { command: `util ${name} --data-dir=old.etcd --to=new.etcd`, about: 'the member must not run' },
+      { command: `util ${name} --data-dir=old.etcd --to=new.etcd`, about: 'the member must be stopped' },
       {
         command: `util ${name} --data-dir=old.etcd --wal-dir=/fast/wal --to=new.etcd`,
         about: 'with its WAL elsewhere',
@@ -147,7 +150,7 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
         name: 'to-wal-dir',
         type: 'string',
         value: 'DIR',
-        usage: 'its WAL directory; inside it when not given',
+        usage: 'its WAL directory; by default inside the data directory',
         complete: 'files',
       },
       walDir,
@@ -172,7 +175,7 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
       // With DIR=/data/, as a shell completes it, "$DIR.new" is such a place.
       if (resolve(flags.string('to')).startsWith(`${resolve(flags.string('data-dir'))}${sep}`))
         writeStderr(
-          `${flags.string('to')} lies inside the old data directory: move it elsewhere before you start the member, or it is removed with the old one\n`,
+          `${flags.string('to')} is inside the old data directory: move it elsewhere before you start the member, or it is removed with the old one\n`,
         );
     },
   };
@@ -189,13 +192,13 @@ export const etcdutlRootCommand: CommandSpec = {
     migrate,
     migrationCommand(
       'migrate-from-etcd',
-      'Take over the data directory of an etcd',
-      'Makes a data directory of this program from that of an etcd member: same ids, revision, leases and users.',
+      'Convert an etcd data directory for tsetcd',
+      'Creates a tsetcd data directory from that of an etcd member, with the same IDs, revision, leases and users.',
     ),
     migrationCommand(
       'migrate-to-etcd',
-      'Make a data directory for an etcd',
-      'The way back: makes a data directory that a real etcd 3.7 can start from. For etcd 3.6, `util migrate --target-version=3.6` on the new directory follows.',
+      'Convert a tsetcd data directory for etcd',
+      'Creates a data directory on which etcd 3.7 can start. For etcd 3.6, also run `util migrate --target-version=3.6` on the new directory.',
     ),
     etcdutlSnapshotCommand,
     versionCommand,

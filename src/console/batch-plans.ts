@@ -120,7 +120,7 @@ function parseCopyOrMove(batch: CopyMoveBatch): BatchPlanner {
 function parseRollback(batch: RollbackBatch): BatchPlanner {
   const prefix = parseJsonBytes(batch.prefix, 'the prefix');
   const to = requireUintField(batch.to, 'the revision');
-  if (to === 0) throw new BadRequest('a revision is a number from 1 on');
+  if (to === 0) throw new BadRequest('a revision must be 1 or greater');
   const plan: BatchPlanner['plan'] = (context) => {
     if (to > context.revision)
       throw new BadRequest(`revision ${to} does not exist yet: the newest is ${context.revision}`);

@@ -85,7 +85,7 @@ class CborReader {
   }
 
   item(depth: number, bytesAs: BytesAs): unknown {
-    if (depth > depthMax) throw new ProtoDecodeError('the CBOR nests too deep');
+    if (depth > depthMax) throw new ProtoDecodeError('the CBOR is nested too deeply');
     const [major, info] = this.#head();
     switch (major) {
       case Major.Unsigned:

@@ -22,7 +22,7 @@ export interface EditableValue {
 
 /** Why values of some formats cannot be edited. */
 const readOnly = {
-  kubernetes: "change an object of Kubernetes with 'kubectl edit'",
+  kubernetes: "change a Kubernetes object with 'kubectl edit'",
   proto: 'protobuf can be read here, not written',
   cbor: 'CBOR can be read here, not written',
   encrypted: "the value is encrypted: change it with 'kubectl edit'",
@@ -42,7 +42,7 @@ export function toEditableValue(value: Uint8Array, decoded: DecodedValue): Edita
       const exact = { text, ending: '.json', bytesOf };
       return equalBytes(bytesOf(text), value)
         ? exact
-        : { ...exact, readOnly: 'this MessagePack has more than JSON can say' };
+        : { ...exact, readOnly: 'this MessagePack value cannot be represented as JSON' };
     }
     default:
       return { text: `${decoded.text()}\n`, ending: '.yaml', readOnly: readOnly[decoded.form], bytesOf: () => value };

@@ -108,7 +108,7 @@ export class JsonReader<Value, Fields extends Value> {
   }
 
   #tree(depth: number): Value {
-    if (depth > this.#builder.depthMax) throw this.#builder.limitError('the JSON nests too deep', this.#line);
+    if (depth > this.#builder.depthMax) throw this.#builder.limitError('the JSON is nested too deeply', this.#line);
     if (++this.#values > valuesMax)
       throw this.#builder.limitError(`more than ${valuesMax} values: use JSON lines`, this.#line);
     switch (this.#peek()) {

@@ -22,7 +22,7 @@ const exactTreeBuilder: JsonBuilder<JsonTree, Map<string, JsonTree>> = {
   object: () => new Map(),
   addField: (to, { name, value }) => void to.set(name, value),
   excerpt: (text) => JSON.stringify(text),
-  syntaxError: (cause) => new ProtoDecodeError(`no JSON: ${cause}`),
+  syntaxError: (cause) => new ProtoDecodeError(`not valid JSON: ${cause}`),
   limitError: (cause) => new ProtoDecodeError(cause),
 };
 
@@ -32,7 +32,9 @@ export function validateJson(text: string): unknown {
     return JSON.parse(text);
   } catch (error) {
     // V8's message may quote control characters from the text.
-    throw new ProtoDecodeError(`no JSON: ${(error as Error).message.replace(/\p{Cc}/gu, ' ')}`, { cause: error });
+    throw new ProtoDecodeError(`not valid JSON: ${(error as Error).message.replace(/\p{Cc}/gu, ' ')}`, {
+      cause: error,
+    });
   }
 }
 
@@ -52,7 +54,7 @@ export function parseJsonTree(text: string): JsonTree {
 
 function toJsonTree(content: unknown, depth: number): JsonTree {
   if (typeof content !== 'object' || content === null) return content as JsonTree;
-  if (depth > depthMax) throw new ProtoDecodeError('the JSON nests too deep');
+  if (depth > depthMax) throw new ProtoDecodeError('the JSON is nested too deeply');
   if (Array.isArray(content)) return content.map((item) => toJsonTree(item, depth + 1));
   const map = new Map<string, JsonTree>();
   for (const [name, item] of Object.entries(content)) map.set(name, toJsonTree(item, depth + 1));
@@ -67,8 +69,8 @@ function toJsonTree(content: unknown, depth: number): JsonTree {
 export function stringifyDecodedJson(content: unknown): string {
   const around: object[] = [];
   const within = (o: object, write: () => string): string => {
-    if (around.length > depthMax) throw new ProtoDecodeError('the value nests too deep');
-    if (around.includes(o)) throw new ProtoDecodeError('the value holds itself');
+    if (around.length > depthMax) throw new ProtoDecodeError('the value is nested too deeply');
+    if (around.includes(o)) throw new ProtoDecodeError('the value contains itself');
     around.push(o);
     const text = write();
     around.pop();

@@ -55,7 +55,7 @@ type Json = Record<string, unknown>;
  * @throws ProtoDecodeError if the value is not such an object, or of an unknown kind
  */
 export function decodeKubernetes(value: Uint8Array): Json {
-  if (!isKubernetesProtobuf(value)) throw new ProtoDecodeError('no object of Kubernetes: its first bytes are missing');
+  if (!isKubernetesProtobuf(value)) throw new ProtoDecodeError('not a Kubernetes object: the magic bytes are missing');
   const envelope = new ProtoReader(value.subarray(magicPrefix.length));
   let apiVersion = '';
   let kind = '';

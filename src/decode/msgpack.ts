@@ -16,7 +16,7 @@ const depthMax = 500;
 export function decodeMsgpack(value: Uint8Array): unknown {
   const reader = new MsgpackReader(asBuffer(value));
   const content = reader.value(0);
-  if (reader.at !== value.length) throw new ProtoDecodeError('bytes are left behind the MessagePack');
+  if (reader.at !== value.length) throw new ProtoDecodeError('invalid MessagePack: more bytes follow the value');
   return content;
 }
 
@@ -29,7 +29,7 @@ class MsgpackReader {
   }
 
   #take(length: number): Buffer {
-    if (length > this.#bytes.length - this.at) throw new ProtoDecodeError('the MessagePack ends in the middle');
+    if (length > this.#bytes.length - this.at) throw new ProtoDecodeError('the MessagePack is truncated');
     this.at += length;
     return this.#bytes.subarray(this.at - length, this.at);
   }
@@ -40,7 +40,7 @@ class MsgpackReader {
   }
 
   value(depth: number): unknown {
-    if (depth > depthMax) throw new ProtoDecodeError('the MessagePack nests too deep');
+    if (depth > depthMax) throw new ProtoDecodeError('the MessagePack is nested too deeply');
     const head = this.#size(1);
     if (head < 0x80) return head;
     if (head >= 0xe0) return head - 256;
@@ -78,7 +78,7 @@ class MsgpackReader {
     try {
       return utf8.decode(bytes);
     } catch {
-      throw new ProtoDecodeError('a text in the MessagePack is no UTF-8');
+      throw new ProtoDecodeError('a MessagePack string is not valid UTF-8');
     }
   }
 

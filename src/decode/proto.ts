@@ -74,14 +74,14 @@ class Parser {
 
   #next(): string {
     const word = this.#tokens[this.#at++];
-    if (word === undefined) throw new ProtoSchemaError('the schema ends in the middle');
+    if (word === undefined) throw new ProtoSchemaError('the schema ends unexpectedly');
     return word;
   }
 
   #expect(wanted: string): void {
     const word = this.#next();
     if (word !== wanted)
-      throw new ProtoSchemaError(`the schema has ${JSON.stringify(word)} where ${JSON.stringify(wanted)} is awaited`);
+      throw new ProtoSchemaError(`the schema has ${JSON.stringify(word)} where ${JSON.stringify(wanted)} is expected`);
   }
 
   /**
@@ -105,7 +105,7 @@ class Parser {
     const word = this.#next();
     const value = Number(word);
     if (!Number.isSafeInteger(value))
-      throw new ProtoSchemaError(`the schema has ${JSON.stringify(word)} where a number is awaited`);
+      throw new ProtoSchemaError(`the schema has ${JSON.stringify(word)} where a number is expected`);
     return negative ? -value : value;
   }
 
@@ -127,7 +127,7 @@ class Parser {
   }
 
   #message(scope: string, depth: number): void {
-    if (depth > depthMax) throw new ProtoSchemaError('the schema nests too deep');
+    if (depth > depthMax) throw new ProtoSchemaError('the schema is nested too deeply');
     const name = scope + this.#next();
     const fields = new Map<number, Field>();
     this.schema.messages.set(name, fields);

@@ -81,7 +81,7 @@ function checkDepth(json: string): string {
   for (let at = skipJsonWhitespace(json, 0); at < json.length; at = skipJsonWhitespace(json, jsonTokenEnd(json, at))) {
     if (isJsonCloseBracket(json.charCodeAt(at))) depth--;
     else if (isJsonOpenBracket(json.charCodeAt(at)) && ++depth > depthMax)
-      throw new ProtoDecodeError('the value nests too deep');
+      throw new ProtoDecodeError('the value is nested too deeply');
   }
   return json;
 }
@@ -132,7 +132,7 @@ function decodeApiServerValue(value: Uint8Array): DecodedValue | undefined {
 }
 
 function decodeUtf8(value: Uint8Array): string {
-  if (!isUtf8(value)) throw new ProtoDecodeError('no text: it is no UTF-8');
+  if (!isUtf8(value)) throw new ProtoDecodeError('not text: it is not valid UTF-8');
   return utf8Text(value);
 }
 
@@ -178,7 +178,7 @@ function autoDecode(value: Uint8Array): DecodedValue {
       value,
       value.length <= parsedMax ? [allowFinalNewline(decodeMsgpackMap)] : [],
     );
-    if (content === undefined) throw new ProtoDecodeError('it is neither text nor of another form that is known');
+    if (content === undefined) throw new ProtoDecodeError('it is neither text nor in a known format');
     return content;
   }
   const all = utf8Text(value);

@@ -23,7 +23,7 @@ export class YamlConverter {
   /** @throws ProtoDecodeError */
   convert(doc: Document): unknown {
     const [error] = doc.errors;
-    if (error?.code === 'RESOURCE_EXHAUSTION') throw this.#invalid('it nests too deep', { range: error.pos });
+    if (error?.code === 'RESOURCE_EXHAUSTION') throw this.#invalid('it is nested too deeply', { range: error.pos });
     if (error !== undefined) throw this.#invalid(error.message.split('\n', 1)[0] ?? '', { range: error.pos });
     this.#anchors.clear();
     return this.#content(doc.contents, 0);
@@ -35,7 +35,7 @@ export class YamlConverter {
   }
 
   #content(node: unknown, depth: number): unknown {
-    if (depth > depthMax) throw this.#invalid('it nests too deep', node);
+    if (depth > depthMax) throw this.#invalid('it is nested too deeply', node);
     if (isAlias(node)) {
       const anchor = this.#anchors.get(node.source);
       if (anchor === undefined) throw this.#invalid(`the anchor &${node.source} is not defined before its alias`, node);

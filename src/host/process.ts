@@ -64,7 +64,7 @@ export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
     };
     const start = performance.now();
     const telling = setInterval(() => {
-      log.warn('still stopping; a second signal ends the process at once', {
+      log.warn('still stopping; a second signal exits immediately', {
         took: formatDuration(performance.now() - start),
       });
     }, shutdownLogIntervalMs);
@@ -75,7 +75,7 @@ export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
       },
       (error: unknown) => {
         clearInterval(telling);
-        log.error('failed to stop in order', { error });
+        log.error('failed to shut down gracefully', { error });
         end();
       },
     );
@@ -103,7 +103,7 @@ export function exitOnUncaughtError(log: HostLog, codeOf: (error: unknown) => nu
         ? { error: error.message, code: (error as { code?: unknown }).code, stack: error.stack }
         : { error: String(error) };
     try {
-      log.fatal('stopping after an error that nobody handled', fields);
+      log.fatal('stopping after an unhandled error', fields);
     } finally {
       flushLogAndExit(log, codeOf(error));
     }

@@ -101,20 +101,20 @@ export async function issueCertificate(
   const { name, purpose, commonName, hosts } = options;
   if (!/^[A-Za-z0-9_][A-Za-z0-9._@-]{0,127}$/.test(name) || name === 'ca')
     throw new CertificateError(
-      `the name ${JSON.stringify(name)} cannot be a file's`,
+      `the name ${JSON.stringify(name)} cannot be used as a file name`,
       'use letters, digits and . _ @ -; the common name may differ: --cn',
     );
   checkName(commonName);
   for (const h of hosts) checkHost(h);
   if (purpose !== 'client' && hosts.length === 0)
     throw new CertificateError(
-      'a certificate that is served with needs the names it is reached by',
+      'a server certificate needs at least one host name or IP address',
       'give --host NAME or --host ADDRESS, as often as needed',
     );
   const ca = readCa(dir);
   const caEnd = Date.parse(ca.certificate.validTo);
   if (caEnd <= options.nowMs)
-    throw new CertificateError(`the authority in ${dir} has expired`, 'make a new one: cert init --force');
+    throw new CertificateError(`the CA in ${dir} has expired`, 'create a new one: cert init --force');
   const files = { certFile: join(dir, `${name}.crt`), keyFile: join(dir, `${name}.key`) };
   refuseExisting([files.certFile, files.keyFile], options.force);
   // A certificate must not outlive its authority.
@@ -149,7 +149,7 @@ export async function issueCertificate(
   const issued = await resignWithExactCaName(made.cert, ca.certificate, ca.key);
   const leaf = new X509Certificate(issued);
   if (!leaf.checkIssued(ca.certificate) || !leaf.verify(ca.certificate.publicKey))
-    throw new CertificateError(`the authority in ${dir} cannot sign: its key and certificate do not go together`);
+    throw new CertificateError(`the CA in ${dir} cannot sign: its key does not match its certificate`);
   writePemFile(files.keyFile, made.private, 0o600);
   writePemFile(files.certFile, issued, 0o644);
   return { ...files, notAfter: span.notAfterDate };
@@ -196,7 +196,7 @@ function checkName(name: string): void {
   if (!/^[\p{L}\p{N}][\p{L}\p{N} ._@:/-]{0,62}$/u.test(name) || name.endsWith(' '))
     throw new CertificateError(
       `${JSON.stringify(name)} cannot be a common name`,
-      'use up to 63 letters, digits, blanks and . _ @ : / -',
+      'use up to 63 letters, digits, spaces and . _ @ : / -',
     );
 }
 
@@ -211,7 +211,7 @@ function checkHost(host: string): void {
 function refuseExisting(files: readonly string[], force: boolean): void {
   if (force) return;
   const existing = files.find((f) => statSync(f, { throwIfNoEntry: false }) !== undefined);
-  if (existing !== undefined) throw new CertificateError(`${existing} is there already`, 'with --force it is replaced');
+  if (existing !== undefined) throw new CertificateError(`${existing} already exists`, 'pass --force to replace it');
 }
 
 function makeDir(dir: string): void {
@@ -233,13 +233,13 @@ function writePemFile(path: string, text: string, mode: number): void {
 function readCa(dir: string): { certPem: string; keyPem: string; certificate: X509Certificate; key: KeyObject } {
   const certFile = join(dir, caFileNames.cert);
   if (statSync(certFile, { throwIfNoEntry: false }) === undefined)
-    throw new CertificateError(`there is no authority in ${dir}`, `make one first: cert init --dir ${dir}`);
+    throw new CertificateError(`no CA found in ${dir}`, `create one first: cert init --dir ${dir}`);
   const certPem = readText(certFile);
   const keyPem = readText(join(dir, caFileNames.key));
   try {
     return { certPem, keyPem, certificate: new X509Certificate(certPem), key: createPrivateKey(keyPem) };
   } catch (error) {
-    throw new CertificateError(`the authority in ${dir} cannot be read: ${(error as Error).message}`);
+    throw new CertificateError(`the CA in ${dir} cannot be read: ${(error as Error).message}`);
   }
 }
 
@@ -345,7 +345,9 @@ export function inspectCertificate(o: CertificateCheckOptions): CertificateRepor
       'error',
       'file',
       `${o.certFile} holds no certificate${key ? ', but a key' : ''}`,
-      key ? 'certificate and key have changed places' : 'it must be PEM; for DER: openssl x509 -inform der -in FILE',
+      key
+        ? 'the certificate and key arguments are swapped'
+        : 'it must be PEM; for DER: openssl x509 -inform der -in FILE',
     );
   }
   const chain: X509Certificate[] = [];
@@ -378,7 +380,7 @@ export function inspectCertificate(o: CertificateCheckOptions): CertificateRepor
     add(
       'warning',
       'common name',
-      'there is no common name: with --client-cert-auth nobody is recognized by it',
+      'there is no common name: with --client-cert-auth it identifies no user',
       'issue one with --cn USER',
     );
   else if (commonName !== '')
@@ -431,18 +433,18 @@ function examineKey(
       'error',
       'key',
       `${file} holds no private key in PEM`,
-      splitPemCertificates(pem).length > 0 ? 'certificate and key have changed places' : '',
+      splitPemCertificates(pem).length > 0 ? 'the certificate and key arguments are swapped' : '',
     );
     return;
   }
   if (leaf !== undefined) {
-    if (leaf.checkPrivateKey(key)) add('ok', 'key', 'the key goes with the certificate');
+    if (leaf.checkPrivateKey(key)) add('ok', 'key', 'the key matches the certificate');
     else
       add(
         'error',
         'key',
-        'the key is not the one of the certificate',
-        'take the pair that was made together, or issue anew',
+        'the key does not match the certificate',
+        'use the key that was issued with it, or issue a new certificate',
       );
   }
   const mode = permissionBits(statSync(file)) & 0o777;
@@ -453,7 +455,7 @@ function examineKey(
       `${file} can be read or written by others (${mode.toString(8).padStart(4, '0')})`,
       `chmod 600 ${file}`,
     );
-  else add('ok', 'permissions', `${file} is its owner's alone`);
+  else add('ok', 'permissions', `${file} is accessible only to its owner`);
 }
 
 function examineValidity(c: X509Certificate, what: string, nowMs: number, add: AddFinding): void {
@@ -461,15 +463,15 @@ function examineValidity(c: X509Certificate, what: string, nowMs: number, add: A
   const to = Date.parse(c.validTo);
   const days = Math.floor((to - nowMs) / dayMs);
   if (Number.isNaN(from) || Number.isNaN(to))
-    add('error', 'validity', `the times of ${what} cannot be read`, 'issue anew');
+    add('error', 'validity', `the validity period of ${what} cannot be read`, 'issue anew');
   else if (from > nowMs)
     add('error', 'validity', `${what} is not valid before ${formatDate(from)}`, 'is the clock of this machine right?');
   else if (to <= nowMs)
     add(
       'error',
       'validity',
-      `${what} has expired on ${formatDate(to)}`,
-      'issue a new one and put it in place: members take it up without a restart',
+      `${what} expired on ${formatDate(to)}`,
+      'issue a new one and put it in place: members load it without a restart',
     );
   else if (days < expiryWarningDays)
     add(
@@ -495,11 +497,11 @@ function examineChain(
     try {
       authorities.push(parseCertificate(block));
     } catch (error) {
-      add('error', 'chain', `${file}: an authority cannot be read: ${(error as Error).message}`);
+      add('error', 'chain', `${file}: a CA certificate cannot be read: ${(error as Error).message}`);
     }
   }
   if (authorities.length === 0) {
-    add('error', 'chain', `${file} holds no certificate of an authority`, 'it must be PEM');
+    add('error', 'chain', `${file} holds no CA certificate`, 'it must be PEM');
     return;
   }
   const leaf = chain[0] as X509Certificate;
@@ -517,7 +519,7 @@ function examineChain(
         add(
           'error',
           'chain',
-          `${oneLine(trusted.subject)} in ${file} is no authority: it may not sign`,
+          `${oneLine(trusted.subject)} in ${file} is not a CA: it may not sign certificates`,
           'make one: cert init',
         );
       else if (!(Date.parse(trusted.validTo) > nowMs && Date.parse(trusted.validFrom) <= nowMs))
@@ -527,7 +529,7 @@ function examineChain(
     }
     const between = chain.find((c) => c !== at && isSignerOf(c, at));
     if (between === undefined) break;
-    if (!between.ca) add('error', 'chain', `${oneLine(between.subject)} is no authority: it may not sign`);
+    if (!between.ca) add('error', 'chain', `${oneLine(between.subject)} is not a CA: it may not sign certificates`);
     at = between;
   }
   const sameName = authorities.some((a) => a.subject === at.issuer);
@@ -535,11 +537,11 @@ function examineChain(
     'error',
     'chain',
     sameName
-      ? `an authority of that name is in ${file}, but another key signed`
-      : `no authority in ${file} has signed it; the issuer is ${oneLine(at.issuer)}`,
+      ? `a CA of that name is in ${file}, but the certificate was signed with another key`
+      : `no CA in ${file} has signed it; the issuer is ${oneLine(at.issuer)}`,
     sameName
-      ? 'the authority was made anew since: issue anew, or trust both'
-      : 'give the authority that issued it, with intermediate ones in the certificate file',
+      ? 'the CA has been recreated since: issue a new certificate, or trust both CAs'
+      : 'pass the CA that issued it, and put intermediate certificates in the certificate file',
   );
 }
 
@@ -581,7 +583,7 @@ function examineUsage(
   add: AddFinding,
 ): void {
   if (leaf.ca)
-    add('warning', 'usage', 'the certificate is an authority itself', 'serve with one that it has issued: cert issue');
+    add('warning', 'usage', 'the certificate is itself a CA', 'serve with one that it has issued: cert issue');
   // Without this extension, every use is allowed.
   if (usages.length === 0 || usages.includes('anyExtendedKeyUsage')) {
     add('ok', 'usage', 'any');
@@ -609,7 +611,12 @@ function examineNames(
   add: AddFinding,
 ): void {
   if (names.length === 0 && o.purpose !== 'client') {
-    add('error', 'names', 'there are no alternative names, and a common name is no host name', 'issue one with --host');
+    add(
+      'error',
+      'names',
+      'there are no subject alternative names, and the common name is not used as a host name',
+      'issue one with --host',
+    );
     return;
   }
   const missing = o.hosts.filter(
@@ -619,7 +626,7 @@ function examineNames(
     add(
       'error',
       'names',
-      `it does not stand for ${h}, only for ${names.join(', ') || 'nothing'}`,
+      `it is not valid for ${h}, only for ${names.join(', ') || 'nothing'}`,
       `issue one with --host ${h}`,
     );
   if (missing.length === 0 && names.length > 0) add('ok', 'names', names.join(', '));

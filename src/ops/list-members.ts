@@ -42,7 +42,7 @@ export async function listMembersRejectingProxy(cluster: ClusterAccess): Promise
   const { endpoints } = await cluster.client();
   throw new OperationError(
     'failed',
-    `a gRPC proxy answers at ${endpoints.join(', ')}, and does not tell who the members are: give the endpoints of members`,
+    `a gRPC proxy answers at ${endpoints.join(', ')}, and does not list the real members: give the endpoints of members`,
   );
 }
 

@@ -119,7 +119,7 @@ export function formatMemberStartCommands(
   return (
     `Start it on its machine, with an empty data directory${files === '' ? '' : ' and its certificates'}:\n\n` +
     `  ${formatJoinCommand({ name, dataDir, peerUrls, clientUrl: own, join, how })}${quotaFlag(quotaBytes)}\n\n` +
-    `or an etcd, of the version that the others have:\n\n` +
+    `or etcd, with the same version as the other members:\n\n` +
     `  etcd --name ${quoteShellWord(name)} --data-dir ${quoteShellWord(dataDir)} --initial-cluster-state existing --initial-cluster ${quoteShellWord(initial)} --listen-peer-urls ${peers} ` +
     `--initial-advertise-peer-urls ${peers} --listen-client-urls ${quoteShellWord(own)} --advertise-client-urls ${quoteShellWord(own)}${files}${quotaFlag(quotaBytes)}\n\n` +
     `${otherSettingsHint}\n\n`

@@ -19,10 +19,11 @@ import { RealClock } from '../host/real-clock.ts';
 import { RealDisk } from '../host/disk/real-disk.ts';
 import { createIndexBuilder, createStoreBuilder } from '../host/store-builder.ts';
 import { DataDirLockedError } from './bootstrap/data-dir.ts';
-import { type RunningServer, startServer } from './server.ts';
+import { startServer } from './server.ts';
 import { buildEmbeddedConfig, embeddedServerOptions } from './start/embedded.ts';
 import type { Channel } from '../wire/channel.ts';
 import type { LogSink } from '../host/log/log-sink.ts';
+import type { RunningServer } from './server-types.ts';
 
 /** The options of `startMember`. */
 export interface StartMemberOptions {

@@ -14,10 +14,8 @@ import {
   reservePorts,
   startupPeerHandler,
 } from './start/listeners.ts';
-import type { FencingTransport } from './fencing/evidence.ts';
 import { LoneMemberGuard } from './fencing/lone-member-guard.ts';
 import { Markers } from './fencing/markers.ts';
-import type { PeerFence } from './fencing/peer-fence.ts';
 import { type AssembledMember, assembleMember, type MemberAssemblyOptions } from './start/assemble-member.ts';
 import { StartupRepairError, repairStartupRowsFromPeers } from './start/startup-repair.ts';
 import type { DataDirPaths } from './bootstrap/data-dir.ts';
@@ -27,27 +25,19 @@ import { CurrentStore } from './start/current-store.ts';
 import { buildMissingIndex } from './start/missing-index.ts';
 import type { RemoteClusterSource } from './membership/remote-cluster.ts';
 import type { Clock } from '../base/clock.ts';
-import type { Disk } from '../base/disk.ts';
 import { formatDuration } from '../base/duration.ts';
 import type { Log } from '../base/log.ts';
-import type { Random } from '../base/random.ts';
-import type { RaftMachine } from '../raft/machine.ts';
 import { type MemberId, noMemberId } from '../raft/types.ts';
 import { GrpcHandlerTable } from '../wire/call.ts';
 import type { HttpHandler } from '../wire/http.ts';
 import { InProcessChannel } from '../wire/in-process.ts';
-import type { JsRuntimeMetrics } from '../base/runtime-metrics.ts';
-import type { PasswordHasher } from './auth/password-hasher.ts';
-import type { TokenProvider } from './auth/token-provider.ts';
 import { bootstrap, type BootstrapResult } from './bootstrap/bootstrap.ts';
 import { type HostResolver, PeerUrlComparer } from './bootstrap/url-comparer.ts';
-import type { ServerConfig } from './config/config.ts';
 import { etcdServerVersion } from '../base/version.ts';
 import type { Member } from './consensus/member.ts';
-import { type PeerTransport } from './consensus/peer-transport.ts';
 import { formatListenAddress } from './http/addresses.ts';
 import { createHandlerErrorCallback } from './start/handler-errors.ts';
-import { type ProcessMetricsSource, ServerMetrics } from './observe/server-metrics.ts';
+import { ServerMetrics } from './observe/server-metrics.ts';
 import { startAutoCompaction } from './maintenance/auto-compaction.ts';
 import { CorruptionMonitor } from './maintenance/corruption.ts';
 import { AutoSpaceReclaimer } from './maintenance/space-reclaimer.ts';
@@ -60,125 +50,12 @@ import { RevisionTimesSync } from './times/revision-times-sync.ts';
 import type { GrpcCallObserver } from '../wire/observer.ts';
 import type { Tracing } from './observe/tracing.ts';
 import type { DbSnapshotSource } from './services/snapshot-source.ts';
-import type { BackendOptions } from '../store/backend.ts';
 import { BoltSnapshot, viewAfterRevision } from '../store/bbolt/bolt-snapshot.ts';
-
-export interface ServerOptions {
-  readonly config: ServerConfig;
-  readonly disk: Disk;
-  readonly clock: Clock;
-  /** The time by which leases expire, if tests move it; default: `clock`. */
-  readonly leaseClock?: Pick<Clock, 'mono'> | undefined;
-  readonly random: Random;
-  readonly log: Log;
-  readonly hasher: PasswordHasher;
-  /** Created from `config.authToken`. */
-  readonly tokens: TokenProvider;
-  readonly runtime: {
-    readonly name: string;
-    readonly os: string;
-    readonly arch: string;
-    readonly cpus: number;
-    readonly argv: readonly string[];
-  };
-  readonly figures?: ProcessMetricsSource | undefined;
-  readonly runtimeFigures?: JsRuntimeMetrics | undefined;
-  /** Additional values for `/debug/vars`. */
-  readonly debugVars?: (() => Readonly<Record<string, unknown>>) | undefined;
-  /** Reads and changes the log level at run time. */
-  readonly logLevel?: { level(): string; setLevel(level: string): boolean } | undefined;
-  /** Receives the lines of the audit log, if `config.audit` is set. */
-  readonly auditSink?: { write(line: string): void } | undefined;
-  /** False for a member that is only called inside the process. */
-  readonly listen: boolean;
-  /** The connection to other members, instead of the peer ports. A single member that does not listen needs none. */
-  readonly transport?: PeerTransport | undefined;
-  /** With `transport`: how fencing queries the peers. Their messages must then go through `RunningServer.fence`. */
-  readonly fencingTransport?: FencingTransport | undefined;
-  /** With `transport`: how a joining member queries the cluster. */
-  readonly remote?: RemoteClusterSource | undefined;
-  /** Looks up hosts in peer URLs; default: the hosts file and DNS. */
-  readonly resolveHost?: HostResolver | undefined;
-  /** Smaller sizes for simulations, so that a little data already has the effects of much. */
-  readonly sizes?: StorageSizes | undefined;
-  /**
-   * Builds a store's directory from a bbolt file outside the event loop. Without it, this is done
-   * on the event loop, in slices.
-   */
-  readonly buildStore?: ((from: string, to: string) => Promise<void>) | undefined;
-  /**
-   * Builds the missing index of a store outside the event loop. Without it, the store is opened
-   * first, which blocks the event loop for as long as the index takes.
-   */
-  readonly buildIndex?: ((dir: string, log: Log) => Promise<void>) | undefined;
-  /** Called at intervals during a long start, to show that the member is not stuck. */
-  readonly onLongStart?: (() => void) | undefined;
-  /**
-   * After a normal stop, leaves `member/snap/db` as a bbolt file, so that etcd and its tools can
-   * continue with it.
-   */
-  readonly databaseFile?: boolean | undefined;
-  /**
-   * Whether to convert a directory that etcd has created, as a newer etcd does with an older one's:
-   * set when the program was called as `etcd`. Otherwise such a directory is refused.
-   */
-  readonly upgradesEtcd?: boolean | undefined;
-  /**
-   * Called when the member is assembled and begins to talk to others. It serves clients only when
-   * `startServer` resolves.
-   */
-  readonly onBuilt?: ((server: RunningServer) => void) | undefined;
-  /**
-   * Called when the member cannot continue: its disk failed, or it was removed from the cluster. It
-   * acknowledges nothing afterwards; the caller must end the process or the embedded member.
-   */
-  readonly onFatal: (error: Error) => void;
-}
-
-export interface StorageSizes {
-  readonly walSegmentBytes: number;
-  readonly store: Pick<BackendOptions, 'segmentBytes' | 'cacheBytes' | 'checkpointBytes' | 'indexRunBytes'>;
-  /** Number of applied entries after which raft's log in memory is shortened. */
-  readonly logCutEntries: number;
-  /**
-   * Maximum number of bytes of entries in one raft message; a larger entry gets a message of its
-   * own.
-   */
-  readonly raftMessageBytes: number;
-  /** See `ReadyLoopOptions.prefersLog`. */
-  readonly prefersLog?: boolean | undefined;
-  /** See `mvccStoreDefaults.hashedKeysMax`; overrides the feature gate. */
-  readonly hashedKeysMax?: number | undefined;
-}
+import type { ServerOptions, RunningServer } from './server-types.ts';
 
 /** The member has applied its own removal from the cluster. */
 export class MemberRemovedError extends Error {
   readonly code = 'member-removed';
-}
-
-export interface RunningServer {
-  readonly member: Member;
-  /** For observers, and for test clusters, which speed up elections. */
-  readonly raft: RaftMachine;
-  /** For a transport that was passed in. */
-  readonly fence: (PeerFence & Pick<LoneMemberGuard, 'refuses'>) | undefined;
-  readonly table: GrpcHandlerTable;
-  readonly metrics: ServerMetrics;
-  readonly times: RevisionTimes;
-  /** URLs with the actual ports. */
-  readonly clientUrls: readonly string[];
-  readonly peerUrls: readonly string[];
-  readonly metricsUrls: readonly string[];
-  /** Opens a channel to this member inside the process. `address`: where its caller comes from. */
-  channel(address?: string): InProcessChannel;
-  /** Breaks the connections of the clients on its ports. */
-  dropConnections(): void;
-  /**
-   * Empties caches; call this while the member is idle.
-   * @returns the number of bytes that a collection will free
-   */
-  releaseMemory(): Promise<number>;
-  stop(): Promise<void>;
 }
 
 /**
@@ -474,11 +351,11 @@ function reportRemoval(log: Log, fatality: FatalErrorLatch, forcedBy: MemberId |
     else if (forcedBy === noMemberId)
       log.warn(message, {
         unless:
-          'the cluster was rescued, or forced to go on with one member: then keep it, since it may have writes that are nowhere else',
+          'the cluster was rescued, or forced to continue with one member: then keep it, since it may have writes that are nowhere else',
       });
     else
       log.warn(
-        'another member was forced to go on alone (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory: it may have writes that are nowhere else. ' +
+        'another member was forced into a new cluster (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory: it may have writes that are nowhere else. ' +
           'If the others still serve, start this member again when it reaches them. To join the member that went on alone, start with an empty directory and --join with its address',
         { 'remote-peer-id': forcedBy },
       );

@@ -64,7 +64,7 @@ export function writeFailedSyncMarker(
   } catch (refused) {
     if (marked) return;
     log.error(
-      'failed to mark a failed sync: mount the file system anew, or restart the machine, before this member starts again',
+      'failed to mark a failed sync: remount the file system, or restart the machine, before this member starts again',
       {
         path,
         error: refused instanceof Error ? refused.message : String(refused),
@@ -117,7 +117,7 @@ export function rewriteFileDurably(
     copy = copyTo(disk, from, to);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    log.warn('found no place for a copy; writing the file over itself', { path: to.path, error: error.message });
+    log.warn('no space for a copy; rewriting the file in place', { path: to.path, error: error.message });
     rewriteInPlace(disk, from, to);
     return from;
   }

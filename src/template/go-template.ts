@@ -50,7 +50,7 @@ class Parser extends ExpressionScanner {
 
   /** Parses up to the end of the text, `{{end}}` or `{{else`. */
   nodes(depth = 0): Node[] {
-    if (depth > depthMax) this.fail('too many blocks within each other');
+    if (depth > depthMax) this.fail('blocks are nested too deeply');
     const nodes: Node[] = [];
     for (;;) {
       const start = this.text.indexOf('{{', this.at);
@@ -103,7 +103,7 @@ class Parser extends ExpressionScanner {
   }
 
   #pipeline(depth: number): Pipeline {
-    if (depth > depthMax) this.fail('too many parentheses within each other');
+    if (depth > depthMax) this.fail('parentheses are nested too deeply');
     const commands: Operand[][] = [];
     do {
       const operands: Operand[] = [];
@@ -163,7 +163,7 @@ class Parser extends ExpressionScanner {
     try {
       return JSON.parse(text) as string;
     } catch {
-      return this.fail('a text that cannot be read');
+      return this.fail('an invalid string literal');
     }
   }
 }
@@ -247,7 +247,7 @@ function itemsOf(v: TemplateValue): readonly (readonly [JsonTree, JsonTree])[] {
   if (v instanceof Map) return [...(v as ReadonlyMap<string, JsonTree>)];
   if (Array.isArray(v)) return (v as readonly JsonTree[]).map((item, i) => [i, item]);
   if (v === undefined || v === null) return [];
-  throw templateError(`range goes over lists and objects, not over ${formatTemplateValue(v)}`);
+  throw templateError(`range iterates over lists and objects, not over ${formatTemplateValue(v)}`);
 }
 
 /** @throws OperationError for an invalid template */

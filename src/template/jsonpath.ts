@@ -50,7 +50,7 @@ class Parser extends ExpressionScanner {
 
   /** Parses up to the end of the text or the range. */
   pieces(depth = 0): JsonPathNode[] {
-    if (depth > depthMax) this.fail('too many ranges within each other');
+    if (depth > depthMax) this.fail('ranges are nested too deeply');
     const pieces: JsonPathNode[] = [];
     while (this.at < this.text.length) {
       const text = this.take(/[^{]+/y);
@@ -95,7 +95,7 @@ class Parser extends ExpressionScanner {
       else if (this.take(/\[\s*/y) !== undefined) steps.push(this.#subscript());
       else if (start !== undefined || steps.length > 0 || this.take(/\./y) !== undefined)
         return { absolute: start === '$', steps };
-      else this.fail('a path such as .kvs[*].key is awaited');
+      else this.fail('expected a path such as .kvs[*].key');
     }
   }
 

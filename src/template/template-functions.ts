@@ -65,7 +65,7 @@ function sprintf(format: string, values: readonly TemplateValue[]): string {
           case 'f':
             return Number(number).toFixed(precision);
           default:
-            throw templateError(`printf knows no %${verb}`);
+            throw templateError(`printf does not support %${verb}`);
         }
       })();
       const size = Math.min(widthMax, Number(width));

@@ -4,10 +4,11 @@ import { MemoryDisk } from '../base/memory-disk.ts';
 import type { Clock } from '../base/clock.ts';
 import type { MemberId } from '../raft/types.ts';
 import type { ServerConfig } from '../server/config/config.ts';
-import { type RunningServer, startServer } from '../server/server.ts';
+import { startServer } from '../server/server.ts';
 import { embeddedServerOptions } from '../server/start/embedded.ts';
 import type { TestLeaseClock } from './lease-clock.ts';
 import { MemoryTransport, type MemoryTransportPeer } from './memory-transport.ts';
+import type { RunningServer } from '../server/server-types.ts';
 
 export interface TestMemberOptions {
   readonly config: ServerConfig;

@@ -3,10 +3,10 @@ import type { MethodDef } from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
-import type { RunningServer } from '../server/server.ts';
 import { GrpcHandlerTable } from '../wire/call.ts';
 import type { CallOptions, Channel, ClientStream } from '../wire/channel.ts';
 import { InProcessChannel } from '../wire/in-process.ts';
+import type { RunningServer } from '../server/server-types.ts';
 
 const droppedStatus: Status = { code: Code.Unavailable, message: 'connection dropped' };
 const refusedStatus: Status = { code: Code.Unavailable, message: 'connection refused' };

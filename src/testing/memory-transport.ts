@@ -12,10 +12,10 @@ import {
   type PeerTransport,
   type PeerVersion,
 } from '../server/consensus/peer-transport.ts';
-import type { RunningServer } from '../server/server.ts';
 import { hex16 } from '../server/wal/format.ts';
 import type { BackendView } from '../store/backend.ts';
 import { BoltSnapshot } from '../store/bbolt/bolt-snapshot.ts';
+import type { RunningServer } from '../server/server-types.ts';
 
 export interface MemoryTransportPeer {
   readonly server: RunningServer;

@@ -5,13 +5,13 @@ import { type FailpointController, setFailpoints } from '../../src/base/failpoin
 import type { SeededRandom } from '../../src/base/random.ts';
 import { formatIdAsHex } from '../../src/server/membership/ids.ts';
 import type { MemberId } from '../../src/raft/types.ts';
-import type { RunningServer } from '../../src/server/server.ts';
 import type { Fault, Knobs } from './knobs.ts';
 import { Machine, Process } from './machine.ts';
 import { Network } from './network.ts';
 import { Oracle } from './oracle.ts';
 import { SimCrash } from './sim-disk.ts';
 import type { Owner, World } from './world.ts';
+import type { RunningServer } from '../../src/server/server-types.ts';
 
 /** A known mistake, put on through seams that only a simulation has. */
 export interface Bug {

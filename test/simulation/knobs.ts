@@ -1,9 +1,9 @@
 /** What a seed decides before the run: sizes, speeds, which faults there are, and when each strikes. A plan is plain data, so that it can be shrunk. */
 import type { SeededRandom } from '../../src/base/random.ts';
 import { SeededRandom as Seeded } from '../../src/base/random.ts';
-import type { StorageSizes } from '../../src/server/server.ts';
 import type { LinkFaults } from './network.ts';
 import type { DiskFaults } from './sim-disk.ts';
+import type { StorageSizes } from '../../src/server/server-types.ts';
 
 export interface Knobs {
   members: number;

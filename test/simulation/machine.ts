@@ -9,7 +9,7 @@ import { BootstrapError } from '../../src/server/bootstrap/bootstrap.ts';
 import { UnusableDataError } from '../../src/server/bootstrap/data-dir.ts';
 import { buildServerConfig } from '../../src/server/config/build-config.ts';
 import { readServerOptions } from '../../src/server/config/options.ts';
-import { MemberRemovedError, type RunningServer, startServer, type StorageSizes } from '../../src/server/server.ts';
+import { MemberRemovedError, startServer } from '../../src/server/server.ts';
 import { StoreCorruptError } from '../../src/store/backend.ts';
 import type { InProcessChannel } from '../../src/wire/in-process.ts';
 import { SimCrash, SimDisk } from './sim-disk.ts';
@@ -18,6 +18,7 @@ import { FencedPeers } from './fencing/fenced-peers.ts';
 import { SimPeers } from './sim-peers.ts';
 import type { Cluster } from './cluster.ts';
 import { type ClockTraits, type Owner, SimClock, type World } from './world.ts';
+import type { RunningServer, StorageSizes } from '../../src/server/server-types.ts';
 
 /** One life of the server on a machine. */
 export class Process implements Owner {

@@ -13,10 +13,10 @@ import {
   type Message,
   MessageType,
 } from '../../src/raft/types.ts';
-import type { RunningServer } from '../../src/server/server.ts';
 import type { Machine, Process } from './machine.ts';
 import { type Effect, Model } from './model.ts';
 import type { World } from './world.ts';
+import type { RunningServer } from '../../src/server/server-types.ts';
 
 /** What a member has told others, and may not forget. */
 interface Promised {

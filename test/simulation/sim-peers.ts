@@ -22,7 +22,7 @@ import { writeStoreTransferBody } from '../../src/server/peer/snapshot/store-sen
 import type { UploadBodyWriter } from '../../src/server/peer/snapshot/upload.ts';
 import { ensureReceivedStoreIndex } from '../../src/server/start/complete-index.ts';
 import { etcdServerVersion } from '../../src/base/version.ts';
-import { MemberRemovedError, type RunningServer } from '../../src/server/server.ts';
+import { MemberRemovedError } from '../../src/server/server.ts';
 import { type BackendView, StoreCorruptError, type Revision } from '../../src/store/backend.ts';
 import { BoltSnapshot } from '../../src/store/bbolt/bolt-snapshot.ts';
 import { StoreClosedError } from '../../src/store/backend.ts';
@@ -35,6 +35,7 @@ import type { HttpRequest } from '../../src/wire/http.ts';
 import type { Machine, Process } from './machine.ts';
 import { RefusedSnapshots } from './refused-snapshots.ts';
 import type { ClusterMember } from '../../src/server/membership/member-json.ts';
+import type { RunningServer } from '../../src/server/server-types.ts';
 
 const snapDir = 'data/member/snap';
 /** As the sender of the peer room. */

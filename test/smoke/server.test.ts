@@ -154,7 +154,7 @@ it.skipIf(isWindows)(
       expect(readFileSync(join(snap, 'db')).equals(before)).toBe(true);
 
       await member.start();
-      expect(member.log).toContain('took over the bbolt file of an etcd');
+      expect(member.log).toContain('took over the bbolt file of etcd');
       const again = connect({ endpoints: [member.endpoint] });
       const got = await again.get('k');
       expect(got.kvs.map((kv) => kv.modRevision)).toEqual([header?.revision]);

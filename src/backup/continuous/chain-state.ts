@@ -62,7 +62,7 @@ export function parseChainState(text: Uint8Array, name: string): BackupChainStat
   try {
     state = Object(JSON.parse(Buffer.from(text).toString('utf8'))) as typeof state;
   } catch {
-    throw new BackupError(`${name} does not tell how far a continuous backup is`);
+    throw new BackupError(`${name} is not a valid state file of a continuous backup`);
   }
   if (typeof state.format === 'number' && state.format > formatVersion)
     throw new BackupError(`${name} was written by a newer version`, 'use a newer tsetcd');
@@ -74,6 +74,6 @@ export function parseChainState(text: Uint8Array, name: string): BackupChainStat
     (state.compaction === undefined ||
       [state.compaction?.compacted, state.compaction?.revision].every(Number.isSafeInteger)) &&
     (state.bases === undefined || Array.isArray(state.bases));
-  if (!isSound) throw new BackupError(`${name} does not tell how far a continuous backup is`);
+  if (!isSound) throw new BackupError(`${name} is not a valid state file of a continuous backup`);
   return state as BackupChainState;
 }

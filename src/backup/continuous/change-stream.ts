@@ -176,14 +176,16 @@ export class ChangeStream {
     const { tail, take } = this.#options;
     if (main <= tail.last) {
       if (main > this.#compacted && !tail.matchesRevision(main, rows))
-        throw new HistoryDiverged(`revision ${main} is not what it was: the cluster was restored or made anew`);
+        throw new HistoryDiverged(
+          `revision ${main} differs from the recorded one: the cluster was restored or recreated`,
+        );
     } else if (main === tail.last + 1) {
       if (!this.#isFragmented) this.#hasTried = false;
       tail.add(rows);
       take(main, rows);
     } else
       throw new HistoryDiverged(
-        `revision ${tail.last + 1} is missing before ${main}: the cluster was restored or made anew`,
+        `revision ${tail.last + 1} is missing before ${main}: the cluster was restored or recreated`,
       );
     this.#seen = main;
   }

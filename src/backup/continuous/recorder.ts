@@ -259,7 +259,7 @@ class ChainRecorder {
         if (isOutOfSpaceError(error)) this.#baseWanted.abort();
       },
       recovered: (revision) =>
-        options.log(`${session.place.name} stores changes again: the backup has all up to revision ${revision}`),
+        options.log(`${session.place.name} stores changes again: the backup is complete up to revision ${revision}`),
       stored: (stored) => options.observe?.({ type: 'stored', ...stored }),
       replaced: () => this.#end(),
     });
@@ -285,7 +285,7 @@ class ChainRecorder {
     // From now on, another run can continue this chain, even if this one is killed before its first segment.
     if (joined === undefined) await this.#writer.cover(this.#lag.coveredMs);
     if (base !== undefined) {
-      this.#options.log(`going on with every change from revision ${this.#tail.last + 1} on, behind ${base.name}`);
+      this.#options.log(`resuming the continuous backup at revision ${this.#tail.last + 1}, after ${base.name}`);
       this.#options.observe?.({ type: 'base', entry: base });
     } else if (stop.aborted) this.#end();
     const baseDueMs = base === undefined ? 0 : Math.min(everyMs, base.timeMs + everyMs - clock.wall());
@@ -304,7 +304,7 @@ class ChainRecorder {
     if (this.#base === undefined)
       throw recorderError('stopped before the first full backup: the changes cannot be restored without one');
     const lack = await drained;
-    if (lack !== undefined) throw recorderError(`${lack}: changes behind revision ${this.#tail.last} may be missing`);
+    if (lack !== undefined) throw recorderError(`${lack}: changes after revision ${this.#tail.last} may be missing`);
   }
 
   async #repeat(firstPauseMs: number, step: () => Promise<number>): Promise<void> {
@@ -378,7 +378,7 @@ class ChainRecorder {
         countNonRevisionEntries(client, timeoutMs, facts.idle),
       ]);
       if (clusterId.toString(16) !== this.#start.clusterId || hasFewerNonRevisionEntries(idle, facts.idle))
-        throw new HistoryDiverged('the cluster was restored or made anew');
+        throw new HistoryDiverged('the cluster was restored or recreated');
       if (this.#decide() === 'stopped') return 0;
       if (revision > this.#tail.last) this.#writer.addLate(this.#lag.coveredMs, revision);
       failing = 'watch';
@@ -410,7 +410,7 @@ class ChainRecorder {
     if (revision < before.revision)
       throw this.#abandonChain(
         new HistoryDiverged(
-          `the cluster was restored or made anew: it is at revision ${revision} instead of ${before.revision}`,
+          `the cluster was restored or recreated: it is at revision ${revision} instead of ${before.revision}`,
         ),
       );
     this.#lag.markResponsive();
@@ -425,7 +425,7 @@ class ChainRecorder {
       this.#progress = { ...now, partialRows: 0 };
     }
     if (this.#lag.tryClearFault(follower.isOpen))
-      this.#options.log(`changes arrive again: the backup has all up to revision ${this.#tail.last}`);
+      this.#options.log(`changes arrive again: the backup is complete up to revision ${this.#tail.last}`);
     return probeMs;
   }
 
@@ -512,7 +512,7 @@ class ChainRecorder {
     // An empty store has no changes.
     await this.#waitUntil(changeWaitMs, () => revision <= 1 || this.#changeStream.seen >= revision);
     if (this.#earlier.ended.has(this.#id))
-      throw recorderError('no backup was made: the cluster was set back meanwhile');
+      throw recorderError('no backup was made: the cluster was restored to an earlier revision in the meantime');
     return this.#id;
   }
 
@@ -579,10 +579,10 @@ class ChainRecorder {
       return;
     }
     if (!(known instanceof OperationError)) throw known;
-    const fault = `changes behind revision ${this.#tail.last} do not arrive: ${known.message}`;
+    const fault = `changes after revision ${this.#tail.last} do not arrive: ${known.message}`;
     if (!this.#lag.fails(failing, fault)) return;
     const remedy =
-      'other calls are answered, so look for what stops this connection, such as a certificate, a proxy or a firewall; the run keeps trying';
+      'other requests succeed, so check what blocks this connection, such as a certificate, a proxy or a firewall; the run keeps trying';
     this.#reportError(new OperationError(known.kind, `${fault}; ${remedy}`, { cause: known.cause }));
   }
 
@@ -595,7 +595,7 @@ class ChainRecorder {
     this.#earlier.ended.add(this.#id);
     this.#earlier.compacted = why.compacted;
     if (why instanceof HistoryDiverged) this.#earlier.lost.add(this.#id);
-    return recorderError(`${why.message}; beginning anew with a full backup`);
+    return recorderError(`${why.message}; starting over with a full backup`);
   }
 }
 
@@ -605,7 +605,7 @@ const recorderError = (message: string): OperationError => new OperationError('f
 async function readHeader({ client, watch, timeoutMs }: RecorderSession): Promise<ResponseHeader> {
   try {
     const { header } = await client.call(KV.range, { key: utf8Bytes('health'), countOnly: true }, { timeoutMs });
-    if (header === undefined) throw recorderError('the cluster does not tell its revision');
+    if (header === undefined) throw recorderError('the cluster does not report its revision');
     return header;
   } catch (error) {
     // The token contains a raft index. A restored etcd begins with a low one, and answers no call

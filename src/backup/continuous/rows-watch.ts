@@ -27,7 +27,7 @@ const confirmMs = 10_000;
  * 16 s. All changes since then would be missing in the backup.
  */
 const quietMs = 1000;
-const silence: Status = { code: Code.Unavailable, message: 'the member gives no sign of life' };
+const silence: Status = { code: Code.Unavailable, message: 'the member is not responding' };
 
 export interface AllKeysRowWatchOptions {
   readonly connection: CallLayer;

@@ -186,5 +186,4 @@ export function* decodeSegmentRecords(bytes: Uint8Array, name: string): Generato
   }
 }
 
-const corruptSegmentError = (name: string): BackupError =>
-  new BackupError(`${name} holds something that is no record of changes`);
+const corruptSegmentError = (name: string): BackupError => new BackupError(`${name} contains an invalid change record`);

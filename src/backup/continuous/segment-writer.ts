@@ -278,7 +278,7 @@ export class SegmentWriter {
     }
     throw new StorageReplaced(
       `${place.name} does not have the newest changes any more`,
-      `if its disk is not mounted, mount it; otherwise the run begins anew with what is there in ${replacedMsMax / 60_000} minutes`,
+      `if its disk is not mounted, mount it; otherwise the job starts over from the stored files in ${replacedMsMax / 60_000} minutes`,
     );
   }
 
@@ -326,7 +326,7 @@ export class SegmentWriter {
         if (error instanceof StorageReplaced && clock.mono() - beganMs > replacedMsMax) {
           this.#options.replaced?.();
           throw new BackupError(
-            `${place.name} still does not have the newest changes: beginning anew with what is there`,
+            `${place.name} still does not have the newest changes: starting over from the stored files`,
           );
         }
         await sleep(clock, pauseMs, this.#hurry.signal);
@@ -386,7 +386,7 @@ export class SegmentWriter {
     } catch (error) {
       if (!this.#hurry.signal.aborted) throw error;
       throw new BackupError(
-        `changes behind revision ${this.#written} are missing in the backup: ${describeStorageError(error)}`,
+        `changes after revision ${this.#written} are missing in the backup: ${describeStorageError(error)}`,
       );
     } finally {
       stop.removeEventListener('abort', hurry);

@@ -136,12 +136,12 @@ export interface VerifiedSegment {
 export function parseSegmentFile(file: Uint8Array, name: string): VerifiedSegment {
   const bytes = Buffer.from(file.buffer, file.byteOffset, file.length);
   if (bytes.length < headerBytes + digestBytes || !bytes.subarray(0, magic.length).equals(magic))
-    throw new BackupError(`${name} is no piece of a continuous backup, or was cut short`);
+    throw new BackupError(`${name} is not a change segment, or is truncated`);
   if ((bytes[8] as number) > formatVersion)
     throw new BackupError(`${name} was written by a newer version`, 'use a newer tsetcd');
   const end = bytes.length - digestBytes;
   if (!computeDigest(bytes.subarray(0, end)).equals(bytes.subarray(end)))
-    throw new BackupError(`${name} was altered, damaged or cut short`);
+    throw new BackupError(`${name} was altered, or is corrupt or truncated`);
   const from = headerBytes + bytes.readUInt32LE(12);
   return { note: parseChainState(bytes.subarray(headerBytes, from), name), body: bytes.subarray(from, end) };
 }
@@ -173,6 +173,6 @@ export function decompressSegmentRecords(file: DiskFile): Buffer {
     return parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts);
   } catch (error) {
     if (error instanceof BackupError) throw error;
-    throw new BackupError(`${file.path} cannot be unpacked`, undefined, { cause: error });
+    throw new BackupError(`${file.path} cannot be decompressed`, undefined, { cause: error });
   }
 }

@@ -112,7 +112,7 @@ export class AgeEncryption implements BackupEncryption {
       },
     });
     const header = (await encrypter.encrypt(new Uint8Array(0))).slice(0, -(nonceBytes + tagBytes));
-    if (fileKey === undefined) throw new TypeError('no key of the file');
+    if (fileKey === undefined) throw new TypeError('none of the keys in the file');
     return { header, fileKey };
   }
 }
@@ -124,13 +124,13 @@ export class AgeEncryption implements BackupEncryption {
 function invalidRecipientError(recipient: string): BackupError {
   if (/^AGE-(SECRET-KEY|PLUGIN)-/i.test(recipient))
     return new BackupError(
-      'a secret key of age was given as a recipient',
+      'an age secret key was given as a recipient',
       'give its public key: `age-keygen -y FILE` prints it',
     );
   const what = /^(age1|ssh-)/.test(recipient) ? `"${recipient}"` : 'one of the recipients';
   return new BackupError(
-    `${what} is no public key of age`,
-    'age-keygen prints one, age1…; keys of SSH and of plugins are not taken',
+    `${what} is not an age public key`,
+    'age-keygen prints one, age1…; SSH and plugin keys are not supported',
   );
 }
 
@@ -141,8 +141,8 @@ export function isAgeFile(file: DiskFile): boolean {
   const text = begin.toString('latin1');
   if (isArmored(text))
     throw new BackupError(
-      `${file.path} is in the text form of age (--armor), which is not read here`,
-      'decrypt it with `age --decrypt`, and take `snapshot restore`',
+      `${file.path} is in age's ASCII format (--armor), which is not supported`,
+      'decrypt it with `age --decrypt`, and use `snapshot restore`',
     );
   return text === firstLine;
 }
@@ -169,7 +169,7 @@ export async function openAgeFile(
   file.read(begin, 0);
   const mac = begin.indexOf('\n--- ');
   const end = mac < 0 ? -1 : begin.indexOf('\n', mac + 1);
-  if (end < 0) throw new BackupError(`${file.path} was damaged: its header has no end`);
+  if (end < 0) throw new BackupError(`${file.path} is corrupt: its header is incomplete`);
   const header = begin.subarray(0, end + 1);
   const decrypter = new Decrypter();
   for (const identity of identities) decrypter.addIdentity(identity);
@@ -212,8 +212,11 @@ export async function ageIdentityToRecipient(identity: string): Promise<string> 
     return await identityToRecipient(identity);
   } catch (error) {
     if (/^(AGE-PLUGIN-|-----BEGIN )/.test(identity))
-      throw new BackupError('keys of SSH and of plugins open no backup here', '`age --decrypt -i FILE` may open it');
-    throw new BackupError('this is no identity of age', 'it begins with AGE-SECRET-KEY-, and age-keygen makes one', {
+      throw new BackupError(
+        'SSH and plugin keys are not supported for decryption',
+        '`age --decrypt -i FILE` may open it',
+      );
+    throw new BackupError('this is not an age identity', 'it begins with AGE-SECRET-KEY-, and age-keygen makes one', {
       cause: error,
     });
   }

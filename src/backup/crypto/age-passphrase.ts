@@ -71,7 +71,7 @@ export class AgePassphraseIdentity implements Identity {
     )
       return null;
     if (!/^[1-9]\d?$/.test(factor) || Number(factor) > workFactorMax)
-      throw new Error(`its work factor is ${factor}, and ${workFactorMax} the limit`);
+      throw new Error(`its work factor is ${factor}, above the limit of ${workFactorMax}`);
     const key = await deriveScryptKey(this.#passphrase, Buffer.from(salt, 'base64'), Number(factor));
     const d = createDecipheriv(algorithm, key, noNonce, { authTagLength: tagBytes });
     d.setAuthTag(stanza.body.subarray(fileKeyBytes));

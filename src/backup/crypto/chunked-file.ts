@@ -148,7 +148,7 @@ export class DecryptingChunkedFile implements DiskFile {
   #corruptionError(n: number): BackupError {
     const from = this.#layout.from + n * (this.#layout.chunkBytes + tagBytes);
     return new BackupError(
-      `${this.path} was altered, damaged or cut short (from byte ${from} on)`,
+      `${this.path} was altered, or is corrupt or truncated (from byte ${from} on)`,
       'use another backup: `backup list` shows them',
     );
   }

@@ -45,7 +45,7 @@ export class BackupSecretKey implements BackupEncryption {
     let end = text.length;
     while (end > 0 && (text[end - 1] === 10 || text[end - 1] === 13)) end--;
     const hint = 'make one with: openssl rand -hex 32';
-    if (end < keyBytesMin) throw new BackupError(`the key has ${end} bytes, and needs ${keyBytesMin} at least`, hint);
+    if (end < keyBytesMin) throw new BackupError(`the key has ${end} bytes, but needs at least ${keyBytesMin}`, hint);
     if (end > keyBytesMax)
       throw new BackupError(`the key has more than ${keyBytesMax} bytes: is this the right file?`, hint);
     this.#secret = Uint8Array.from(text.subarray(0, end));

@@ -57,8 +57,8 @@ export class DecryptionKeyRing {
     if (keyId === undefined) {
       if (this.#empty || allowUnencrypted) return;
       throw new BackupError(
-        `${name} is not encrypted, though a key was given: anybody who can write to the place may have put it there`,
-        '--allow-unencrypted takes it all the same',
+        `${name} is not encrypted, though a key was given: anyone with write access to the backup location may have put it there`,
+        'pass --allow-unencrypted to accept it',
       );
     }
     if (keyId !== ageKeyId) {
@@ -76,7 +76,7 @@ export class DecryptionKeyRing {
     } else if (recipients === undefined || !recipients.some((one) => this.#recipients.includes(one)))
       throw new BackupError(
         `${name} is encrypted${recipients === undefined ? '' : ` for ${recipients.join(', ')}`}`,
-        'give the secret key that belongs to it by --identity-file',
+        'pass the matching secret key with --identity-file',
       );
   }
 

@@ -29,7 +29,7 @@ export class FullBackupCorruptError extends BackupError {}
 /** A sound snapshot, but not the one that the entry describes. */
 export class ManifestMismatchError extends BackupError {}
 
-const checksumMismatchText = 'its checksum is another one: it was altered, or is another file than it was';
+const checksumMismatchText = 'checksum mismatch: it was altered or replaced';
 
 type ContentVisitor = Pick<BackendBuilder, 'addRow' | 'addEntry'>;
 
@@ -116,7 +116,7 @@ export async function attachFullBackup(
   const found = await place.stat(since.name);
   if (found?.bytes !== since.bytes)
     throw new BackupError(
-      `${file.path} needs ${since.name}, which is ${found === undefined ? 'missing' : 'another file than it was'}`,
+      `${file.path} needs ${since.name}, which is ${found === undefined ? 'missing' : 'not the original file'}`,
     );
   const open = async (): Promise<DiskFile> => openFullBackup(place, since, keys, since.sha256);
   const whole = await (last?.open(since, open) ?? open());
@@ -142,7 +142,7 @@ async function openFullBackup(
   const file = await openStoredFile(place, entry);
   try {
     if (entry.keyId !== undefined && (await hashBackupFile(file)).sha256 !== sha256)
-      throw new BackupError(`${file.path} was altered or damaged, or is another file than it was`);
+      throw new BackupError(`${file.path} is corrupt, or was altered or replaced`);
     return await keys.open(file, entry);
   } catch (error) {
     file.close();
@@ -201,7 +201,7 @@ async function withFullBackupErrors<T>(
     return await read();
   } catch (error) {
     if (!(error instanceof OfflineToolError || error instanceof BackupError)) throw error;
-    throw new FullBackupCorruptError(`it needs ${since.name}, which is damaged: ${error.message}`, undefined, {
+    throw new FullBackupCorruptError(`it needs ${since.name}, which is corrupt: ${error.message}`, undefined, {
       cause: error,
     });
   }

@@ -141,7 +141,7 @@ export class DifferentialBackup {
 
   #isKept({ main, sub }: Revision, kept: RetainedRowReader): boolean {
     if (main > this.since.revision)
-      throw new BackupError(`${this.since.name} goes further than revision ${this.since.revision}`);
+      throw new BackupError(`${this.since.name} extends beyond revision ${this.since.revision}`);
     if (main >= this.#compacted) return true;
     if (main > kept.main || (main === kept.main && sub > kept.sub)) throw this.#missingRowError(kept);
     if (main !== kept.main || sub !== kept.sub) return false;
@@ -167,7 +167,7 @@ function parseHeader(text: Buffer): DifferentialHeader | undefined {
 }
 
 const corruptFileError = (file: DiskFile): BackupError =>
-  new BackupError(`${file.path} was altered, damaged or cut short`);
+  new BackupError(`${file.path} was altered, or is corrupt or truncated`);
 
 function readBytes(file: DiskFile, from: number, length: number): Buffer {
   if (!(length >= 0 && from + length <= file.size())) throw corruptFileError(file);

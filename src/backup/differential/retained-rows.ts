@@ -133,7 +133,7 @@ export class RetainedRowReader {
     try {
       this.#reader = new ProtoReader(inflateRawSync(packed, { maxOutputLength: bytesMax }));
     } catch (error) {
-      throw new BackupError(`${name} cannot be unpacked`, undefined, { cause: error });
+      throw new BackupError(`${name} cannot be decompressed`, undefined, { cause: error });
     }
     this.next();
   }
@@ -154,6 +154,6 @@ function readNextVarint(reader: ProtoReader): number {
   try {
     return reader.uint64();
   } catch (error) {
-    throw new BackupError('a list of rows was cut short', undefined, { cause: error });
+    throw new BackupError('a list of records is truncated', undefined, { cause: error });
   }
 }

@@ -11,7 +11,7 @@ import { backupHistoryId, canPositionPrecede, type FingerprintedBackup, Fingerpr
 /** Nothing proves that the store has everything in the whole backup that was to be continued. */
 export class BaseMismatch extends BackupError {
   constructor({ name }: Manifest) {
-    super(`nothing shows that this cluster goes on from ${name}`);
+    super(`there is no proof that this cluster continues the history of ${name}`);
   }
 }
 
@@ -56,7 +56,7 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
   const trace = tracer.trace(options.key !== undefined || since !== undefined);
   if (tracer.hasMarkerLease && catalogue.entries.length + catalogue.problems.length === 0)
     tell(
-      `${place.name} had no backup, though this cluster was backed up before: if that was to this place, its disk is not mounted, or the name is wrong`,
+      `${place.name} had no backup, though this cluster was backed up before: if this is the same location, its disk is not mounted, or the name is wrong`,
     );
   const proven = tracer.contained().filter((e) => !corrupt || e.corrupt === true);
   // Without a mark of its own, this backup leaves the earlier marks as the next one's proof.
@@ -88,9 +88,9 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
   if (last !== undefined && !corrupt) {
     const unclear = !isLost && canPositionPrecede(last, { revision, trace });
     const why = unclear
-      ? `nothing shows that this cluster goes on from ${last.name}, revision ${last.revision}: its marker lease was not granted, has expired, or was lost with later writes`
-      : `this cluster does not go on from ${last.name}, revision ${last.revision}: it was made anew or restored since`;
-    tell(`${why}; what was backed up before is kept apart, and its newest backup always stays`);
+      ? `there is no proof that this cluster continues the history of ${last.name}, revision ${last.revision}: its marker lease was not granted, has expired, or was lost with later writes`
+      : `this cluster does not continue the history of ${last.name}, revision ${last.revision}: it has since been recreated or restored`;
+    tell(`${why}; the earlier backups form a separate history, whose newest backup is always kept`);
   }
   return { revision, history: randomBytes(8).toString('hex'), ...proof, trace };
 }
@@ -115,7 +115,9 @@ async function fingerprintLegacyBackup(
       file.close();
     }
   } catch (error) {
-    tell(`${furthest.name} cannot be compared with this backup, and is kept apart: ${describeStorageError(error)}`);
+    tell(
+      `${furthest.name} cannot be compared with this backup, and is kept as a separate history: ${describeStorageError(error)}`,
+    );
     return [];
   }
 }

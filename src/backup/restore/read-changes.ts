@@ -87,7 +87,7 @@ export class BrokenChainError extends BackupError {
   readonly reached: number;
 
   constructor(what: string, entry: Manifest, reached: number) {
-    super(what, `the last moment before is --backup=${entry.name} --revision=${reached}`);
+    super(what, `the last restorable point before that is --backup=${entry.name} --revision=${reached}`);
     this.what = what;
     this.reached = reached;
   }
@@ -176,7 +176,7 @@ export async function readChangesToTarget(
     const [fault] = damaged.values();
     if (revision !== undefined)
       throw fault === undefined
-        ? new BackupError(`${entry.name} and the changes behind it lead to revision ${changes.revision} only`)
+        ? new BackupError(`${entry.name} and the changes after it lead to revision ${changes.revision} only`)
         : new BrokenChainError(fault.message, entry, reached);
     if (pieces.every((piece) => piece.to <= reached)) return changes;
     const others = (await readBackupCatalog(rest.place, files)).entries.filter((e) => e.line === entry.line);

@@ -32,7 +32,7 @@ export function adviseOnRestorePlan(
     )?.base;
     if (other !== undefined)
       lines.push(
-        `${other.name} of ${other.time} leads to revision ${revision}, too, in another history of this cluster; --backup=${other.name} --revision=${revision} takes that one`,
+        `${other.name} of ${other.time} leads to revision ${revision}, too, in another history of this cluster; --backup=${other.name} --revision=${revision} selects that one`,
       );
     return lines;
   }
@@ -40,7 +40,7 @@ export function adviseOnRestorePlan(
   const newest = next !== undefined && base.line !== undefined && next.timeMs > base.timeMs ? next : base;
   if (newest !== base)
     lines.push(
-      `${newest.name} of ${newest.time} is newer, but ${isCorruptVersusSound(newest, base) ? describeCorruptSource(newest) : 'the changes behind this one lead further'}`,
+      `${newest.name} of ${newest.time} is newer, but ${isCorruptVersusSound(newest, base) ? describeCorruptSource(newest) : 'the changes after this one reach a later revision'}`,
     );
   lines.push(...adviseOnClocks(graph, newest, atMs));
   const flags = ({ base, revision }: RestorePlan): string =>
@@ -49,14 +49,14 @@ export function adviseOnRestorePlan(
   if (further !== undefined) {
     const { name, time, host } = further.base;
     lines.push(
-      `${name} is older, of ${time} by the clock of ${host}, and has more: revision ${further.revision}; ${flags(further)} takes it`,
+      `${name} is older, of ${time} by the clock of ${host}, and has more: revision ${further.revision}; ${flags(further)} selects it`,
     );
   }
   const lost = findDivergedBackup(base, others);
   if (lost !== undefined && lost.entry !== further?.base) {
     const path = graph.pathFrom(lost.entry);
     lines.push(
-      `${lost.text} ${lost.entry.name} of ${lost.entry.time}, revision ${path.revision}; ${flags(path)} takes that one`,
+      `${lost.text} ${lost.entry.name} of ${lost.entry.time}, revision ${path.revision}; ${flags(path)} selects that one`,
     );
   }
   return lines;
@@ -75,16 +75,16 @@ function adviseOnClocks({ entries, nowMs }: RestoreGraph, base: Manifest, atMs: 
   if (later === undefined)
     return atMs === undefined && base.timeMs > nowMs
       ? [
-          `that time has not come yet: the clock of ${base.host} or of this machine is wrong, and \`backup list\` may show a newer one`,
+          `that time is in the future: the clock of ${base.host} or of this machine is wrong, and \`backup list\` may show a newer one`,
         ]
       : [];
   const { name, host, time } = later;
   const container = [base, ...own].find((e) => manifestListsAsContained(e, later));
   if (container === undefined)
     return [
-      `${name} does not count: its time by the clock of ${host}, ${time}, has not come yet, and another backup goes further`,
+      `${name} is ignored: its time by the clock of ${host}, ${time}, is in the future, and another backup reaches a later revision`,
     ];
-  const more = atMs === undefined ? '' : ', and it may have later writes than --at wants';
+  const more = atMs === undefined ? '' : ', and it may contain writes made after --at';
   return [
     `${container === base ? 'it' : container.name} contains ${name}, whose time is later by the clock of ${host}, ${time}: a clock was wrong${more}`,
   ];
@@ -123,7 +123,9 @@ export function findDivergedBackup(
   const isUnclear = entry.trace === undefined || base.trace === undefined || canPositionPrecede(entry, base);
   return {
     entry,
-    text: isUnclear ? 'nothing shows that this cluster goes on from' : 'this cluster was made anew or restored after',
+    text: isUnclear
+      ? 'there is no proof that this cluster continues the history of'
+      : 'this cluster was recreated or restored after',
   };
 }
 

@@ -102,7 +102,7 @@ export function planRestore(
       );
     const oldest = entries.at(-1);
     if (oldest !== undefined)
-      throw new BackupError(`no backup in ${location} is as old as that: the oldest is of ${oldest.time}`);
+      throw new BackupError(`no backup in ${location} is that old: the oldest is from ${oldest.time}`);
     throw new BackupError(
       `no backup${graph.entries.length === 0 ? '' : ` of the cluster ${clusterId}`} in ${location}`,
     );

@@ -91,9 +91,7 @@ export async function openRestorePoint(
     const state = entry.line === undefined ? undefined : await readChainState(place, found.files, entry.line);
     for (const line of await describeChanges(place, { entry, state, ...found }, moment)) reporter.log(line);
     if (named !== undefined && target.revision === undefined && plan.revision > changes.revision)
-      reporter.log(
-        `the changes behind it go on to revision ${plan.revision}: --revision=${plan.revision} takes them, too`,
-      );
+      reporter.log(`the changes after it reach revision ${plan.revision}: --revision=${plan.revision} includes them`);
     const compacted =
       changes.revision > entry.revision
         ? Math.max(changes.compacted, compactRevisionForRestore(state?.compaction, changes.revision))

@@ -40,7 +40,7 @@ export function clockSkewWarnings(
         ]),
     ...(to === undefined
       ? []
-      : [`by the clock of another machine, revision ${to} had been made by then, too; ${flags(to)} takes it`]),
+      : [`by the clock of another machine, revision ${to} had been made by then, too; ${flags(to)} selects it`]),
   ];
 }
 

@@ -49,7 +49,7 @@ export function readWholeDiskFile(file: DiskFile): Buffer {
   const bytes = Buffer.allocUnsafe(file.size());
   for (let at = 0; at < bytes.length;) {
     const n = file.read(bytes.subarray(at), at);
-    if (n === 0) throw new RangeError(`${file.path} is shorter than it was`);
+    if (n === 0) throw new RangeError(`${file.path} has been truncated`);
     at += n;
   }
   return bytes;

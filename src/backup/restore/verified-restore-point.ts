@@ -88,10 +88,10 @@ export async function verifyBeforeRestore(
     const nearest = sound.find((e) => e.timeMs < entry.timeMs) ?? sound.at(-1);
     const others =
       other !== undefined
-        ? `another one gives the same: --backup=${other.name} --revision=${revision}`
+        ? `another backup gives the same state: --backup=${other.name} --revision=${revision}`
         : isWhole && nearest !== undefined
-          ? `the nearest that does not need that: --backup=${nearest.name}`
-          : `take another one by --backup: \`backup list\` shows them${isOther ? '; to take this file as it is, copy it alone to another folder and run `backup relist` there' : ''}`;
+          ? `the nearest backup that does not depend on it: --backup=${nearest.name}`
+          : `select another one with --backup: \`backup list\` shows them${isOther ? '; to use this file as it is, copy only it to another directory and run `backup relist` there' : ''}`;
     throw new backups.BackupError(`${entry.name} cannot be restored: ${error.message}`, others, { cause: error });
   }
 }

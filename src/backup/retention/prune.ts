@@ -47,9 +47,7 @@ export async function findExpiredFiles(
   const [first] = doubtful;
   if (first !== undefined) {
     const which = doubtful.length === 1 ? first.name : `${doubtful.length} old backups, the newest ${first.name}`;
-    tell(
-      `kept ${which}: nothing proves that a later backup has all that is in ${doubtful.length === 1 ? 'it' : 'them'}\n`,
-    );
+    tell(`kept ${which}: no newer backup is known to cover ${doubtful.length === 1 ? 'it' : 'them'}\n`);
   }
   const gone = backups.filterRemovableBackups(
     backups.expiredBackups(asked, rules).filter(mayGo),

@@ -48,7 +48,7 @@ export function parseRetentionRules(parts: readonly string[]): RetentionRule[] {
     const m = /^([1-9]\d{0,5})([hdwy])$/.exec(part.trim());
     if (m === null)
       throw new BackupError(
-        `--keep does not know "${part}"`,
+        `invalid --keep rule "${part}"`,
         'it takes a list such as 24h,7d,4w, of hours, days, weeks and years (y)',
       );
     return { count: Number(m[1]), unit: m[2] as RetentionRule['unit'] };

@@ -43,7 +43,7 @@ export class DirectoryStorage implements BackupStorage {
     if (stat?.isDirectory() !== true)
       throw new BackupError(
         `${this.name} is ${stat === undefined ? 'not there' : 'no folder'}`,
-        'backups lie in a folder, or in s3://BUCKET/PREFIX',
+        'a backup location is a directory or s3://BUCKET/PREFIX',
       );
   }
 
@@ -86,8 +86,7 @@ export class DirectoryStorage implements BackupStorage {
       const bytes = Buffer.alloc(smallFileBytesMax + 1);
       let n = 0;
       for (let more = -1; more !== 0 && n < bytes.length; n += more) more = readSync(fd, bytes, n, bytes.length - n, n);
-      if (n > smallFileBytesMax)
-        throw new BackupError(`${join(this.name, name)} is too large for an entry of the catalogue`);
+      if (n > smallFileBytesMax) throw new BackupError(`${join(this.name, name)} is too large to be a backup manifest`);
       return bytes.subarray(0, n);
     } finally {
       closeSync(fd);

@@ -104,7 +104,9 @@ export function detectCsvLayout(name: string, lines: readonly InputLine[]): CsvL
   const [first = { text: '', number: 1, at: 0 }] = rows;
   const [separator, another] = candidates.filter((candidate) => parseHeaderCells(first, candidate).length === 2);
   if (separator === undefined || another !== undefined || mayBeHeaders(parseHeaderCells(first, separator)))
-    throw invalidInputError(`${name}:${first.number}: which columns are meant? Name them in the first line: key,value`);
+    throw invalidInputError(
+      `${name}:${first.number}: cannot identify the columns. Name them in the first line: key,value`,
+    );
   return twoColumns(separator, first.number - 1);
 }
 
@@ -166,7 +168,7 @@ async function* readRows(lines: AsyncIterable<InputLine>, name: string, shape: C
     if (cells.some((cell) => cell !== '')) yield { ...first, at: line.at, cells };
     first = undefined;
   }
-  if (first !== undefined) throw invalidInputError(`${name}:${first.number}: the quote of a cell is not closed`);
+  if (first !== undefined) throw invalidInputError(`${name}:${first.number}: a quoted cell is not closed`);
 }
 
 /** @throws OperationError */

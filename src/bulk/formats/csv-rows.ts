@@ -51,7 +51,7 @@ export class CsvRowReader {
     (this.#open ??= []).push(part);
     this.#openChars += part.length + 1;
     if (this.#openChars > inputTextBytesMax)
-      throw invalidInputError(`${where}: the quote of a cell is not closed within ${inputTextBytesMax} characters`);
+      throw invalidInputError(`${where}: a quoted cell is not closed within ${inputTextBytesMax} characters`);
     if (end < 0) return -1;
     this.#cells.push(this.#open.join('\n').replaceAll('""', '"'));
     this.#open = undefined;

@@ -30,7 +30,7 @@ export class DocumentMap {
     const before = this.#fields.get(field.name);
     if (before !== undefined)
       throw invalidInputError(
-        `${file}:${field.line}: key ${quoteExcerpt(field.name)} stands in line ${before.line} already`,
+        `${file}:${field.line}: key ${quoteExcerpt(field.name)} is already defined in line ${before.line}`,
       );
     this.#fields.set(field.name, field);
   }

@@ -38,7 +38,7 @@ function closingQuote(text: string): number {
  */
 function quotedValue(text: string, end: number, where: string): string {
   if (!rest.test(text.slice(end + 1)))
-    throw invalidInputError(`${where}: there is text behind the closing quote of the value`);
+    throw invalidInputError(`${where}: there is text after the closing quote of the value`);
   const inner = text.slice(1, end);
   if (text.startsWith("'")) return inner;
   return inner.replace(/\\([^])|\$[\w{($]+/g, (whole, c: string | undefined) => {
@@ -60,7 +60,7 @@ function plainValue(text: string, where: string): string {
   const value = text.slice(0, end);
   if (!/["'#\\$`]|^[ \t]|[ \t]\/\/[ \t]/.test(value)) return value;
   const how = value.includes("'") ? 'double quotes, as in NAME="it\'s"' : "single quotes, as in NAME='value'";
-  throw invalidInputError(`${where}: programs do not agree on what this value is: put it in ${how}`);
+  throw invalidInputError(`${where}: this value is ambiguous between .env parsers: put it in ${how}`);
 }
 
 /** The pairs of a file. A quoted value may span several lines. @throws OperationError */

@@ -43,7 +43,7 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
   const pairs = (text: string, line: number): readonly DocumentTree[] => {
     const [list, ...more] = parseYamlTrees(text, name, line);
     if (!isDocumentList(list) || more.length > 0)
-      throw invalidInputError(`${name}:${line}: an export has one list of pairs up to its end mark`);
+      throw invalidInputError(`${name}:${line}: an export has a single list of key-value pairs before its end marker`);
     return list;
   };
   return {
@@ -55,7 +55,7 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
       let ended = false;
       const take = function* (at: number): Generator<PositionedKeyValue, void> {
         for (const o of part.length === 0 ? [] : pairs(part.join('\n'), begin)) {
-          if (!(o instanceof DocumentMap)) throw invalidInputError(`${name}:${begin}: not a pair of key and value`);
+          if (!(o instanceof DocumentMap)) throw invalidInputError(`${name}:${begin}: not a key-value pair`);
           yield { entry: parseKeyValueRecord(o, `${name}:${o.line}`), at, line: o.line };
         }
         part = [];
@@ -64,7 +64,7 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
       for await (const { text, number, at } of readInputLines(fd, name, 'blank too')) {
         if (number <= headLines) continue;
         if (ended && !/^\s*(#|$)/.test(text))
-          throw invalidInputError(`${name}:${number}: there is something behind the end mark`);
+          throw invalidInputError(`${name}:${number}: there is data after the end marker`);
         if (/^end: true\s*$/.test(text)) {
           yield* take(at);
           ended = true;
@@ -79,7 +79,7 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
             );
         }
       }
-      if (!ended) throw invalidInputError(`${name}: the end mark is missing: the file was cut off`);
+      if (!ended) throw invalidInputError(`${name}: the end marker is missing: the file is truncated`);
     },
   };
 }

@@ -31,11 +31,11 @@ function parseMapKeyValue({ name, value, line }: DocumentField, file: string): K
     throw invalidInputError(`${where}: the value of ${quoteExcerpt(name)} is null: write "" for an empty one`);
   if (typeof value !== 'string' && !(value instanceof Uint8Array))
     throw invalidInputError(
-      `${where}: the value of ${quoteExcerpt(name)} is no text: in a map each key stands with its whole name and has one value`,
+      `${where}: the value of ${quoteExcerpt(name)} is not a string: in a map, write each key with its full name and a single value`,
     );
   if (hasLoneSurrogate(name) || (typeof value === 'string' && hasLoneSurrogate(value)))
     throw invalidInputError(
-      `${where}: a \\u escape is half a character: write such bytes as key_base64 or value_base64 of a pair`,
+      `${where}: a \\u escape is an unpaired surrogate: write such bytes as key_base64 or value_base64 of a pair`,
     );
   return withLine(line, keyValueFromStrings(name, value));
 }
@@ -97,7 +97,7 @@ function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | 
     throw invalidInputError(`${file}:${o.line}: there are no values: this is what \`get --keys-only\` prints`);
   const refused = (line: number): OperationError =>
     invalidInputError(
-      `${file}:${line}: keys and values are awaited in base64, as \`get -w json\` prints them without --utf8: use \`export\``,
+      `${file}:${line}: expected keys and values in base64, as \`get -w json\` prints them without --utf8: use \`export\``,
     );
   const pairs = found.map((kv) => {
     const key = paddedBytes(kv.get('key'));
@@ -132,7 +132,7 @@ function parseConsulKeyValue(o: DocumentMap, file: string): KeyValueWithLine | u
   if (typeof key !== 'string') return undefined;
   const bytes = tryDecodeBase64(value ?? '');
   if (key === '' || bytes === undefined)
-    throw invalidInputError(`${file}:${o.line}: no key, or a value that is no base64`);
+    throw invalidInputError(`${file}:${o.line}: no key, or a value that is not valid base64`);
   return withLine(o.line, keyValueFromStrings(key, bytes));
 }
 
@@ -164,25 +164,25 @@ function parseKubernetesObjects(o: DocumentMap, file: string): KeyValueWithLine[
 function objectData(o: DocumentMap, kind: string, file: string): KeyValueWithLine[] {
   const where = `${file}:${o.line}`;
   if (kind !== 'ConfigMap' && kind !== 'Secret')
-    throw invalidInputError(`${where}: a ${kind} has no keys and values; a ConfigMap or a Secret has`);
+    throw invalidInputError(`${where}: a ${kind} has no key-value pairs; use a ConfigMap or a Secret`);
   if (o.has('sops')) throw invalidInputError(`${where}: the values are encrypted by sops: decrypt the file first`);
   const fieldsOf = (name: string): DocumentField[] => {
     const fields = o.get(name) ?? null;
     if (fields === null) return [];
-    if (!(fields instanceof DocumentMap)) throw invalidInputError(`${where}: ${name} is no map`);
+    if (!(fields instanceof DocumentMap)) throw invalidInputError(`${where}: ${name} is not a map`);
     return fields.all;
   };
   const isSecret = kind === 'Secret';
   const coded = fieldsOf(isSecret ? 'data' : 'binaryData').map(({ name, value, line }) => {
     const bytes = tryDecodeBase64(value ?? '');
-    if (bytes === undefined) throw invalidInputError(`${file}:${line}: ${quoteExcerpt(name)} is no base64`);
+    if (bytes === undefined) throw invalidInputError(`${file}:${line}: ${quoteExcerpt(name)} is not valid base64`);
     return withLine(line, keyValueFromStrings(name, bytes));
   });
   return [...coded, ...fieldsOf(isSecret ? 'stringData' : 'data').map((field) => parseMapKeyValue(field, file))];
 }
 
 function parseKeyValue(tree: DocumentTree, file: string, line: number): KeyValueWithLine {
-  if (!(tree instanceof DocumentMap)) throw invalidInputError(`${file}:${line}: not a pair of key and value`);
+  if (!(tree instanceof DocumentMap)) throw invalidInputError(`${file}:${line}: not a key-value pair`);
   return parseConsulKeyValue(tree, file) ?? withLine(tree.line, parseKeyValueRecord(tree, `${file}:${tree.line}`));
 }
 

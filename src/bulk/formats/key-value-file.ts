@@ -37,7 +37,7 @@ export interface KeyValueFile extends KeyValueFileContent {
 }
 
 const truncatedFileError = (name: string): OperationError =>
-  invalidInputError(`${name}: the end mark is missing: the file was cut off`);
+  invalidInputError(`${name}: the end marker is missing: the file is truncated`);
 
 type PositionedJsonValue = JsonTreeWithLine & { readonly at: number };
 

@@ -57,15 +57,15 @@ function parseBytesField(o: DocumentMap, name: string, where: string): Uint8Arra
   if (text instanceof Uint8Array) return text;
   if (typeof text === 'string') {
     if (hasLoneSurrogate(text))
-      throw invalidInputError(`${where}: ${name} has half a character: write its bytes as ${name}_base64`);
+      throw invalidInputError(`${where}: ${name} has an unpaired surrogate: write its bytes as ${name}_base64`);
     return Buffer.from(text, 'utf8');
   }
   if (text === null)
     throw invalidInputError(`${where}: ${name} is null: write "" for an empty one, "null" for the word`);
-  if (text !== undefined) throw invalidInputError(`${where}: ${name} is no text`);
+  if (text !== undefined) throw invalidInputError(`${where}: ${name} is not a string`);
   if (coded === undefined) return undefined;
   const decoded = tryDecodeBase64(coded);
-  if (decoded === undefined) throw invalidInputError(`${where}: ${name}_base64 is no base64`);
+  if (decoded === undefined) throw invalidInputError(`${where}: ${name}_base64 is not valid base64`);
   return decoded;
 }
 
@@ -98,10 +98,10 @@ export function parseKeyValueRecord(o: DocumentMap, where: string): FileKeyValue
   const named = o.get('lease');
   const lease = named === undefined ? undefined : parseHexLeaseId(named, where);
   const ttl = Number(o.get('ttl') ?? 0);
-  if (!Number.isSafeInteger(ttl) || ttl < 0) throw invalidInputError(`${where}: ttl is no number of seconds`);
+  if (!Number.isSafeInteger(ttl) || ttl < 0) throw invalidInputError(`${where}: ttl is not a number of seconds`);
   if (ttl > 0 && lease === undefined)
     throw invalidInputError(
-      `${where}: a ttl belongs to a lease: add a "lease" such as "1"; keys with the same one go together`,
+      `${where}: a ttl needs a lease: add a "lease" such as "1"; keys with the same lease expire together`,
     );
   const value = parseBytesField(o, 'value', where);
   if (value === undefined) throw invalidInputError(`${where}: no value: write "" for an empty one`);

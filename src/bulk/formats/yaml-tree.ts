@@ -49,7 +49,7 @@ class YamlReader {
     if (tag === undefined || plainTags.test(tag)) return;
     const short = tag.replace('tag:yaml.org,2002:', '!!');
     throw invalidInputError(
-      `${this.#file}:${this.#lineOf(node)}: the tag ${short} is not understood: write the value that it stands for`,
+      `${this.#file}:${this.#lineOf(node)}: the tag ${short} is not supported: write the value itself`,
     );
   }
 
@@ -57,7 +57,7 @@ class YamlReader {
     if (node === null || node === undefined) return null;
     if (isAlias(node)) return this.#resolved(node);
     if (depth > documentDepthMax)
-      throw invalidInputError(`${this.#file}:${this.#lineOf(node)}: the YAML nests too deep`);
+      throw invalidInputError(`${this.#file}:${this.#lineOf(node)}: the YAML is nested too deeply`);
     this.#checkTag(node);
     const before = this.#bytes;
     this.#bytes += valueBytes;
@@ -111,7 +111,7 @@ class YamlReader {
   #resolved(alias: Alias): DocumentTree {
     const where = (): string => `${this.#file}:${this.#lineOf(alias)}`;
     const anchor = this.#anchors.get(alias.source);
-    if (anchor === undefined) throw invalidInputError(`${where()}: nothing is called &${alias.source}`);
+    if (anchor === undefined) throw invalidInputError(`${where()}: undefined anchor &${alias.source}`);
     this.#bytes += anchor.bytes;
     this.#aliasBytes += anchor.bytes;
     if (this.#aliasBytes > inputTextBytesMax)
@@ -139,7 +139,8 @@ export function parseYamlTrees(text: string, file: string, line = 1): DocumentTr
     const [wrong] = doc.errors;
     if (wrong !== undefined) {
       const at = line - 1 + lines.linePos(wrong.pos[0]).line;
-      const [what = ''] = wrong.code === 'RESOURCE_EXHAUSTION' ? ['it nests too deep'] : wrong.message.split('\n');
+      const [what = ''] =
+        wrong.code === 'RESOURCE_EXHAUSTION' ? ['it is nested too deeply'] : wrong.message.split('\n');
       throw invalidInputError(`${file}:${at}: invalid YAML: ${what.slice(0, 200)}`);
     }
     return reader.document(doc.contents);

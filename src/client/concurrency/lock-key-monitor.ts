@@ -48,7 +48,7 @@ export class LockKeyMonitor {
   /** Asks the store whether the key is still there, without a watch. @throws EtcdError */
   async check(options: WaitOptions): Promise<void> {
     const own = await this.#session.client.getOne(this.key, { signal: options.signal });
-    if (own?.createRevision !== this.revision) this.#end(new LeaseExpiredError('the key of the lock was deleted'));
+    if (own?.createRevision !== this.revision) this.#end(new LeaseExpiredError("the lock's key was deleted"));
   }
 
   /**
@@ -71,7 +71,7 @@ export class LockKeyMonitor {
    * run.
    */
   end(): void {
-    const reason = new LeaseExpiredError('the lock was given up');
+    const reason = new LeaseExpiredError('the lock was released');
     const { signal } = this.#lost;
     if (!signal.aborted)
       Object.defineProperties(signal, {
@@ -108,21 +108,20 @@ export class LockKeyMonitor {
       this.#watcher = client.watch(this.key, { startRevision: from, noPut: true });
       try {
         for await (const { events } of this.#watcher)
-          if (events.length > 0) this.#end(new LeaseExpiredError('the key of the lock was deleted'));
+          if (events.length > 0) this.#end(new LeaseExpiredError("the lock's key was deleted"));
         // The client was closed; the session reports that too.
         return;
       } catch (error) {
         // The session decides how long the lock outlasts an outage.
         if (isUnreachableError(error)) continue;
         if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) {
-          this.#end(new LeaseExpiredError('the key of the lock can no longer be watched', { cause: error }));
+          this.#end(new LeaseExpiredError("the lock's key can no longer be watched", { cause: error }));
           return;
         }
       }
       try {
         const { kvs, header } = await client.get(this.key, { signal: this.#lost.signal });
-        if (kvs[0]?.createRevision !== this.revision)
-          this.#end(new LeaseExpiredError('the key of the lock was deleted'));
+        if (kvs[0]?.createRevision !== this.revision) this.#end(new LeaseExpiredError("the lock's key was deleted"));
         from = responseRevision({ header }) + 1;
       } catch {
         // No answer. The watch asks again, and the session's own timeout still applies.

@@ -44,7 +44,7 @@ export class Session {
   #closed = false;
 
   private constructor(client: Client, lease: bigint, ttl: number) {
-    if (typeof lease !== 'bigint') throw new TypeError('a Session is made by await Session.create(client)');
+    if (typeof lease !== 'bigint') throw new TypeError('create a Session with await Session.create(client)');
     this.client = client;
     this.lease = lease;
     this.#kept = client.keepLease(lease, ttl);

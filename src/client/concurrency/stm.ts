@@ -83,7 +83,8 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
       put(key, value) {
         const known = typeof value === 'string' && garbled.has(value);
         const put = known ? garbled.get(value) : argumentToBytes(value);
-        if (put === undefined) throw new TypeError('several values are no UTF-8 and look alike as text: use getBytes');
+        if (put === undefined)
+          throw new TypeError('several values are not valid UTF-8 and look alike as text: use getBytes');
         write(key, put);
       },
       delete: (key) => write(key, undefined),

@@ -102,7 +102,7 @@ export async function probeEndpoint(endpoint: string, given: boolean, looking: P
   const host = target.unix ? '' : splitTcpAddress(target.address).host;
   const about = { endpoint, address: canonicalEndpointAddress(target), host, secure: target.secure, given };
   if (host !== '' && isIP(host) === 0 && !(await isHostResolvable(host, looking)))
-    return { ...about, trouble: { kind: 'unknown-name', text: `the name ${host} has no address` } };
+    return { ...about, trouble: { kind: 'unknown-name', text: `the name ${host} does not resolve` } };
   const stop = new AbortController();
   const status = fetchStatus(endpoint, looking, stop.signal);
   const first = await probeHttp(target, '/metrics', looking);
@@ -169,16 +169,16 @@ async function diagnoseProbeFailure(
   if (http.trouble?.kind === 'failing' || (!target.secure && http.trouble === undefined)) {
     const other = await probeHttp({ ...target, secure: !target.secure }, '/version', looking);
     if (!target.secure && other.certificate !== undefined)
-      return { kind: 'needs-tls', text: 'it speaks TLS, and was called without' };
+      return { kind: 'needs-tls', text: 'it requires TLS, but the endpoint does not use it' };
     if (target.secure && other.code !== undefined)
-      return { kind: 'speaks-plain', text: 'it speaks no TLS, and was called with' };
+      return { kind: 'speaks-plain', text: 'it does not support TLS, but the endpoint uses it' };
   }
   if (http.trouble !== undefined) return http.trouble;
   const { body = '' } = await probeHttp(target, '/members', looking);
   if (body.includes('"peerURLs"'))
-    return { kind: 'peer-port', text: 'this is the port for other members', instead: findClientUrl(target, body) };
+    return { kind: 'peer-port', text: 'this is the peer port', instead: findClientUrl(target, body) };
   if (http.code !== 200 || !(http.body ?? '').includes('etcd_'))
-    return { kind: 'not-etcd', text: 'something answers there that is no etcd' };
+    return { kind: 'not-etcd', text: 'the service at this address is not etcd' };
   return { kind: 'failing', text: describeProbeError(error), isCallUnanswered: error.code === Code.DeadlineExceeded };
 }
 
@@ -289,8 +289,8 @@ function classifyConnectionError(error: NodeJS.ErrnoException, secure: boolean, 
   if (error.name === 'AbortError' || error.name === 'TimeoutError')
     return { kind: 'silent', text: `no answer within ${lookMs / 1000} s` };
   if (code === 'ETIMEDOUT' || code === 'EHOSTUNREACH' || code === 'ENETUNREACH')
-    return { kind: 'silent', text: `no way there (${code})` };
+    return { kind: 'silent', text: `unreachable (${code})` };
   if (secure && /alert/i.test(`${code} ${error.message}`))
-    return { kind: 'client-certificate', text: 'it refuses the certificate that it was shown, or wants one' };
+    return { kind: 'client-certificate', text: 'it rejects the client certificate, or requires one' };
   return { kind: 'failing', text: error.message };
 }

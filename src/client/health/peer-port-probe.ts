@@ -26,13 +26,13 @@ export interface PeerPortProbe {
 
 const closed: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'nothing listens there (connection refused)',
-  ENOENT: 'no socket there',
+  ENOENT: 'the socket does not exist',
 };
 /** Errors after which nobody knows whether the machine runs: a firewall causes these, too. */
 const inconclusiveErrorCodes: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'no answer',
-  EHOSTUNREACH: 'no route there',
-  EHOSTDOWN: 'no route there',
+  EHOSTUNREACH: 'no route to host',
+  EHOSTDOWN: 'no route to host',
 };
 
 /**
@@ -51,7 +51,7 @@ export function portStateFromError(error: NodeJS.ErrnoException): Pick<PeerPortP
   const [first = error] = errors;
   return {
     door: 'unclear',
-    why: first.code === 'ENETUNREACH' ? 'this machine has no network that leads there' : first.message,
+    why: first.code === 'ENETUNREACH' ? 'the network is unreachable from this machine' : first.message,
   };
 }
 
@@ -59,7 +59,7 @@ export async function probePeerPort(url: string, looking: ProbeOptions): Promise
   const target = parseEndpoint(url, false);
   const where = target.unix ? { path: target.address } : splitTcpAddress(target.address);
   if ('host' in where && isIP(where.host) === 0 && !(await isHostResolvable(where.host, looking)))
-    return { url, door: 'unclear', why: `the name ${where.host} has no address here` };
+    return { url, door: 'unclear', why: `the name ${where.host} does not resolve on this machine` };
   return new Promise((resolve) => {
     let isOpen = false;
     let certificate: CertValidityPeriod | undefined;

@@ -42,7 +42,7 @@ export class DoubleBarrier {
   constructor(session: Session, name: Bytes, count: number) {
     checkSession(session, 'a DoubleBarrier');
     if (!Number.isInteger(count) || count < 1)
-      throw new TypeError(`a barrier is for a whole number of processes, not ${String(count)}`);
+      throw new TypeError(`a barrier needs a whole number of processes, not ${String(count)}`);
     this.#session = session;
     this.#waiters = keyWithPrefix(name, '/waiters/');
     this.#ready = keyWithPrefix(name, '/ready');

@@ -78,7 +78,7 @@ export class RWMutex {
 
   async #acquire(kind: string, before: string, options: WaitOptions): Promise<void> {
     validateOptions(options, waitOptionSchema, 'lock');
-    if (this.#held !== undefined) throw new Error('locked already: take another RWMutex');
+    if (this.#held !== undefined) throw new Error('already locked: use another RWMutex');
     const { client, lost, lease } = this.#session;
     const { signal, release } = combineAbortSignals(options.signal, lost);
     signal.throwIfAborted();

@@ -62,7 +62,7 @@ export async function registerService(
   checkClient(client, 'registerService');
   validateOptions(options, knownOptions, 'registerService');
   for (const [what, text] of Object.entries({ service, address }))
-    if (typeof text !== 'string' || text === '') throw new TypeError(`the ${what} must be a text that is not empty`);
+    if (typeof text !== 'string' || text === '') throw new TypeError(`the ${what} must be a non-empty string`);
   const key = keyWithPrefix(service, `/${address}`);
   const value = JSON.stringify({ Op: 0, Addr: address, Metadata: options.metadata ?? null });
   let revision = 0;

@@ -12,19 +12,19 @@ function requireNoArguments(name: string, args: readonly string[]): void {
 export const authCommand: CommandSpec = {
   name: 'auth',
   group: 'Authentication commands',
-  summary: 'Turn authentication on and off',
-  about: ['With authentication on, every call needs a user, and the user permission for the keys.'],
+  summary: 'Enable or disable authentication',
+  about: ['With authentication enabled, every request needs a user who has permission for its keys.'],
   commands: [
     {
       name: 'disable',
       args: '',
-      summary: 'Turn authentication off',
-      about: ['Lets everyone do everything again. Users and roles are kept.'],
+      summary: 'Disable authentication',
+      about: ['Allows every request without a login. Users and roles are kept.'],
       examples: [
         { command: 'auth disable --user=root:secret', about: 'as root' },
         {
           command: 'auth disable --cert=root.pem --key=root-key.pem --cacert=ca.pem',
-          about: "as root by a certificate's name",
+          about: 'as root, identified by a client certificate',
         },
       ],
       flags: [...confirmationFlags],
@@ -39,16 +39,16 @@ export const authCommand: CommandSpec = {
     {
       name: 'enable',
       args: '',
-      summary: 'Turn authentication on',
-      about: ['Needs a user root; gives it the role root when it has none.'],
+      summary: 'Enable authentication',
+      about: ['Requires a user named root, and grants it the root role if necessary.'],
       examples: [
         { command: 'auth enable', about: 'after `user add root`' },
-        { command: 'auth enable --user=root:secret', about: 'when it may be on already' },
+        { command: 'auth enable --user=root:secret', about: 'in a script, where it may already be enabled' },
       ],
       flags: [...confirmationFlags],
       async run(inv) {
         requireNoArguments('enable', inv.args);
-        if (!(await confirmWithPreview(inv, () => Promise.resolve({ deed: 'refuse every call without a user' }))))
+        if (!(await confirmWithPreview(inv, () => Promise.resolve({ deed: 'reject every request without a user' }))))
           return;
         try {
           await inv.call(Auth.authEnable, {});
@@ -64,8 +64,8 @@ export const authCommand: CommandSpec = {
     {
       name: 'status',
       args: '',
-      summary: 'Show whether authentication is on',
-      about: ['Shows whether authentication is on, and the revision of users and roles.'],
+      summary: 'Show whether authentication is enabled',
+      about: ['Shows whether authentication is enabled, and the revision of the auth store.'],
       examples: [
         { command: 'auth status', about: 'as two lines' },
         { command: 'auth status -w json', about: 'as JSON' },

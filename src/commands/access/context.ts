@@ -40,7 +40,7 @@ function givenFlags(inv: CommandInvocation): Map<string, string> {
   const { flags } = inv;
   if (flags.given('password') || flags.string('user').includes(':'))
     throw badArgsError(
-      'a context keeps no password: --password-file or --password-command say where it is, and without them it is asked for',
+      'a context does not store a password: use --password-file or --password-command, or enter it at the prompt',
     );
   const kept = new Map<string, string>();
   for (const name of contextFlags)
@@ -54,27 +54,27 @@ function givenFlags(inv: CommandInvocation): Map<string, string> {
 const add: CommandSpec = {
   name: 'add',
   args: '<name>',
-  summary: 'Keep settings under a name',
+  summary: 'Save connection settings as a context',
   about: [
-    'Keeps the global flags of this command line: endpoints, certificates, user, namespace, time limits. A context of this name is replaced. The first context is in use at once.',
-    'With --protected, commands that change much (deletions of ranges, compactions, imports, changes of members and users) ask first and name the cluster; scripts say --yes.',
+    'Saves the global flags of this command line: endpoints, certificates, user, namespace and timeouts. An existing context of the same name is replaced. The first context becomes the current one.',
+    'With --protected, bulk and administrative changes (range deletions, compactions, imports, member and user changes) name the cluster and ask for confirmation; scripts pass --yes.',
   ],
   examples: [
     { command: 'context add test --endpoints=10.0.0.1:2379', about: 'a cluster without users' },
     {
       command:
         "context add prod --endpoints=https://10.1.0.1:2379 --cacert=ca.pem --user=ops --password-command='pass etcd/ops' --protected",
-      about: 'with a login, whose token is kept, and questions before large changes',
+      about: 'with a cached login, and confirmation before bulk changes',
     },
   ],
-  flags: [{ name: 'protected', type: 'bool', usage: 'ask before large changes' }],
+  flags: [{ name: 'protected', type: 'bool', usage: 'ask for confirmation before bulk and administrative changes' }],
   async run(inv) {
     const name = parseContextName(inv);
     if (!contextNamePattern.test(name))
-      throw badArgsError('the name of a context is up to 64 letters, digits, and signs of _ . @ -');
+      throw badArgsError('a context name consists of up to 64 letters, digits and the characters _ . @ -');
     const kept = givenFlags(inv);
     if (!kept.has('endpoints') && !kept.has('discovery-srv'))
-      throw badArgsError('say where the cluster is: --endpoints or --discovery-srv');
+      throw badArgsError('specify the cluster with --endpoints or --discovery-srv');
     const { env } = inv.program;
     const added = { name, protected: inv.flags.bool('protected'), flags: kept };
     const before = await updateContextsFile(env, ({ current, all }) => ({
@@ -89,12 +89,12 @@ const add: CommandSpec = {
 const use: CommandSpec = {
   name: 'use',
   args: '[name]',
-  summary: 'Choose the context of commands that name none',
+  summary: 'Set the current context',
   about: [
-    'Commands without --context, TSETCD_CONTEXT and endpoints of their own use it from now on. Without a name, none is in use.',
+    'The current context applies to commands that have no --context, TSETCD_CONTEXT or endpoints. Without a name, the current context is unset.',
   ],
   examples: [
-    { command: 'context use prod', about: 'from now on' },
+    { command: 'context use prod', about: 'make it the default' },
     { command: 'get greeting --context=test', about: 'for one command' },
   ],
   complete: ['contexts'],
@@ -110,10 +110,10 @@ const list: CommandSpec = {
   name: 'list',
   args: '',
   summary: 'List the contexts',
-  about: ['Lists the contexts with their endpoints; a star marks the one in use.'],
+  about: ['Lists the contexts with their endpoints; an asterisk marks the current one.'],
   examples: [
     { command: 'context list', about: 'all of them' },
-    { command: "context list | grep '^\\*'", about: 'the one in use' },
+    { command: "context list | grep '^\\*'", about: 'the current context' },
   ],
   run(inv) {
     if (inv.args.length > 0) throw badArgsError('context list command accepts no arguments');
@@ -129,10 +129,10 @@ const show: CommandSpec = {
   name: 'show',
   args: '[name]',
   summary: 'Show the settings of a context',
-  about: ['Shows what a context sets, as flags; without a name, the one in use.'],
+  about: ['Shows the flags of the named context, or of the current one.'],
   examples: [
-    { command: 'context show', about: 'the one in use' },
-    { command: 'context show prod', about: 'its flags, one a line' },
+    { command: 'context show', about: 'the current context' },
+    { command: 'context show prod', about: 'its flags, one per line' },
   ],
   complete: ['contexts'],
   run(inv) {
@@ -148,8 +148,8 @@ const show: CommandSpec = {
 const remove: CommandSpec = {
   name: 'remove',
   args: '<name>',
-  summary: 'Forget a context',
-  about: ['Forgets the settings and the token that were kept under a name. Nothing changes in the cluster.'],
+  summary: 'Remove a context',
+  about: ["Removes the context's settings and its cached token. The cluster is not changed."],
   examples: [
     { command: 'context remove test', about: 'by its name' },
     { command: 'context list', about: 'their names' },
@@ -171,10 +171,10 @@ export const contextCommand: CommandSpec = {
   name: 'context',
   group: 'Utility commands',
   tsetcdOnly: true,
-  summary: 'Keep the settings of clusters under names',
+  summary: 'Manage named connection settings',
   about: [
-    'A context is a set of global flags under a name, kept for you in XDG_CONFIG_HOME/tsetcd/contexts.json. What a command line or an ETCDCTL_ variable gives comes before it.',
-    'A login of a context is kept until the cluster refuses it, so that passwords are looked for or asked rarely.',
+    'A context is a named set of global flags, stored in XDG_CONFIG_HOME/tsetcd/contexts.json. Command-line flags and ETCDCTL_ variables override it.',
+    'A context caches its auth token until the cluster rejects it, so the password is rarely needed.',
   ],
   commands: [add, list, remove, show, use],
 };

@@ -16,8 +16,8 @@ const types: Readonly<Record<string, PermissionType>> = {
 };
 
 const spanFlags: readonly FlagSpec[] = [
-  { name: 'from-key', type: 'bool', usage: 'all keys from the given one on, by bytes' },
-  { name: 'prefix', type: 'bool', usage: 'all keys that begin with the given one' },
+  { name: 'from-key', type: 'bool', usage: 'all keys greater than or equal to the given key, in byte order' },
+  { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
 ];
 
 /** The key range of a permission. @throws CommandError */
@@ -50,16 +50,16 @@ function formatPermissionRange(key: string, { rangeEnd }: { readonly rangeEnd: U
 const add: CommandSpec = {
   name: 'add',
   args: '<role>',
-  summary: 'Make a role',
-  about: ['Makes a role without permissions.'],
+  summary: 'Create a role',
+  about: ['Creates a role without permissions.'],
   examples: [
     { command: 'role add editor', about: 'a role' },
-    { command: 'role add editor -w json', about: 'with the answer as JSON' },
+    { command: 'role add editor -w json', about: 'prints the response as JSON' },
   ],
   flags: [...confirmationFlags],
   async run(inv) {
     const role = inv.onlyArg('role add command requires role name as its argument');
-    if (!(await confirmAction(inv, `make a role ${role}`))) return;
+    if (!(await confirmAction(inv, `create role ${role}`))) return;
     inv.print(
       'authChange',
       responseWithMessage(`Role ${role} created`, await inv.call(Auth.roleAdd, { name: role }), 'AuthRoleAddResponse'),
@@ -71,10 +71,10 @@ const remove: CommandSpec = {
   name: 'delete',
   args: '<role>',
   summary: 'Delete a role',
-  about: ['Deletes a role, and takes it from every user that has it.'],
+  about: ['Deletes a role and revokes it from all users.'],
   examples: [
     { command: 'role delete editor', about: 'by name' },
-    { command: 'role delete editor --dry-run', about: 'only says how many permissions it has' },
+    { command: 'role delete editor --dry-run', about: 'only shows how many permissions it has' },
   ],
   flags: [...confirmationFlags],
   complete: ['roles'],
@@ -95,8 +95,8 @@ const remove: CommandSpec = {
 const get: CommandSpec = {
   name: 'get',
   args: '<role>',
-  summary: 'Show what a role may read and write',
-  about: ['Shows the keys and ranges that a role may read and those it may write.'],
+  summary: "Show a role's permissions",
+  about: ['Shows the keys and ranges for which a role has read or write permission.'],
   examples: [
     { command: 'role get editor', about: 'as text' },
     { command: 'role get editor -w json', about: 'as JSON' },
@@ -114,7 +114,7 @@ const list: CommandSpec = {
   summary: 'List the roles',
   about: ['Lists the names of all roles.'],
   examples: [
-    { command: 'role list', about: 'one a line' },
+    { command: 'role list', about: 'one per line' },
     { command: 'role list -w json', about: 'as JSON' },
   ],
   async run(inv) {
@@ -126,8 +126,8 @@ const list: CommandSpec = {
 const grant: CommandSpec = {
   name: 'grant-permission',
   args: '<role> <read|write|readwrite> <key> [endkey]',
-  summary: 'Let a role read or write keys',
-  about: ['Adds a permission for one key, for the keys in [key, endkey), for a prefix, or for all keys from one on.'],
+  summary: 'Grant a permission to a role',
+  about: ['Grants a permission for one key, the range [key, endkey), a prefix, or all keys starting from a key.'],
   examples: [
     { command: 'role grant-permission editor readwrite pages/ --prefix', about: 'all keys below pages/' },
     { command: 'role grant-permission viewer read a b', about: 'the keys in [a, b)' },
@@ -151,8 +151,8 @@ const grant: CommandSpec = {
 const revoke: CommandSpec = {
   name: 'revoke-permission',
   args: '<role> <key> [endkey]',
-  summary: 'Take a permission from a role',
-  about: ['Takes back a permission; key, end key and flags must be those it was granted with.'],
+  summary: 'Revoke a permission from a role',
+  about: ['Revokes a permission. The key, end key and flags must match those with which it was granted.'],
   examples: [
     { command: 'role revoke-permission editor pages/ --prefix', about: 'as it was granted' },
     { command: 'role revoke-permission viewer a b', about: 'the range [a, b)' },
@@ -165,7 +165,7 @@ const revoke: CommandSpec = {
       throw badArgsError('role revoke-permission command requires role name and key [endkey] as its argument');
     const range = permissionRange(inv.flags, key, end);
     const what = formatPermissionRange(key, range);
-    if (!(await confirmAction(inv, `take from role ${role} its permission of ${what}`))) return;
+    if (!(await confirmAction(inv, `revoke the permission for ${what} from role ${role}`))) return;
     const response = await inv.call(Auth.roleRevokePermission, { role, ...range });
     inv.print(
       'authChange',
@@ -181,7 +181,7 @@ const revoke: CommandSpec = {
 export const roleCommand: CommandSpec = {
   name: 'role',
   group: 'Authentication commands',
-  summary: 'Make, list and change roles',
-  about: ['A role is a set of permissions to read and write keys; users have roles.'],
+  summary: 'Manage roles',
+  about: ['A role is a set of permissions to read and write keys. Roles are granted to users.'],
   commands: [add, remove, get, grant, list, revoke],
 };

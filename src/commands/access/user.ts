@@ -26,19 +26,19 @@ const interactive = {
   name: 'interactive',
   type: 'bool',
   default: 'true',
-  usage: 'ask for the password; false: read one word of standard input',
+  usage: 'prompt for the password; if false, read it from standard input',
 } as const;
 
 const add: CommandSpec = {
   name: 'add',
   args: '<name or name:password>',
-  summary: 'Make a user',
+  summary: 'Create a user',
   about: [
-    'Makes a user. The password comes with the name, by --new-user-password, from the terminal (asked twice), or from standard input.',
+    'Creates a user. The password is taken from NAME:PASSWORD, --new-user-password, a prompt, or standard input.',
   ],
   examples: [
-    { command: 'user add alice', about: 'asks for a password' },
-    { command: 'user add alice --no-password', about: 'known by the name in a client certificate' },
+    { command: 'user add alice', about: 'prompts for a password' },
+    { command: 'user add alice --no-password', about: 'identified by the common name of a client certificate' },
   ],
   flags: [
     interactive,
@@ -48,13 +48,13 @@ const add: CommandSpec = {
       value: 'PASSWORD',
       usage: 'the password (visible to others on this machine)',
     },
-    { name: 'no-password', type: 'bool', usage: 'a user without password, for client certificates' },
+    { name: 'no-password', type: 'bool', usage: 'create a user without a password, for client certificates' },
     ...confirmationFlags,
   ],
   async run(inv) {
     const arg = inv.onlyArg('user add command requires user name as its argument');
     const name = /^[^:]*/.exec(arg)?.[0] ?? '';
-    if (!(await confirmAction(inv, `make a user ${name}`))) return;
+    if (!(await confirmAction(inv, `create user ${name}`))) return;
     let user = arg;
     let password = '';
     const noPassword = inv.flags.bool('no-password');
@@ -79,10 +79,10 @@ const remove: CommandSpec = {
   name: 'delete',
   args: '<user>',
   summary: 'Delete a user',
-  about: ['Deletes a user. Its tokens are of no more use.'],
+  about: ['Deletes a user and invalidates its tokens.'],
   examples: [
     { command: 'user delete alice', about: 'by name' },
-    { command: 'user delete alice --dry-run', about: 'only says which roles alice has' },
+    { command: 'user delete alice --dry-run', about: 'only shows which roles alice has' },
   ],
   flags: [...confirmationFlags],
   complete: ['users'],
@@ -108,7 +108,7 @@ const get: CommandSpec = {
   name: 'get',
   args: '<user>',
   summary: 'Show the roles of a user',
-  about: ['Shows the roles of a user; with --detail what these may read and write.'],
+  about: ['Shows the roles of a user, and with --detail their permissions.'],
   examples: [
     { command: 'user get alice', about: 'its roles' },
     { command: 'user get alice --detail', about: 'and their permissions' },
@@ -136,7 +136,7 @@ const list: CommandSpec = {
   summary: 'List the users',
   about: ['Lists the names of all users.'],
   examples: [
-    { command: 'user list', about: 'one a line' },
+    { command: 'user list', about: 'one per line' },
     { command: 'user list -w json', about: 'as JSON' },
   ],
   async run(inv) {
@@ -149,9 +149,9 @@ const passwd: CommandSpec = {
   name: 'passwd',
   args: '<user>',
   summary: 'Change the password of a user',
-  about: ['Changes the password of a user: asked for twice on the terminal, or read from standard input.'],
+  about: ["Changes a user's password. The new one is entered twice at a prompt, or read from standard input."],
   examples: [
-    { command: 'user passwd alice', about: 'asks for it' },
+    { command: 'user passwd alice', about: 'prompts for the password' },
     { command: 'user passwd alice --interactive=false < secret.txt', about: 'from a file' },
   ],
   flags: [interactive, ...confirmationFlags],
@@ -168,8 +168,8 @@ const passwd: CommandSpec = {
 const grantRole: CommandSpec = {
   name: 'grant-role',
   args: '<user> <role>',
-  summary: 'Give a user a role',
-  about: ['Gives a user what a role may do.'],
+  summary: 'Grant a role to a user',
+  about: ['Gives a user the permissions of a role.'],
   examples: [
     { command: 'user grant-role alice editor', about: 'one role' },
     { command: 'user grant-role root root', about: 'everything' },
@@ -192,11 +192,11 @@ const grantRole: CommandSpec = {
 const revokeRole: CommandSpec = {
   name: 'revoke-role',
   args: '<user> <role>',
-  summary: 'Take a role from a user',
-  about: ['Takes a role away from a user.'],
+  summary: 'Revoke a role from a user',
+  about: ['Revokes a role from a user.'],
   examples: [
     { command: 'user revoke-role alice editor', about: 'one role' },
-    { command: 'user revoke-role alice editor -w json', about: 'with the answer as JSON' },
+    { command: 'user revoke-role alice editor -w json', about: 'prints the response as JSON' },
   ],
   flags: [...confirmationFlags],
   complete: ['users', 'roles'],
@@ -204,7 +204,7 @@ const revokeRole: CommandSpec = {
     const [user, role] = inv.args;
     if (inv.args.length !== 2 || user === undefined || role === undefined)
       throw badArgsError('user revoke-role requires user name and role name as its argument');
-    if (!(await confirmAction(inv, `take the role ${role} from user ${user}`))) return;
+    if (!(await confirmAction(inv, `revoke role ${role} from user ${user}`))) return;
     const response = await inv.call(Auth.userRevokeRole, { name: user, role });
     inv.print(
       'authChange',
@@ -216,7 +216,7 @@ const revokeRole: CommandSpec = {
 export const userCommand: CommandSpec = {
   name: 'user',
   group: 'Authentication commands',
-  summary: 'Make, list and change users',
-  about: ['Users log in by password or client certificate and have roles.'],
+  summary: 'Manage users',
+  about: ['Users authenticate with a password or a client certificate, and get their permissions from roles.'],
   commands: [add, remove, get, grantRole, list, passwd, revokeRole],
 };

@@ -90,7 +90,7 @@ export function readKeyHistoryFromBackups(inv: CommandInvocation, key: Uint8Arra
       writeStderr(`${before.text} ${last} of ${time}; --backup=${last} shows what the key was there\n`);
     }
     if (hasGap(reader.changes))
-      writeStderr('some changes between these are missing: no backup of this history has them\n');
+      writeStderr('some changes in between are missing: no backup of this history has them\n');
     const last = reader.changes.at(-1);
     if (last?.deleted === false && last.kv.modRevision <= reader.absentAt)
       writeStderr(`the key was deleted by revision ${reader.absentAt}: no backup of this history has that change\n`);
@@ -174,7 +174,7 @@ class KeyHistoryReader implements BackupKeyHistory {
       const next = findSegmentAfterGap(groupSegmentsByChain(files).get(from.line ?? '') ?? [], this.#reached, bases);
       if (next !== undefined) {
         if (!areSegmentsPruned(from, this.#reached, bases))
-          fault ??= `changes from revision ${this.#reached + 1} to ${next.from - 1} are missing in ${place.name}, or damaged`;
+          fault ??= `changes from revision ${this.#reached + 1} to ${next.from - 1} are missing in ${place.name}, or corrupt`;
         this.#gaps.push({ from: this.#reached + 1, to: next.from - 1 });
       }
       if (fault !== undefined) this.faults.push(fault);

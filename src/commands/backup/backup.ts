@@ -11,9 +11,9 @@ export const backupCommand: CommandSpec = {
   name: 'backup',
   group: 'Cluster maintenance commands',
   tsetcdOnly: true,
-  summary: 'Keep backups of a cluster, and restore them',
+  summary: 'Take, verify and restore backups',
   about: [
-    'Keeps backups in a folder or a bucket (S3), with a catalogue: what it lists was read back whole when it was made. Each is the file of a `snapshot save`, unless it is encrypted.',
+    'Stores backups in a directory or an S3 bucket. A backup is listed in the catalog only after it has been read back and verified. An unencrypted full backup is an ordinary snapshot file.',
   ],
   commands: [
     backupFetchCommand,

@@ -22,20 +22,20 @@ const secretFlags: readonly FlagSpec[] = [
     name: 'encryption-key-command',
     type: 'string',
     value: 'CMD',
-    usage: 'a shell command that prints the secret key of encrypted backups',
+    usage: 'shell command that prints the encryption key',
   },
   {
     name: 'encryption-key-file',
     type: 'string',
     value: 'FILE',
-    usage: 'file with the secret key of encrypted backups',
+    usage: 'file that contains the encryption key',
     complete: 'files',
   },
   {
     name: 'passphrase-file',
     type: 'string',
     value: 'FILE',
-    usage: 'file with the passphrase of backups in the format of age',
+    usage: 'file that contains the passphrase, for backups encrypted with age',
     complete: 'files',
   },
 ];
@@ -47,26 +47,26 @@ export const encryptFlags: readonly FlagSpec[] = [
     name: 'recipient',
     type: 'strings',
     value: 'KEY',
-    usage: 'encrypt for this public key of age (age1…); may be given more than once',
+    usage: 'encrypt to this age public key (age1…); may be repeated',
   },
   {
     name: 'recipients-file',
     type: 'string',
     value: 'FILE',
-    usage: 'file with public keys of age, one a line',
+    usage: 'file of age public keys, one per line',
     complete: 'files',
   },
 ];
 
 /** For commands that read backups. */
 export const decryptFlags: readonly FlagSpec[] = [
-  { name: 'allow-unencrypted', type: 'bool', usage: 'with a key: also take a backup that is not encrypted' },
+  { name: 'allow-unencrypted', type: 'bool', usage: 'accept an unencrypted backup even though a key is given' },
   ...secretFlags,
   {
     name: 'identity-file',
     type: 'string',
     value: 'FILE',
-    usage: 'file with secret keys of age, as age-keygen writes it',
+    usage: 'file of age identities (secret keys), as written by age-keygen',
     complete: 'files',
   },
 ];
@@ -95,7 +95,7 @@ function runKeyCommand(command: string): Buffer {
   if (ran.status === 0) return ran.stdout;
   throw new CommandError(
     ExitCode.Error,
-    `the command for the key failed (${ran.error?.message ?? ran.signal ?? `exit status ${ran.status}`})`,
+    `the key command failed (${ran.error?.message ?? ran.signal ?? `exit status ${ran.status}`})`,
   );
 }
 
@@ -107,7 +107,7 @@ function keyLines(inv: CommandInvocation, flag: string, { isAgeText }: BackupToo
   if (isAgeText(text))
     throw new CommandError(
       ExitCode.InvalidInput,
-      `${file} is encrypted itself: \`age --decrypt ${file}\` prints what belongs there`,
+      `${file} is itself encrypted: decrypt it with \`age --decrypt ${file}\``,
     );
   const lines = text
     .split('\n')
@@ -207,7 +207,7 @@ export function loadBackupEncryption(
       throw badArgsError('--recipient is empty');
     if ([key !== undefined, phrase !== undefined, recipients.length > 0].filter(Boolean).length > 1)
       throw badArgsError(
-        'backups are encrypted with a secret key, with a passphrase, or for recipients: give flags of one kind',
+        'backups are encrypted with a secret key, with a passphrase, or for recipients: use only one of these',
       );
     if (recipients.length === 0) return phrase === undefined ? key : new backups.AgeEncryption({ passphrase: phrase });
     const encryption = new backups.AgeEncryption({ recipients });

@@ -6,18 +6,19 @@ import { formatManifests, manifestToJsonObject, parseBackupOutputFormat } from '
 
 export const backupListCommand: CommandSpec = {
   name: 'list',
-  summary: 'Show the backups of a place',
+  summary: 'List the backups in a backup location',
   about: [
-    'Shows what can be restored, the newest first: name, time, revision, size, version of the server, cluster, and whether it is encrypted. It names the full backup that each differential one needs. Of a continuous backup it says between which times any moment can be restored.',
+    'Lists the backups, newest first: name, time, revision, size, server version, cluster and encryption. For a differential backup it names the full backup on which it depends. For a continuous backup it shows the time range that can be restored.',
   ],
   examples: [
     { command: 'backup list --from=/mnt/backups -w table', about: 'as a table' },
-    { command: 'backup list --from=/mnt/backups -w json', about: 'with checksums, for a program' },
+    { command: 'backup list --from=/mnt/backups -w json', about: 'with checksums, as JSON' },
   ],
   flags: [...backupSourceFlags],
   required: ['from'],
   async run(inv) {
-    if (inv.args.length > 0) throw badArgsError('backup list takes no arguments: the place is given by --from');
+    if (inv.args.length > 0)
+      throw badArgsError('backup list takes no arguments: specify the backup location with --from');
     const format = await parseBackupOutputFormat(inv);
     return withStorage(inv, 'from', async ({ backups, place }) => {
       const files = await place.list();

@@ -18,7 +18,7 @@ const s3Endpoint: FlagSpec = {
   name: 's3-endpoint',
   type: 'string',
   value: 'URL',
-  usage: 'service that keeps the bucket, when it is not Amazon (also AWS_ENDPOINT_URL)',
+  usage: 'URL of an S3-compatible service other than Amazon S3 (also AWS_ENDPOINT_URL)',
 };
 
 /** For commands that read backups, and for the one that makes them. */
@@ -27,7 +27,7 @@ export const backupSourceFlags: readonly FlagSpec[] = [
     name: 'from',
     type: 'string',
     value: 'PLACE',
-    usage: 'folder with the backups, or s3://BUCKET/PREFIX',
+    usage: 'backup location: a directory or s3://BUCKET/PREFIX',
     complete: 'files',
   },
   s3Endpoint,
@@ -37,7 +37,7 @@ export const backupDestinationFlags: readonly FlagSpec[] = [
     name: 'to',
     type: 'string',
     value: 'PLACE',
-    usage: 'folder for the backups, or s3://BUCKET/PREFIX',
+    usage: 'backup location: a directory or s3://BUCKET/PREFIX',
     complete: 'files',
   },
   s3Endpoint,
@@ -47,7 +47,7 @@ export const clusterIdFlag: FlagSpec = {
   name: 'cluster-id',
   type: 'string',
   value: 'ID',
-  usage: 'only backups of this cluster, where those of several lie together',
+  usage: 'use only backups of this cluster, if the location holds several clusters',
 };
 
 /** For commands that read a single backup. */
@@ -56,11 +56,11 @@ export const backupSelectionFlags: readonly FlagSpec[] = [
     name: 'at',
     type: 'string',
     value: 'TIME',
-    usage: 'as it was then, such as 2026-01-31T08:00Z, or 36h for so long ago',
+    usage: 'the state at this time, such as 2026-01-31T08:00Z, or this long ago, such as 36h',
   },
   { name: 'backup', type: 'string', value: 'NAME', usage: 'this one' },
   clusterIdFlag,
-  { name: 'revision', type: 'int', usage: 'as it was at this revision' },
+  { name: 'revision', type: 'int', usage: 'the state at this revision' },
 ];
 
 export interface BackupContext extends StorageContext {
@@ -130,7 +130,7 @@ export async function withStorage<T>(
 ): Promise<T> {
   const [backups, offline] = await Promise.all([import('../../backup/backups.ts'), import('../util/offline.ts')]);
   const name = inv.flags.string(flag);
-  if (name === '') throw badArgsError(`--${flag} is empty: it takes a folder, or s3://BUCKET/PREFIX`);
+  if (name === '') throw badArgsError(`--${flag} is empty: specify a directory or s3://BUCKET/PREFIX`);
   const meter = new ProgressMeter(inv);
   try {
     const tool = offline.createOfflineToolContext(

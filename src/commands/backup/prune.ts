@@ -10,17 +10,17 @@ export const pruneCommand: CommandSpec = {
   name: 'prune',
   summary: 'Remove old backups',
   about: [
-    'Removes the backups that no rule of --keep names: 24h keeps the newest one of each of the last 24 hours that have one, 7d of each of seven days, 4w of four weeks, 2y of two years. Hours, days and weeks are those of UTC. The newest backup of each cluster always stays, also of one that was made anew or restored since, and so does a backup of which nothing proves that a later one contains it.',
+    'Deletes the backups that --keep does not retain. 24h keeps the newest backup of each of the last 24 hours that have one; 7d, 4w and 2y do the same for days, weeks and years, in UTC. The newest backup of each cluster history is always kept, and so is any backup that no newer one is known to cover.',
   ],
   examples: [
-    { command: 'backup prune --from=/mnt/backups --keep=7d,4w --dry-run', about: 'what would go' },
+    { command: 'backup prune --from=/mnt/backups --keep=7d,4w --dry-run', about: 'shows what would be deleted' },
     { command: 'backup prune --from=/mnt/backups --keep=7d,4w', about: 'do it' },
   ],
   flags: [
     { name: 'cluster-id', type: 'string', value: 'ID', usage: 'only backups of this cluster' },
     ...confirmationFlags,
     ...backupSourceFlags,
-    { name: 'keep', type: 'strings', value: 'LIST', usage: 'which backups stay, such as 24h,7d,4w' },
+    { name: 'keep', type: 'strings', value: 'LIST', usage: 'retention policy, such as 24h,7d,4w' },
   ],
   required: ['from', 'keep'],
   run: (inv) =>

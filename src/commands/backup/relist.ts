@@ -8,13 +8,13 @@ import { backupSourceFlags, withStorage } from './open-storage.ts';
 export const backupRelistCommand: CommandSpec = {
   name: 'relist',
   args: '[name ...]',
-  summary: 'List backups again that lost their entries',
+  summary: 'Rebuild missing backup manifests',
   about: [
-    'A backup is listed by the small .json file beside it. When only the large .db files were copied, this reads the named ones, or all without an entry, as a restore would, and writes entries for those that are sound. Encrypted ones need their key.',
-    'What the file does not tell is taken from listed backups of the same cluster, or said to be unknown.',
+    'Each backup has a manifest, the .json file beside it. If only the .db files were copied, this command verifies the named backups, or all that have no manifest, and writes new manifests for the intact ones. Encrypted backups need their key.',
+    'Fields that the backup file does not contain are taken from other backups of the same cluster, or recorded as unknown.',
   ],
   examples: [
-    { command: 'backup relist --from=/mnt/copied', about: 'all that have no entry' },
+    { command: 'backup relist --from=/mnt/copied', about: 'all backups without a manifest' },
     { command: 'backup relist --from=s3://backups/etcd --identity-file=key.txt', about: 'encrypted ones in a bucket' },
   ],
   flags: sortFlagsByName([
@@ -24,7 +24,7 @@ export const backupRelistCommand: CommandSpec = {
       name: 'cluster-id',
       type: 'string',
       value: 'ID',
-      usage: 'of this cluster, when no listed backup goes on from them',
+      usage: 'the cluster ID to record, if it cannot be inferred from other backups',
     },
   ]),
   required: ['from'],
@@ -36,8 +36,8 @@ export const backupRelistCommand: CommandSpec = {
       for (const name of named)
         if (!lone.includes(name))
           throw new backups.BackupError(
-            `${name} is not in ${place.name}, or has its entry`,
-            '`backup list` shows what is there',
+            `${name} is not in ${place.name}, or already has a manifest`,
+            '`backup list` shows the available backups',
           );
       let failed = 0;
       // Begin with the oldest, so that later ones find the backups that they continue.
@@ -58,7 +58,7 @@ export const backupRelistCommand: CommandSpec = {
       const files = await place.list();
       for (const text of backups.describeOrphanedChains(files, (await backups.readBackupCatalog(place, files)).entries))
         writeStderr(`${text}\n`);
-      if (lone.length === 0) writeStderr('every backup has its entry\n');
+      if (lone.length === 0) writeStderr('every backup has a manifest\n');
       return failed === 0 ? 0 : ExitCode.Error;
     }),
 };

@@ -14,7 +14,7 @@ export async function parseRestoreSelection(
   for (const other of ['revision', 'backup'])
     if (flags.given('at') && flags.given(other)) throw badArgsError(`--at and --${other} cannot be given together`);
   const revision = flags.given('revision') ? flags.int('revision') : undefined;
-  if (revision !== undefined && revision < 1) throw badArgsError('--revision is a number from 1 on');
+  if (revision !== undefined && revision < 1) throw badArgsError('--revision must be 1 or greater');
   const target = { revision, atMs: await parseAtFlagMs(inv), clusterId: flags.string('cluster-id') };
   return { target, backupName: flags.string('backup'), keys };
 }

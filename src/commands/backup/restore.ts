@@ -25,8 +25,7 @@ const copyBytes = 1024 * 1024;
 const compactFlag: FlagSpec = {
   name: 'compact-revision',
   type: 'uint',
-  usage:
-    'leave out the history before this revision; by default what was compacted at that moment; 0 keeps all that the backup has',
+  usage: 'omit history before this revision; by default, what the cluster had compacted by then; 0 keeps all history',
 };
 
 /** Leaves out history as the flags say. `compacted` is 0 if none is left out. */
@@ -52,11 +51,11 @@ async function compact(
 
 export const backupRestoreCommand: CommandSpec = {
   name: 'restore',
-  summary: 'Make a data directory from a backup',
+  summary: 'Restore a backup to a new data directory',
   about: [
-    'Makes the data directory of a member of a new cluster that begins with the data of the newest backup, or of the newest one at a time. Behind a backup of `run --continuous` come its changes, up to the newest, or to the one that --at or --revision names. It prints which one it takes, the size of the new store, and the command for each other member of --initial-cluster.',
-    'The directory is for `tsetcd server`. An etcd cannot open it: for one, take `backup fetch` and then `etcdutl snapshot restore`.',
-    'When clients have seen revisions newer than the backup, --bump-revision and --mark-compacted keep these from meaning something else later.',
+    'Creates the data directory for one member of a new cluster from the newest backup, or from the point that --at or --revision selects. Changes recorded by `run --continuous` are replayed up to that point. It prints the backup used, the size of the new store, and the command for each other member of --initial-cluster.',
+    'The directory is for `tsetcd server`. To restore for etcd, use `backup fetch` and then `etcdutl snapshot restore`.',
+    'If clients have seen revisions newer than the backup, use --bump-revision and --mark-compacted so that those revisions are not reused.',
   ],
   examples: [
     {
@@ -82,8 +81,7 @@ export const backupRestoreCommand: CommandSpec = {
   required: ['from'],
   run: (inv) =>
     withStorage(inv, 'from', async (all) => {
-      if (inv.args.length > 0)
-        throw badArgsError('backup restore takes no arguments: a certain backup is named by --backup');
+      if (inv.args.length > 0) throw badArgsError('backup restore takes no arguments: select a backup with --backup');
       const { offline, tool, backups } = all;
       const { flags } = inv;
       const prepare = async ({ base, revision }: RestorePlan): Promise<void> => {
@@ -132,13 +130,13 @@ export const backupFetchCommand: CommandSpec = {
   args: '<filename>',
   summary: 'Write a backup as a snapshot file',
   about: [
-    'Writes the newest backup, or another one, as the file that `snapshot save` would have made, decrypted: for etcdutl, or for another machine.',
+    'Writes the newest or the selected backup as a decrypted snapshot file, like that of `snapshot save`, for etcdutl or for another machine.',
   ],
   examples: [
     { command: 'backup fetch snapshot.db --from=/mnt/backups', about: 'the newest' },
     {
       command: 'backup fetch snapshot.db --from=/mnt/backups --at=36h --encryption-key-file=backup.key',
-      about: 'of the day before yesterday',
+      about: 'the state of 36 hours ago',
     },
   ],
   flags: sortFlagsByName([...backupSelectionFlags, ...decryptFlags, ...backupSourceFlags, compactFlag]),

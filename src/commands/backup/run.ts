@@ -146,7 +146,7 @@ async function backUpOnce(
       if (!there)
         throw new backups.BackupError(
           `${entry.name} was made, and is not in ${place.name} any more`,
-          'look who else removes files there',
+          'check what else deletes files in the backup location',
         );
     },
     { make, stop },
@@ -255,12 +255,12 @@ async function runAsService(inv: CommandInvocation, options: RunOptions): Promis
 
 export const backupRunCommand: CommandSpec = {
   name: 'run',
-  summary: 'Make a backup, or one every so often',
+  summary: 'Take a backup: once, on a schedule or continuously',
   about: [
-    'Takes a snapshot from a member that is up to date, writes it to a place, reads it back as a restore would, and only then lists it there. What is interrupted is not listed, and its remains go away with a later backup.',
-    'With --every it goes on until it is stopped. With --keep it removes old backups of the same cluster after each new one, never the new one itself: 24h keeps the newest one of each of the last 24 hours that have one, 7d of each of seven days, 4w of four weeks, 2y of two years.',
-    'With --continuous it makes a whole backup, and then keeps every change of the cluster, so that `backup restore` brings back any moment. It goes on where another run ended, and makes a new whole backup each day, or as --every says.',
-    'Each backup leaves a lease without keys in the cluster, which the next one revokes. By it a later backup proves that it contains this one, which may be removed only then.',
+    'Takes a snapshot from an up-to-date member, writes it to the backup location, reads it back to verify it, and then adds it to the catalog. An interrupted backup is never listed, and a later run deletes its partial files.',
+    'With --every it runs until it is stopped. With --keep it deletes old backups of the same cluster after each new one. 24h keeps the newest backup of each of the last 24 hours that have one; 7d, 4w and 2y do the same for days, weeks and years.',
+    'With --continuous it takes a full backup and then records every change, for point-in-time recovery with `backup restore`. It resumes where the previous run stopped, and takes a new full backup daily, or at the --every interval.',
+    'Each backup leaves a marker lease without keys in the cluster, which the next backup revokes. The lease proves that the newer backup continues the same history; without such proof, the older one is not deleted.',
   ],
   examples: [
     { command: 'backup run --to=/mnt/backups', about: 'one backup, from any of the endpoints' },
@@ -268,28 +268,28 @@ export const backupRunCommand: CommandSpec = {
     { command: 'backup run --to=/mnt/backups --every=1h --keep=24h,7d,4w', about: 'as a service' },
     {
       command: 'backup run --to=/mnt/backups --continuous --keep=7d,4w',
-      about: 'any moment of seven days, and four weeks',
+      about: 'point-in-time recovery for seven days, and four weekly backups',
     },
     {
       command: 'backup run --to=/mnt/backups --recipient=age1…',
-      about: 'encrypted for a key that age-keygen made elsewhere',
+      about: 'encrypted to an age public key',
     },
   ],
   flags: sortFlagsByName([
     ...encryptFlags,
     ...backupDestinationFlags,
-    { name: 'continuous', type: 'bool', usage: 'go on, and keep every change, so that any moment can be restored' },
+    { name: 'continuous', type: 'bool', usage: 'keep running and record every change, for point-in-time recovery' },
     {
       name: 'every',
       type: 'duration',
       value: 'TIME',
-      usage: 'go on, with a backup every so often, such as 1h; 24h with --continuous',
+      usage: 'keep running and take a backup at this interval, such as 1h; the default with --continuous is 24h',
     },
     {
       name: 'keep',
       type: 'strings',
       value: 'LIST',
-      usage: 'which backups stay, such as 24h,7d,4w; all when not given',
+      usage: 'retention policy, such as 24h,7d,4w; by default all backups are kept',
     },
     {
       name: 'listen-metrics-urls',
@@ -301,23 +301,25 @@ export const backupRunCommand: CommandSpec = {
       name: 'silence',
       type: 'duration',
       default: '10m',
-      usage: 'clear an unfinished backup after so long without a sign of life; the same for all that share the place',
+      usage:
+        'delete an unfinished backup after this long without a heartbeat; use the same value for all jobs of a location',
     },
     {
       name: 'whole-every',
       type: 'duration',
       value: 'TIME',
-      usage: 'store everything only so often, such as 24h, and in between what is new since then (members of tsetcd)',
+      usage:
+        'take a full backup at this interval, such as 24h, and differential backups in between (tsetcd members only)',
     },
   ]),
   required: ['to'],
   async run(inv) {
     const { flags } = inv;
-    if (inv.args.length > 0) throw badArgsError('backup run takes no arguments: the place is given by --to');
+    if (inv.args.length > 0) throw badArgsError('backup run takes no arguments: specify the backup location with --to');
     const everyMs = flags.duration('every');
     if (flags.given('every') && !(everyMs >= everyMinMs && everyMs <= everyMaxMs))
-      throw badArgsError('--every is at least 1s and at most 596h');
-    if (flags.duration('silence') < heartbeatTimeoutMsMin) throw badArgsError('--silence is at least 5s');
+      throw badArgsError('--every must be at least 1s and at most 596h');
+    if (flags.duration('silence') < heartbeatTimeoutMsMin) throw badArgsError('--silence must be at least 5s');
     if (flags.duration('whole-every') < 0) throw badArgsError('--whole-every cannot be negative');
     const isService = flags.bool('continuous') || everyMs > 0;
     if (flags.given('listen-metrics-urls') && !isService)

@@ -36,14 +36,14 @@ export const backupShowCommand: CommandSpec = {
   args: '[prefix]',
   summary: 'Show the keys in a backup',
   about: [
-    'Shows keys and values of the newest backup, or as they were at a time or revision, without restoring them: all, or those with a prefix.',
-    'With -w json and without --decode, they are the lines that `export` writes: `apply` brings them back into a running cluster, and writes only what differs. `import --overwrite` also takes keys with leases.',
+    'Shows all key-value pairs, or those with a prefix, from the newest backup or at a given time or revision, without restoring it.',
+    'With -w json and without --decode, the output has the format of `export`. Pipe it to `apply` to write the keys that differ back to a running cluster, or to `import --overwrite` if some keys have leases.',
   ],
   examples: [
-    { command: 'backup show config/ --from=/mnt/backups --at=10m', about: 'what lay below config/ ten minutes ago' },
+    { command: 'backup show config/ --from=/mnt/backups --at=10m', about: 'the keys under config/ ten minutes ago' },
     {
       command: 'backup show config/ --from=/mnt/backups --at=10m -w json | tsetcd apply -f -',
-      about: 'and bring it back',
+      about: 'and write them back to the cluster',
     },
   ],
   flags: sortFlagsByName([...backupSelectionFlags, ...decryptFlags, ...backupSourceFlags, ...outputFlags]),

@@ -28,8 +28,7 @@ async function check(
     const { sha256 } = await backups.hashBackupFile(file, (bytes) =>
       tool.progress?.({ what: 'verify', bytes, totalBytes: entry.bytes }),
     );
-    if (sha256 !== entry.sha256)
-      throw new backups.BackupError('its checksum is another one: it was altered or damaged');
+    if (sha256 !== entry.sha256) throw new backups.BackupError('checksum mismatch: it is corrupt or was altered');
     if (hidden) return 'its checksum is right; what is in it needs the key';
     const tracer = new backups.Fingerprinter();
     backup = await backups.attachFullBackup(place, await keys.open(file, entry), keys, last);
@@ -75,7 +74,7 @@ async function checkRestore(inv: CommandInvocation, all: BackupContext): Promise
 const quotaFlag: FlagSpec = {
   name: 'quota-backend-bytes',
   type: 'uint',
-  usage: 'with --restore: the quota of the member; by default that of the cluster that was backed up',
+  usage: "with --restore: the test member's quota; by default that of the cluster that was backed up",
 };
 
 function checkUsage({ flags, args }: CommandInvocation): void {
@@ -93,7 +92,7 @@ export const backupVerifyCommand: CommandSpec = {
   args: '[name ...]',
   summary: 'Check that backups are intact, recent and restorable',
   about: [
-    'Reads the named backups, or all, and looks at their checksums and at every row, as a restore does. Of encrypted ones it looks at the checksum alone unless it is given the key. The exit code is 1 when one of them could not be restored, and when there is none.',
+    'Reads the named backups, or all of them, and verifies their checksums and every record. Without the key, only the checksum of an encrypted backup is verified. Exits with status 1 if a backup cannot be restored, or if there is none.',
     'With --max-age it reads only the catalog, and exits with status 1 if the newest restorable state is older, or if its continuous backup has stalled.',
     'With --restore it restores the newest state, or the one that --at, --revision or --backup selects, to a temporary directory, starts a member without ports, and writes to it. It prints the revision, the size and the duration.',
   ],

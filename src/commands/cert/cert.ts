@@ -11,17 +11,17 @@ const dirFlag: FlagSpec = {
   type: 'string',
   default: 'pki',
   value: 'DIR',
-  usage: "folder of the authority's files and of what it issues",
+  usage: 'directory of the CA files and of the issued certificates',
   complete: 'files',
 };
-const forceFlag: FlagSpec = { name: 'force', type: 'bool', usage: 'replace files that are there' };
+const forceFlag: FlagSpec = { name: 'force', type: 'bool', usage: 'overwrite existing files' };
 const purposes = ['member', 'client', 'server'] as const;
 const forFlag: FlagSpec = {
   name: 'for',
   type: 'string',
   default: 'member',
   value: 'USE',
-  usage: 'member (serves, and is a client of other members), client (a user) or server (only serves)',
+  usage: 'certificate usage: member (server and client), client or server',
   complete: purposes,
 };
 const hostFlag = (usage: string): FlagSpec => ({ name: 'host', type: 'strings', value: 'LIST', usage });
@@ -38,7 +38,7 @@ function parseOutputFormat(inv: CommandInvocation): 'simple' | 'json' {
   inv.readEnvironment();
   const format = inv.flags.string('write-out');
   if (format !== 'simple' && format !== 'json')
-    throw new CommandError(ExitCode.BadFeature, 'cert prints as simple or json');
+    throw new CommandError(ExitCode.BadFeature, 'cert supports only the output formats simple and json');
   return format;
 }
 
@@ -56,18 +56,21 @@ async function withCertificates<T>(work: (c: Certificates) => Promise<T> | T): P
 const init: CommandSpec = {
   name: 'init',
   args: '',
-  summary: 'Make an authority',
+  summary: 'Create a certificate authority (CA)',
   about: [
-    'Makes a small certificate authority: ca.crt, which members and clients are given as --trusted-ca-file, --peer-trusted-ca-file and --cacert, and ca.key, which signs. Whoever has ca.key can make certificates for everybody: keep it away from the machines that run members.',
+    "Creates a CA. Pass ca.crt to members and clients as --trusted-ca-file, --peer-trusted-ca-file and --cacert. Anyone who has ca.key can issue certificates for any user, so do not keep it on the members' machines.",
   ],
   examples: [
     { command: 'cert init', about: 'in ./pki' },
-    { command: 'cert init --dir /etc/tsetcd/pki --name "my cluster" --days 1825', about: 'elsewhere, for five years' },
+    {
+      command: 'cert init --dir /etc/tsetcd/pki --name "my cluster" --days 1825',
+      about: 'in another directory, valid for five years',
+    },
   ],
   flags: [
     dirFlag,
-    { name: 'name', type: 'string', default: 'tsetcd CA', value: 'NAME', usage: "the authority's common name" },
-    { name: 'days', type: 'int', default: '3650', value: 'N', usage: 'days that it lasts' },
+    { name: 'name', type: 'string', default: 'tsetcd CA', value: 'NAME', usage: 'common name of the CA' },
+    { name: 'days', type: 'int', default: '3650', value: 'N', usage: 'validity in days' },
     forceFlag,
   ],
   async run(inv) {
@@ -91,8 +94,8 @@ const issue: CommandSpec = {
   args: '<name>',
   summary: 'Issue a certificate',
   about: [
-    'Issues NAME.crt and NAME.key from the authority in the folder. For a member or server, --host names what it is reached by: host names and addresses, without scheme and port; for a client, the common name is the user that it stands for when members run with --client-cert-auth.',
-    'The files work with tsetcd and with etcd. Put in the place of older ones, they are taken up by running members at the next connection.',
+    'Issues NAME.crt and NAME.key, signed by the CA in --dir. For a member or server, --host lists its host names and IP addresses, without scheme and port. For a client, the common name is the user name when members run with --client-cert-auth.',
+    'The files work with tsetcd and etcd. Running members load replaced files at the next connection.',
   ],
   examples: [
     { command: 'cert issue m1 --host m1.example.net,10.0.0.1,127.0.0.1', about: 'for a member' },
@@ -102,14 +105,14 @@ const issue: CommandSpec = {
   flags: [
     dirFlag,
     forFlag,
-    hostFlag('names and addresses that it stands for, separated by commas'),
-    { name: 'cn', type: 'string', value: 'NAME', usage: 'common name, when it is not the name' },
+    hostFlag('host names and IP addresses (subject alternative names), comma-separated'),
+    { name: 'cn', type: 'string', value: 'NAME', usage: 'common name; NAME by default' },
     {
       name: 'days',
       type: 'int',
       default: '365',
       value: 'N',
-      usage: 'days that it lasts, no longer than the authority',
+      usage: 'validity in days, limited by that of the CA',
     },
     forceFlag,
   ],
@@ -144,9 +147,9 @@ function reportIssued(format: 'simple' | 'json', made: { certFile: string; keyFi
 const check: CommandSpec = {
   name: 'check',
   args: '<certificate> [key]',
-  summary: 'Say what is wrong with a certificate',
+  summary: 'Check a certificate for problems',
   about: [
-    'Looks at a certificate as members and clients will: whether it has expired or is about to, whether its key goes with it and is readable by others, whether the authority given by --ca has signed it, whether it may be used for what it is meant, whether it stands for the given hosts and common name, and whether it is strong enough. Ends with exit code 1 when something will not work; warnings alone end with 0.',
+    "Checks a certificate's expiry, private key and key file permissions, its signature by the CA in --ca, its key usage, host names, common name and key strength. Exits with status 1 on an error, and with 0 if there are only warnings.",
   ],
   examples: [
     { command: 'cert check pki/m1.crt pki/m1.key --ca pki/ca.crt --host 10.0.0.1', about: "a member's" },
@@ -158,11 +161,11 @@ const check: CommandSpec = {
       name: 'ca',
       type: 'string',
       value: 'FILE',
-      usage: 'authorities (PEM) that must have signed it',
+      usage: 'CA certificates (PEM) to verify it against',
       complete: 'files',
     },
     forFlag,
-    hostFlag('names and addresses that it must stand for, separated by commas'),
+    hostFlag('host names and IP addresses that it must be valid for, comma-separated'),
     { name: 'cn', type: 'string', value: 'NAME', usage: 'common name that it must have' },
   ],
   complete: ['files', 'files'],
@@ -207,9 +210,7 @@ export const certCommand: CommandSpec = {
   name: 'cert',
   group: 'Authentication commands',
   tsetcdOnly: true,
-  summary: 'Make and check certificates',
-  about: [
-    'Makes a small certificate authority and certificates for members and users, and says what is wrong with given ones.',
-  ],
+  summary: 'Create and check TLS certificates',
+  about: ['Creates a CA, issues certificates for members and users, and checks existing certificates.'],
   commands: [init, issue, check],
 };

@@ -18,14 +18,14 @@ import type { ActionPreview } from '../../ops/action-preview.ts';
  * of all commands to find those that do not.
  */
 export const confirmationFlags: readonly FlagSpec[] = [
-  { name: 'dry-run', type: 'bool', usage: 'only say what would happen', tsetcdOnly: true },
+  { name: 'dry-run', type: 'bool', usage: 'show what would happen, without changing anything', tsetcdOnly: true },
   {
     name: 'confirm',
     type: 'bool',
-    usage: 'on a terminal, say what would happen and ask (also TSETCD_CONFIRM=1)',
+    usage: 'on a terminal, show what would happen and ask for confirmation (also TSETCD_CONFIRM=1)',
     tsetcdOnly: true,
   },
-  { name: 'yes', type: 'bool', usage: 'do not ask, on a protected cluster either', tsetcdOnly: true },
+  { name: 'yes', type: 'bool', usage: 'do not ask for confirmation, even in a protected context', tsetcdOnly: true },
 ];
 
 export interface ConfirmationOptions {
@@ -89,11 +89,11 @@ export async function requiredConfirmationPrompt(
   if (cluster !== undefined && !somebody)
     throw new CommandError(
       ExitCode.Error,
-      `nothing was done: cluster ${cluster} is protected, and nobody is there to ask; --yes says that it is meant`,
+      `nothing was done: cluster ${cluster} is protected, and there is no terminal to ask for confirmation; pass --yes to confirm`,
     );
-  if (cluster !== undefined) return `Go on with ${cluster}?`;
+  if (cluster !== undefined) return `Continue on ${cluster}?`;
   return somebody && (weight === 'large' || flags.bool('confirm') || program.env['TSETCD_CONFIRM'] === '1')
-    ? 'Go on?'
+    ? 'Continue?'
     : undefined;
 }
 

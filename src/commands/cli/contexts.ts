@@ -88,8 +88,8 @@ export function readContexts(env: NodeJS.ProcessEnv): CliContextsConfig {
   try {
     const stat = statSync(file, { throwIfNoEntry: false });
     if (stat === undefined) return none;
-    if (!stat.isFile() || stat.size > fileBytesMax) throw wrong('no file of contexts');
-    if ((permissionBits(stat) & 0o022) !== 0) throw wrong('others may write to it: chmod 600 mends that');
+    if (!stat.isFile() || stat.size > fileBytesMax) throw wrong('not a valid contexts file');
+    if ((permissionBits(stat) & 0o022) !== 0) throw wrong('it is writable by others: fix that with chmod 600');
     bytes = readFileSync(file);
   } catch (error) {
     if (error instanceof OperationError) throw error;
@@ -104,17 +104,18 @@ export function readContexts(env: NodeJS.ProcessEnv): CliContextsConfig {
     const inLine = (_: string, at: string): string => `in line ${text.slice(0, Number(at)).split('\n').length}`;
     throw wrong((error as Error).message.replace(/at position (\d+).*/, inLine));
   }
-  if (!isRecord(whole) || !isRecord(whole['contexts'])) throw wrong('no file of contexts');
+  if (!isRecord(whole) || !isRecord(whole['contexts'])) throw wrong('not a valid contexts file');
   const all = new Map<string, CliContext>();
   for (const [name, value] of Object.entries(whole['contexts'])) {
-    if (!isRecord(value)) throw wrong(`context ${JSON.stringify(name)} is no object`);
+    if (!isRecord(value)) throw wrong(`context ${JSON.stringify(name)} is not an object`);
     const { protected: guarded = false, ...rest } = value;
-    if (typeof guarded !== 'boolean') throw wrong(`context ${JSON.stringify(name)}: "protected" is true or false`);
+    if (typeof guarded !== 'boolean') throw wrong(`context ${JSON.stringify(name)}: "protected" must be true or false`);
     for (const [flag, set] of Object.entries(rest)) {
       // Refuse unknown settings: they may be meant to protect the cluster.
       if (!contextFlags.some((known) => known === flag))
         throw wrong(`context ${JSON.stringify(name)}: unknown setting ${JSON.stringify(flag)}`);
-      if (typeof set !== 'string') throw wrong(`context ${JSON.stringify(name)}: ${JSON.stringify(flag)} is no text`);
+      if (typeof set !== 'string')
+        throw wrong(`context ${JSON.stringify(name)}: ${JSON.stringify(flag)} is not a string`);
     }
     all.set(name, { name, protected: guarded, flags: new Map(Object.entries(rest) as [string, string][]) });
   }
@@ -204,8 +205,7 @@ export async function updateContextsFile(
 /** Writes the file atomically, readable only by its owner. @throws CommandError */
 function writeContexts(env: NodeJS.ProcessEnv, { current, all }: CliContextsConfig): void {
   const file = contextsFilePath(env);
-  if (file === undefined)
-    throw new CommandError(ExitCode.IO, 'contexts: neither HOME nor XDG_CONFIG_HOME says where to keep them');
+  if (file === undefined) throw new CommandError(ExitCode.IO, 'contexts: neither HOME nor XDG_CONFIG_HOME is set');
   const contexts = Object.fromEntries(
     [...all.values()].map((c) => [
       c.name,
@@ -273,7 +273,7 @@ export function applyContextToFlags(
     (flag) => flags.given(flag) && flags.typed(flag) !== settings.typed(flag),
   );
   if (replaced.length > 0)
-    say(`context ${name}: what was given replaces its ${replaced.map((flag) => `--${flag}`).join(', ')}\n`);
+    say(`context ${name}: the given settings override its ${replaced.map((flag) => `--${flag}`).join(', ')}\n`);
   const ownLogin = loginFlags.some((flag) => flags.given(flag));
   for (const flag of context.flags.keys()) {
     const beside =

@@ -22,7 +22,7 @@ export const decodeFlags: readonly FlagSpec[] = [
     name: 'proto-file',
     type: 'string',
     value: 'FILE',
-    usage: 'a .proto file that says what values are; of types that it imports, the bytes are shown',
+    usage: '.proto file that describes the values; imported types are shown as bytes',
     tsetcdOnly: true,
     complete: 'files',
   },
@@ -30,7 +30,7 @@ export const decodeFlags: readonly FlagSpec[] = [
     name: 'proto-type',
     type: 'string',
     value: 'NAME',
-    usage: 'the message in that file, when it has several',
+    usage: 'message type in the .proto file, if it defines several',
     tsetcdOnly: true,
   },
 ];
@@ -41,12 +41,12 @@ export async function valueDecoderFromFlags(flags: ParsedFlags): Promise<ValueDe
   const file = flags.string('proto-file');
   const form = flags.string('decode') || 'proto';
   if (form === 'proto' && file === '') throw badArgsError('--proto-file is needed to decode protobuf');
-  if (form !== 'proto' && file !== '') throw badArgsError(`--proto-file goes with --decode=proto, not with ${form}`);
+  if (form !== 'proto' && file !== '') throw badArgsError(`--proto-file requires --decode=proto, not ${form}`);
   // Import everything from one module: in the build, another module could have its own copy of the
   // error class.
   const { createValueDecoder, valueFormats, isValueFormat, ProtoSchemaError } = await import('../../decode/values.ts');
   if (!isValueFormat(form))
-    throw new CommandError(ExitCode.BadFeature, `--decode knows no ${form}: give ${valueFormats.join(', ')}`);
+    throw new CommandError(ExitCode.BadFeature, `unknown --decode format ${form}: use ${valueFormats.join(', ')}`);
   try {
     const bytes = file === '' ? new Uint8Array(0) : readFileSync(file);
     const schema = new TextDecoder(detectUtf16Bom(bytes) ?? 'utf-8').decode(bytes);
@@ -75,7 +75,9 @@ export async function displayDecoderFromFlags(
     } catch (error) {
       if (!told)
         writeStderr(
-          escapeTextForTerminal(`hint: what cannot be decoded is shown as it is: ${(error as Error).message}\n`),
+          escapeTextForTerminal(
+            `hint: values that cannot be decoded are shown unchanged: ${(error as Error).message}\n`,
+          ),
         );
       told = true;
       return undefined;

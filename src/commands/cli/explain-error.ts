@@ -11,16 +11,17 @@ import type { OperationError } from '../../base/operation-error.ts';
 
 const hintsByReason: Readonly<Record<string, string>> = {
   noSpace: 'the database is at its quota: compact, defrag, then `alarm disarm`, or raise --quota-backend-bytes',
-  noLeader: 'the cluster has no leader: check with `endpoint status --cluster` that a majority of members runs',
+  noLeader:
+    'the cluster has no leader: check with `endpoint status --cluster` that a majority of the members is running',
   userEmpty: 'authentication is on: give --user NAME:PASSWORD or a client certificate',
   permissionDenied: 'this user has no permission for the key: see `user get NAME --detail`',
   authFailed: 'unknown user or wrong password',
-  invalidAuthToken: 'the token has expired or is of another cluster: log in again',
+  invalidAuthToken: 'the token has expired or belongs to another cluster: log in again',
   compacted:
     'history before the compacted revision is gone: read at a later --rev or without one, or in a backup with `backup show`',
   futureRev: 'no such revision yet: see the current one with `endpoint status -w fields`',
   notSupportedForLearner: 'this member is a learner, which has no vote yet: give the endpoint of another one',
-  leaseNotFound: 'the lease has expired or was revoked: `lease list` shows what is alive',
+  leaseNotFound: 'the lease has expired or was revoked: `lease list` shows the active leases',
   requestTooLarge: 'raise --max-request-bytes on the server, or split the request',
   tooManyOps: 'raise --max-txn-ops on the server, or split the transaction',
   emptyKey: 'a key needs at least one byte; for all keys use --prefix or --from-key with ""',
@@ -73,26 +74,27 @@ function describeUnreachable(cause: RpcError, endpoints: string, timeoutMs: numb
   if (seen.includes(unresolvableEndpoint.replace(/:.*/, '')))
     return 'an endpoint is empty: see --endpoints or ETCDCTL_ENDPOINTS';
   if (/ECONNREFUSED/.test(seen))
-    return `nobody listens at ${describeRefusedEndpoints(seen, endpoints)}: is the member running, and is this its client port?`;
-  if (/ENOTFOUND|EAI_AGAIN/.test(seen)) return `the name in ${endpoints} is not known to DNS`;
+    return `nothing is listening at ${describeRefusedEndpoints(seen, endpoints)}: is the member running, and is this its client port?`;
+  if (/ENOTFOUND|EAI_AGAIN/.test(seen)) return `the name in ${endpoints} cannot be resolved`;
   if (/EHOSTUNREACH|ENETUNREACH/.test(seen)) return `no route to ${endpoints}`;
   if (/CERT_HAS_EXPIRED|certificate has expired/i.test(seen)) return `the certificate of ${endpoints} has expired`;
   if (/ALTNAME|is not valid for|is valid for .* not |legacy Common Name|any IP SANs/i.test(seen))
-    return `the certificate of ${endpoints} is for another name: use the name it was made for`;
+    return `the certificate of ${endpoints} is for another name: use a name that it is valid for`;
   if (/self.signed|UNABLE_TO|unable to (get|verify)|unknown authority/i.test(seen))
     return `the certificate of ${endpoints} is not signed by a known CA: give --cacert`;
   // A server without TLS in etcd just closes the connection.
   if (/wrong version number|EPROTO|before secure TLS connection/i.test(seen))
-    return `${endpoints} does not speak TLS: use http:// or leave the TLS flags away`;
+    return `${endpoints} does not speak TLS: use http:// or omit the TLS flags`;
   if (/certificate required|handshake failure|bad certificate/i.test(seen))
-    return `${endpoints} wants a client certificate: give --cert and --key`;
+    return `${endpoints} requires a client certificate: give --cert and --key`;
   if (/connection closed|ECONNRESET|socket hang up/i.test(seen))
-    return `${endpoints} closed the connection before speaking HTTP/2: does it want TLS (https:// and --cacert), or is it another port?`;
+    return `${endpoints} closed the connection before speaking HTTP/2: does it require TLS (https:// and --cacert), or is it another port?`;
   if (/Protocol error|HTTP\/1/i.test(seen))
     return `${endpoints} does not speak HTTP/2: is it the client port of a member?`;
   if (cause.code === Code.DeadlineExceeded || /connection timed out/.test(seen))
     return `no answer from ${endpoints} within ${timeoutMs / 1000} s: overloaded, without leader, or behind a firewall; \`doctor\` tells them apart`;
-  if (cause.code === Code.Unimplemented) return 'the server does not know this call: an older version, or not an etcd';
+  if (cause.code === Code.Unimplemented)
+    return 'the server does not know this call: it is an older version, or not etcd';
   return undefined;
 }
 

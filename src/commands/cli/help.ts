@@ -114,14 +114,14 @@ export function formatFlagsHelp(flags: readonly FlagSpec[]): string {
 export function formatExitCodesHelp(): string {
   const rows: readonly (readonly [string, string])[] = [
     ['0', 'success'],
-    ['1', 'an error of the server, a time-out, an unhealthy endpoint, or a flag that is not understood'],
-    ['2', 'no connection to work with: no endpoints, a failed login, an error of lease timetolive or keep-alive'],
-    ['3', 'bad input: a txn or watch line, or a check on a prefix that is in use'],
+    ['1', 'a server error, a timeout, an unhealthy endpoint, or an unknown flag'],
+    ['2', 'connection failure: no endpoints, a failed login, or an error in lease timetolive or keep-alive'],
+    ['3', 'invalid input: a txn or watch line, or a check on a prefix that is in use'],
     ['4', 'a value or output format that is not supported'],
-    ['5', 'interrupted: a watch that the server ended, a snapshot that could not be saved'],
-    ['128', 'wrong arguments, or files of certificates that cannot be used'],
-    ['130, 143', 'ended by SIGINT or SIGTERM'],
-    ['N', 'of the command that `lock` ran'],
+    ['5', 'interrupted: the server canceled a watch, or a snapshot could not be saved'],
+    ['128', 'invalid arguments, or unusable certificate files'],
+    ['130, 143', 'terminated by SIGINT or SIGTERM'],
+    ['N', 'the exit status of the command that `lock` ran'],
   ];
   return `Exit codes:\n${rows.map(([code, text]) => `  ${code.padEnd(9)} ${text}\n`).join('')}`;
 }

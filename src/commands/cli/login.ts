@@ -21,7 +21,7 @@ const textBytesMax = 64 * 1024;
 
 function firstLine(text: string, from: string): string {
   const line = text.replace(/^\ufeff/, '').split(/\r?\n/, 1)[0] ?? '';
-  if (line === '') throw badArgsError(`${from}: its first line is empty; the password belongs there`);
+  if (line === '') throw badArgsError(`${from}: its first line is empty, but must contain the password`);
   return line;
 }
 

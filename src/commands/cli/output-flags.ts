@@ -12,7 +12,7 @@ export const outputFlags: readonly FlagSpec[] = [
     name: 'columns',
     type: 'strings',
     value: 'LIST',
-    usage: 'only these of key, value, version, createRevision, modRevision, lease and size; also with -w csv or grid',
+    usage: 'columns to print: key, value, version, createRevision, modRevision, lease, size; also with -w csv or grid',
     tsetcdOnly: true,
     complete: ['key', 'value', 'version', 'createRevision', 'modRevision', 'lease', 'size'],
   },
@@ -21,7 +21,7 @@ export const outputFlags: readonly FlagSpec[] = [
     type: 'string',
     value: 'EXPR',
     usage:
-      'parts of the JSON answer, as kubectl has it: {.kvs[*].key}, {range .kvs[*]}…{end}, [?(@.version>1)]; as -w jsonpath=EXPR of every command',
+      'kubectl-style JSONPath to apply to the JSON response: {.kvs[*].key}, {range .kvs[*]}…{end}, [?(@.version>1)]; every command accepts -w jsonpath=EXPR',
     tsetcdOnly: true,
   },
   {
@@ -29,7 +29,7 @@ export const outputFlags: readonly FlagSpec[] = [
     type: 'string',
     value: 'TEXT',
     usage:
-      'the JSON answer through a Go template: {{range .kvs}}{{.key}}{{end}}, if, with, variables, printf, json and others; as -w template=TEXT of every command',
+      'Go template to apply to the JSON response: {{range .kvs}}{{.key}}{{end}}, if, with, variables, printf, json and others; every command accepts -w template=TEXT',
     tsetcdOnly: true,
   },
 ];

@@ -16,7 +16,7 @@ export function parsePastTime(text: string): PointInTime {
   }
   if (time.epochMs > nowMs + clockSkewToleranceMs)
     throw badArgsError(
-      `${JSON.stringify(text)} is still to come: the clock here shows ${new Date(nowMs).toISOString()}`,
+      `${JSON.stringify(text)} is in the future: this machine's clock shows ${new Date(nowMs).toISOString()}`,
     );
   return time;
 }

@@ -7,7 +7,7 @@ const disarm: CommandSpec = {
   name: 'disarm',
   args: '',
   summary: 'Clear all alarms',
-  about: ['Clears every alarm of every member. One whose reason is still there comes back.'],
+  about: ['Clears all alarms of all members. An alarm is raised again if its cause remains.'],
   examples: [
     { command: 'alarm disarm', about: 'clears all alarms' },
     { command: 'alarm disarm -w json', about: 'and shows them as JSON' },
@@ -38,7 +38,7 @@ const list: CommandSpec = {
     'Shows which member has raised which alarm: NOSPACE when its database reached the quota, CORRUPT when its data differs from others.',
   ],
   examples: [
-    { command: 'alarm list', about: 'one alarm a line' },
+    { command: 'alarm list', about: 'one alarm per line' },
     { command: 'alarm list -w json', about: 'as JSON' },
   ],
   async run(inv) {
@@ -52,7 +52,7 @@ export const alarmCommand: CommandSpec = {
   group: 'Cluster maintenance commands',
   summary: 'Show and clear alarms',
   about: [
-    'A member raises an alarm when its database is full or its data is in doubt; while one is active the cluster refuses writes.',
+    'A member raises an alarm when its database is full or corrupt. While an alarm is active, the cluster rejects writes.',
   ],
   commands: [disarm, list],
 };

@@ -6,9 +6,9 @@ export const createClusterCommand = (rescue: CommandSpec): CommandSpec => ({
   name: 'cluster',
   group: 'Cluster maintenance commands',
   tsetcdOnly: true,
-  summary: 'Replace a member, or save what a lost majority left',
+  summary: 'Replace a member, or recover from quorum loss',
   about: [
-    'What takes several steps in the right order, each looking first at what there is: an interrupted command is simply given again.',
+    'Multi-step maintenance procedures. Each step checks the current state first, so an interrupted command can be run again.',
   ],
   commands: [clusterReplaceCommand, rescue],
 });

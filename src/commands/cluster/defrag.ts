@@ -17,16 +17,16 @@ export const defragCommand: CommandSpec = {
   name: 'defrag',
   args: '',
   group: 'Cluster maintenance commands',
-  summary: 'Give back unused space of the database',
+  summary: 'Defragment the database to release unused space',
   about: [
-    'Rewrites the database of each endpoint, one after the other, so that space freed by compaction goes back to the file system.',
-    'An etcd does not answer meanwhile. So the command waits for each member, however long it takes; when a --command-timeout passes, the members after it are left alone.',
+    'Rewrites the database of each endpoint in turn, and returns the space freed by compaction to the file system.',
+    'etcd members do not respond while they defragment, so the command waits for each one without a timeout. If you set --command-timeout and it expires, the remaining members are skipped.',
   ],
   examples: [
     { command: 'defrag', about: 'the given endpoints' },
     { command: 'defrag --cluster', about: 'all members, one after the other' },
   ],
-  flags: [{ name: 'cluster', type: 'bool', usage: "all members' client URLs instead of --endpoints" }],
+  flags: [{ name: 'cluster', type: 'bool', usage: 'use the client URLs of all members instead of --endpoints' }],
   async run(inv) {
     let failures = 0;
     const endpoints = await resolveTargetEndpoints(inv);
@@ -78,9 +78,9 @@ export const defragCommand: CommandSpec = {
       if (isUnfinished) {
         const left = endpoints.slice(i + 1).map((e) => `; nothing was done at ${e}`);
         const why = hasBegun
-          ? 'the member may continue with it'
-          : 'the member runs, and may still be at an earlier defrag';
-        writeStderr(`hint: ${why}, and an etcd does not answer until then${left.join('')}\n`);
+          ? 'the member may still be defragmenting'
+          : 'the member is running, and may still be busy with an earlier defrag';
+        writeStderr(`hint: ${why}, and etcd does not respond until that finishes${left.join('')}\n`);
         break;
       }
     }

@@ -26,25 +26,25 @@ export const doctorCommand: CommandSpec = {
   args: '',
   group: 'Cluster maintenance commands',
   tsetcdOnly: true,
-  summary: 'Look for what is wrong with a cluster',
+  summary: 'Diagnose problems in a cluster',
   about: [
-    'Looks at the given endpoints and at all members that these know: addresses and names, certificates, clocks, majority, versions, space, disks, network, history, users. Each finding says what is wrong and what to do. It only reads, and is done within seconds, even if members are away.',
-    'Exits with 0 when nothing is wrong, with 1 for warnings, with 2 when something is critical, and with 3 when the members could not be looked at: what monitoring systems know from Nagios. The first line sums up. What could not be looked at, for lack of a permission or of metrics, is listed as unseen.',
-    'Timeouts of heartbeats and elections, and passwords that are easy to guess, cannot be seen from outside. Two followers that run etcd report a connection for up to a quarter of an hour after a firewall has begun to drop it.',
+    'Checks the given endpoints and all members of their cluster: addresses, certificates, clocks, quorum, versions, space, disks, network, history and users. Each finding describes a problem and its remedy. The command is read-only, and finishes within seconds even if members are down.',
+    'The exit status follows the Nagios convention: 0 for OK, 1 for warnings, 2 for critical, and 3 if the members could not be checked. The first line is a summary. Checks that lacked a permission or metrics are listed as unseen.',
+    'Heartbeat and election timeouts and weak passwords cannot be checked remotely. Two etcd followers may report a connection for up to 15 minutes after a firewall starts to drop it.',
   ],
   examples: [
     { command: 'doctor', about: 'the cluster of the given endpoints' },
     { command: 'doctor --fail-on=critical -w json', about: 'for monitoring' },
-    { command: 'doctor --deep', about: 'compare the data of members, however much it is' },
+    { command: 'doctor --deep', about: "compare the members' data, whatever its size" },
   ],
   flags: [
-    { name: 'deep', type: 'bool', usage: "read all data to compare the members'; without it, up to 64 MiB" },
+    { name: 'deep', type: 'bool', usage: "compare the members' data even if it exceeds 64 MiB" },
     {
       name: 'fail-on',
       type: 'string',
       default: 'warning',
       value: 'SEVERITY',
-      usage: 'exit with 0 for findings that are less than this: warning or critical',
+      usage: 'lowest severity that gives a nonzero exit status: warning or critical',
       complete: ['warning', 'critical'],
     },
   ],
@@ -52,7 +52,7 @@ export const doctorCommand: CommandSpec = {
     if (inv.args.length > 0) throw badArgsError('doctor command accepts no arguments');
     const failOn = inv.flags.string('fail-on');
     if (failOn !== 'warning' && failOn !== 'critical')
-      throw badArgsError(`--fail-on is warning or critical, not ${JSON.stringify(failOn)}`);
+      throw badArgsError(`--fail-on must be warning or critical, not ${JSON.stringify(failOn)}`);
     const typed = captureConnectionArgs(inv.program.shell?.flags ?? inv.flags);
     const { format } = await inv.printer();
     if (format !== 'simple' && format !== 'json')
@@ -76,7 +76,7 @@ async function examine(inv: CommandInvocation, typed: ReturnType<typeof captureC
   } catch (error) {
     // Unusable certificates are reported as a finding, and prevent all other checks.
     if (!(error instanceof OperationError) || (await resolveEndpoints(inv.flags)).every((e) => e === '')) throw error;
-    const remedy = 'see to --cert, --key and --cacert: `cert check` says what a file holds';
+    const remedy = 'check --cert, --key and --cacert: `cert check` shows what a file contains';
     const finding: DoctorFinding = { id: 'settings', severity: 'critical', what: error.message, remedy };
     return { verdict: 'critical', members: 0, spare: 0, findings: [finding], unseen: [] };
   }
@@ -90,7 +90,7 @@ async function examine(inv: CommandInvocation, typed: ReturnType<typeof captureC
   const called = { ...typed, byVariable, byDomain, context: isNamed ? undefined : inv.flags.context?.name };
   const lookMs = Math.min(probeTimeoutMsMax, Math.max(1, inv.commandTimeoutMs));
   try {
-    meter.say('looking at the members');
+    meter.say('checking the members');
     return diagnoseCluster(await collectFacts({ client, lookMs, deep, lookup, called }), inv.programName);
   } finally {
     meter.end();
@@ -106,7 +106,7 @@ function formatReport({ verdict, members, spare, findings, unseen }: DoctorRepor
   ];
   const state = members === 0 ? [] : [`${pluralizeCount(members, 'member')}, ${spare} may fail`];
   const lines = [
-    `${verdict}: ${[...found, ...state, ...(members === 0 && found.length === 0 ? ['who the members are is not known'] : [])].join('; ')}`,
+    `${verdict}: ${[...found, ...state, ...(members === 0 && found.length === 0 ? ['the membership is unknown'] : [])].join('; ')}`,
   ];
   for (const { severity, what, remedy } of findings) {
     lines.push(`${severity.padEnd(8)}  ${what}`);

@@ -30,34 +30,34 @@ function parseTargetVersion(args: readonly string[]): string {
 export const downgradeCommand: CommandSpec = {
   name: 'downgrade',
   group: 'Cluster maintenance commands',
-  summary: 'Go back to the version before',
+  summary: 'Downgrade the cluster by one minor version',
   about: [
-    'Prepares a cluster for members of the minor version before its own: validate, then enable; the members are then exchanged one by one.',
+    'Prepares a cluster for the previous minor version: run validate, then enable, then restart the members with the older version one at a time.',
   ],
   commands: [
     {
       name: 'cancel',
       args: '',
       summary: 'Abort a downgrade',
-      about: ['Ends a downgrade that has not been completed.'],
+      about: ['Cancels a downgrade that is in progress.'],
       examples: [
         { command: 'downgrade cancel', about: 'ends it' },
-        { command: 'downgrade cancel -w json', about: 'with the answer as JSON' },
+        { command: 'downgrade cancel -w json', about: 'prints the response as JSON' },
       ],
       flags: [...confirmationFlags],
       async run(inv) {
-        if (await confirmAction(inv, 'end the downgrade that is under way'))
+        if (await confirmAction(inv, 'cancel the downgrade in progress'))
           await requestDowngrade(inv, 'cancel', Action.CANCEL, '');
       },
     },
     {
       name: 'enable',
       args: '<TARGET_VERSION>',
-      summary: 'Begin a downgrade',
-      about: ['Tells the cluster to become fit for members of the target version.'],
+      summary: 'Start a downgrade',
+      about: ['Prepares the cluster for members of the target version.'],
       examples: [
         { command: 'downgrade enable 3.6', about: 'to 3.6' },
-        { command: 'downgrade enable 3.6.0 -w json', about: 'with the answer as JSON' },
+        { command: 'downgrade enable 3.6.0 -w json', about: 'prints the response as JSON' },
       ],
       flags: [...confirmationFlags],
       async run(inv) {
@@ -69,11 +69,11 @@ export const downgradeCommand: CommandSpec = {
     {
       name: 'validate',
       args: '<TARGET_VERSION>',
-      summary: 'Ask whether a downgrade is possible',
+      summary: 'Check whether a downgrade is possible',
       about: ['Checks that the cluster could be downgraded, without changing anything.'],
       examples: [
         { command: 'downgrade validate 3.6', about: 'to 3.6' },
-        { command: 'downgrade validate 3.6 -w json', about: 'with the answer as JSON' },
+        { command: 'downgrade validate 3.6 -w json', about: 'prints the response as JSON' },
       ],
       run: (inv) => requestDowngrade(inv, 'validate', Action.VALIDATE, parseTargetVersion(inv.args)),
     },

@@ -66,9 +66,9 @@ async function describeActiveAlarms(
 const health: CommandSpec = {
   name: 'health',
   args: '',
-  summary: 'Check that endpoints can commit',
+  summary: 'Check the health of endpoints',
   about: [
-    'Asks each endpoint for a linearizable read and for alarms, all at once. Fails when one of them is not healthy.',
+    'Performs a linearizable read and lists alarms on all endpoints in parallel. Fails if any endpoint is unhealthy.',
   ],
   examples: [
     { command: 'endpoint health', about: 'the given endpoints' },
@@ -105,10 +105,10 @@ async function fetchTsetcdVersion(inv: CommandInvocation, endpoint: string): Pro
 const status: CommandSpec = {
   name: 'status',
   args: '',
-  summary: 'Show the state of endpoints',
+  summary: 'Show the status of endpoints',
   about: [
-    'Shows for each endpoint: member id, version, database size and the part in use, quota, whether it leads or learns, raft term and indexes, alarms, and a downgrade under way.',
-    'With -w grid, csv, jsonl or yaml also the release of tsetcd.',
+    "Shows each endpoint's member ID, version, database size and size in use, quota, whether it is the leader or a learner, raft term and indexes, alarms, and downgrade status.",
+    'With -w grid, csv, jsonl or yaml, it also shows the tsetcd release.',
   ],
   examples: [
     { command: 'endpoint status -w table', about: 'the given endpoints, as a table' },
@@ -129,15 +129,15 @@ const status: CommandSpec = {
 const hashkv: CommandSpec = {
   name: 'hashkv',
   args: '',
-  summary: 'Show a hash of the data of endpoints',
+  summary: 'Show the key-value hash of endpoints',
   about: [
-    'Shows for each endpoint a hash over its keys up to a revision. Members with the same history have the same hash.',
+    "Shows each endpoint's hash of its key history up to a revision. Members with the same history have the same hash.",
   ],
   examples: [
     { command: 'endpoint hashkv --cluster', about: 'all members: the hashes must agree' },
     { command: 'endpoint hashkv --rev=1000', about: 'up to revision 1000' },
   ],
-  flags: [{ name: 'rev', type: 'int', usage: 'hash up to this revision; 0 for the latest' }],
+  flags: [{ name: 'rev', type: 'int', usage: 'hash keys up to this revision; 0 means the latest' }],
   async run(inv) {
     const list: ResponsesByKind['endpointHashKv'][number][] = [];
     const failure = await queryEachEndpoint(inv, 'hash', async (client, endpoint) => {
@@ -156,8 +156,10 @@ const hashkv: CommandSpec = {
 export const endpointCommand: CommandSpec = {
   name: 'endpoint',
   group: 'Cluster maintenance commands',
-  summary: 'Look at endpoints',
-  about: ['Health, state and data hash of the given endpoints, or of all members.'],
-  persistentFlags: [{ name: 'cluster', type: 'bool', usage: "all members' client URLs instead of --endpoints" }],
+  summary: 'Inspect endpoints',
+  about: ['Shows the health, status or key-value hash of the given endpoints, or of all members.'],
+  persistentFlags: [
+    { name: 'cluster', type: 'bool', usage: 'use the client URLs of all members instead of --endpoints' },
+  ],
   commands: [hashkv, health, status],
 };

@@ -185,7 +185,7 @@ const add: CommandSpec = {
   summary: 'Add a member',
   about: [
     'Adds a member to the cluster, as a voter or with --learner as a learner, and prints the settings to start it with.',
-    'Add one at a time, and start it before the next: each voter that is added counts for the majority at once. On a terminal, tsetcd asks first if nothing can be written until the new member runs.',
+    'Add and start one member at a time: a new voter counts toward the quorum immediately. On a terminal, tsetcd asks for confirmation if writes would stop until the new member runs.',
   ],
   examples: [
     { command: 'member add m4 --peer-urls=http://10.0.0.4:2380', about: 'a voter' },
@@ -245,7 +245,7 @@ const list: CommandSpec = {
   ],
   examples: [
     { command: 'member list -w table', about: 'as a table' },
-    { command: 'member list --consistency=s', about: 'as the asked member knows it, even without a majority' },
+    { command: 'member list --consistency=s', about: "from one member's local state, even without a quorum" },
   ],
   flags: [consistencyFlag],
   async run(inv) {
@@ -261,7 +261,7 @@ const list: CommandSpec = {
 async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<string> {
   const indexOf = async (member: Member | undefined): Promise<{ readonly leader: bigint; readonly index: number }> => {
     const [endpoint] = member?.clientURLs ?? [];
-    if (endpoint === undefined) throw new CommandError(ExitCode.BadConnection, 'it tells no address for clients');
+    if (endpoint === undefined) throw new CommandError(ExitCode.BadConnection, 'it advertises no client URL');
     const client = await createEndpointClient(inv, endpoint);
     try {
       const { leader, raftIndex } = await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs });
@@ -278,7 +278,7 @@ async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<s
     const leader = await indexOf(members.find((m) => m.ID === learner.leader));
     return `it has ${learner.index} of the leader's ${leader.index} log entries: try again when it has nearly all`;
   } catch {
-    return 'it does not answer: is it running? It gets its vote when it has caught up with the leader';
+    return 'it does not answer: is it running? It can be promoted when it has caught up with the leader';
   }
 }
 
@@ -294,7 +294,7 @@ async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<
     if (inv.flags.bool('yes')) return;
     throw new CommandError(
       ExitCode.Error,
-      `nothing was done: a gRPC proxy answers at ${(await inv.client()).endpoints.join(', ')}, through which it cannot be seen whether ${formatUnpaddedHexId(id)} runs; if not, its vote would be missed. Give the endpoints of members, or --yes if it certainly runs`,
+      `nothing was done: a gRPC proxy answers at ${(await inv.client()).endpoints.join(', ')}, through which it cannot be checked whether ${formatUnpaddedHexId(id)} is running; if it is not, the quorum would be at risk. Use the members' own endpoints, or --yes if you are sure that it is running`,
     );
   }
   const learner = members.find((m) => m.ID === id);
@@ -316,19 +316,19 @@ async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<
   throw new CommandError(
     ExitCode.Error,
     found.presence === 'gone'
-      ? `nothing was done: ${name} does not run (${found.why}), and with a vote it would be missed: start it first`
-      : `nothing was done: ${name} does not take part (${found.why}), and with a vote it would be missed. Its log names the reason; see also whether the members reach each other at their peer URLs`,
+      ? `nothing was done: ${name} is not running (${found.why}), and promoting it would put the quorum at risk: start it first`
+      : `nothing was done: ${name} is not participating (${found.why}), and promoting it would put the quorum at risk. Its log names the reason; see also whether the members reach each other at their peer URLs`,
   );
 }
 
 const promote: CommandSpec = {
   name: 'promote',
   args: '<memberID>',
-  summary: 'Make a learner a voter',
-  about: ['Gives a learner that has caught up with the leader its vote.'],
+  summary: 'Promote a learner to a voting member',
+  about: ['Promotes a learner that has caught up with the leader to a voting member.'],
   examples: [
-    { command: 'member promote 8e9e05c52164694d', about: 'by its id' },
-    { command: 'member promote 8e9e05c52164694d -w json', about: 'with the members afterwards as JSON' },
+    { command: 'member promote 8e9e05c52164694d', about: 'by its ID' },
+    { command: 'member promote 8e9e05c52164694d -w json', about: 'prints the resulting member list as JSON' },
   ],
   flags: [...confirmationFlags],
   complete: ['members'],
@@ -369,7 +369,7 @@ function checkQuorumRemains(present: readonly MemberHealth[], id: bigint): void 
   if (faultTolerance(now) < 0 || faultTolerance(after) >= 0 || after.every((m) => m.learner)) return;
   throw new CommandError(
     ExitCode.Error,
-    `nothing was done: ${computeFaultToleranceChange(now, after).text}. \`doctor\` says what to mend first. If that is meant: --writes-may-stop`,
+    `nothing was done: ${computeFaultToleranceChange(now, after).text}. \`doctor\` shows what to fix first. To proceed anyway, pass --writes-may-stop`,
   );
 }
 
@@ -378,18 +378,18 @@ const remove: CommandSpec = {
   args: '<memberID>',
   summary: 'Remove a member',
   about: [
-    'Removes a member for good: its id never comes back, and its data directory is of no more use.',
-    'tsetcd refuses a removal after which the remaining members could not write; called as etcdctl, or through a gRPC proxy, it leaves that to the cluster.',
+    'Removes a member permanently. Its ID and its data directory cannot be used again.',
+    'tsetcd refuses a removal that would leave the cluster without a quorum. When it is invoked as etcdctl, or through a gRPC proxy, it leaves that check to the cluster.',
   ],
   examples: [
-    { command: 'member remove 8e9e05c52164694d', about: 'by its id' },
-    { command: 'member remove 8e9e05c52164694d --dry-run', about: 'only says which member that is' },
+    { command: 'member remove 8e9e05c52164694d', about: 'by its ID' },
+    { command: 'member remove 8e9e05c52164694d --dry-run', about: 'only shows which member would be removed' },
   ],
   flags: [
     {
       name: 'writes-may-stop',
       type: 'bool',
-      usage: 'go on although the remaining members cannot write',
+      usage: 'proceed even if the remaining members have no quorum',
       tsetcdOnly: true,
     },
     ...confirmationFlags,
@@ -425,7 +425,7 @@ const update: CommandSpec = {
   name: 'update',
   args: '<memberID>',
   summary: 'Change the peer URLs of a member',
-  about: ['Tells the cluster under which URLs the other members reach this one from now on.'],
+  about: ['Changes the URLs at which the other members reach this member.'],
   examples: [
     { command: 'member update 8e9e05c52164694d --peer-urls=https://10.0.0.1:2380', about: 'a new address' },
     { command: 'member update 8e9e05c52164694d --peer-urls=http://a:2380,http://b:2380', about: 'several' },
@@ -443,7 +443,7 @@ const update: CommandSpec = {
       checkDryRun(inv, members, { id, peerURLs });
       const before = members.find((m) => m.ID === id)?.peerURLs.join(',') ?? 'none';
       return {
-        deed: `have the others reach member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, at ${urls} instead of ${before}`,
+        deed: `change the peer URLs of member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, to ${urls} instead of ${before}`,
       };
     };
     if (!(await confirmWithPreview(inv, look))) return;
@@ -455,7 +455,7 @@ const update: CommandSpec = {
 export const memberCommand: CommandSpec = {
   name: 'member',
   group: 'Cluster maintenance commands',
-  summary: 'List and change the members',
-  about: ['Who belongs to the cluster: list, add, update, remove, and promote learners.'],
+  summary: 'Manage cluster membership',
+  about: ['Lists, adds, updates and removes members, and promotes learners.'],
   commands: [add, list, promote, remove, update],
 };

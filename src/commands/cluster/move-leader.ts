@@ -14,10 +14,10 @@ export const moveLeaderCommand: CommandSpec = {
   name: 'move-leader',
   args: '<memberID>',
   group: 'Cluster maintenance commands',
-  summary: 'Hand the leadership to another member',
-  about: ['Has the leader, which must be among the given endpoints, hand its place to another voter.'],
+  summary: 'Transfer leadership to another member',
+  about: ['Transfers leadership to another voting member. The current leader must be one of the given endpoints.'],
   examples: [
-    { command: 'move-leader 91bc3c398fb3c146', about: 'to the member of this id' },
+    { command: 'move-leader 91bc3c398fb3c146', about: 'to the member with this ID' },
     {
       command: 'move-leader 91bc3c398fb3c146 --endpoints=a:2379,b:2379,c:2379',
       about: 'finding the leader among three',

@@ -10,11 +10,11 @@ export const clusterReplaceCommand: CommandSpec = {
   name: 'replace',
   args: '<old>',
   tsetcdOnly: true,
-  summary: 'Put a new member in the place of an old one',
+  summary: 'Replace a member with a new one',
   about: [
-    'Adds the new member as a learner, prints the command to start it with, waits until it has caught up, gives it its vote, and takes the old one out.',
-    'A member that is gone, or cut off from the others, is taken out first: beside it and one more, a cluster of three would need all of its members. One that only this machine does not reach stays until its successor has its vote. The old one is named by its name or its id; when only its disk is new, the new one may have its name and URLs.',
-    'Each step looks first at what there is: after an interruption give the same command again.',
+    'Adds the new member as a learner, prints the command that starts it, waits until it has caught up, promotes it, and removes the old member.',
+    'If the old member is down or partitioned from the others, it is removed first, which keeps the quorum small. If only this machine cannot reach it, it stays until the new member is promoted. Identify the old member by name or ID. When only a disk is replaced, the new member may reuse the name and URLs.',
+    'Each step checks the current state first. After an interruption, run the same command again.',
   ],
   examples: [
     {
@@ -23,7 +23,7 @@ export const clusterReplaceCommand: CommandSpec = {
     },
     {
       command: 'cluster replace m2 --name=m4 --peer-urls=http://10.0.0.4:2380 --dry-run',
-      about: 'only says in which order',
+      about: 'only shows the planned steps',
     },
   ],
   flags: [
@@ -34,9 +34,9 @@ export const clusterReplaceCommand: CommandSpec = {
       type: 'duration',
       default: '15m',
       value: 'TIME',
-      usage: 'wait so long for the new member; 0s: not at all',
+      usage: 'how long to wait for the new member; 0s does not wait',
     },
-    { name: 'fewer-may-fail', type: 'bool', usage: 'go on although fewer members than now may fail afterwards' },
+    { name: 'fewer-may-fail', type: 'bool', usage: "proceed even if this lowers the cluster's fault tolerance" },
     ...confirmationFlags,
   ],
   required: ['name', 'peer-urls'],

@@ -35,31 +35,31 @@ export const rescueCommand: CommandSpec = {
   name: 'rescue',
   args: '<data directory>…',
   tsetcdOnly: true,
-  summary: 'Go on with one member when the majority is lost for ever',
+  summary: 'Force a new cluster from one member after permanent quorum loss',
   about: [
-    'Reads the data directories of the members that are left, which must not run, finds the one with the newest log, and says what would be lost. After a yes that member is the only one of its cluster from its next start on, with everything on its log; a copy of its directory stays beside it. The other directories are never changed.',
-    'Directories on different machines: look at each with --dry-run, and go on with the highest term, then the highest index. Other members are asked first, at their own URLs and at the given endpoints, so that no cluster that serves is torn apart.',
-    'A member that refuses the login or the certificate lives. Where it cannot be told whether one runs, nothing is done without --end-other-members.',
+    'Reads the data directories of the surviving members, which must be stopped, selects the one with the newest log, and reports what would be lost. After confirmation, that member becomes a single-member cluster at its next start and keeps its whole log. A copy of its directory is saved beside it; the other directories are never changed.',
+    'If the directories are on different machines, inspect each with --dry-run and choose the highest term, then the highest index. The command first probes the other members, at their own URLs and at the given endpoints, so that it does not split a working cluster.',
+    'A member that rejects the login or the certificate counts as running. If it is unclear whether a member is running, nothing is changed without --end-other-members.',
   ],
   examples: [
-    { command: 'cluster rescue /var/lib/etcd --dry-run', about: 'how far its log goes, and what would be lost' },
-    { command: 'cluster rescue /mnt/m1/etcd /mnt/m4/etcd', about: 'the newer of two goes on alone' },
+    { command: 'cluster rescue /var/lib/etcd --dry-run', about: 'shows its last log entry, and what would be lost' },
+    { command: 'cluster rescue /mnt/m1/etcd /mnt/m4/etcd', about: 'recovers from the newer of two directories' },
   ],
   flags: [
-    { name: 'dry-run', type: 'bool', usage: 'only say what would be lost' },
-    { name: 'yes', type: 'bool', usage: 'do not ask' },
+    { name: 'dry-run', type: 'bool', usage: 'only show what would be lost' },
+    { name: 'yes', type: 'bool', usage: 'do not ask for confirmation' },
     {
       name: 'end-other-members',
       type: 'bool',
       usage:
-        'go on although other members may run: those that do end for good, and writes that they alone have are lost',
+        'proceed even if other members may be running: they stop permanently, and writes that only they have are lost',
     },
-    { name: 'timeout', type: 'duration', default: '5s', usage: 'wait so long for a data directory that is in use' },
+    { name: 'timeout', type: 'duration', default: '5s', usage: 'how long to wait for a data directory that is in use' },
     {
       name: 'wal-dir',
       type: 'string',
       value: 'DIR',
-      usage: 'WAL directory of the member, when that lies elsewhere; for one data directory',
+      usage: "the member's WAL directory, if it is outside the data directory; only with a single data directory",
       complete: 'files',
     },
   ],
@@ -68,7 +68,7 @@ export const rescueCommand: CommandSpec = {
     const { flags, args } = inv;
     if (args.length === 0) throw badArgsError('cluster rescue needs the data directories of the members that are left');
     if (args.includes(''))
-      throw badArgsError('cluster rescue: the path of a data directory is empty text; is a variable not set?');
+      throw badArgsError('cluster rescue: the path of a data directory is empty; is a variable not set?');
     const walDir = flags.string('wal-dir');
     if (walDir !== '' && args.length > 1) throw badArgsError('--wal-dir is for one data directory');
     const { format } = await inv.printer();
@@ -89,9 +89,10 @@ export const rescueCommand: CommandSpec = {
       if (process.stdin.isTTY !== true || process.stderr.isTTY !== true)
         throw new CommandError(
           ExitCode.Error,
-          'nothing was done, and nobody is there to ask: --yes says that it is meant',
+          'nothing was done: there is no terminal to ask for confirmation; pass --yes to confirm',
         );
-      if (!(await promptYesNo(`Go on with ${nameOf(newest, newest.memberId)} alone?`))) return 0;
+      if (!(await promptYesNo(`Force a new cluster with ${nameOf(newest, newest.memberId)} as its only member?`)))
+        return 0;
       await checkAgain(inv, walDir, left.found, doubts);
     }
     const own = newest.members.find((m) => m.id === newest.memberId);
@@ -113,7 +114,7 @@ export const rescueCommand: CommandSpec = {
       how: { user: flags.string('user').replace(/:.*/s, ''), certificate: true },
     });
     writeStdout(
-      `\n${newest.dataDir} is ready, and as it was in ${copy}${walDir === '' ? '' : ` and ${copy}.wal`}. Start its member with the flags that it always had.\n` +
+      `\n${newest.dataDir} is ready; its previous state is saved in ${copy}${walDir === '' ? '' : ` and ${copy}.wal`}. Start its member with the flags that it always had.\n` +
         `When it serves, bring up each of the others with an empty data directory; never start them with their old ones:\n\n` +
         `  ${join}\n\n${otherSettingsHint}\n`,
     );
@@ -167,7 +168,7 @@ async function checkAgain(
   if (changed !== undefined)
     throw new CommandError(
       ExitCode.Error,
-      `nothing was done: ${nameOf(changed, changed.memberId)} (${changed.dataDir}) has run while you were asked. Stop it, and give the command again`,
+      `nothing was done: ${nameOf(changed, changed.memberId)} (${changed.dataDir}) was started while this prompt was open. Stop it, and run the command again`,
     );
   const [newest] = found;
   if (newest === undefined) return;
@@ -197,17 +198,17 @@ function checkSameCluster(found: readonly SurvivingMember[]): void {
   for (const [i, s] of found.entries()) {
     if (s.clusterId !== first?.clusterId)
       throw badArgsError(
-        `${s.dataDir} is of cluster ${formatUnpaddedHexId(s.clusterId)}, and ${first?.dataDir} of ${formatUnpaddedHexId(first?.clusterId ?? 0n)}`,
+        `${s.dataDir} belongs to cluster ${formatUnpaddedHexId(s.clusterId)}, and ${first?.dataDir} to ${formatUnpaddedHexId(first?.clusterId ?? 0n)}`,
       );
     const twin = found.slice(0, i).find((o) => o.memberId === s.memberId);
     if (twin !== undefined)
-      throw badArgsError(`${s.dataDir} and ${twin.dataDir} are of the same member: give the newer copy alone`);
+      throw badArgsError(`${s.dataDir} and ${twin.dataDir} belong to the same member: pass only the newer copy`);
   }
   const removed = found.find((s) => s.removed.has(s.memberId));
   if (removed !== undefined)
     throw new CommandError(
       ExitCode.Error,
-      `nothing was done: ${nameOf(removed, removed.memberId)} (${removed.dataDir}) was removed from its cluster, and cannot go on. The others may have later writes: look for their directories first. ` +
+      `nothing was done: ${nameOf(removed, removed.memberId)} (${removed.dataDir}) was removed from its cluster, and cannot be used. The others may have later writes: look for their directories first. ` +
         `If nothing else is left, start a new cluster with its data: tsetcd util snapshot restore ${quoteShellWord(`${removed.dataDir}/member/snap/db`)} --skip-hash-check --data-dir NEW`,
     );
   // Logs can be compared only up to the point where their members were separated.
@@ -217,8 +218,8 @@ function checkSameCluster(found: readonly SurvivingMember[]): void {
         const [own, left] = [nameOf(s, s.memberId), nameOf(other, other.memberId)];
         throw new CommandError(
           ExitCode.Error,
-          `nothing was done: for ${own} (${s.dataDir}), ${left} (${other.dataDir}) is no member any more. ` +
-            `${left} was removed, or ${own} went on alone in an earlier rescue. Each may have writes that the other has not, and only one can go on: give its directory alone. ` +
+          `nothing was done: for ${own} (${s.dataDir}), ${left} (${other.dataDir}) is no longer a member. ` +
+            `${left} was removed, or ${own} was forced into a new cluster by an earlier rescue. Each may have writes that the other lacks, and only one can be kept: pass only its directory. ` +
             `If nothing was written on ${own} since that rescue, give the copy that was kept then (${s.dataDir}.before-rescue, or before-rescue in it) in place of its directory`,
         );
       }
@@ -271,8 +272,8 @@ async function refuseLiveCluster(
     const now = await fetchCurrentMembers(inv, [serving, ...answers.filter(isServing)]);
     const at =
       serving.endpoint === undefined
-        ? `${serving.who} takes part in the cluster, say its peers`
-        : `the cluster has a leader, says ${serving.who} at ${serving.endpoint}`;
+        ? `${serving.who} is active in the cluster, according to its peers`
+        : `the cluster has a leader, according to ${serving.who} at ${serving.endpoint}`;
     const servingIds = [
       ...(now ?? []).map((m) => m.ID),
       ...answers.filter(isServing).flatMap((m) => m.status?.header?.memberId ?? []),
@@ -283,24 +284,24 @@ async function refuseLiveCluster(
     if (wasBootstrappedAgain(newest, now) || (isComparable && (await isLeaderBehind(inv, newest, answers))))
       throw new CommandError(
         ExitCode.Error,
-        `${at}, but it was founded again without the data in ${newest.dataDir}, which may be the only copy. ` +
-          'Stop its members and give this command again to go on with this data: what was written there since is lost. ' +
+        `${at}, but it was bootstrapped again without the data in ${newest.dataDir}, which may be the only copy. ` +
+          'Stop its members and run this command again to continue with this data: what was written there since is lost. ' +
           // An etcd that starts empty beside restored members never gets their data, unless it is added anew.
-          `To go on with theirs, keep ${newest.dataDir}, and replace ${nameOf(newest, newest.memberId)}: tsetcd cluster replace`,
+          `To continue with theirs, keep ${newest.dataDir}, and replace ${nameOf(newest, newest.memberId)}: tsetcd cluster replace`,
       );
     const isOut = now !== undefined && !now.some((m) => isHere(m.ID));
     const alone = found.find(hasLeft);
     if (alone !== undefined)
       throw new CommandError(
         ExitCode.Error,
-        `${at}: nothing is to be rescued. ${rejoinInstructions(inv, alone, isOut)}`,
+        `${at}: there is nothing to rescue. ${rejoinInstructions(inv, alone, isOut)}`,
       );
     throw new CommandError(
       ExitCode.Error,
-      `${at}: nothing is to be rescued. ${
+      `${at}: there is nothing to rescue. ${
         isOut
-          ? `It goes on without ${found.map((s) => nameOf(newest, s.memberId)).join(', ')}: never start that with its old data, let it join with an empty data directory (tsetcd server --join), and keep ${found.map((s) => s.dataDir).join(', ')}. ` +
-            'If the others have lost their data and founded the cluster again, stop them instead, and give this command again'
+          ? `It is running without ${found.map((s) => nameOf(newest, s.memberId)).join(', ')}: never start that with its old data, let it join with an empty data directory (tsetcd server --join), and keep ${found.map((s) => s.dataDir).join(', ')}. ` +
+            'If the others have lost their data and bootstrapped the cluster again, stop them instead, and run this command again'
           : 'Start this member again with its data, or replace it: tsetcd cluster replace'
       }`,
     );
@@ -309,7 +310,7 @@ async function refuseLiveCluster(
   if (running !== undefined)
     throw new CommandError(
       ExitCode.Error,
-      `${running.who} at ${running.endpoint} still runs, and its log may be the newest: stop it, and look at its data directory too`,
+      `${running.who} at ${running.endpoint} still runs, and its log may be the newest: stop it, and include its data directory`,
     );
   const others = known.filter((m) => m.mayLive && !isHere(m.id));
   const doubts = [...others, ...unknownEndpoints.map((s) => ({ who: `somebody at ${s.endpoint}`, why: s.why }))];
@@ -317,7 +318,7 @@ async function refuseLiveCluster(
   if (newest.members.some((m) => !isHere(m.id))) {
     const url = await listenForPeerConnection(newest.members.filter((m) => isHere(m.id)).flatMap((m) => m.peerUrls));
     if (url !== undefined)
-      doubts.push({ who: 'another member', why: `somebody connects to ${url}, where only members look for this one` });
+      doubts.push({ who: 'another member', why: `somebody connects to ${url}, which only other members would do` });
   }
   return doubts.map(({ who, why }) => ({
     who,
@@ -332,14 +333,14 @@ async function refuseLiveCluster(
 function rejoinInstructions({ flags }: CommandInvocation, alone: SurvivingMember, isOut: boolean): string {
   const { dataDir, rescuedFrom: copy } = alone;
   const name = nameOf(alone, alone.memberId);
-  const danger = `Do not start ${name} with ${dataDir}: it was forced to go on alone, and could end the members that serve.`;
+  const danger = `Do not start ${name} with ${dataDir}: it was forced into a new cluster, and could stop the running members.`;
   const back = isOut
     ? `let ${name} join with an empty data directory: tsetcd server --join`
     : `replace ${name}: tsetcd cluster replace`;
   if (copy === undefined || isOut)
     return (
       `${danger} Each side may have writes that the other lacks. ` +
-      `To go on with theirs, keep ${dataDir}, and ${back}. To go on with this data, stop the others first`
+      `To continue with theirs, keep ${dataDir}, and ${back}. To continue with this data, stop the others first`
     );
   return `${danger} Start it with the copy from before the rescue, ${copy}${flags.string('wal-dir') === '' ? '' : ` and ${copy}.wal`}: then no write is lost. Change that in its service's settings, too`;
 }
@@ -412,8 +413,8 @@ function confirmAbandonedMembers(inv: CommandInvocation, doubts: readonly Possib
   throw new CommandError(
     ExitCode.Error,
     `nothing was done: other members may run, and the cluster may serve.\n${doubts.map(({ who, why }) => `  ${who}: ${why}\n`).join('')}` +
-      'Name them with --endpoints as they are reached from here, and give the login and certificates that they want (--user, --cacert, --cert, --key). ' +
-      'Only when it is sure that they are lost: --end-other-members. A member that runs after all ends then for good, with all writes that it alone has.',
+      'Name them with --endpoints as they are reached from here, and give the login and certificates that they require (--user, --cacert, --cert, --key). ' +
+      'Pass --end-other-members only if you are sure that they are lost: a member that is still running then stops permanently, and writes that only it has are lost.',
   );
 }
 
@@ -452,30 +453,30 @@ function formatRescueReport(
       '',
       `${namesOf(here)} are a majority: started with their data at their old addresses they serve, and nothing is lost.`,
     );
-  lines.push('', `Going on with ${name(newest.memberId)} alone:`);
+  lines.push('', `Forcing a new cluster from ${name(newest.memberId)}:`);
   const open = newest.lastIndex - newest.commit;
   lines.push(
     open > 0
-      ? `  Everything on its log is kept, also its end (${entriesText(open)}), of which it did not know yet whether a majority had it.`
-      : '  Everything on its log is kept.',
+      ? `  Its whole log is kept, including the tail (${entriesText(open)}) that was not yet known to be committed.`
+      : '  Its whole log is kept.',
   );
   for (const s of found) {
     const more = beyond.get(s) ?? 0;
     if (s !== newest && more > 0)
       lines.push(
-        `  ${name(s.memberId)} has ${entriesText(more)} of an older term that are lost: no majority ever had them, so nobody was told that they were written.`,
+        `  ${name(s.memberId)} has ${entriesText(more)} of an older term that are lost: they were never committed or acknowledged.`,
       );
   }
   if (gone !== '')
     lines.push(
-      `  Writes that only ${gone} had are lost; how many cannot be told from here.`,
-      '  No answer is no proof: if they serve where this machine does not reach them, two clusters go on, each with its own writes.',
+      `  Writes that only ${gone} had are lost; their number is unknown.`,
+      '  They may only be unreachable from this machine. If so, there will be two clusters, each with its own writes.',
     );
   const dropped = namesOf(newest.members.filter((m) => m.id !== newest.memberId));
   if (dropped !== '')
     lines.push(
-      `  No members any more: ${dropped}. They can join again, with empty data directories.`,
-      '  One member is left then, and none may fail until others have joined.',
+      `  Removed from the cluster: ${dropped}. They can join again, with empty data directories.`,
+      '  The cluster then has one member, and no fault tolerance until others have joined.',
     );
   if (room !== undefined)
     lines.push(

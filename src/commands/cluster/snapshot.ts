@@ -66,9 +66,9 @@ async function saveSnapshot(inv: CommandInvocation, file: string): Promise<strin
 const save: CommandSpec = {
   name: 'save',
   args: '<filename>',
-  summary: 'Save the database of a member to a file',
+  summary: "Save a snapshot of a member's database to a file",
   about: [
-    'Downloads the database of one member into a file, with a checksum at its end. An interrupted download never leaves a file of that name.',
+    "Downloads one member's database to a file and appends a checksum. An interrupted download never leaves a partial file under that name.",
   ],
   examples: [
     { command: 'snapshot save backup.db', about: 'from the one given endpoint' },
@@ -91,7 +91,7 @@ function movedToUtilCommand(name: 'status' | 'restore', summary: string): Comman
     tsetcdOnly: true,
     about: [`The same as \`util snapshot ${name}\`: see its help for the flags.`],
     examples: [
-      { command: `snapshot ${name} backup.db`, about: 'the file of a `snapshot save`' },
+      { command: `snapshot ${name} backup.db`, about: 'a file written by `snapshot save`' },
       { command: `util snapshot ${name} --help`, about: 'all flags' },
     ],
     rawArgs: true,
@@ -102,11 +102,13 @@ function movedToUtilCommand(name: 'status' | 'restore', summary: string): Comman
 export const snapshotCommand: CommandSpec = {
   name: 'snapshot',
   group: 'Cluster maintenance commands',
-  summary: 'Save the database of a member',
-  about: ['A snapshot is the database of one member as a file: a backup, and the start of a new cluster.'],
+  summary: 'Save, inspect and restore snapshots',
+  about: [
+    "A snapshot is a copy of one member's database in a file. It serves as a backup from which a new cluster can be restored.",
+  ],
   commands: [
-    movedToUtilCommand('restore', 'Make a data directory from a snapshot file'),
+    movedToUtilCommand('restore', 'Restore a snapshot file to a new data directory'),
     save,
-    movedToUtilCommand('status', 'Show what is in a snapshot file'),
+    movedToUtilCommand('status', 'Show the status of a snapshot file'),
   ],
 };

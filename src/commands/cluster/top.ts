@@ -13,31 +13,31 @@ export const topCommand: CommandSpec = {
   args: '',
   group: 'Cluster maintenance commands',
   tsetcdOnly: true,
-  summary: 'Watch what the members are busy with',
+  summary: 'Show live member load and the most active keys',
   about: [
-    'Shows each member with its requests by kind, the times of the slowest hundredth of reads, writes and syncs of its log, watchers, database size and lag, and beside them the keys and prefixes that change most. On a terminal it goes on: `q` ends it, `p` halts it and lets it go on. In a pipe, or with --once, it prints what happened within one interval.',
-    'Changes are seen by a watch, which carries their values too: --prefix makes it one of fewer keys. Reads of single keys cannot be seen from outside. Times of reads and writes are told by members from 3.7 on.',
+    "Shows each member's request rates, p99 latency of reads, writes and WAL syncs, watchers, database size and lag, and the keys and prefixes that change most often. On a terminal it refreshes until you press `q`; `p` pauses and resumes. In a pipe, or with --once, it prints one interval.",
+    'Changes are counted with a watch, which also transfers the values; use --prefix to reduce that load. Reads are not counted per key. Read and write latencies require members of version 3.7 or later.',
   ],
   examples: [
     { command: 'top', about: 'all members and all keys' },
     { command: 'top --prefix=registry/ --interval=5s', about: 'changes below a prefix, every five seconds' },
-    { command: 'top --once -w json', about: 'for a program' },
+    { command: 'top --once -w json', about: 'as JSON' },
   ],
   flags: [
-    { name: 'interval', type: 'duration', default: '2s', usage: 'pause between two readings, no less than 500ms' },
-    { name: 'once', type: 'bool', usage: 'print one interval and end, on a terminal too' },
+    { name: 'interval', type: 'duration', default: '2s', usage: 'refresh interval, at least 500ms' },
+    { name: 'once', type: 'bool', usage: 'print one interval and exit, even on a terminal' },
     {
       name: 'prefix',
       type: 'string',
       value: 'PREFIX',
-      usage: 'changes of keys below this prefix only',
+      usage: 'count only changes to keys with this prefix',
       complete: 'keys',
     },
   ],
   async run(inv: CommandInvocation) {
     if (inv.args.length > 0) throw badArgsError('top command accepts no arguments');
     const intervalMs = inv.flags.duration('interval');
-    if (intervalMs < intervalMsMin) throw badArgsError(`--interval is at least ${intervalMsMin}ms`);
+    if (intervalMs < intervalMsMin) throw badArgsError(`--interval must be at least ${intervalMsMin}ms`);
     const { format } = await inv.printer();
     if (format !== 'simple' && format !== 'json')
       throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);

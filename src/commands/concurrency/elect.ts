@@ -41,15 +41,18 @@ export const electCommand: CommandSpec = {
   name: 'elect',
   args: '<election-name> [proposal]',
   group: 'Concurrency commands',
-  summary: 'Take part in an election, or watch one',
+  summary: 'Campaign in or observe a leader election',
   about: [
     'Campaigns with a proposal, prints the key and the proposal once elected, and leads until interrupted. With --listen, prints each leader instead.',
   ],
   examples: [
     { command: 'elect primary host-1', about: 'campaigns as host-1' },
-    { command: 'elect --listen primary', about: 'shows who leads' },
+    { command: 'elect --listen primary', about: 'shows the leader' },
   ],
-  flags: [{ name: 'listen', short: 'l', type: 'bool', usage: 'only watch: print each leader' }, ...outputFlags],
+  flags: [
+    { name: 'listen', short: 'l', type: 'bool', usage: 'observe the election and print each leader' },
+    ...outputFlags,
+  ],
   async run(inv) {
     const [name, proposal] = inv.args;
     if (name === undefined || inv.args.length > 2)

@@ -25,6 +25,6 @@ export async function holdLockUntilStopped(
   const expired = session.lost.aborted || (await isOver().catch(() => true));
   throw new CommandError(
     ExitCode.Error,
-    `${what}${expired ? 'session expired' : 'somebody deleted the key, and another may hold it now'}`,
+    `${what}${expired ? 'session expired' : 'the key was deleted, and another client may hold it now'}`,
   );
 }

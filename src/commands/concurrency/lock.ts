@@ -46,15 +46,15 @@ export const lockCommand: CommandSpec = {
   name: 'lock',
   args: '<name> [-- command [args...]]',
   group: 'Concurrency commands',
-  summary: 'Hold a lock',
+  summary: 'Acquire a distributed lock',
   about: [
-    'Waits for a lock, prints the key that holds it, and keeps it until interrupted; or runs a command while holding it and ends with its exit code.',
-    'The command finds the key in ETCD_LOCK_KEY and its revision, which grows with each owner, in ETCD_LOCK_REV. When the lock is lost, the command is not stopped, and standard error tells: guard its writes by that revision.',
-    'With --try or --timeout, a lock that is not free in time ends with exit code 1, and the command is not run.',
+    'Acquires a lock, prints its key, and holds it until interrupted. If a command is given, runs it while holding the lock and exits with its status.',
+    "The command receives the lock's key in ETCD_LOCK_KEY and a fencing token, which increases with each holder, in ETCD_LOCK_REV. If the lock is lost, a warning is printed but the command keeps running, so guard its writes with the token.",
+    'With --try or --timeout, if the lock is not acquired in time, the command is not run and the exit status is 1.',
   ],
   examples: [
     { command: 'lock backup -- ./backup.sh --full', about: 'one backup at a time' },
-    { command: 'lock backup --try -- ./backup.sh', about: 'not at all while another one runs' },
+    { command: 'lock backup --try -- ./backup.sh', about: 'skips the run if another one holds the lock' },
     { command: 'lock backup', about: 'until interrupted' },
   ],
   flags: [
@@ -65,12 +65,13 @@ export const lockCommand: CommandSpec = {
       usage: 'wait for the lock at most this long, such as 30s',
       tsetcdOnly: true,
     },
-    { name: 'try', type: 'bool', usage: 'do not wait: give up when somebody has the lock', tsetcdOnly: true },
+    { name: 'try', type: 'bool', usage: 'fail immediately if the lock is held', tsetcdOnly: true },
     {
       name: 'ttl',
       type: 'seconds',
       default: '10',
-      usage: 'seconds, or a time such as 5m, after which the lock is free when its holder is gone',
+      usage:
+        'session TTL, in seconds or as a duration such as 5m: the lock is released this long after its holder dies',
     },
   ],
   async run(inv) {

@@ -76,7 +76,7 @@ async function readDesiredKeyValues(names: readonly string[]): Promise<DesiredKe
         if (entry.lease !== 0n)
           throw new CommandError(
             ExitCode.InvalidInput,
-            `${place}: ${quoteIfUnprintable(entry.key)} has a lease, and goes with it: \`import\` takes such keys`,
+            `${place}: ${quoteIfUnprintable(entry.key)} has a lease: use \`import\` for such keys`,
           );
         bytes += entry.key.length + entry.value.length;
         if (bytes > bytesMax)
@@ -116,7 +116,7 @@ async function refusePruningSkippedFiles(
     const lost = await findKey(name, (key) => hasPrefix(key, prefix) && !known.has(asBuffer(key).toString('latin1')));
     if (lost !== undefined)
       throw badArgsError(
-        `${lost.place}: --prune would delete ${quoteIfUnprintable(lost.key)}: such a file is not read with its folder, name it with -f too`,
+        `${lost.place}: --prune would delete ${quoteIfUnprintable(lost.key)}: this type of file is not read with its directory, so name it with -f too`,
       );
   }
 }
@@ -182,10 +182,10 @@ export const applyCommand: CommandSpec = {
   args: '',
   group: 'Key-value commands',
   tsetcdOnly: true,
-  summary: 'Bring keys to what files say',
+  summary: 'Make keys match the contents of files',
   about: [
-    'Reads the pairs of files, or of all .yaml, .json, .jsonl and .env files of a folder, and writes those that are not yet as the files have them. What is there already gets no new revision, so that it can be run again and again, after an interruption too.',
-    'The files are those that `import` takes; CSV files of a folder are only read when they are named themselves. With --prune, keys below a prefix that stand in no file are deleted; on a terminal it says first what it would do, and asks.',
+    'Reads key-value pairs from files, or from all .yaml, .json, .jsonl and .env files in a directory, and writes those that differ. Unchanged keys get no new revision, so the command is safe to repeat, also after an interruption.',
+    'It accepts the same formats as `import`; CSV files are read only if named explicitly. With --prune, keys under a prefix that appear in no file are deleted; on a terminal it shows the plan and asks first.',
   ],
   examples: [
     { command: 'apply -f config/ --dry-run', about: 'which keys would be created (+) or changed (~)' },
@@ -198,14 +198,14 @@ export const applyCommand: CommandSpec = {
       short: 'f',
       type: 'strings',
       value: 'FILE|DIR',
-      usage: 'files or folders to read; - for standard input',
+      usage: 'files or directories to read; - for standard input',
       complete: 'files',
     },
     {
       name: 'prune',
       type: 'string',
       value: 'PREFIX',
-      usage: 'delete the keys with this prefix that stand in no file',
+      usage: 'delete the keys with this prefix that appear in no file',
       complete: 'keys',
     },
   ],
@@ -222,7 +222,7 @@ export const applyCommand: CommandSpec = {
     // With a wrong folder, --prune would delete everything below the prefix.
     if (prefix !== undefined && !wanted.some(({ key }) => hasPrefix(key, prefix)))
       throw badArgsError(
-        `no key of the files begins with ${quoteIfUnprintable(prefix)}: --prune would delete all that do; \`del --prefix\` does that`,
+        `no key of the files begins with ${quoteIfUnprintable(prefix)}: --prune would delete every key with that prefix; use \`del --prefix\` for that`,
       );
     if (prefix !== undefined) await refusePruningSkippedFiles(given, names, wanted, prefix);
     await confirmAndApplyPlan(inv, planChanges(inv, wanted, prefix), prefix === undefined ? 'usual' : 'large');

@@ -26,8 +26,8 @@ async function run(inv: CommandInvocation, name: string, move: boolean): Promise
 
 const flags = [
   ...confirmationFlags,
-  { name: 'one', type: 'bool', usage: 'this key alone, not those that begin with it' },
-  { name: 'overwrite', type: 'bool', usage: 'change keys that are there with another value, or under another lease' },
+  { name: 'one', type: 'bool', usage: 'treat the arguments as single keys, not prefixes' },
+  { name: 'overwrite', type: 'bool', usage: 'overwrite existing keys that have a different value or lease' },
 ] as const;
 
 export const copyCommand: CommandSpec = {
@@ -37,12 +37,12 @@ export const copyCommand: CommandSpec = {
   tsetcdOnly: true,
   summary: 'Copy keys to another prefix',
   about: [
-    'Copies every key that begins with the first prefix to the same name below the second. Leases stay: a copy goes when its original does.',
-    'What was interrupted is finished by running it again.',
+    'Copies every key with the first prefix to the same name under the second. A copy is attached to the same lease as its original.',
+    'If the command is interrupted, run it again to finish.',
   ],
   examples: [
     { command: 'copy config/live/ config/test/', about: 'all keys below it' },
-    { command: 'copy config/live/ config/test/ --dry-run', about: 'only say which' },
+    { command: 'copy config/live/ config/test/ --dry-run', about: 'only lists the keys' },
   ],
   flags,
   complete: ['keys', 'keys'],
@@ -56,8 +56,8 @@ export const renameCommand: CommandSpec = {
   tsetcdOnly: true,
   summary: 'Move keys to another prefix',
   about: [
-    'Moves every key that begins with the first prefix to the same name below the second. Each key is written under its new name and deleted under the old one at once: it is never gone, and never there twice.',
-    'What was interrupted is finished by running it again.',
+    'Moves every key with the first prefix to the same name under the second. Each key is moved atomically: it is never missing and never exists under both names.',
+    'If the command is interrupted, run it again to finish.',
   ],
   examples: [
     { command: 'rename services/old/ services/new/', about: 'all keys below it' },

@@ -118,7 +118,7 @@ async function parseDiffSides(inv: CommandInvocation): Promise<readonly [DiffSid
   const other = endpoints.length === 0 ? client : new Client({ ...(await clientOptionsFromFlags(flags)), endpoints });
   const revision = (name: string): number => {
     const value = flags.int(name);
-    if (value < 0) throw badArgsError(`--${name} is a revision, or 0 for the newest`);
+    if (value < 0) throw badArgsError(`--${name} must be a revision, or 0 for the newest`);
     return value;
   };
   return [
@@ -134,9 +134,9 @@ export const diffCommand: CommandSpec = {
   tsetcdOnly: true,
   summary: 'Compare prefixes, revisions or clusters',
   about: [
-    'Compares the keys with a prefix, or all of them, with those with another prefix, as of another revision, or of another cluster, and prints what differs: `-` for keys that are only on the first side, `+` for those that are only on the second, `~` for those with another value, and the values below.',
-    'Both sides are read in order and at one revision each, however large they are. Exit code 0 says that there is no difference, 1 that there are some, and any other that something failed, which standard error tells.',
-    'With --decode, what values say is compared, and only the lines that differ are shown: JSON that is written in another way is no difference.',
+    'Compares the keys under a prefix, or all keys, with another prefix, revision or cluster. It prints `-` for keys only on the first side, `+` for keys only on the second, and `~` for keys whose values differ, followed by the values.',
+    'Each side is streamed at a single revision, so its size is not limited. The exit status is 0 if the sides are equal, 1 if they differ, and any other value on an error.',
+    'With --decode, decoded values are compared and only the differing lines are shown, so JSON formatting is ignored.',
     'With `-w json` or `-w jsonl`, each difference is one line of JSON; `-w yaml`, --jsonpath and --template work on each of these. With `-w csv`, `-w grid` or --columns, each side of a difference is a row.',
   ],
   examples: [
@@ -148,12 +148,12 @@ export const diffCommand: CommandSpec = {
     },
   ],
   flags: [
-    { name: 'keys-only', type: 'bool', usage: 'keys without their values' },
+    { name: 'keys-only', type: 'bool', usage: 'print keys without their values' },
     {
       name: 'other-endpoints',
       type: 'strings',
       value: 'LIST',
-      usage: 'members of the cluster to compare with; the same credentials are used',
+      usage: 'endpoints of the cluster to compare with; the same credentials are used',
     },
     { name: 'other-rev', type: 'int', usage: 'revision of the second side; 0 for the newest' },
     { name: 'rev', type: 'int', usage: 'revision of the first side; 0 for the newest' },

@@ -92,25 +92,25 @@ export const duCommand: CommandSpec = {
   args: '[prefix]',
   group: 'Key-value commands',
   tsetcdOnly: true,
-  summary: 'Show where the bytes are',
+  summary: 'Show storage use by prefix',
   about: [
-    'Shows the bytes of each folder below a prefix, names and values: as the store has them now, with all versions that were not compacted yet, and the number of keys. The largest come first.',
-    `The whole history is read for it; --now leaves that out. Reading a long history blocks the writes of an etcd, so there more than ${etcdHistoryRevisionsMax} revisions are read only with --history.`,
+    'Shows the size of the keys and values under each sub-prefix, largest first: the current size, the size including all uncompacted versions, and the number of keys.',
+    `This reads the whole history, unless you pass --now. Reading a long history blocks writes on etcd, so there more than ${etcdHistoryRevisionsMax} revisions are read only with --history.`,
   ],
   examples: [
-    { command: 'du', about: 'the whole store by its first folders' },
-    { command: 'du registry/ --depth=2 -w json', about: 'two levels deep, for a program' },
+    { command: 'du', about: 'the whole store, by top-level prefix' },
+    { command: 'du registry/ --depth=2 -w json', about: 'two levels deep, as JSON' },
   ],
   flags: [
     { name: 'depth', type: 'int', default: '1', usage: 'levels below the prefix' },
     { name: 'history', type: 'bool', usage: 'read older versions even from an etcd with a long history' },
-    { name: 'now', type: 'bool', usage: 'without older versions' },
+    { name: 'now', type: 'bool', usage: 'do not count older versions' },
   ],
   complete: ['keys'],
   async run(inv) {
     if (inv.args.length > 1) throw badArgsError('du command accepts at most one prefix');
     const depth = inv.flags.int('depth');
-    if (depth < 1) throw badArgsError('--depth is at least 1');
+    if (depth < 1) throw badArgsError('--depth must be at least 1');
     if (inv.flags.bool('now') && inv.flags.bool('history'))
       throw badArgsError('--now and --history cannot be used together');
     const { format } = await inv.printer();

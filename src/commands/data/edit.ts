@@ -49,7 +49,7 @@ async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Arr
       child.on('close', (code, signal) => resolve(signal === null ? `exit code ${code}` : signal));
     });
     if (ended !== 'exit code 0')
-      throw new CommandError(ExitCode.Error, `nothing was written: the editor ended with ${ended}`);
+      throw new CommandError(ExitCode.Error, `nothing was written: the editor exited with ${ended}`);
   } finally {
     process.off('SIGINT', ignored);
   }
@@ -67,7 +67,7 @@ function parseEditedValue(changed: Uint8Array, before: Uint8Array, form: Editabl
   if (form === undefined) return stripAddedFinalNewline(before, changed);
   const refused = (why: string): CommandError => new CommandError(ExitCode.Error, `nothing was written: ${why}`);
   if (form.readOnly !== undefined) throw refused(form.readOnly);
-  if (!isUtf8(changed)) throw refused('your text is no UTF-8');
+  if (!isUtf8(changed)) throw refused('your text is not valid UTF-8');
   try {
     return form.bytesOf(utf8Text(changed));
   } catch (error) {
@@ -82,17 +82,17 @@ export const editCommand: CommandSpec = {
   tsetcdOnly: true,
   summary: 'Change a value in your editor',
   about: [
-    'Opens the value in the program that VISUAL or EDITOR names, else in vi, and writes it back when it was changed. A key that is not there is created. A value without a line end at its end gets none from the editor.',
-    'When somebody else has written the key meanwhile, or the editor fails, nothing is written; your text stays in a file whose name is told.',
-    'With --decode you edit what the value says: JSON of one line gets lines and is one line again, MessagePack is shown as JSON. What is no JSON or YAML any more is not written. Protobuf, and objects of Kubernetes, can be looked at but not changed.',
+    "Opens the value in VISUAL, EDITOR or the system's default editor, and writes it back if you changed it. A missing key is created. If the value had no trailing newline, the one that the editor adds is removed.",
+    'If another client changes the key in the meantime, or the editor fails, nothing is written; your text is kept in a file whose path is printed.',
+    'With --decode you edit the decoded value: single-line JSON is pretty-printed and compacted again on save, and MessagePack is shown as JSON. Invalid JSON or YAML is not written. Protobuf and Kubernetes objects are read-only.',
   ],
   examples: [
-    { command: 'edit config/app.yaml', about: 'the file has the same ending, for colours' },
+    { command: 'edit config/app.yaml', about: 'the temporary file has the same extension, for syntax highlighting' },
     {
       command: 'EDITOR="code --wait" tsetcd edit config/app.yaml',
-      about: 'an editor with a window has to be waited for',
+      about: 'a graphical editor must be told to wait',
     },
-    { command: 'edit config/app --decode=json', about: 'JSON of one line, with a line for each item' },
+    { command: 'edit config/app --decode=json', about: 'pretty-prints single-line JSON for editing' },
   ],
   flags: decodeFlags,
   complete: ['keys'],

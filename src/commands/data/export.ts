@@ -142,14 +142,14 @@ export const exportCommand: CommandSpec = {
   args: '[prefix]',
   group: 'Key-value commands',
   tsetcdOnly: true,
-  summary: 'Write keys as JSON lines or YAML',
+  summary: 'Export keys as JSON Lines or YAML',
   about: [
-    'Writes the keys with a prefix, or all of them, as they were at one revision, for `import`, version control or other programs. Keys and values are text where they are valid UTF-8, else base64; a pair with a lease says which, and for how many seconds that was granted.',
-    'The first line names prefix and revision, the last one tells a whole file from one that was cut off. A file given by --output appears under its name only when it is whole.',
-    'This is no backup of a cluster: users, roles and history are in a `snapshot save`.',
+    'Exports the keys under a prefix, or all keys, at one revision, for `import`, version control or other programs. Keys and values are written as text if they are valid UTF-8, and otherwise as base64. Keys with a lease include its ID and granted TTL.',
+    'The first line records the prefix and revision, and an end marker reveals a truncated file. With --output, the file appears only once it is complete.',
+    'An export is not a cluster backup: it omits users, roles and history. Use `backup run` or `snapshot save` for that.',
   ],
   examples: [
-    { command: 'export config/ --output=config.jsonl', about: 'what lies below config/, one JSON object a line' },
+    { command: 'export config/ --output=config.jsonl', about: 'the keys under config/, one JSON object per line' },
     { command: 'export config/ --format=yaml --rev=1000', about: 'as YAML, as it was at revision 1000' },
   ],
   flags: [

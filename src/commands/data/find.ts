@@ -28,8 +28,8 @@ export const findKeysCommand: CommandSpec = {
   tsetcdOnly: true,
   summary: 'Find keys by name, value or size',
   about: [
-    'Prints the names of the keys for which all that is asked holds. In a pattern `?` is one character, `*` any number without a slash, `**` any at all, `[a-z]` one of a set. A pattern with a slash is for the whole name, one without is for its last part too.',
-    'Values are read in parts, as of one revision, so that a search may go through a large store.',
+    'Prints the keys that match all given conditions. In a pattern, `?` matches one character, `*` any characters except a slash, `**` any characters, and `[a-z]` one of a set. A pattern with a slash must match the whole key; one without may also match its last segment.',
+    'Keys are read in pages at a single revision, so large stores can be searched.',
   ],
   examples: [
     { command: "find --name='services/*/port'", about: 'by a pattern for the whole name' },
@@ -38,9 +38,14 @@ export const findKeysCommand: CommandSpec = {
     { command: 'find --larger=100k', about: 'what makes the store large' },
   ],
   flags: [
-    { name: 'larger', type: 'string', value: 'SIZE', usage: 'whose value has more bytes, such as 100k' },
-    { name: 'name', type: 'string', value: 'PATTERN', usage: 'whose name matches this, or its last part' },
-    { name: 'value', type: 'string', value: 'TEXT', usage: 'whose value contains this' },
+    { name: 'larger', type: 'string', value: 'SIZE', usage: 'match values larger than this size, such as 100k' },
+    {
+      name: 'name',
+      type: 'string',
+      value: 'PATTERN',
+      usage: 'match keys whose name or last segment matches this pattern',
+    },
+    { name: 'value', type: 'string', value: 'TEXT', usage: 'match values that contain this text' },
   ],
   complete: ['keys'],
   async run(inv) {

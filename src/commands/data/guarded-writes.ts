@@ -23,7 +23,7 @@ export class RevisionGuardedWriter extends Writes {
     } catch (error) {
       if (this.unanswered > 0)
         writeStderr(
-          `No answer came for the last ${pluralizeCount(this.unanswered, 'key')}: they may be written or not.\n`,
+          `No answer came for the last ${pluralizeCount(this.unanswered, 'key')}: they may or may not have been written.\n`,
         );
       throw error;
     }

@@ -98,7 +98,7 @@ async function readHistoryFromCluster(
   const steps = limit > 0 ? found.changes.slice(-limit) : found.changes;
   if (limit <= 0 && found.more)
     writeStderr(
-      `only the newest ${steps.length} changes are shown: reading more blocks the writes of an etcd; --limit=0 reads all\n`,
+      `only the newest ${steps.length} changes are shown: reading more blocks writes on etcd; --limit=0 reads all\n`,
     );
   if (found.compacted > 0 && process.stderr.isTTY === true)
     writeStderr(
@@ -128,16 +128,16 @@ export const historyCommand: CommandSpec = {
   args: '<key>',
   group: 'Key-value commands',
   tsetcdOnly: true,
-  summary: 'Show what a key was',
+  summary: 'Show the history of a key',
   about: [
-    'Shows each change of a key that the store still has, the oldest first: revision, put or delete, version and value. What was compacted is gone; the pair as compaction left it is shown.',
-    'On a terminal, or with --times, it also shows when (UTC) and as which user each was written. Members of tsetcd know that, an etcd does not. A deletion has no user if the lease of the key expired, or root revoked it.',
-    `From an etcd, at most the newest ${etcdHistoryRevisionsMax} changes are read unless --limit or --from-rev is given.`,
-    'With --from it reads backups instead of the cluster, and so goes behind compactions. Times are then those of `backup run --continuous`, for an etcd too.',
+    'Shows each change to a key since the last compaction, oldest first: revision, put or delete, version and value. The version that was current at the compaction is included.',
+    "On a terminal, or with --times, it also shows the time (UTC) and user of each change. Only tsetcd members record these. A deletion has no user if the key's lease expired or was revoked by root.",
+    `From etcd, at most the newest ${etcdHistoryRevisionsMax} changes are read unless --limit or --from-rev is given.`,
+    'With --from it reads backups instead of the cluster, so it also shows compacted changes. Times are then those recorded by `backup run --continuous`, even for etcd.',
     'With `-w jsonl` each change is one line of JSON; `-w yaml`, --jsonpath and --template work on each of these. `-w grid`, `-w csv` and --columns print a row per change.',
   ],
   examples: [
-    { command: 'history config/app', about: 'all that is known' },
+    { command: 'history config/app', about: 'the whole history' },
     { command: 'history config/app --from=/mnt/backups', about: 'also what was compacted, from a continuous backup' },
     { command: 'history config/app --from-rev=1000 -w jsonl --utf8', about: 'as JSON lines, from revision 1000 on' },
   ],
@@ -146,11 +146,15 @@ export const historyCommand: CommandSpec = {
       name: 'backup',
       type: 'string',
       value: 'NAME',
-      usage: 'with --from: the history to which this backup belongs, such as that of a cluster before it was restored',
+      usage: 'with --from: read the cluster history that this backup belongs to, such as the one before a restore',
     },
-    { name: 'from-rev', type: 'int', usage: 'begin at this revision' },
-    { name: 'limit', type: 'int', usage: 'only the newest so many changes; 0 for all' },
-    { name: 'times', type: 'bool', usage: 'show when and by whom, also where the output is no terminal' },
+    { name: 'from-rev', type: 'int', usage: 'start at this revision' },
+    { name: 'limit', type: 'int', usage: 'show only this many of the newest changes; 0 shows all' },
+    {
+      name: 'times',
+      type: 'bool',
+      usage: 'show the time and user of each change, even if the output is not a terminal',
+    },
     { name: 'to-rev', type: 'int', usage: 'end at this revision; 0 for the newest' },
     ...outputFlags,
   ]),
@@ -161,7 +165,7 @@ export const historyCommand: CommandSpec = {
       throw badArgsError('history command needs one key');
     for (const flag of ['backup', 'cluster-id'])
       if (inv.flags.given(flag) && !inv.flags.given('from'))
-        throw badArgsError(`--${flag} needs --from, the place of the backups`);
+        throw badArgsError(`--${flag} needs --from, the backup location`);
     const printer = await inv.printer();
     const { format, options } = printer;
     const isGrid = format === 'grid' && options.pairColumns === undefined;

@@ -136,7 +136,7 @@ class LeaseRemapper {
 function parseImportSettings(inv: CommandInvocation, prefix: Uint8Array | undefined): ImportSettings {
   const leases = inv.flags.string('leases');
   if (leases !== 'new' && leases !== 'none' && leases !== 'skip')
-    throw new CommandError(ExitCode.BadFeature, `unknown treatment of leases ${leases}: new, none or skip`);
+    throw new CommandError(ExitCode.BadFeature, `unknown --leases mode ${leases}: new, none or skip`);
   const overwrite = inv.flags.bool('overwrite');
   const skipExisting = inv.flags.bool('skip-existing');
   if (overwrite && skipExisting)
@@ -202,18 +202,18 @@ export const importCommand: CommandSpec = {
   args: '[file]',
   group: 'Key-value commands',
   tsetcdOnly: true,
-  summary: 'Write keys from a file of export',
+  summary: 'Import keys from JSON, YAML, CSV or .env files',
   about: [
-    'Writes the pairs of a file that `export` made, or that was written by hand in its manner: JSON lines or YAML, from a file or from standard input.',
-    'Files of other programs are read as they are: plain maps of keys to values in JSON or YAML, `NAME=value` lines, CSV with the columns key and value, answers of `etcdctl get -w json`, `consul kv export`, and ConfigMaps and Secrets of Kubernetes.',
-    'Values are taken as they are written: `1.10` and `0012` need no quotes. A field that is misspelt, a pair without a value, a YAML tag such as `!secret` and a key that comes twice are refused with their line.',
-    'First a plan is made and printed: which keys would be created, changed, or are there already as they should be. A key that exists with another value is in the way, and then nothing is written unless --overwrite or --skip-existing says what to do. What is written is this plan: a key that somebody else changes after it is left alone and reported.',
-    'An import that was interrupted is taken up by running it again: what is there already counts as unchanged. Pairs with a lease get a new one of the same number of seconds, one for each lease of the file; nobody renews it unless you do.',
+    'Imports key-value pairs in the format of `export` (JSON Lines or YAML), from a file or from standard input.',
+    'It also reads plain JSON or YAML maps, `NAME=value` lines, CSV with the columns key and value, the output of `etcdctl get -w json` and `consul kv export`, and Kubernetes ConfigMaps and Secrets.',
+    'Values are taken literally: `1.10` and `0012` need no quotes. A misspelled field, a missing value, a YAML tag such as `!secret` or a duplicate key is an error, reported with its line number.',
+    'It first prints a plan: which keys would be created, changed or left unchanged. An existing key with a different value is a conflict, and nothing is written unless you pass --overwrite or --skip-existing. A key that another client changes after the plan is made is skipped and reported.',
+    'To resume an interrupted import, run it again. Each lease in the file is replaced by a new lease with the same TTL, which is not renewed automatically.',
   ],
   examples: [
     {
       command: 'import config.jsonl --dry-run',
-      about: 'shows the plan, key by key (+ create, ~ change, ! in the way)',
+      about: 'shows the plan, key by key (+ create, ~ change, ! conflict)',
     },
     { command: 'import config.jsonl --to=copy/ --overwrite', about: 'under another prefix than it was exported from' },
   ],
@@ -224,16 +224,16 @@ export const importCommand: CommandSpec = {
       type: 'string',
       default: 'new',
       value: 'HOW',
-      usage: 'pairs with a lease: new (under a new lease), none (without one), skip (leave them out)',
+      usage: 'how to import keys that have a lease: new (grant a new lease), none (without a lease) or skip',
       complete: ['new', 'none', 'skip'],
     },
     {
       name: 'overwrite',
       type: 'bool',
-      usage: 'change keys that exist with another value, or with a lease that the file does not have',
+      usage: 'overwrite existing keys that have a different value, or a lease that the file does not have',
     },
-    { name: 'skip-existing', type: 'bool', usage: 'leave keys alone that exist with another value' },
-    { name: 'to', type: 'string', value: 'PREFIX', usage: 'prefix instead of the exported one' },
+    { name: 'skip-existing', type: 'bool', usage: 'skip existing keys that have a different value' },
+    { name: 'to', type: 'string', value: 'PREFIX', usage: 'replace the exported prefix with this one' },
   ],
   complete: ['files'],
   async run(inv) {
@@ -251,7 +251,7 @@ export const importCommand: CommandSpec = {
           job.inTheWay.list();
           throw new CommandError(
             ExitCode.Error,
-            `${pluralizeCount(blocked, 'key')} in the way with another value, so nothing was written: --overwrite changes them, --skip-existing leaves them`,
+            `${pluralizeCount(blocked, 'key')} with a conflicting value, so nothing was written: --overwrite changes them, --skip-existing leaves them`,
           );
         }
         const question = await requiredConfirmationPrompt(inv);

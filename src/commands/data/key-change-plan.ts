@@ -49,7 +49,7 @@ export class KeyChangePlan {
       this.#fd ??= this.#openFile();
       for (const bytes of [length, body]) for (let at = 0; at < bytes.length;) at += writeSync(this.#fd, bytes, at);
     } catch (error) {
-      throw new CommandError(ExitCode.IO, `nothing was written: no room for the plan: ${formatIoError(error)}`);
+      throw new CommandError(ExitCode.IO, `nothing was written: no space left for the plan: ${formatIoError(error)}`);
     }
   }
 

@@ -42,10 +42,10 @@ export const rollbackCommand: CommandSpec = {
   args: '<prefix>',
   group: 'Key-value commands',
   tsetcdOnly: true,
-  summary: 'Bring keys back to what they were',
+  summary: 'Roll keys back to an earlier revision or time',
   about: [
-    'Writes the keys with a prefix as they were at an earlier revision or time, and deletes those that were not there yet, as new revisions: nothing of the history is lost. It reaches back to the last compaction. Each key gets the lease that it had, or none; a deleted key whose lease has expired is left out. Keys of locks and elections are never changed. Times are known to members of tsetcd, not to an etcd.',
-    'On a terminal it first says what it would change, and asks; --yes leaves that out. What was interrupted is finished by running it again.',
+    'Restores the keys under a prefix to their state at an earlier revision or time, and deletes keys that were created since. The changes are new revisions, so no history is lost. It can go back as far as the last compaction. Each key gets the lease that it had; a deleted key whose lease has expired is skipped. Lock and election keys are never changed. Only tsetcd members record times.',
+    'On a terminal it shows the plan and asks for confirmation, unless you pass --yes. If it is interrupted, run it again to finish.',
   ],
   examples: [
     { command: 'rollback config/ --to=1000 --dry-run', about: 'what would change' },
@@ -75,11 +75,11 @@ export const undeleteCommand: CommandSpec = {
   args: '<key>',
   group: 'Key-value commands',
   tsetcdOnly: true,
-  summary: 'Bring a deleted key back',
-  about: ['Writes the last value that a deleted key had, as long as the history still has it.'],
+  summary: 'Restore a deleted key',
+  about: ['Restores the last value of a deleted key, unless that revision has been compacted.'],
   examples: [
     { command: 'undelete config/app', about: 'as it was before it was deleted' },
-    { command: 'history config/app', about: 'what there is to go back to' },
+    { command: 'history config/app', about: 'shows the earlier values' },
   ],
   complete: ['keys'],
   async run(inv) {
@@ -89,9 +89,10 @@ export const undeleteCommand: CommandSpec = {
     const key = argumentToBytes(name);
     const last = await readKeyHistory(await inv.client(), key, { limit: 2, timeoutMs: inv.commandTimeoutMs });
     const newest = last.changes.at(-1);
-    if (newest !== undefined && !newest.deleted) throw new CommandError(ExitCode.Error, 'the key is there');
+    if (newest !== undefined && !newest.deleted) throw new CommandError(ExitCode.Error, 'the key exists');
     const before = last.changes.findLast((c) => !c.deleted);
-    if (before === undefined) throw new CommandError(ExitCode.Error, 'the history has no value of this key any more');
+    if (before === undefined)
+      throw new CommandError(ExitCode.Error, 'the history no longer contains a value for this key');
     if (isLockKey(before.kv))
       throw new CommandError(
         ExitCode.Error,

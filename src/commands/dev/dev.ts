@@ -7,9 +7,9 @@ const portMax = 65_535;
 export const devCommand: CommandSpec = {
   name: 'dev',
   args: '',
-  group: 'Other programs in this one',
+  group: 'Server and tool commands',
   tsetcdOnly: true,
-  summary: 'Run a throw-away cluster on this machine',
+  summary: 'Run a temporary local cluster',
   about: [
     'Starts a cluster on 127.0.0.1, without TLS or users, and prints how to connect. Ctrl-C stops it and deletes its data. Each member is a process of its own, so you can kill one and watch the others continue. If `dev` itself gets SIGKILL, the members keep running: stop them by the printed process IDs.',
     'The first member listens for clients on --port and for peers on the next port; the other members and the proxy follow. Without --port and --dir, free ports are chosen if those from 2379 on are taken.',

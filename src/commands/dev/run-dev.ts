@@ -181,7 +181,7 @@ class DevCluster {
       ...(members < 3
         ? []
         : [`Kill a member and see the others continue: kill -9 ${this.#members[0]?.child.process.pid}`]),
-      `Ctrl-C ends all of them and ${dir === undefined ? 'deletes' : 'keeps'} the data.`,
+      `Ctrl-C stops all of them and ${dir === undefined ? 'deletes' : 'keeps'} the data.`,
       '',
     ].join('\n');
   }

@@ -10,13 +10,13 @@ export const compactionCommand: CommandSpec = {
   name: 'compaction',
   args: '<revision>',
   group: 'Key-value commands',
-  summary: 'Forget history below a revision',
+  summary: 'Compact the history before a revision',
   about: [
-    'Forgets what keys were before a revision, so that the space can be used again. Reads and watches at older revisions fail from then on.',
-    'With --physical the command waits until the old revisions are gone from the database.',
+    'Discards key versions older than a revision, so that their space can be reused. Reads and watches at older revisions then fail.',
+    'With --physical the command waits until the old revisions are removed from the database.',
   ],
   examples: [
-    { command: 'compaction 1000', about: 'forget what was before revision 1000' },
+    { command: 'compaction 1000', about: 'discard the history before revision 1000' },
     { command: 'compaction --physical 1000', about: 'the same, waiting until it is done' },
   ],
   flags: [
@@ -31,7 +31,7 @@ export const compactionCommand: CommandSpec = {
     );
     const look = async (): Promise<ActionPreview> => {
       const { header } = await inv.call(KV.range, { key: new Uint8Array(1), countOnly: true });
-      return { deed: `forget history before revision ${revision}; the newest is ${header?.revision ?? 0}` };
+      return { deed: `compact the history before revision ${revision}; the newest is ${header?.revision ?? 0}` };
     };
     if (!(await confirmWithPreview(inv, look))) return;
     // Removing the old rows may take longer than the normal timeout.

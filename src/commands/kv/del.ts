@@ -65,7 +65,7 @@ async function deleteIfUnmodified(
   if (answer !== undefined) return answer;
   throw new CommandError(
     ExitCode.Error,
-    'nothing was deleted: somebody has written there since you were asked. Run the command again',
+    'nothing was deleted: the keys changed while the prompt was open. Run the command again',
   );
 }
 
@@ -75,19 +75,19 @@ export const delCommand: CommandSpec = {
   group: 'Key-value commands',
   summary: 'Delete a key, or a range of keys',
   about: [
-    'Deletes one key, the keys in [key, range_end), all keys with a prefix, or all keys from one on, as one revision; prints how many there were.',
-    'A range given by two keys waits two seconds first, so that a mistake can be interrupted; --range says that it is meant.',
+    'Atomically deletes one key, the range [key, range_end), all keys with a prefix, or all keys starting from a key, and prints the number of deleted keys.',
+    'A range given as two keys is deleted after a two-second delay, so that you can interrupt a mistake; --range skips the delay.',
   ],
   examples: [
     { command: 'del greeting', about: 'one key' },
-    { command: 'del sessions/ --prefix --dry-run', about: 'says how many keys, and which, without deleting' },
+    { command: 'del sessions/ --prefix --dry-run', about: 'lists the keys without deleting them' },
   ],
   flags: [
-    { name: 'from-key', type: 'bool', usage: 'all keys from the given one on, by bytes' },
+    { name: 'from-key', type: 'bool', usage: 'all keys greater than or equal to the given key, in byte order' },
     ifRevisionFlag,
-    { name: 'prefix', type: 'bool', usage: 'all keys that begin with the given one' },
-    { name: 'prev-kv', type: 'bool', usage: 'print the deleted pairs' },
-    { name: 'range', type: 'bool', usage: 'delete a range without the pause of two seconds' },
+    { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
+    { name: 'prev-kv', type: 'bool', usage: 'print the deleted key-value pairs' },
+    { name: 'range', type: 'bool', usage: 'delete a range without the two-second delay' },
     ...confirmationFlags,
     ...outputFlags,
   ],
@@ -112,7 +112,7 @@ export const delCommand: CommandSpec = {
       inv.print('del', answer);
       if (answer.deleted === 0) await explainNoMatch(inv);
     } else {
-      if (!one) throw badArgsError('--if-rev is about one key');
+      if (!one) throw badArgsError('--if-rev applies to a single key');
       const { responses } = await writeIfUnchanged(inv, request.key ?? new Uint8Array(0), inv.flags.int('if-rev'), {
         requestDeleteRange: request,
       });

@@ -155,19 +155,19 @@ export const getCommand: CommandSpec = {
   group: 'Key-value commands',
   summary: 'Read a key, or a range of keys',
   about: [
-    'Prints the pairs of one key, of the keys in [key, range_end), of all keys with a prefix, or of all keys from one on: the key on one line, its value on the next. With --prefix and no key, tsetcd prints all keys.',
+    'Prints one key, the range [key, range_end), all keys with a prefix, or all keys starting from a key. Each key is followed by its value on the next line. With --prefix and no key, tsetcd prints all keys.',
     'A read is linearizable unless --consistency=s: it sees every write that was acknowledged before it began.',
-    'With --decode values are shown by what they say: objects of Kubernetes, MessagePack, CBOR and protobuf (with --proto-file) as YAML, JSON with a line for each item, and in the JSON and YAML formats all of them as parts of the answer. In CSV an apostrophe stands before what a spreadsheet would run, and `base64:` before bytes that are no text.',
-    'A --jsonpath or --template works on what `-w json --utf8` prints. Templates know fields, variables, if, with, range, and, or, not, eq, ne, lt, le, gt, ge, len, index, print, println, printf, json, base64decode and exists. What one path or range over .kvs says of each key is printed as they come; for anything else the keys must fit into memory.',
+    'With --decode, Kubernetes objects, MessagePack, CBOR and protobuf (with --proto-file) are shown as YAML, and JSON is pretty-printed. In the JSON and YAML output formats, decoded values are embedded in the response. In CSV, an apostrophe precedes cells that a spreadsheet would run as formulas, and `base64:` precedes binary data.',
+    '--jsonpath and --template apply to the output of `-w json --utf8`. Templates support fields, variables, if, with, range, and, or, not, eq, ne, lt, le, gt, ge, len, index, print, println, printf, json, base64decode and exists. A single path or range over .kvs is streamed; for other expressions, the keys must fit in memory.',
   ],
   examples: [
     { command: 'get config/ --prefix --keys-only', about: 'names of all keys below config/' },
     { command: 'get greeting --rev=5 -w json', about: 'the key as it was at revision 5' },
-    { command: 'get /registry/pods/ --prefix --decode=auto', about: 'objects of Kubernetes as YAML' },
+    { command: 'get /registry/pods/ --prefix --decode=auto', about: 'Kubernetes objects as YAML' },
     { command: 'get config/ --prefix -w csv --columns=key,size,modRevision', about: 'a table for a spreadsheet' },
     {
       command: `get config/ --prefix --jsonpath='{range .kvs[*]}{.key}{"\\n"}{end}'`,
-      about: 'parts of the answer, as kubectl has it',
+      about: "selected fields, with kubectl's JSONPath syntax",
     },
   ],
   flags: [
@@ -175,25 +175,25 @@ export const getCommand: CommandSpec = {
       name: 'at',
       type: 'string',
       value: 'TIME',
-      usage: 'read the store as it was some time ago, such as 10m or 14:30; known to tsetcd',
+      usage: 'read at an earlier time, such as 10m (ago) or 14:30; tsetcd members only',
       tsetcdOnly: true,
     },
     consistencyFlag,
     { name: 'count-only', type: 'bool', usage: 'only the number of keys (with --write-out=fields)' },
-    { name: 'from-key', type: 'bool', usage: 'all keys from the given one on, by bytes' },
-    { name: 'keys-only', type: 'bool', usage: 'keys without their values' },
-    { name: 'limit', type: 'int', usage: 'at most so many pairs; 0 for all' },
+    { name: 'from-key', type: 'bool', usage: 'all keys greater than or equal to the given key, in byte order' },
+    { name: 'keys-only', type: 'bool', usage: 'print keys without their values' },
+    { name: 'limit', type: 'int', usage: 'maximum number of results; 0 means no limit' },
     { name: 'max-create-rev', type: 'int', usage: 'only keys created at or before this revision' },
-    { name: 'max-mod-rev', type: 'int', usage: 'only keys changed last at or before this revision' },
+    { name: 'max-mod-rev', type: 'int', usage: 'only keys whose mod revision is at most this' },
     { name: 'min-create-rev', type: 'int', usage: 'only keys created at or after this revision' },
-    { name: 'min-mod-rev', type: 'int', usage: 'only keys changed last at or after this revision' },
+    { name: 'min-mod-rev', type: 'int', usage: 'only keys whose mod revision is at least this' },
     { name: 'order', type: 'string', value: 'ORDER', usage: 'ASCEND or DESCEND', complete: ['ASCEND', 'DESCEND'] },
-    { name: 'prefix', type: 'bool', usage: 'all keys that begin with the given one' },
+    { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
     { name: 'print-value-only', type: 'bool', usage: 'values without their keys (with --write-out=simple)' },
     {
       name: 'raw',
       type: 'bool',
-      usage: 'the bytes of one value and nothing else; exit code 1 without such a key',
+      usage: 'print only the raw bytes of one value; exit with status 1 if the key does not exist',
       tsetcdOnly: true,
     },
     { name: 'rev', type: 'int', usage: 'read the store as it was at this revision' },
@@ -204,7 +204,7 @@ export const getCommand: CommandSpec = {
       usage: 'CREATE, KEY, MODIFY, VALUE or VERSION',
       complete: ['CREATE', 'KEY', 'MODIFY', 'VALUE', 'VERSION'],
     },
-    { name: 'stream', type: 'bool', usage: 'have the server send the range in parts' },
+    { name: 'stream', type: 'bool', usage: 'stream the range from the server in chunks' },
     ...outputFlags,
   ],
   complete: ['keys'],
@@ -214,7 +214,7 @@ export const getCommand: CommandSpec = {
     reportExtraArgs(inv, inv.args.slice(2));
     if (inv.flags.has('raw') && inv.flags.bool('raw')) {
       if (hasOutputFlag(inv.flags))
-        throw badArgsError('--raw prints the bytes as they are, and nothing can be chosen of them');
+        throw badArgsError('--raw prints the bytes unchanged, and cannot be combined with field selection');
       return printRawValue(inv, request);
     }
     let sink: RangeSink | undefined;

@@ -68,7 +68,7 @@ export const ifRevisionFlag: FlagSpec = {
   name: 'if-rev',
   type: 'int',
   value: 'REV',
-  usage: 'only when the key was changed last at this revision; else exit code 1',
+  usage: "only if this is the key's mod revision; otherwise exit with status 1",
   tsetcdOnly: true,
 };
 
@@ -94,7 +94,7 @@ export function revisionMismatchError(now: KeyValue | undefined, revision: numbe
     now === undefined
       ? 'there is no such key'
       : revision === 0
-        ? 'the key is there'
+        ? 'the key exists'
         : `the key was changed at revision ${now.modRevision}`;
   return new CommandError(ExitCode.Error, `nothing was written: ${text}`);
 }
@@ -139,22 +139,33 @@ export const putCommand: CommandSpec = {
   ],
   examples: [
     { command: 'put greeting hello', about: 'one key' },
-    { command: 'put config/app --lease=694d81417acd4754 < app.json', about: 'a file, gone when the lease is' },
-    { command: 'put jobs/nightly running --if-absent --ttl=1h', about: 'only one at a time, and not for ever' },
+    {
+      command: 'put config/app --lease=694d81417acd4754 < app.json',
+      about: "a file's contents, deleted when the lease expires",
+    },
+    {
+      command: 'put jobs/nightly running --if-absent --ttl=1h',
+      about: 'only if the key does not exist, and with a TTL',
+    },
   ],
   flags: [
     {
       name: 'file',
       type: 'string',
       value: 'FILE',
-      usage: 'file that the value is read from',
+      usage: 'read the value from this file',
       tsetcdOnly: true,
       complete: 'files',
     },
-    { name: 'if-absent', type: 'bool', usage: 'only when there is no such key; else exit code 1', tsetcdOnly: true },
+    {
+      name: 'if-absent',
+      type: 'bool',
+      usage: 'only if the key does not exist; otherwise exit with status 1',
+      tsetcdOnly: true,
+    },
     ifRevisionFlag,
-    { name: 'ignore-lease', type: 'bool', usage: 'keep the lease that the key has' },
-    { name: 'ignore-value', type: 'bool', usage: 'keep the value that the key has' },
+    { name: 'ignore-lease', type: 'bool', usage: "keep the key's current lease" },
+    { name: 'ignore-value', type: 'bool', usage: "keep the key's current value" },
     {
       name: 'lease',
       type: 'string',
@@ -163,7 +174,7 @@ export const putCommand: CommandSpec = {
       usage: 'lease to attach the key to (hexadecimal)',
       complete: 'leases',
     },
-    { name: 'prev-kv', type: 'bool', usage: 'print the pair as it was before' },
+    { name: 'prev-kv', type: 'bool', usage: 'print the previous key-value pair' },
     {
       name: 'ttl',
       type: 'seconds',

@@ -155,13 +155,13 @@ export async function findRevisionAtTime(inv: CommandInvocation, time: string, i
   if (answers.length === 0 && silent.length > 0)
     throw new CommandError(
       ExitCode.Error,
-      `no member told which revision there was then; no answer from ${silent.join(', ')}: ${(all.find((a) => a instanceof Error) as Error).message}`,
+      `no member reported the revision at that time; no answer from ${silent.join(', ')}: ${(all.find((a) => a instanceof Error) as Error).message}`,
     );
   const [first] = answers.map((a) => a.since).sort();
   throw new CommandError(
     ExitCode.Error,
     first === undefined
-      ? 'no member remembers times, which only those of tsetcd do, and which no gRPC proxy, Unix socket or port without HTTP (--listen-client-http-urls) tells: give a revision, or the members themselves as --endpoints'
+      ? 'no endpoint reports revision times; only tsetcd members do, and not through a gRPC proxy, a Unix socket or a port without HTTP (--listen-client-http-urls): give a revision, or the members themselves as --endpoints'
       : `the time given is ${when.replace('at ', '')}, but the members remember times since ${first} only: give a revision instead`,
   );
 }
@@ -170,6 +170,6 @@ export async function findRevisionAtTime(inv: CommandInvocation, time: string, i
 export async function resolveRevisionOrTime(inv: CommandInvocation, text: string): Promise<number> {
   if (!/^\d+$/.test(text)) return findRevisionAtTime(inv, text, true);
   const revision = Number(text);
-  if (revision < 1 || !Number.isSafeInteger(revision)) throw badArgsError('a revision is a number from 1 on');
+  if (revision < 1 || !Number.isSafeInteger(revision)) throw badArgsError('a revision must be 1 or greater');
   return revision;
 }

@@ -37,14 +37,14 @@ export const txnCommand: CommandSpec = {
   group: 'Key-value commands',
   summary: 'Run an atomic transaction: compare, then put, get or delete',
   about: [
-    'Reads a transaction from standard input in three sections, each ended by an empty line: conditions, requests for when all of them hold, requests for when one does not.',
-    'A condition is TARGET("key") OP "value" with the target value, version, create, mod or lease and the operator =, !=, > or <. Requests are put, get and del lines with their flags.',
+    'Reads a transaction from standard input in three sections, each ended by an empty line: the comparisons, the requests to run if all are true, and the requests to run otherwise.',
+    'A comparison is TARGET("key") OP "value" with the target value, version, create, mod or lease and the operator =, !=, > or <. Requests are put, get and del lines with their flags.',
     'With --interactive at a terminal, lines can be edited, Tab completes keys, and a wrong line is asked for again. Quotes are then needed only around spaces: value(foo) = bar, version(foo) > 0. Ctrl-C commits nothing.',
   ],
   examples: [
     {
       command: 'txn <<< $\'mod("k") > "0"\\n\\nput k new\\n\\nput k first\\n\\n\'',
-      about: 'writes one value or the other, whether the key exists or not',
+      about: 'writes one of two values, depending on whether the key exists',
     },
     { command: 'txn --interactive', about: 'the same with prompts' },
   ],

@@ -14,12 +14,12 @@ export const waitCommand: CommandSpec = {
   args: '<key>',
   group: 'Key-value commands',
   tsetcdOnly: true,
-  summary: 'Wait until a key is as it should be',
+  summary: 'Wait until a key exists, has a value or is deleted',
   about: [
-    'Ends as soon as the key is there, has a certain value, or is gone: at once when that is so already. When the time is over before, the exit code is 1.',
+    'Exits as soon as the key exists, has the given value, or is deleted; immediately if that is already true. Exits with status 1 on timeout.',
   ],
   examples: [
-    { command: 'wait jobs/import/done --for=10m', about: 'until somebody writes the key' },
+    { command: 'wait jobs/import/done --for=10m', about: 'until the key exists' },
     { command: 'wait deploy/state --value=ready && ./next-step', about: 'until it has this value' },
   ],
   flags: [
@@ -28,7 +28,7 @@ export const waitCommand: CommandSpec = {
       name: 'for',
       type: 'duration',
       value: 'TIME',
-      usage: 'at most this long, such as 60s; 0s only looks; without it for ever',
+      usage: 'maximum time to wait, such as 60s; 0s checks once; by default there is no limit',
     },
     { name: 'value', type: 'string', value: 'VALUE', usage: 'until it has this value' },
   ],
@@ -77,6 +77,9 @@ export const waitCommand: CommandSpec = {
       clearTimeout(timer);
       watcher?.cancel();
     }
-    throw new CommandError(ExitCode.Error, `${quote(name)} did not come to it within ${limitMs / 1000} s`);
+    throw new CommandError(
+      ExitCode.Error,
+      `${quote(name)} did not reach the expected state within ${limitMs / 1000} s`,
+    );
   },
 };

@@ -44,13 +44,13 @@ async function callWithErrorContext<T>(inv: CommandInvocation, what: string, cal
 const grant: CommandSpec = {
   name: 'grant',
   args: '<ttl>',
-  summary: 'Make a lease',
+  summary: 'Grant a lease',
   about: [
-    'Makes a lease that expires after so many seconds, or a time such as `5m`, unless it is renewed; keys put under it go with it.',
+    'Grants a lease with a TTL in seconds, or as a duration such as `5m`. Unless it is renewed, it expires and its keys are deleted.',
   ],
   examples: [
     { command: 'lease grant 60', about: 'a lease of one minute' },
-    { command: 'lease grant 3600 -w json', about: 'its id as JSON' },
+    { command: 'lease grant 3600 -w json', about: 'its ID as JSON' },
   ],
   async run(inv) {
     const text = inv.onlyArg('lease grant command needs TTL argument');
@@ -68,11 +68,11 @@ const grant: CommandSpec = {
 const revoke: CommandSpec = {
   name: 'revoke',
   args: '<leaseID>',
-  summary: 'End a lease and delete its keys',
-  about: ['Ends a lease now; the keys attached to it are deleted in the same revision.'],
+  summary: 'Revoke a lease and delete its keys',
+  about: ['Revokes a lease. The keys attached to it are deleted in a single revision.'],
   examples: [
-    { command: 'lease revoke 694d81417acd4754', about: 'ends the lease' },
-    { command: 'lease revoke 694d81417acd4754 --dry-run', about: 'only shows which keys would go' },
+    { command: 'lease revoke 694d81417acd4754', about: 'revokes the lease' },
+    { command: 'lease revoke 694d81417acd4754 --dry-run', about: 'only shows which keys would be deleted' },
   ],
   flags: [...confirmationFlags],
   complete: ['leases'],
@@ -81,7 +81,7 @@ const revoke: CommandSpec = {
     const id = parseLeaseId(text);
     const look = async (): Promise<ActionPreview> => {
       const { keys } = await inv.call(Lease.leaseTimeToLive, { ID: id, keys: true });
-      const deed = `end lease ${formatPaddedHexId(id)} and delete its ${keys.length} keys`;
+      const deed = `revoke lease ${formatPaddedHexId(id)} and delete its ${keys.length} keys`;
       return {
         deed,
         items: keys.slice(0, shownMax).map(quoteIfUnprintable),
@@ -99,7 +99,7 @@ const revoke: CommandSpec = {
 const timeToLive: CommandSpec = {
   name: 'timetolive',
   args: '<leaseID>',
-  summary: 'Show how long a lease still lives',
+  summary: 'Show the remaining TTL of a lease',
   about: ['Shows the TTL that was granted and what remains of it; with --keys, the keys attached to the lease too.'],
   examples: [
     { command: 'lease timetolive 694d81417acd4754', about: 'granted and remaining seconds' },
@@ -122,10 +122,10 @@ const timeToLive: CommandSpec = {
 const list: CommandSpec = {
   name: 'list',
   args: '',
-  summary: 'List the leases that are alive',
-  about: ['Lists the ids of all leases that are alive.'],
+  summary: 'List active leases',
+  about: ['Lists the IDs of all active leases.'],
   examples: [
-    { command: 'lease list', about: 'one id a line' },
+    { command: 'lease list', about: 'one ID per line' },
     { command: 'lease list -w json', about: 'as JSON' },
   ],
   async run(inv) {
@@ -147,13 +147,15 @@ async function renewOnce(inv: CommandInvocation, id: bigint): Promise<void> {
 const keepAlive: CommandSpec = {
   name: 'keep-alive',
   args: '<leaseID>',
-  summary: 'Renew a lease again and again',
-  about: ['Renews a lease each time a third of its TTL has passed, until interrupted or until the lease is gone.'],
+  summary: 'Keep a lease alive',
+  about: [
+    'Renews a lease at intervals of a third of its TTL, until interrupted or until the lease expires or is revoked.',
+  ],
   examples: [
     { command: 'lease keep-alive 694d81417acd4754', about: 'until interrupted' },
     { command: 'lease keep-alive --once 694d81417acd4754', about: 'one renewal' },
   ],
-  flags: [{ name: 'once', type: 'bool', usage: 'renew one time and end' }],
+  flags: [{ name: 'once', type: 'bool', usage: 'renew once and exit' }],
   complete: ['leases'],
   async run(inv) {
     const text = inv.onlyArg('lease keep-alive command needs lease ID as argument');
@@ -177,7 +179,9 @@ const keepAlive: CommandSpec = {
 export const leaseCommand: CommandSpec = {
   name: 'lease',
   group: 'Key-value commands',
-  summary: 'Make, renew, list and end leases',
-  about: ['A lease is a promise to come back in time: keys attached to one are deleted when it expires.'],
+  summary: 'Manage leases',
+  about: [
+    'A lease has a time to live (TTL) and must be renewed. When it expires, the keys attached to it are deleted.',
+  ],
   commands: [grant, keepAlive, list, revoke, timeToLive],
 };

@@ -62,7 +62,7 @@ async function loadFormat(format: string, { pairColumns }: PrintOptions, own: bo
   if (pairColumns !== undefined && format !== 'csv' && format !== 'grid')
     throw new CommandError(
       ExitCode.BadFeature,
-      `${format.replace(/=[^]*/, '')} has no columns: --columns goes with simple, csv and grid`,
+      `${format.replace(/=[^]*/, '')} has no columns: --columns works with simple, csv and grid`,
     );
   const [, kind, expression] = (own && /^(jsonpath|template|go-template)=([^]*)$/.exec(format)) || [];
   if (kind !== undefined && expression !== undefined) {

@@ -38,7 +38,7 @@ export function templateOutputFormat(options: PrintOptions, rendering: OutputTem
         if (bytes > bufferedBytesMax)
           throw new CommandError(
             ExitCode.Error,
-            'too much for one expression: take fewer keys (--limit), or go through them in one range over .kvs',
+            'too much data for one expression: request fewer keys (--limit), or iterate with one range over .kvs',
           );
       },
       end: () => texts.get?.({ ...head, kvs: all }),

@@ -32,9 +32,9 @@ const isSocketFile = (error: unknown): boolean => (error as { port?: number }).p
 export function addressInUseMessage(error: unknown): string | undefined {
   const { code, address = '', port } = error as NodeJS.ErrnoException & { address?: string; port?: number };
   if (code === 'EADDRINUSE' && isSocketFile(error))
-    return `the socket ${address} is taken by another program: a member that runs already?`;
+    return `the socket ${address} is in use by another program: is a member already running?`;
   return code === 'EADDRINUSE'
-    ? `port ${port} of ${address} is taken by another program: a member that runs already?`
+    ? `port ${port} of ${address} is in use by another program: is a member already running?`
     : undefined;
 }
 

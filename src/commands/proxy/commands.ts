@@ -8,7 +8,7 @@ import { balancerPolicies } from '../../client/options.ts';
 const listenAddress = '127.0.0.1:23790';
 
 const discoveryFlags: readonly FlagSpec[] = [
-  { name: 'discovery-srv', type: 'string', value: 'DOMAIN', usage: 'domain whose SRV records name the endpoints' },
+  { name: 'discovery-srv', type: 'string', value: 'DOMAIN', usage: 'domain whose DNS SRV records list the endpoints' },
   { name: 'discovery-srv-name', type: 'string', value: 'NAME', usage: 'suffix of the service name in SRV records' },
   { name: 'insecure-discovery', type: 'bool', usage: 'accept SRV records of endpoints without TLS' },
 ];
@@ -17,13 +17,13 @@ const endpoints: FlagSpec = {
   name: 'endpoints',
   type: 'strings',
   default: '127.0.0.1:2379',
-  usage: 'the members, comma-separated',
+  usage: 'endpoints of the members, comma-separated',
 };
 
 export const gatewayCommand: CommandSpec = {
   name: 'gateway',
   summary: 'Forward TCP connections to the members',
-  about: ['One address in front of all members, for clients that know but one. See `gateway start`.'],
+  about: ['A TCP proxy that gives clients a single address for all members. See `gateway start`.'],
   tsetcdOnly: true,
   group: 'Proxy commands',
   commands: [
@@ -31,11 +31,11 @@ export const gatewayCommand: CommandSpec = {
       name: 'start',
       summary: 'Start the gateway',
       about: [
-        'Accepts TCP connections and hands each to a member, in turn: clients need one address, whatever members come and go. A member that refuses is passed over and tried again after `--retry-delay`. The gateway reads nothing of what goes through it; TLS is between client and member.',
+        'Accepts TCP connections and forwards them to the members round-robin, so clients keep one address when the membership changes. A member that refuses a connection is skipped, and retried after `--retry-delay`. The gateway does not inspect traffic or terminate TLS.',
       ],
       examples: [
         { command: 'gateway start --endpoints=10.0.0.1:2379,10.0.0.2:2379', about: 'one address for two members' },
-        { command: 'gateway start --discovery-srv=example.com', about: 'for the members that DNS names' },
+        { command: 'gateway start --discovery-srv=example.com', about: 'for the members listed in DNS SRV records' },
       ],
       flags: [
         {
@@ -50,14 +50,14 @@ export const gatewayCommand: CommandSpec = {
           name: 'trusted-ca-file',
           type: 'string',
           value: 'FILE',
-          usage: 'authorities by which endpoints from SRV records are checked',
+          usage: 'CA certificates with which to verify endpoints from SRV records',
         },
         endpoints,
         {
           name: 'retry-delay',
           type: 'duration',
           default: '1m0s',
-          usage: 'time after which a member that was away is tried again',
+          usage: 'delay before an unreachable member is retried',
         },
       ],
     },
@@ -66,8 +66,8 @@ export const gatewayCommand: CommandSpec = {
 
 export const grpcProxyCommand: CommandSpec = {
   name: 'grpc-proxy',
-  summary: 'Serve many clients with few watches and leases',
-  about: ['Stands between many clients and the members and keeps the load off them. See `grpc-proxy start`.'],
+  summary: 'Run a gRPC proxy that coalesces watches and lease renewals',
+  about: ['A gRPC proxy that reduces the load of many clients on the members. See `grpc-proxy start`.'],
   tsetcdOnly: true,
   group: 'Proxy commands',
   commands: [
@@ -75,14 +75,14 @@ export const grpcProxyCommand: CommandSpec = {
       name: 'start',
       summary: 'Start the gRPC proxy',
       about: [
-        'A server for clients of etcd that keeps the load off the members: watches of many clients on the same keys become one, renewals of leases share a stream, and serializable reads are answered from a cache. What goes through it is forgotten by the cache when it changes; a change that takes another way is noticed when a watch here tells of it.',
-        'Users and tokens go through to the members. Nothing is shared between users. A certificate of a client says nothing to the members, so `--cert` must carry no common name.',
+        'Reduces the load on the members: watches on the same keys are coalesced, lease renewals share a stream, and serializable reads are cached. Writes through the proxy invalidate the cache; other writes invalidate it only if a watch through the proxy reports them.',
+        'Logins and tokens are passed through to the members, and nothing is shared between users. Client certificates are not passed through, so `--cert` must not have a common name.',
         'Metrics of the proxy are at `/proxy/metrics`, those of a member at `/metrics`; `/proxy/health` and `/health` likewise.',
       ],
       examples: [
         {
           command: 'grpc-proxy start --endpoints=10.0.0.1:2379,10.0.0.2:2379 --listen-addr=0.0.0.0:23790',
-          about: 'a proxy before two members',
+          about: 'a proxy in front of two members',
         },
         {
           command: 'grpc-proxy start --namespace=team-a/ --listen-addr=127.0.0.1:23791',
@@ -91,7 +91,7 @@ export const grpcProxyCommand: CommandSpec = {
         {
           command:
             'grpc-proxy start --resolver-prefix=___grpc_proxy --resolver-ttl=60 --advertise-client-url=10.0.0.9:23790',
-          about: 'proxies that show each other as members',
+          about: 'proxies that list each other as members',
         },
       ],
       flags: [
@@ -103,7 +103,12 @@ export const grpcProxyCommand: CommandSpec = {
           usage: 'address to listen on',
         },
         ...discoveryFlags,
-        { name: 'metrics-addr', type: 'string', value: 'URL', usage: 'a further listener for metrics and health' },
+        {
+          name: 'metrics-addr',
+          type: 'string',
+          value: 'URL',
+          usage: 'additional address for metrics and health checks',
+        },
         endpoints,
         {
           name: 'balance',
@@ -111,7 +116,7 @@ export const grpcProxyCommand: CommandSpec = {
           default: 'round-robin',
           tsetcdOnly: true,
           complete: balancerPolicies,
-          usage: `how requests spread over the members: ${balancerPolicies.join(', ')}`,
+          usage: `load balancing policy: ${balancerPolicies.join(', ')}`,
         },
         {
           name: 'endpoints-auto-sync-interval',
@@ -144,7 +149,7 @@ export const grpcProxyCommand: CommandSpec = {
           name: 'namespace',
           type: 'string',
           value: 'PREFIX',
-          usage: 'prefix under which the keys of all clients stand',
+          usage: 'prefix that is added to the keys of all clients',
         },
         { name: 'enable-pprof', type: 'bool', usage: 'serve profiles at /debug/pprof/' },
         {
@@ -154,19 +159,29 @@ export const grpcProxyCommand: CommandSpec = {
           value: 'DIR',
           usage: 'directory for generated certificates',
         },
-        { name: 'max-send-bytes', type: 'int', default: '1572864', usage: 'largest request to a member, in bytes' },
-        { name: 'max-recv-bytes', type: 'int', default: '2147483647', usage: 'largest answer of a member, in bytes' },
+        {
+          name: 'max-send-bytes',
+          type: 'int',
+          default: '1572864',
+          usage: 'maximum size of a request to a member, in bytes',
+        },
+        {
+          name: 'max-recv-bytes',
+          type: 'int',
+          default: '2147483647',
+          usage: 'maximum size of a response from a member, in bytes',
+        },
         {
           name: 'grpc-keepalive-min-time',
           type: 'duration',
           default: '5s',
-          usage: 'least time between pings of a client',
+          usage: "minimum interval between a client's pings",
         },
         {
           name: 'grpc-keepalive-interval',
           type: 'duration',
           default: '2h0m0s',
-          usage: 'time between pings to a silent client; 0 = no pings',
+          usage: 'interval between pings to an idle client; 0 = no pings',
         },
         {
           name: 'grpc-keepalive-timeout',
@@ -178,32 +193,41 @@ export const grpcProxyCommand: CommandSpec = {
           name: 'cert',
           type: 'string',
           value: 'FILE',
-          usage: 'certificate shown to the members, without a common name',
+          usage: 'client certificate for the members, without a common name',
         },
-        { name: 'key', type: 'string', value: 'FILE', usage: 'key of the certificate shown to the members' },
-        { name: 'cacert', type: 'string', value: 'FILE', usage: 'authorities by which the members are checked' },
-        { name: 'insecure-skip-tls-verify', type: 'bool', usage: 'take any certificate of a member (for tests only)' },
-        { name: 'cert-file', type: 'string', value: 'FILE', usage: 'certificate shown to clients' },
-        { name: 'key-file', type: 'string', value: 'FILE', usage: 'key of the certificate shown to clients' },
+        { name: 'key', type: 'string', value: 'FILE', usage: 'private key of that client certificate' },
+        { name: 'cacert', type: 'string', value: 'FILE', usage: 'CA certificates with which to verify the members' },
+        {
+          name: 'insecure-skip-tls-verify',
+          type: 'bool',
+          usage: "do not verify the members' certificates (for tests only)",
+        },
+        { name: 'cert-file', type: 'string', value: 'FILE', usage: 'server certificate' },
+        { name: 'key-file', type: 'string', value: 'FILE', usage: 'private key of the server certificate' },
         {
           name: 'trusted-ca-file',
           type: 'string',
           value: 'FILE',
-          usage: 'authorities by which clients are checked; given, clients need a certificate',
+          usage: 'CA certificates with which to verify clients; if set, clients need a certificate',
         },
         {
           name: 'listen-cipher-suites',
           type: 'strings',
           usage: 'TLS 1.2 cipher suites for clients, by their IANA names',
         },
-        { name: 'auto-tls', type: 'bool', usage: 'TLS for clients with a certificate of its own making' },
-        { name: 'client-crl-file', type: 'string', value: 'FILE', usage: 'certificates of clients that were revoked' },
+        { name: 'auto-tls', type: 'bool', usage: 'serve TLS with a generated self-signed certificate' },
+        {
+          name: 'client-crl-file',
+          type: 'string',
+          value: 'FILE',
+          usage: 'certificate revocation list (CRL) for client certificates',
+        },
         {
           name: 'self-signed-cert-validity',
           type: 'uint',
           default: '1',
           value: 'YEARS',
-          usage: 'validity of a certificate of its own making, in years',
+          usage: 'validity of the self-signed certificate, in years',
         },
         {
           name: 'tls-min-version',
@@ -221,7 +245,8 @@ export const grpcProxyCommand: CommandSpec = {
           name: 'experimental-leasing-prefix',
           type: 'string',
           value: 'PREFIX',
-          usage: 'keep single keys and answer linearizable reads of them here; the prefix holds who has which',
+          usage:
+            'cache single keys and serve linearizable reads of them locally; ownership is recorded under this prefix',
         },
         { name: 'experimental-enable-grpc-logging', type: 'bool', usage: 'log every call' },
         { name: 'debug', type: 'bool', usage: 'log debug messages' },
@@ -229,7 +254,7 @@ export const grpcProxyCommand: CommandSpec = {
           name: 'max-concurrent-streams',
           type: 'uint',
           default: '4294967295',
-          usage: 'streams that one client connection may have open; the default and 0 mean 10000',
+          usage: 'maximum concurrent streams per client connection; the default and 0 mean 10000',
         },
       ],
     },

@@ -4,7 +4,7 @@ import { connect, createServer } from 'node:net';
 import type { Log } from '../../base/log.ts';
 import { alarmName } from '../../server/alarm/alarm-store.ts';
 import type { RawServerOptions } from '../../server/config/options.ts';
-import type { RunningServer } from '../../server/server.ts';
+import type { RunningServer } from '../../server/server-types.ts';
 
 const containerDefaults = new Map<string, string | readonly string[]>([
   ['data-dir', '/var/lib/tsetcd/data'],

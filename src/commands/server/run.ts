@@ -50,7 +50,7 @@ import { ConfigError } from '../../server/config/config-error.ts';
 import { type RawServerOptions, readServerOptions } from '../../server/config/options.ts';
 import { serverHelpText, serverUsageText, serverVersionText } from '../../server/config/usage.ts';
 import { DataInconsistencyError } from '../../server/maintenance/corruption.ts';
-import { MemberRemovedError, type RunningServer, type ServerOptions, startServer } from '../../server/server.ts';
+import { MemberRemovedError, startServer } from '../../server/server.ts';
 import { createTokenProvider } from '../../server/auth/create-token-provider.ts';
 import { BackendFormatError } from '../../store/revlog/log-backend.ts';
 import { WalError } from '../../server/wal/errors.ts';
@@ -70,6 +70,7 @@ import { createTextLogSink, formatReadyMessage, formatStartupSummary } from './t
 import type { LogSink } from '../../host/log/log-sink.ts';
 import { sleep } from '../../base/sleep.ts';
 import { processTimers } from '../../host/process-timers.ts';
+import type { RunningServer, ServerOptions } from '../../server/server-types.ts';
 
 /**
  * Size of libuv's thread pool, which looks up names and writes the store and the log. With a
@@ -563,7 +564,7 @@ export function fatalStopMessage(error: unknown): string {
   const { code } = error as { code?: unknown };
   return code === 'ENOSPC' || code === 'EDQUOT'
     ? 'stopping the member: its disk is full. Free some space there, and start it again'
-    : 'stopping the member: it cannot go on';
+    : 'stopping the member: it cannot continue';
 }
 
 /** The exit code of the process for this error. */

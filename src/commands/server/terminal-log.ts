@@ -51,5 +51,5 @@ export function formatReadyMessage([url = '']: readonly string[]): string {
   const example = url.startsWith('https:')
     ? ''
     : ` Try in another terminal: ${programNameForHints()}${isDefault ? '' : ` --endpoints ${url}`} put greeting hello`;
-  return `The member is ready at ${url}; Ctrl-C ends it.${example}`;
+  return `The member is ready at ${url}; Ctrl-C stops it.${example}`;
 }

@@ -128,11 +128,11 @@ const perf: CommandSpec = {
   args: '',
   summary: 'Check the write throughput',
   about: [
-    'Writes at a steady rate for 60 seconds and says whether throughput, slowest request and deviation are good enough. Deletes what it wrote.',
+    'Writes at a steady rate for 60 seconds and reports whether the throughput, the slowest request and the standard deviation are acceptable. Deletes its keys afterwards.',
   ],
   examples: [
-    { command: 'check perf --load=m', about: '1,000 writes a second from 200 callers' },
-    { command: 'check perf --auto-compact --auto-defrag', about: 'and gives the space back' },
+    { command: 'check perf --load=m', about: '1,000 writes per second from 200 clients' },
+    { command: 'check perf --auto-compact --auto-defrag', about: 'then compacts and defragments' },
   ],
   flags: commonFlags('/etcdctl-check-perf/'),
   async run(inv) {
@@ -189,11 +189,11 @@ async function residentBytes(inv: CommandInvocation): Promise<number> {
 const datascale: CommandSpec = {
   name: 'datascale',
   args: '',
-  summary: 'Check the memory that data takes',
-  about: ['Writes many keys and says how much memory the members use for them. Deletes what it wrote.'],
+  summary: 'Measure memory use for a workload',
+  about: ['Writes many keys and reports how much memory the members use for them. Deletes its keys afterwards.'],
   examples: [
     { command: 'check datascale --load=m', about: '100,000 keys of 1 KiB' },
-    { command: 'check datascale --auto-compact --auto-defrag', about: 'and gives the space back' },
+    { command: 'check datascale --auto-compact --auto-defrag', about: 'then compacts and defragments' },
   ],
   flags: commonFlags('/etcdctl-check-datascale/'),
   async run(inv) {
@@ -236,7 +236,7 @@ const datascale: CommandSpec = {
 export const checkCommand: CommandSpec = {
   name: 'check',
   group: 'Utility commands',
-  summary: 'Check what a cluster can do',
-  about: ['Puts a load on a cluster and says how it copes.'],
+  summary: 'Check cluster performance',
+  about: ['Runs a load test against a cluster and reports the results.'],
   commands: [datascale, perf],
 };

@@ -91,9 +91,9 @@ export const completionCommand: CommandSpec = {
   name: 'completion',
   args: 'bash|zsh|fish|powershell',
   group: 'Utility commands',
-  summary: 'Print a script that completes command lines',
+  summary: 'Print a shell completion script',
   about: [
-    'Prints a script for a shell that completes commands, flags, and what is in the cluster: keys, members, users, roles and leases.',
+    "Prints a shell script that completes commands and flags, and the cluster's keys, members, users, roles and leases.",
     'Bash: `source <(tsetcd completion bash)`. Zsh: `tsetcd completion zsh > "${fpath[1]}/_tsetcd"`. Fish: `tsetcd completion fish | source`. PowerShell: `tsetcd completion powershell | Out-String | Invoke-Expression`.',
   ],
   examples: [

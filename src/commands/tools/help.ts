@@ -6,7 +6,7 @@ export const helpCommandSpec: CommandSpec = {
   name: 'help',
   args: '[command...]',
   group: 'Utility commands',
-  summary: 'Tell about a command',
+  summary: 'Show help for a command',
   about: ['Shows the help of a command, or with `exit-codes` what the exit codes mean.'],
   examples: [
     { command: 'help lease grant', about: 'the help of `lease grant`' },
@@ -39,9 +39,9 @@ export const optionsCommand: CommandSpec = {
   name: 'options',
   args: '',
   group: 'Utility commands',
-  summary: 'List the flags that every command understands',
+  summary: 'List the global flags',
   about: [
-    'Lists the flags that every command understands. Each has an environment variable, `ETCDCTL_` and its name in capitals.',
+    'Lists the flags that every command accepts. Each has an environment variable: `ETCDCTL_` followed by its name in upper case.',
   ],
   examples: [
     { command: 'options', about: 'the list' },

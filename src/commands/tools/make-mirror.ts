@@ -125,17 +125,17 @@ class Mirror {
 }
 
 const outlook = (endpoint: string, prefix: Uint8Array): ActionPreview => ({
-  deed: `write ${prefix.length === 0 ? 'all keys' : `the keys with the prefix ${quote(prefix)}`} of this cluster to ${endpoint}, over keys that are there, and go on with each change`,
+  deed: `write ${prefix.length === 0 ? 'all keys' : `the keys with the prefix ${quote(prefix)}`} of this cluster to ${endpoint}, overwriting existing keys, and then mirror each change`,
 });
 
 export const makeMirrorCommand: CommandSpec = {
   name: 'make-mirror',
   args: '<destination>',
   group: 'Utility commands',
-  summary: 'Copy keys to another cluster, and go on',
+  summary: 'Mirror keys to another cluster continuously',
   about: [
     'Copies the keys of this cluster, or those with a prefix, to another one, then follows their changes until interrupted.',
-    'With --rev nothing is copied first: changes from that revision on are. Every 30 seconds the number of copied keys is printed.',
+    'With --rev there is no initial copy: only changes from that revision on are mirrored. The number of copied keys is printed every 30 seconds.',
   ],
   examples: [
     { command: 'make-mirror --prefix=config/ 10.0.0.9:2379', about: 'one prefix, under the same name' },
@@ -156,20 +156,31 @@ export const makeMirrorCommand: CommandSpec = {
       usage: 'client certificate for the destination',
       complete: 'files',
     },
-    { name: 'dest-insecure-transport', type: 'bool', default: 'true', usage: 'talk to the destination without TLS' },
-    { name: 'dest-key', type: 'string', value: 'FILE', usage: "that certificate's private key", complete: 'files' },
+    { name: 'dest-insecure-transport', type: 'bool', default: 'true', usage: 'connect to the destination without TLS' },
+    {
+      name: 'dest-key',
+      type: 'string',
+      value: 'FILE',
+      usage: 'private key of the client certificate for the destination',
+      complete: 'files',
+    },
     { name: 'dest-password', type: 'string', value: 'PASSWORD', usage: 'password of the user at the destination' },
     {
       name: 'dest-prefix',
       type: 'string',
       value: 'PREFIX',
-      usage: 'prefix of the copies instead of the one copied from',
+      usage: 'replace --prefix with this prefix at the destination',
     },
     { name: 'dest-user', type: 'string', value: 'NAME[:PASSWORD]', usage: 'user at the destination' },
-    { name: 'max-txn-ops', type: 'uint', default: '128', usage: 'changes in one transaction at the destination' },
+    {
+      name: 'max-txn-ops',
+      type: 'uint',
+      default: '128',
+      usage: 'maximum number of operations per transaction at the destination',
+    },
     { name: 'no-dest-prefix', type: 'bool', usage: 'strip the prefix from the copies' },
     { name: 'prefix', type: 'string', value: 'PREFIX', usage: 'copy the keys with this prefix' },
-    { name: 'rev', type: 'int', usage: 'copy changes from this revision on, and nothing before' },
+    { name: 'rev', type: 'int', usage: 'mirror changes from this revision on, without an initial copy' },
     ...confirmationFlags,
   ],
   async run(inv) {

@@ -83,9 +83,9 @@ export const shellCommand: CommandSpec = {
   tsetcdOnly: true,
   summary: 'Run commands at a prompt, over one connection',
   about: [
-    'Reads commands, one a line, and runs them over one connection: at a prompt with history and completion, or from a pipe, where the first failure ends the shell with its exit code.',
-    'Global flags given to the shell, such as --endpoints, --user or --write-out, hold for its lines; a line may give others for itself.',
-    'Words are split as in a txn: blanks separate, quotes group; a line that begins with # is a comment, and a leading `tsetcd` or `etcdctl` is ignored. Extra arguments of put and get are an error. A command that reads standard input, such as txn, takes the lines behind it. Ctrl-C ends a watch, a lock or an election, `exit` or the end of input the shell.',
+    "Reads one command per line and runs them over one connection. At a terminal it offers history and completion. In a pipe, the shell exits at the first failure, with that command's exit status.",
+    'Global flags given to the shell, such as --endpoints, --user or --write-out, apply to every line; a line can override them.',
+    'Words are separated by spaces and grouped by quotes, as in txn. A line that starts with # is a comment, and a leading `tsetcd` or `etcdctl` is ignored. Extra arguments to put and get are an error. A command that reads standard input, such as txn, reads the following lines. Ctrl-C stops a watch, lock or election; `exit` or the end of input quits the shell.',
   ],
   examples: [
     { command: 'shell', about: 'a prompt' },

@@ -20,13 +20,13 @@ export const treeCommand: CommandSpec = {
   tsetcdOnly: true,
   summary: 'Show keys as a tree',
   about: [
-    'Shows the keys below a prefix, or all of them, as a tree of their parts between slashes, with the number of keys below each.',
+    'Shows the keys under a prefix, or all keys, as a tree split at slashes, with the number of keys in each branch.',
   ],
   examples: [
-    { command: 'tree config/', about: 'what lies below config/' },
+    { command: 'tree config/', about: 'the keys under config/' },
     { command: 'tree --depth=1', about: 'only the first level' },
   ],
-  flags: [{ name: 'depth', type: 'int', usage: 'show so many levels; 0 for all' }],
+  flags: [{ name: 'depth', type: 'int', usage: 'number of levels to show; 0 shows all' }],
   complete: ['keys'],
   async run(inv) {
     if (inv.args.length > 1) throw badArgsError('tree command accepts at most one prefix');

@@ -11,14 +11,14 @@ export const versionCommand: CommandSpec = {
   name: 'version',
   args: '',
   group: 'Utility commands',
-  summary: 'Print the versions of the program and of the API',
+  summary: 'Print the program and API versions',
   about: [
-    'Prints which release of etcd this program behaves as, and the version of the API.',
+    'Prints the etcd version that this program is compatible with, and the API version.',
     'tsetcd --version adds the release of tsetcd itself.',
   ],
   examples: [
     { command: 'version', about: 'both versions' },
-    { command: 'version | head -1', about: 'the first alone' },
+    { command: 'version | head -1', about: 'only the program version' },
   ],
   run(inv) {
     // `tsetcd util` belongs to the program tsetcd.

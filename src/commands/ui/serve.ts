@@ -22,8 +22,7 @@ import { ClientListener } from '../../wire/listener.ts';
 import { GrpcServer } from '../../wire/server-call.ts';
 
 /** Texts for visitors whom neither a token nor a login can let in. */
-const needsToken =
-  'This address has no token, or one of another console. Open the address that the program has printed.';
+const needsToken = 'This URL has no valid token. Open the URL that tsetcd printed.';
 const needsUsers =
   'This console is for users of the cluster, and the cluster has none. Add users and enable authentication, or run "tsetcd ui" on your own machine, without --login and --public-url.';
 
@@ -83,7 +82,7 @@ export async function serveConsole(
   try {
     if (secure) tls = loadTlsFiles(cert, key, log);
   } catch (error) {
-    return { refused: `the certificate of the page cannot be used: ${(error as Error).message}` };
+    return { refused: `the console's certificate cannot be used: ${(error as Error).message}` };
   }
   const cluster: ClientOptions = { ...options.client, connect: connectHttp2 };
   const own = new NetworkClusterAccess(cluster);
@@ -164,6 +163,6 @@ function loadTlsFiles(certFile: string, keyFile: string, log: Log): TlsFiles {
 function openBrowser(url: string, warn: (text: string) => void): void {
   const { file, args, options } = browserCommand(url);
   const child = spawn(file, args, { ...options, stdio: 'ignore', detached: true });
-  child.on('error', () => warn('no browser could be opened: open the address by hand'));
+  child.on('error', () => warn('no browser could be opened: open the URL manually'));
   child.unref();
 }

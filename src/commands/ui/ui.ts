@@ -14,15 +14,18 @@ export const uiCommand: CommandSpec = {
   args: '',
   group: 'Utility commands',
   tsetcdOnly: true,
-  summary: 'Look at the cluster in a browser',
+  summary: 'Serve the web console',
   about: [
-    'Serves a page with keys, their history and live changes, leases and locks, members and users, and prints its address. The page does what the flags of this command allow: it uses the same endpoints, certificates and user. A cluster with users asks for a login when none is given.',
-    'The address holds a secret: who has it can do what you can. Elsewhere than on this machine the page is served by TLS only, and to users of the cluster, who log in.',
+    "Serves the web console and prints its URL. The console shows keys, their history and live changes, leases, locks, members and users. It uses this command's endpoints, certificates and user. If authentication is enabled and no user is given, it shows a login page.",
+    'The URL contains a secret token: anyone who has it gets your permissions. On addresses other than loopback, the console requires TLS and a login as a user of the cluster.',
   ],
   examples: [
-    { command: 'ui', about: 'print an address for the browser' },
-    { command: 'ui --open --read-only', about: 'open the browser at once, and change nothing' },
-    { command: 'ui --listen=0.0.0.0:8443 --listen-cert=ui.crt --listen-key=ui.key', about: 'for others, who log in' },
+    { command: 'ui', about: "prints the console's URL" },
+    { command: 'ui --open --read-only', about: 'opens the browser, read-only' },
+    {
+      command: 'ui --listen=0.0.0.0:8443 --listen-cert=ui.crt --listen-key=ui.key',
+      about: 'shared with others, who must log in',
+    },
   ],
   flags: [
     {
@@ -30,25 +33,25 @@ export const uiCommand: CommandSpec = {
       type: 'string',
       default: '127.0.0.1:0',
       value: 'HOST:PORT',
-      usage: 'address to serve the page on; port 0 picks one',
+      usage: 'address to listen on; port 0 picks a free port',
     },
     {
       name: 'listen-cert',
       type: 'string',
       value: 'FILE',
-      usage: 'certificate of the page, to serve it by TLS',
+      usage: 'TLS certificate of the console',
       complete: 'files',
     },
-    { name: 'listen-key', type: 'string', value: 'FILE', usage: 'key of that certificate', complete: 'files' },
-    { name: 'login', type: 'bool', usage: 'have everybody log in as a user of the cluster, on this machine too' },
+    { name: 'listen-key', type: 'string', value: 'FILE', usage: 'private key of that certificate', complete: 'files' },
+    { name: 'login', type: 'bool', usage: 'require a login as a user of the cluster, even on this machine' },
     {
       name: 'public-url',
       type: 'string',
       value: 'URL',
-      usage: 'address that browsers use behind a proxy; everybody logs in',
+      usage: 'public URL of the console behind a reverse proxy; requires a login',
     },
-    { name: 'open', type: 'bool', usage: 'open the page in the browser' },
-    { name: 'read-only', type: 'bool', usage: 'let the page change nothing' },
+    { name: 'open', type: 'bool', usage: 'open the console in the browser' },
+    { name: 'read-only', type: 'bool', usage: 'make the console read-only' },
   ],
   async run(inv) {
     if (inv.args.length > 0) throw badArgsError('ui command accepts no arguments');
@@ -78,7 +81,7 @@ export const uiCommand: CommandSpec = {
     });
     if ('refused' in served) throw new CommandError(ExitCode.BadArgs, served.refused);
     writeStdout(`${served.url}\n`);
-    if (process.stderr.isTTY === true) writeStderr('Open this address in a browser. Ctrl-C ends it.\n');
+    if (process.stderr.isTTY === true) writeStderr('Open this address in a browser. Ctrl-C stops it.\n');
     const stop = createStopSignal();
     await waitForAbort(stop);
     await served.close();

@@ -13,7 +13,7 @@ type Offline = typeof offlineTools;
 export const skipCorruptFlag: FlagSpec = {
   name: 'skip-corrupt',
   type: 'bool',
-  usage: 'leave out what is damaged, and list it on standard error, instead of ending there',
+  usage: 'skip corrupt records and list them on standard error, instead of failing',
   tsetcdOnly: true,
 };
 
@@ -50,7 +50,7 @@ export async function runOfflineTool<T>(
     );
     const result = await work(offline, { ...tool, salvage });
     if (salvage !== undefined && salvage.count > 0)
-      writeStderr(`damaged places left out: ${salvage.count}; everything else is there\n`);
+      writeStderr(`corrupt regions skipped: ${salvage.count}; everything else is there\n`);
     return result;
   } catch (error) {
     if (!(error instanceof offline.OfflineToolError)) throw error;

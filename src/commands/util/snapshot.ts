@@ -9,7 +9,7 @@ import { checkToolOutputFormat, printOfflineToolResult, runOfflineTool, skipCorr
 const status: CommandSpec = {
   name: 'status',
   args: '<filename>',
-  summary: 'Show what is in a snapshot file',
+  summary: 'Show the status of a snapshot file',
   about: [
     'Shows hash, revision, number of keys, size and version of a snapshot file, a database file, or the database of a data directory.',
   ],
@@ -51,7 +51,7 @@ export function sortFlagsByName(flags: readonly FlagSpec[]): FlagSpec[] {
 
 /** Flags that describe the member of the new cluster. */
 export const restoreMemberFlags: readonly FlagSpec[] = [
-  { name: 'bump-revision', type: 'uint', usage: 'raise the newest revision by so much' },
+  { name: 'bump-revision', type: 'uint', usage: 'increase the latest revision by this amount' },
   {
     name: 'data-dir',
     type: 'string',
@@ -78,9 +78,9 @@ export const restoreMemberFlags: readonly FlagSpec[] = [
     type: 'string',
     default: 'etcd-cluster',
     value: 'TOKEN',
-    usage: 'tells the new cluster from others with the same members',
+    usage: 'token that distinguishes the new cluster from others with the same members',
   },
-  { name: 'mark-compacted', type: 'bool', usage: 'count everything up to the raised revision as compacted' },
+  { name: 'mark-compacted', type: 'bool', usage: 'mark all revisions before the bumped one as compacted' },
   { name: 'name', type: 'string', default: 'default', value: 'NAME', usage: "this member's name" },
   {
     name: 'wal-dir',
@@ -107,10 +107,10 @@ export function parseRestoreMemberFlags(flags: ParsedFlags): RestoredMemberOptio
 const restore: CommandSpec = {
   name: 'restore',
   args: '<filename>',
-  summary: 'Make a data directory from a snapshot file',
+  summary: 'Restore a snapshot file to a new data directory',
   about: [
-    'Makes the data directory of a member of a new cluster that begins with the data of a snapshot. Each member of the new cluster is restored from the same file, with its own name and peer URLs.',
-    'When clients have seen revisions newer than the snapshot, --bump-revision and --mark-compacted keep these from meaning something else later.',
+    'Creates the data directory for one member of a new cluster from a snapshot. Restore every member from the same file, each with its own name and peer URLs.',
+    'If clients have seen revisions newer than the snapshot, use --bump-revision and --mark-compacted so that those revisions are not reused.',
   ],
   examples: [
     { command: 'snapshot restore backup.db --data-dir=/var/lib/tsetcd', about: 'a cluster of one member' },
@@ -121,7 +121,7 @@ const restore: CommandSpec = {
     },
     {
       command: 'snapshot restore backup.db --skip-hash-check --skip-corrupt --data-dir=new.etcd',
-      about: 'all that is sound of a damaged file',
+      about: 'the intact records of a corrupt file',
     },
   ],
   flags: sortFlagsByName([
@@ -131,7 +131,7 @@ const restore: CommandSpec = {
       type: 'uint',
       default: '10737418240',
       value: 'BYTES',
-      usage: 'accepted for compatibility; nothing is mapped',
+      usage: 'accepted for compatibility; has no effect',
     },
     skipCorruptFlag,
     {
@@ -158,7 +158,7 @@ const restore: CommandSpec = {
 
 export const etcdutlSnapshotCommand: CommandSpec = {
   name: 'snapshot',
-  summary: 'Look at snapshot files and restore from them',
+  summary: 'Inspect and restore snapshot files',
   about: ['Works on the files of `snapshot save`, and on database files.'],
   commands: [restore, status],
 };

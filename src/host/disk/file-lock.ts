@@ -167,7 +167,7 @@ export function createFfiFileLock(ffi = process.getBuiltinModule('node:ffi') as 
       const other = wanted();
       if (fcntl(fd, getLock, other) === 0 && other[0] !== free) return false;
     }
-    throw Object.assign(new Error('the file system takes no locks'), { code: 'ENOLCK' });
+    throw Object.assign(new Error('the file system does not support locks'), { code: 'ENOLCK' });
   };
 }
 

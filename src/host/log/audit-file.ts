@@ -20,13 +20,13 @@ export function openAuditFile(
   const { file, rotation } = options;
   const sink = openLogSink(file, rotation, backlogBytesMax, {
     began: (why) =>
-      log.warn('the audit log is incomplete: its file takes no lines, and they are dropped', {
+      log.warn('the audit log is incomplete: its file cannot be written, so lines are dropped', {
         path: file,
         error: why,
       }),
     deleted: () =>
-      log.warn('the file of the audit log was deleted while it was in use: a new one begins', { path: file }),
-    ended: (dropped) => log.warn('the audit log goes on: its file takes lines again', { path: file, dropped }),
+      log.warn('the file of the audit log was deleted while it was in use: starting a new one', { path: file }),
+    ended: (dropped) => log.warn('the audit log has resumed: its file can be written again', { path: file, dropped }),
   });
   const flush = (): void => sink.flush();
   process.once('exit', flush);

@@ -325,7 +325,7 @@ function readPem(path: string): Buffer {
 function readCaBundle(path: string): { readonly bytes: Buffer; readonly authorities: X509Certificate[] } {
   const bytes = readPem(path);
   const blocks = bytes.toString('latin1').match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
-  if (blocks.length === 0) throw new TlsFilesError(`${path}: no certificate of an authority in it`);
+  if (blocks.length === 0) throw new TlsFilesError(`${path}: it contains no CA certificate`);
   const authorities = blocks.map((block) => {
     try {
       const authority = new X509Certificate(block);
@@ -378,7 +378,7 @@ function checkKeyPem(pem: string, path: string): string | undefined {
     createPrivateKey(pem);
     return undefined;
   } catch (error) {
-    return `failed to parse private key: ${path} is damaged (${(error as Error).message})`;
+    return `failed to parse private key: ${path} is corrupt (${(error as Error).message})`;
   }
 }
 

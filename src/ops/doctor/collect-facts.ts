@@ -70,7 +70,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
   const cluster = new Client({ ...looking.client, connectTimeoutMs: options.lookMs, failFast: true });
   // Without a token, members would only say that no user was given.
   const whyRefused = (text: string): string =>
-    login.unanswered !== true ? text : 'the login got no answer, which takes a majority';
+    login.unanswered !== true ? text : 'the login, which needs a quorum, got no answer';
   let isUnanswered = false;
   const answered = async <Res>(answer: Promise<Res>, what?: string): Promise<Res | undefined> => {
     try {
@@ -216,7 +216,7 @@ const isLeaderless = (visits: readonly EndpointProbe[]): boolean =>
 const describeFailedPeerHandshakes = (probes: NonNullable<DoctorFacts['knocks']>): string[] =>
   probes
     .filter(({ url, certificate, door }) => url.startsWith('https:') && door === 'open' && certificate === undefined)
-    .map(({ url }) => `the certificate that ${url} shows other members: the handshake failed`);
+    .map(({ url }) => `the certificate that ${url} presents to its peers: the handshake failed`);
 
 /** @param servesAnonymous  the cluster has listed its members to a caller without a name */
 async function collectAuthFacts(
@@ -362,8 +362,8 @@ function describeSkippedChecks(
   if (trouble?.kind === 'login') return [`the state of ${endpoint}: ${whyRefused(trouble.text)}`];
   if (status === undefined) return [];
   return [
-    ...(metrics === undefined ? [`disk, network and history of ${endpoint}: it shows no metrics there`] : []),
-    ...(clockAheadMs === undefined ? [`the clock of ${endpoint}: it tells no time by HTTP`] : []),
+    ...(metrics === undefined ? [`disk, network and history of ${endpoint}: it serves no metrics there`] : []),
+    ...(clockAheadMs === undefined ? [`the clock of ${endpoint}: it does not report its time over HTTP`] : []),
   ];
 }
 
@@ -426,6 +426,6 @@ async function unknownPeers(
   const isUnknown = ({ peerURLs }: Member): boolean => peerURLs.every((url) => unknown.some((u) => u.url === url));
   if (members.length < 2 || !isWorking || !members.every(isUnknown))
     return unknown.filter(({ member }) => members.some((m) => m.ID === member && isUnknown(m)));
-  unseen.push('the peer URLs of the members: their names have no address here');
+  unseen.push('the peer URLs of the members: their names do not resolve on this machine');
   return [];
 }

@@ -41,8 +41,8 @@ export function* findConnectivityProblems(c: RuleContext): Generator<DoctorFindi
       id: 'unknown-peer',
       severity: 'warning',
       member: member.toString(16),
-      what: `${c.nameOf(member)} is known to the others as ${text(url)}, a name that has no address here`,
-      remedy: `mend the name in DNS, or tell the others another one: member update ${member.toString(16)} --peer-urls=URL`,
+      what: `${c.nameOf(member)} is known to the others as ${text(url)}, a name that does not resolve on this machine`,
+      remedy: `fix the name in DNS, or change the peer URL: member update ${member.toString(16)} --peer-urls=URL`,
     };
   yield* checkPeerUrlsReachable(c);
   yield* checkAdvertisedUrls(c);
@@ -87,7 +87,7 @@ function* checkPeerUrlsReachable(c: RuleContext): Generator<DoctorFinding, void>
       severity: 'warning',
       member: id,
       what: `the others know ${c.nameOf(m.ID)} as ${text(shut.url)}, and do not reach it there (${text(shut.why)}): they cannot send it a snapshot, and are connected only while it reaches them`,
-      remedy: `tell them where it listens (--listen-peer-urls): ${c.command(`member update ${id} --peer-urls=URL`)}`,
+      remedy: `set its peer URL to where it listens (--listen-peer-urls): ${c.command(`member update ${id} --peer-urls=URL`)}`,
     };
   }
 }
@@ -109,16 +109,16 @@ function* checkLogins({ facts }: RuleContext): Generator<DoctorFinding, void> {
       severity: 'warning',
       endpoint: plain.endpoint,
       what: `the password travels to ${text(plain.endpoint)} unencrypted`,
-      remedy: 'serve clients by TLS: --cert-file and --key-file of the member; `cert` makes certificates',
+      remedy: "enable TLS with the member's --cert-file and --key-file; `cert` creates certificates",
     };
 }
 
 const runsElsewhereHint =
-  'it runs: give the endpoint at which it is reached from here; if it was just started, wait until it serves clients, as its log tells; if clients do not reach it either, start it with the right --advertise-client-urls=URL';
+  'it runs: give the endpoint at which it is reached from here; if it was just started, wait until it serves clients, as shown in its log; if clients do not reach it either, start it with the right --advertise-client-urls=URL';
 
 /** A member that ended by itself, as on a full disk, would end again; only its log tells. */
 const checkLogHint = 'the last warning or error in its log says why, such as a full disk';
-const startMemberRemedy = `start it; if it ends again, ${checkLogHint}`;
+const startMemberRemedy = `start it; if it exits again, ${checkLogHint}`;
 
 /** One connection to a load balancer was answered, and another one was not. */
 function hungBackendFinding(c: RuleContext, { endpoint: at }: EndpointProbe): DoctorFinding {
@@ -182,25 +182,25 @@ function describeUnreachableMember(
   if (c.isPresent(owner.ID))
     return {
       severity: 'warning',
-      what: `${c.nameOf(owner.ID)} serves, but not where it says, at ${where}: ${text(trouble.text)}`,
+      what: `${c.nameOf(owner.ID)} is running, but not at its advertised URL, ${where}: ${text(trouble.text)}`,
       remedy: 'if clients do not reach it there either, start it with the right --advertise-client-urls=URL',
     };
   if (c.presenceOf(owner.ID)?.takesPart !== false && trouble.hangs !== true)
     return {
       severity: 'warning',
-      what: `${c.nameOf(owner.ID)} cannot be reached from here, at ${where}: ${text(trouble.text)}; ${runs ? 'the other members are connected with it' : 'whether it runs cannot be told'}`,
+      what: `${c.nameOf(owner.ID)} cannot be reached from here, at ${where}: ${text(trouble.text)}; ${runs ? 'the other members are connected with it' : 'it is unknown whether it is running'}`,
       ...(runs && trouble.kind === 'refused' ? { remedy: runsElsewhereHint } : {}),
     };
   if (owner.isLearner === true && trouble.hangs === true && c.health.leader !== 0n)
     return {
       severity: 'warning',
       what: `${c.nameOf(owner.ID)}, a learner without a vote, accepts connections at ${where}, but does not answer yet`,
-      remedy: `wait while it receives the data of the others: its log tells. Only if it hangs: member remove ${owner.ID.toString(16)}`,
+      remedy: `wait while it receives the data of the others; its log shows the progress. Only if it hangs: member remove ${owner.ID.toString(16)}`,
     };
   if (owner.isLearner === true && c.health.leader !== 0n)
     return {
       severity: 'warning',
-      what: `${c.nameOf(owner.ID)}, a learner without a vote, is away, at ${where}: ${text(trouble.text)}`,
+      what: `${c.nameOf(owner.ID)}, a learner without a vote, is down, at ${where}: ${text(trouble.text)}`,
       remedy: `${c.command(`member remove ${owner.ID.toString(16)}`)}  # or start it again`,
     };
   if (trouble.hangs === true)
@@ -210,7 +210,7 @@ function describeUnreachableMember(
     };
   return {
     severity: 'critical',
-    what: `${c.nameOf(owner.ID)} is away, at ${where}: ${text(trouble.text)}`,
+    what: `${c.nameOf(owner.ID)} is down, at ${where}: ${text(trouble.text)}`,
     remedy: `${trouble.kind === 'refused' ? startMemberRemedy : remedy}${lostMemberRemedy(c, owner.ID)}`,
   };
 }
@@ -238,28 +238,26 @@ function remedyForProbeFailure(
   const bare = from.replace(/^[a-z]+:\/\//i, '');
   switch (kind) {
     case 'unknown-name':
-      return 'mend the name in the endpoint, or its record in DNS';
+      return 'fix the name in the endpoint, or its record in DNS';
     case 'refused':
-      return `start the member there, or give the port of its --listen-client-urls. If it ends again, ${checkLogHint}`;
+      return `start the member there, or give the port of its --listen-client-urls. If it exits again, ${checkLogHint}`;
     case 'silent':
       if (hangs === true)
         return 'a member that has just started waits for a majority, so start the others; if they run, it hangs, or its machine is overloaded: see its log, and what else runs there. Behind a load balancer, ask each member at its own address';
       return 'see whether the machine is up, and whether a firewall drops what is sent there';
     case 'needs-tls':
-      return `call it --endpoints=https://${text(bare)}, with --cacert=FILE if the authority is your own`;
+      return `use --endpoints=https://${text(bare)}, with --cacert=FILE if you use a private CA`;
     case 'speaks-plain':
-      return `call it --endpoints=http://${text(bare)}, or give the member --cert-file and --key-file`;
+      return `use --endpoints=http://${text(bare)}, or give the member --cert-file and --key-file`;
     case 'certificate':
-      if (/unknown authority/.test(why)) return 'give the authority that signed it: --cacert=FILE';
+      if (/unknown authority/.test(why)) return 'pass the CA that signed it: --cacert=FILE';
       if (/expired|not yet valid/.test(why))
         return 'give the member a new certificate: `cert issue` makes one; and see whether the clocks are right';
-      return `call it by a name that its certificate has, or give it one for ${text(host)}: \`cert issue\` makes one`;
+      return `use a name that is in its certificate, or give it a certificate for ${text(host)}: \`cert issue\` makes one`;
     case 'client-certificate':
-      return 'give a certificate signed by the authority that the member trusts: --cert=FILE --key=FILE';
+      return 'give a certificate signed by a CA that the member trusts: --cert=FILE --key=FILE';
     case 'peer-port':
-      return instead === undefined
-        ? 'give the port of its --listen-client-urls'
-        : `call it --endpoints=${text(instead)}`;
+      return instead === undefined ? 'give the port of its --listen-client-urls' : `use --endpoints=${text(instead)}`;
     case 'not-etcd':
       return 'give the port of a member: --listen-client-urls has it';
     case 'failing':
@@ -286,7 +284,7 @@ function* checkAdvertisedUrls(c: RuleContext): Generator<DoctorFinding, void> {
       id: 'advertises-loopback',
       severity: 'warning',
       member: ID.toString(16),
-      what: `${c.nameOf(ID)} tells clients to come to ${text(url)}, which leads each of them to itself`,
+      what: `${c.nameOf(ID)} advertises ${text(url)}, which points each client to its own machine`,
       remedy: 'start it with the URL that clients reach it by: --advertise-client-urls=URL',
     };
   }
@@ -297,7 +295,7 @@ function* checkClocks({ met }: RuleContext): Generator<DoctorFinding, void> {
     const ms = visit.clockAheadMs ?? 0;
     return Math.abs(ms) < clockSkewMsMax ? [] : [{ id, name, ms }];
   });
-  const remedy = 'keep the clocks in step: timedatectl set-ntp true';
+  const remedy = 'synchronize the clocks: timedatectl set-ntp true';
   const words = (ms: number): string => `${Math.round(Math.abs(ms) / 1000)} s ${ms > 0 ? 'ahead of' : 'behind'}`;
   const all = off.map(({ ms }) => ms);
   const [first = 0] = all;
@@ -335,7 +333,7 @@ function* checkCertificates(c: RuleContext): Generator<DoctorFinding, void> {
       ({ id, visit }) => id === owner?.ID && visit.certificate?.untilMs === certificate?.untilMs,
     );
     if (owner === undefined || certificate === undefined || isTold) continue;
-    const whose = `the certificate that ${c.nameOf(owner.ID)} shows the other members (--peer-cert-file)`;
+    const whose = `the certificate that ${c.nameOf(owner.ID)} presents to its peers (--peer-cert-file)`;
     yield* checkExpiry(certificate, nowMs, whose, { member: owner.ID.toString(16), endpoint: url });
   }
 }
@@ -367,7 +365,6 @@ function* checkExpiry(
     id: 'certificate-ends',
     severity: isDue(expiryThresholds.critical) ? 'critical' : 'warning',
     what: leftMs < 0 ? `${whose} ended on ${when}` : `${whose} ends on ${when}, in ${Math.floor(leftMs / dayMs)} days`,
-    remedy:
-      'issue a new one: `cert issue` does, from the authority of `cert init`; members take new files without a restart',
+    remedy: 'issue a new one: use `cert issue` with the CA from `cert init`; members load new files without a restart',
   };
 }

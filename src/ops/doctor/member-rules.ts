@@ -24,13 +24,13 @@ const corruptingReleases = { from: '3.5.0', before: '3.5.3' };
 
 /** The remedy when there is certainly no leader. */
 const noLeaderRemedy =
-  'start the members that are away; if all are here, see in their logs why they do not reach each other. Never remove one now; when half of them or more are lost for ever: cluster rescue';
+  'start the members that are down; if all are running, see in their logs why they do not reach each other. Never remove one now; when half of them or more are permanently lost: cluster rescue';
 /**
  * The remedy when the members that were not asked may have a leader. Names nothing that removes or
  * forces: those would lose their writes.
  */
 const leaderElsewhereRemedy =
-  'ask the other members too, each at its own address, with --endpoints, and start those that are away. Never remove one now, nor go on with one alone: the others may serve. When they are lost for ever: docs/runbooks/quorum-loss.md';
+  'ask the other members too, each at its own address, with --endpoints, and start those that are down. Never remove one now, and do not force a new cluster: the others may be serving. When they are permanently lost: docs/runbooks/quorum-loss.md';
 
 /** What to do when a full database holds more than old revisions. */
 const fullDatabaseRemedy =
@@ -73,26 +73,26 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
               leaderElsewhereRemedy,
             )
           : found(
-              `no member leads: ${voters.filter((m) => m.status !== undefined || m.takesPart !== false).length} of ${voters.length} voters are here, and nothing can be written`,
+              `no member leads: ${voters.filter((m) => m.status !== undefined || m.takesPart !== false).length} of ${voters.length} voters are up, and nothing can be written`,
               noLeaderRemedy,
             );
         break;
       case 'quorum-at-risk':
         yield found(
-          `${here} of ${voters.length} voters are here: ${hasMajority(here, voters.length) ? 'with one less nothing can be written' : 'too few to write'}`,
-          'start the members that are away, or replace them: cluster replace',
+          `${here} of ${voters.length} voters are up: ${hasMajority(here, voters.length) ? 'if one more fails, writes stop' : 'too few to write'}`,
+          'start the members that are down, or replace them: cluster replace',
         );
         break;
       case 'cut-off':
         yield found(
-          `${name} has lost the others: it takes no writes, and its data may be old`,
-          'see whether the members reach each other at their peer URLs, and whether the certificates that they show there are valid; its log names the reason',
+          `${name} is cut off from the others: it accepts no writes, and its data may be stale`,
+          'see whether the members reach each other at their peer URLs, and whether their peer certificates are valid; its log names the reason',
         );
         break;
       case 'two-clusters':
         yield found(
-          `${name} leads a cluster of its own, since it was rescued or forced to go on alone while the others were away: each of both takes writes that the other never gets`,
-          `take a snapshot of both. To go on without ${name}: stop it, then cluster replace. To go on with it: stop the others, and let them join it with empty data directories (server --join)`,
+          `${name} leads a cluster of its own, since it was rescued or forced into a new cluster while the others were down: each side accepts writes that the other never gets`,
+          `take a snapshot of both. To continue without ${name}: stop it, then cluster replace. To continue with it: stop the others, and let them join it with empty data directories (server --join)`,
         );
         break;
       case 'apart':
@@ -121,7 +121,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         yield found(
           `the database of ${name} takes ${detail} of its quota`,
           c.isLearner(id)
-            ? 'let it have its vote (member promote), and then defrag it, which a learner refuses'
+            ? 'promote it (member promote), and then defrag it, which a learner refuses'
             : `${c.freeSpaceCommand(id)}  # ${fullDatabaseRemedy}`,
         );
         break;
@@ -129,12 +129,12 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         yield found(
           `${detail} of the database file of ${name} is unused`,
           c.isLearner(id)
-            ? 'let it have its vote first (member promote): a learner refuses to defrag'
+            ? 'promote it first (member promote): a learner refuses to defrag'
             : c.commandAt('defrag', id),
         );
         break;
       case 'lagging':
-        yield found(`${name} is ${detail} entries behind`, 'see to its disk and network: `top` shows their times');
+        yield found(`${name} is ${detail} entries behind`, 'check its disk and network: `top` shows their latencies');
         break;
       case 'unreachable':
         // Usually reported with its endpoint. But several members may advertise the same address,
@@ -144,7 +144,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
           !c.facts.visits.some((v) => v.trouble !== undefined && c.membersAdvertising(v).some((m) => m.ID === id))
         )
           yield found(
-            `${name} is away: ${quoteIfUnprintable(argumentToBytes(detail))}`,
+            `${name} is down: ${quoteIfUnprintable(argumentToBytes(detail))}`,
             'start it, or replace it: cluster replace',
           );
         break;
@@ -160,10 +160,11 @@ function learnerRemedy(c: RuleContext, lines: readonly MemberOverview[], member:
   const voters = lines.filter((m) => !m.learner).length;
   if (voters === 0)
     return 'repeat this with the endpoint of a voter (--endpoints=URL): a learner neither lists the members nor promotes one';
-  if (c.health.leader === 0n) return 'first see that a member leads: only then it can get its vote (member promote)';
-  if (!hasCaughtUp(lines, member)) return 'wait until it has caught up: only then it can get its vote (member promote)';
+  if (c.health.leader === 0n)
+    return 'first make sure that there is a leader: only then can it be promoted (member promote)';
+  if (!hasCaughtUp(lines, member)) return 'wait until it has caught up: only then can it be promoted (member promote)';
   if (c.presenceOf(BigInt(`0x${member ?? '0'}`))?.apartFrom !== undefined)
-    return 'first let it reach all other members, as another warning says: with its vote (member promote), the cluster would need those through which it is connected';
+    return 'first let it reach all other members, as another warning says: once it is promoted (member promote), the cluster would need those through which it is connected';
   if (voters === 1) return 'let a third member join first (server --join): of two voters both are needed';
   return c.command(`member promote ${member}`);
 }
@@ -173,9 +174,8 @@ function* checkStall(c: RuleContext): Generator<DoctorFinding, void> {
     yield {
       id: 'stalled',
       severity: 'critical',
-      what: 'the members know a leader, but the cluster does not answer: what needs a majority waits until its time is over',
-      remedy:
-        'see to the disk and the processor of the leader, and to the network between the members: their logs tell what was slow',
+      what: 'the members know a leader, but the cluster does not answer: requests that need a quorum time out',
+      remedy: "check the leader's disk and CPU, and the network between the members: their logs show what was slow",
     };
 }
 
@@ -190,7 +190,7 @@ function* checkAlarms(c: RuleContext): Generator<DoctorFinding, void> {
       yield isCorrupt
         ? {
             ...found,
-            remedy: 'first mend the data that differ, see below: whoever clears this alarm clears that one, too',
+            remedy: 'first fix the inconsistent data, see below: clearing this alarm also clears that one',
           }
         : found;
     }
@@ -231,7 +231,7 @@ function* checkLeaderByMetrics({ facts, met }: RuleContext): Generator<DoctorFin
     id: 'no-leader',
     severity: 'critical',
     endpoint: told[0]?.endpoint,
-    what: `${told.map(({ endpoint }) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')}: no leader is known there, say the metrics, so that nobody can log in. Either no member leads, and nothing can be written, or the others lead without it`,
+    what: `${told.map(({ endpoint }) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')}: the metrics show no leader there, so nobody can log in. Either no member leads, and nothing can be written, or the others lead without it`,
     remedy: leaderElsewhereRemedy,
   };
 }
@@ -252,7 +252,7 @@ function describeDisconnectedMembers(c: RuleContext, a: bigint, b: bigint): [wha
   const names = needed.map((m) => c.nameOf(m.id)).join(' or ');
   return [
     `${c.nameOf(a)} (${urlOf(a)}) and ${c.nameOf(b)} (${urlOf(b)}) have no connection with each other${names === '' ? '' : `: without ${names}, nothing can be written`}`,
-    `let each reach the peer URL of the other: see to firewalls, routes and names. On the machine of ${c.nameOf(a)}, this has to answer: curl -k ${urlOf(b)}/version; on that of ${c.nameOf(b)}: curl -k ${urlOf(a)}/version`,
+    `let each reach the peer URL of the other: check firewalls, routes and names. On the machine of ${c.nameOf(a)}, this has to answer: curl -k ${urlOf(b)}/version; on that of ${c.nameOf(b)}: curl -k ${urlOf(a)}/version`,
   ];
 }
 
@@ -286,7 +286,7 @@ function noSpaceFinding(c: RuleContext, id: bigint): DoctorFinding {
   const why =
     learners.length === 0
       ? ''
-      : `this removes ${names}: a full learner refuses to defrag, and raises the alarm again. Let it join anew with an empty data directory  # `;
+      : `this removes ${names}: a full learner refuses to defrag, and raises the alarm again. Let it join again with an empty data directory  # `;
   return {
     id: 'no-space',
     severity: 'critical',
@@ -297,9 +297,9 @@ function noSpaceFinding(c: RuleContext, id: bigint): DoctorFinding {
 }
 
 const corruptRowText =
-  'a row is damaged on the disk of the member: its key, or an earlier version of it, cannot be read. All others are served';
+  'a record is corrupt on the disk of the member: its key, or an earlier version of it, cannot be read. All others are served';
 const corruptRowRemedy =
-  "see to the disk. The member's log names the key: write it again, or delete it; docs/runbooks/damaged-data.md saves everything else to another disk";
+  "check the disk. The member's log names the key: write it again, or delete it; docs/runbooks/damaged-data.md saves everything else to another disk";
 
 /** A damaged row outlives its alarm, which anybody can clear. */
 function* checkCorruptRows({ facts }: RuleContext): Generator<DoctorFinding, void> {
@@ -319,25 +319,25 @@ function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   if (c.facts.members?.length === 1 && c.facts.hashes.length === 0)
     return {
       ...about,
-      what: 'the alarm CORRUPT is on: a row is damaged on the disk, or the data differed while there were other members',
-      remedy: `see the log of the member. If it names a damaged row: docs/runbooks/damaged-data.md; if not, take a snapshot, see that the data is right, and then: ${disarm}`,
+      what: 'the alarm CORRUPT is on: a record is corrupt on the disk, or the data differed while there were other members',
+      remedy: `see the log of the member. If it names a corrupt record: docs/runbooks/damaged-data.md; if not, take a snapshot, see that the data is right, and then: ${disarm}`,
     };
   if (c.facts.members?.length === 1)
     return {
       ...about,
-      what: 'the alarm CORRUPT is still on, and the cluster may refuse writes, though all data can be read: it differed while there were other members, or a damaged row was left out since',
+      what: 'the alarm CORRUPT is still on, and the cluster may refuse writes, though all data can be read: it differed while there were other members, or a corrupt record was left out since',
       remedy: `${disarm}  # when you have taken a snapshot, and seen that the data is right: no other member is left to compare it with`,
     };
   const compare = c.commandAt('endpoint hashkv');
   if (id === 0n)
     return {
       ...about,
-      what: 'the members do not hold the same data, and could not tell whose is wrong',
+      what: 'the members do not hold the same data, and it is unknown which one is wrong',
       remedy: `${compare}  # shows who differs. Take a snapshot of each before anything else, then replace the one that is wrong`,
     };
   return {
     ...about,
-    what: `${c.nameOf(id)} holds other data than the others`,
+    what: `${c.nameOf(id)} has different data from the other members`,
     remedy: `${compare}  # shows it. Take a snapshot of it, then member remove ${id.toString(16)} and let it join with an empty data directory; then alarm disarm`,
   };
 }
@@ -351,7 +351,7 @@ function staleCorruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
     id: 'corrupt',
     severity: 'critical',
     member: id.toString(16),
-    what: `the alarm of a member that is not there any more, ${id.toString(16)}, is still on: the cluster takes no writes`,
+    what: `the alarm of a member that has been removed, ${id.toString(16)}, is still on: the cluster takes no writes`,
     remedy: c.command('alarm disarm'),
   };
 }
@@ -365,7 +365,7 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
     yield {
       id: 'even-voters',
       severity: 'warning',
-      what: `${voters} voters bear the loss of no more members than ${voters - 1} would`,
+      what: `${voters} voters tolerate no more failures than ${voters - 1} would`,
       remedy:
         gone !== undefined && c.health.leader !== 0n && c.health.faultTolerance >= 0
           ? `${c.command(`member remove ${gone.id.toString(16)}`)}  # ${c.nameOf(gone.id)} is gone; or start it again with its data`
@@ -378,7 +378,7 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
         severity: 'warning',
         member: ID.toString(16),
         what: `${c.nameOf(ID)} is joining: it runs, and has not caught up with the others yet`,
-        remedy: 'wait until it has; its log tells how far it is, or what hinders it',
+        remedy: 'wait until it has; its log shows the progress, or what blocks it',
       };
   const names = members.map((m) => m.name).filter((name) => name !== '');
   const twice = new Set(names.filter((name, i) => names.indexOf(name) !== i));
@@ -426,7 +426,7 @@ function* checkDuplicateMembers({ facts, met }: RuleContext): Generator<DoctorFi
       member: id.toString(16),
       what: `${endpoints.map((endpoint) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')} are ${endpoints.length} processes with the same member id: each takes writes that the others never get`,
       remedy:
-        'take a snapshot of each, go on with one, and let the others join it with empty data directories: server --join. They were started without --initial-cluster, or one has a copy of the data directory of the other',
+        'take a snapshot of each, keep one, and let the others join it with empty data directories: server --join. They were started without --initial-cluster, or one has a copy of the data directory of the other',
     };
   }
 }
@@ -468,7 +468,7 @@ function* checkDivergedMembers({ facts }: RuleContext, members: readonly Member[
       endpoint: other.endpoint,
       what: `${known.where} and ${other.where} have different leaders, and do not know each other: each takes writes that the other never gets`,
       remedy:
-        'give the endpoints of one cluster. If they were one, and each was rescued or forced to go on alone: take a snapshot of both, go on with one, and let the other join it with an empty data directory',
+        'give the endpoints of one cluster. If they were one, and each was rescued or forced into a new cluster: take a snapshot of both, keep one, and let the other join it with an empty data directory',
     };
   for (const { id, where, endpoint, leader } of seen)
     if (leader === 0n && !isMember(id))
@@ -476,7 +476,7 @@ function* checkDivergedMembers({ facts }: RuleContext, members: readonly Member[
         id: 'cut-off',
         severity: 'warning',
         endpoint,
-        what: `${where} is no member of the cluster that ${known.where} belongs to, and knows no leader: clients may read old data there`,
+        what: `${where} is not a member of the cluster that ${known.where} belongs to, and knows no leader: clients may read stale data there`,
         remedy:
           'if it was removed from this cluster, stop it, and take it out of the endpoints that clients use; if it belongs to another one, ask that alone',
       };
@@ -493,7 +493,7 @@ function* checkVersions(c: RuleContext): Generator<DoctorFinding, void> {
       id: 'downgrade',
       severity: 'warning',
       what: `a downgrade to ${majorMinorVersion(under.targetVersion)} is under way`,
-      remedy: `${c.command('downgrade cancel')}  # gives it up; or start each member with that version`,
+      remedy: `${c.command('downgrade cancel')}  # cancels it; or start each member with that version`,
     };
   for (const { id, name, status } of c.met) {
     const { version } = status;
@@ -509,14 +509,14 @@ function* checkVersions(c: RuleContext): Generator<DoctorFinding, void> {
         ...about,
         id: 'version-corrupts',
         severity: 'critical',
-        what: `${name} runs ${version}, which can lose the agreement of data in a crash`,
+        what: `${name} runs ${version}, in which a crash can leave the data inconsistent`,
       };
     else if (compareVersions(version, oldestSupportedVersion) < 0)
       yield {
         ...about,
         id: 'version-old',
         severity: 'warning',
-        what: `${name} runs ${version}, which gets no corrections any more`,
+        what: `${name} runs ${version}, which no longer receives fixes`,
       };
   }
 }
@@ -548,7 +548,7 @@ function* checkUsers(c: RuleContext): Generator<DoctorFinding, void> {
     yield {
       id: 'auth-forgotten',
       severity: 'warning',
-      what: `${pluralizeCount(defined, 'user')} ${defined === 1 ? 'is' : 'are'} defined, but nobody is asked who they are`,
+      what: `${pluralizeCount(defined, 'user')} ${defined === 1 ? 'is' : 'are'} defined, but authentication is disabled`,
       remedy: enable,
     };
   const open = c.met.find(({ visit }) => !isLoopback(visit.host));
@@ -557,7 +557,7 @@ function* checkUsers(c: RuleContext): Generator<DoctorFinding, void> {
       id: 'open-to-all',
       severity: 'warning',
       endpoint: open.visit.endpoint,
-      what: 'everybody who reaches the members can read and change all keys: they ask neither for a user nor for a certificate',
+      what: 'everybody who reaches the members can read and change all keys: they require neither a login nor a client certificate',
       remedy: `${enable}; or start the members with --client-cert-auth`,
     };
 }

@@ -17,7 +17,7 @@ export const diskLatencyThresholds: readonly (DiskLatencyLimits &
     verb: 'syncs its log',
     warning: 0.1,
     critical: 1,
-    remedy: 'give it a disk of its own, an SSD: `check perf` measures what it bears',
+    remedy: 'give it a dedicated SSD: `check perf` measures its throughput',
   },
   {
     id: 'slow-commits',
@@ -100,8 +100,8 @@ function* checkLatency(
       ...about,
       id: 'slow-network',
       severity: tripMs > roundTripMs.critical ? 'critical' : 'warning',
-      what: `${name} reaches the others slowly: just now it took ${Math.round(tripMs)} ms there and back`,
-      remedy: 'see to the network between the members, or raise --heartbeat-interval and --election-timeout',
+      what: `${name} reaches the others slowly: just now it took ${Math.round(tripMs)} ms per round trip`,
+      remedy: 'check the network between the members, or raise --heartbeat-interval and --election-timeout',
     };
 }
 
@@ -136,7 +136,7 @@ function* checkEventRates(
       id: 'leader-changes',
       severity: 'warning',
       what: `${name} has seen the leader change ${changes}`,
-      remedy: 'see to disks and network of the members, or raise --heartbeat-interval and --election-timeout',
+      remedy: "check the members' disks and network, or raise --heartbeat-interval and --election-timeout",
     };
   const late = timesOf('etcd_server_heartbeat_send_failures_total', lateHeartbeats);
   if (late !== undefined)
@@ -145,8 +145,7 @@ function* checkEventRates(
       id: 'late-heartbeats',
       severity: 'warning',
       what: `${name} has sent its heartbeats late ${late}`,
-      remedy:
-        'its disk or its processor is overloaded: give it more, or raise --heartbeat-interval and --election-timeout',
+      remedy: 'its disk or CPU is overloaded: add capacity, or raise --heartbeat-interval and --election-timeout',
     };
 }
 

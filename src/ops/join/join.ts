@@ -19,7 +19,6 @@ import type { JoinConfig } from '../../server/config/join.ts';
 import { formatIdAsHex } from '../../server/membership/ids.ts';
 import { checkJoinableClusterVersion, type RemoteClusterSource } from '../../server/membership/remote-cluster.ts';
 import { createRemoteClusterClient } from '../../server/peer/peer-network.ts';
-import type { RunningServer } from '../../server/server.ts';
 import { openPeerTls, openClientTls, reservePorts } from '../../server/start/listeners.ts';
 import type { CleanupStack } from '../../server/start/cleanup-stack.ts';
 import { JoinError } from './join-error.ts';
@@ -28,6 +27,7 @@ import { findMissingVoterConnection, type MemberParticipation } from './voter-co
 import type { ClientOptions } from '../../client/options.ts';
 import { sleep } from '../../base/sleep.ts';
 import { processTimers } from '../../host/process-timers.ts';
+import type { RunningServer } from '../../server/server-types.ts';
 
 /**
  * How long to repeat a step that the cluster refuses for the same reason, ms. Members that have
@@ -162,7 +162,7 @@ class ClusterJoiner {
       const { header, members } = await this.#members();
       if (isGrpcProxyMemberList(members))
         throw new JoinError(
-          `a gRPC proxy answers at ${this.#config.join.endpoints.join(', ')}, and does not tell who the members are: give the client URL of a member`,
+          `a gRPC proxy answers at ${this.#config.join.endpoints.join(', ')}, and does not list the real members: give the client URL of a member`,
         );
       await this.#checkQuota();
       const own = members.find((m) => sameUrls(m.peerURLs, urls));
@@ -178,7 +178,7 @@ class ClusterJoiner {
         );
         this.#log.info('the cluster has this member as a learner', { 'member-id': formatIdAsHex(member?.ID ?? 0n) });
         // The next check will find this member in the list.
-        return { key: 'added', what: 'its members do not know of this one yet' };
+        return { key: 'added', what: 'its members do not know about this one yet' };
       }
       if (own.name !== '' || own.clientURLs.length > 0) throw new JoinError(missingDataMessage(own, this.#config));
       // A starting member asks one of the others for the cluster's members, so that one must
@@ -242,7 +242,7 @@ class ClusterJoiner {
     if (namesake !== undefined)
       throw new JoinError(
         `the cluster has a member called ${JSON.stringify(name)} already, at ${namesake.peerURLs.join(',')}: give this one another --name; ` +
-          `if it takes the place of that one, first: tsetcd member remove ${formatIdAsHex(namesake.ID)}`,
+          `if it replaces that member, first run: tsetcd member remove ${formatIdAsHex(namesake.ID)}`,
       );
     const learners = members.filter((m) => m.isLearner && m.name !== '');
     if (learners.length >= maxLearners) {
@@ -252,11 +252,11 @@ class ClusterJoiner {
       if (away !== undefined)
         return {
           key: `away ${away.ID}`,
-          what: `${away.name} is a learner, and gives no answer at ${away.peerURLs.join(',')}: start it again, or take it out with tsetcd member remove ${formatIdAsHex(away.ID)}`,
+          what: `${away.name} is a learner, and gives no answer at ${away.peerURLs.join(',')}: start it again, or remove it with tsetcd member remove ${formatIdAsHex(away.ID)}`,
         };
       return {
         key: 'learner',
-        what: `${learners.map((m) => m.name).join(', ')} is a learner, and there may be only ${maxLearners} (--max-learners): tsetcd member promote ${formatIdAsHex(learners[0]?.ID ?? 0n)} gives it its vote`,
+        what: `${learners.map((m) => m.name).join(', ')} is a learner, and there may be only ${maxLearners} (--max-learners): tsetcd member promote ${formatIdAsHex(learners[0]?.ID ?? 0n)} promotes it`,
         forMs: learnerMs,
       };
     }
@@ -290,7 +290,7 @@ class ClusterJoiner {
       !(await this.#remote.downgradeEnabled(peerUrls, peerMs))
     )
       throw new JoinError(
-        `the cluster is at version ${cluster}, and this program at ${etcdServerVersion}: it takes one that is as new`,
+        `the cluster is at version ${cluster}, and this program at ${etcdServerVersion}: use a program that is at least as new as the cluster`,
       );
     return undefined;
   }
@@ -303,7 +303,7 @@ class ClusterJoiner {
       case 'tooManyLearners':
         return {
           key: reason,
-          what: 'another learner is catching up, and there may be only so many (--max-learners)',
+          what: 'another learner is catching up, and the number of learners is limited (--max-learners)',
           forMs: learnerMs,
         };
       case 'unhealthy':
@@ -316,7 +316,7 @@ class ClusterJoiner {
       case 'authFailed':
       case 'invalidAuthToken':
         throw new JoinError(
-          `the cluster has users, and adding a member takes one with the root role (${what}): --join-user NAME, and the password in TSETCD_JOIN_PASSWORD or --join-password-file`,
+          `authentication is enabled, and adding a member requires a user with the root role (${what}): --join-user NAME, and the password in TSETCD_JOIN_PASSWORD or --join-password-file`,
         );
       case 'peerURLExist':
         throw new JoinError(
@@ -347,9 +347,9 @@ class ClusterJoiner {
       .catch(() => ({ members: [] as Member[] }));
     const answers = await Promise.all(members.map((m) => this.#remote.version(m.peerURLs, peerMs)));
     const away = members.filter((_, i) => answers[i] === undefined);
-    if (away.length === 0) return 'All its members answer; they may have met only now.';
+    if (away.length === 0) return 'All its members answer; they may have connected only just now.';
     const names = away.map((m) => `${m.name === '' ? formatIdAsHex(m.ID) : m.name} (${m.peerURLs.join(',')})`);
-    return `No answer from ${names.join(', ')}: start it again, or take it out with tsetcd member remove ${formatIdAsHex(away[0]?.ID ?? 0n)}`;
+    return `No answer from ${names.join(', ')}: start it again, or remove it with tsetcd member remove ${formatIdAsHex(away[0]?.ID ?? 0n)}`;
   }
 }
 
@@ -424,10 +424,10 @@ export function requestPromotionToVoter(
   const began = performance.now();
   let told = '';
   const tell = (reason: string): void => {
-    if (told !== reason) log.info('no vote for this member yet', { reason });
+    if (told !== reason) log.info('this member is not promoted yet', { reason });
     told = reason;
   };
-  log.info('this member is a learner, and gets its vote when it has caught up');
+  log.info('this member is a learner, and will be promoted when it has caught up');
   const ask = async (): Promise<void> => {
     if (member.stopped) return;
     const missing = await findMissingVoterConnection(member, present);
@@ -447,7 +447,7 @@ export function requestPromotionToVoter(
     }
     member.promoteMember(member.memberId, (error) => {
       if (error === undefined || !member.isLearner) {
-        log.info('this member has caught up and has its vote');
+        log.info('this member has caught up and was promoted to a voter');
         if (isSecond)
           log.warn(
             'from now on the cluster needs both of its members to write: let a third one join, so that one may fail',
@@ -457,7 +457,7 @@ export function requestPromotionToVoter(
       if (permanentErrors.includes(etcdErrorName(error))) return;
       tell(
         isForwardedPromoteError(new RpcError(error))
-          ? `${error.message}: an etcd that leads may want a login for it: tsetcd member promote ${formatIdAsHex(member.memberId)} --user=root`
+          ? `${error.message}: an etcd leader may require a login for this: tsetcd member promote ${formatIdAsHex(member.memberId)} --user=root`
           : error.message,
       );
       again();

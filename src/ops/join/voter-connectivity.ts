@@ -52,5 +52,5 @@ export async function findMissingVoterConnection(
     ...(reaches ? [] : [`this member does not reach ${name} at ${m.peerUrls.join(', ')}`]),
     ...(isReached ? [] : [`${name} does not reach this member at ${own.join(', ')}`]),
   ];
-  return `${missing.join(', and ')}: with this member's vote, the cluster could lose fewer members than now`;
+  return `${missing.join(', and ')}: promoting this member would lower the cluster's fault tolerance`;
 }

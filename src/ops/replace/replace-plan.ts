@@ -155,7 +155,7 @@ export class ReplacementPlanner {
     if (now !== stepsOf(plan))
       throw new OperationError(
         'failed',
-        `nothing was done: the cluster has changed while you were asked. Give the command again; it would now\n${now.trimEnd()}`,
+        `nothing was done: the cluster changed while the prompt was open. Run the command again; it would now\n${now.trimEnd()}`,
       );
   }
 
@@ -211,7 +211,7 @@ export class ReplacementPlanner {
     const names = members.map((m) => (m.name === '' ? formatUnpaddedHexId(m.ID) : toPrintableText(m.name))).join(', ');
     throw new OperationError(
       'failed',
-      `nothing was done: the endpoints lead to two clusters, since a member was rescued or forced to go on alone. ` +
+      `nothing was done: the endpoints lead to two clusters, since a member was rescued or forced into a new cluster. ` +
         `${other.endpoint} belongs to one, and the other has the members ${names}. Give the endpoints of the one that is meant`,
     );
   }
@@ -263,19 +263,19 @@ export class ReplacementPlanner {
 
   checkFaultTolerance({ isWorse, text }: FaultToleranceChange): void {
     if (isWorse && !this.#request.allowsLowerTolerance)
-      throw new OperationError('failed', `nothing was done: ${text}. If that is meant: --fewer-may-fail`);
+      throw new OperationError('failed', `nothing was done: ${text}. To proceed anyway, pass --fewer-may-fail`);
   }
 
   #unknownMemberError(members: readonly Member[]): OperationError {
     const names = members.map((m) => (m.name === '' ? formatUnpaddedHexId(m.ID) : toPrintableText(m.name))).join(', ');
     return new OperationError(
       'failed',
-      `no member ${toPrintableText(this.old)}; the cluster has ${names}. If it was taken out already, start the new one with tsetcd server --join, which does the rest`,
+      `no member ${toPrintableText(this.old)}; the cluster has ${names}. If it was already removed, start the new one with tsetcd server --join, which does the rest`,
     );
   }
 
   previewAction({ members, was: old, stray, change }: ReplacementPlan): ActionPreview {
-    const add = `add ${toPrintableText(this.name)} at ${this.urls.join(',')} as a learner, and give it its vote when it has caught up`;
+    const add = `add ${toPrintableText(this.name)} at ${this.urls.join(',')} as a learner, and promote it when it has caught up`;
     const why =
       old === undefined || old.why === ''
         ? ''

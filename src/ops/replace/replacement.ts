@@ -109,7 +109,9 @@ export class Replacement {
         old.name === '' ? formatUnpaddedHexId(old.ID) : `${toPrintableText(old.name)} (${formatUnpaddedHexId(old.ID)})`,
       );
       if (was?.presence === 'cut-off')
-        this.#reporter.log(`${this.#old} still runs, and may not hear of it: stop it, or clients read old data there`);
+        this.#reporter.log(
+          `${this.#old} is still running, and may not learn of its removal: stop it, or its clients will read stale data`,
+        );
     }
     if (stray !== undefined) {
       await this.#remove(stray, describeStrayMember(stray));
@@ -138,7 +140,7 @@ export class Replacement {
   }
 
   async #remove(old: Member, text: string): Promise<void> {
-    await this.#retryUntil(`the cluster to let ${text} go`, retryTimeoutMs, async () => {
+    await this.#retryUntil(`the cluster to remove ${text}`, retryTimeoutMs, async () => {
       const { members } = await this.#planner.look();
       if (!members.some((m) => m.ID === old.ID)) return true;
       try {
@@ -159,7 +161,7 @@ export class Replacement {
    */
   async #add(): Promise<boolean> {
     let isToGoFirst = false;
-    await this.#retryUntil('the cluster to take a new member', retryTimeoutMs, async () => {
+    await this.#retryUntil('the cluster to accept a new member', retryTimeoutMs, async () => {
       if (this.#planner.findSuccessor((await this.#planner.look()).members) !== undefined) return true;
       try {
         await callCluster(this.#cluster, Cluster.memberAdd, { peerURLs: [...this.#planner.urls], isLearner: true });
@@ -184,7 +186,7 @@ export class Replacement {
     this.#isBlockerReported = true;
     const name = away.name === '' ? formatUnpaddedHexId(away.id) : toPrintableText(away.name);
     this.#reporter.log(
-      `${name} is away (${toPrintableText(away.why)}), and until it runs the cluster takes no new member: start it, or replace that one first`,
+      `${name} is down (${toPrintableText(away.why)}), and until it is running the cluster accepts no new member: start it, or replace that one first`,
     );
   }
 
@@ -213,8 +215,8 @@ export class Replacement {
   #printNextSteps(oldStays: boolean): void {
     this.#reporter.log(
       oldStays
-        ? `when it runs, give this command again: ${this.#old} stays until then`
-        : 'when it runs, give this command again; a member that was started with --join gets its vote by itself',
+        ? `when it runs, run this command again: ${this.#old} stays until then`
+        : 'when it runs, run this command again; a member that was started with --join is promoted automatically',
     );
   }
 
@@ -316,7 +318,7 @@ export class Replacement {
         if (performance.now() > end)
           throw new OperationError(
             'failed',
-            `waited ${Math.round(limitMs / 1000)} s for ${what}${reason}; give the same command again to go on`,
+            `waited ${Math.round(limitMs / 1000)} s for ${what}${reason}; run the same command again to continue`,
           );
         await sleep(processTimers, retryMs);
       }

@@ -14,7 +14,7 @@ export class V2RequestError extends Error {
 
   constructor(method: string, path: string) {
     super(
-      `the raft log holds a request of the former API (${method} ${JSON.stringify(path)}), which etcd 3.6 and later refuse as well: ` +
+      `the raft log holds a request of the v2 API (${method} ${JSON.stringify(path)}), which etcd 3.6 and later refuse as well: ` +
         'start the cluster with etcd 3.5, have all its members take a snapshot (--snapshot-count), and upgrade again',
     );
   }

@@ -44,7 +44,7 @@ export async function bootstrap(options: BootstrapOptions): Promise<BootstrapRes
   // No refusal: a member that was killed during its first start looks the same.
   if (options.config.walDir !== '' && options.backend.consistentIndex === 0)
     log.warn(
-      'the data directory is empty, but --wal-dir contains a log: going on as the member that wrote it. To start as a new member, empty both directories',
+      'the data directory is empty, but --wal-dir contains a log: continuing as the member that wrote it. To start as a new member, empty both directories',
       { 'data-dir': paths.dataDir, 'wal-dir': paths.walDir },
     );
   if (options.config.skipFencing) clearLostEntriesMarker(disk, paths.walDir);

@@ -88,7 +88,7 @@ export function openDataDir(disk: Disk, paths: DataDirPaths, log: Log): DiskLock
       );
     if (incomplete === 'left') {
       throw new UnusableDataError(
-        `${paths.dataDir} is incomplete: a restore or a conversion into it did not come to its end; remove the directory and do it again`,
+        `${paths.dataDir} is incomplete: a restore or a conversion into it did not finish; remove the directory and try again`,
       );
     }
     makeDir(disk, paths.snapDir, log);

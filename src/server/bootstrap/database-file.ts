@@ -232,7 +232,7 @@ export async function exportStoreToBbolt({ disk, clock, log, snapDir, backend }:
   }
   const freeBytes = disk.freeBytes(snapDir);
   if (backend.sizeInUseBytes > freeBytes) {
-    log.warn('no room to leave the store as a bbolt file', {
+    log.warn('no space left to leave the store as a bbolt file', {
       'size-in-use-bytes': backend.sizeInUseBytes,
       'free-bytes': freeBytes,
     });

@@ -11,19 +11,19 @@ export function checkJoinData({ config, backend, paths, log }: BootstrapOptions,
   const isAlone = readStoredMembers(backend).length === 1;
   if (found === undefined && isAlone)
     log.warn(
-      'no answer from the endpoints of --join; going on with the data that is there, as the only member of its cluster',
+      'no answer from the endpoints of --join; continuing with the data that is there, as the only member of its cluster',
       { endpoints, 'data-dir': paths.dataDir },
     );
   if (found === undefined || found.clusterId === own.clusterId) return;
   // A member that has joined before, or that others have joined, may have outdated endpoints or an outdated login.
   if (isAlone && computeClusterId([own.memberId]) === own.clusterId)
     throw new BootstrapError(
-      `${paths.dataDir} holds the data of another cluster (${formatIdAsHex(own.clusterId)}) than the one that --join names, and this member would go on there. ` +
-        'To join, start it with an empty data directory; to go on with this data, leave out --join',
+      `${paths.dataDir} holds the data of another cluster (${formatIdAsHex(own.clusterId)}) than the one that --join names, and this member would continue in that cluster. ` +
+        'To join, start it with an empty data directory; to continue with this data, leave out --join',
     );
   if (found.clusterId !== 0n)
     log.warn(
-      '--join names another cluster than that of the data; going on with the data: to join the other, start with an empty data directory',
+      '--join names another cluster than that of the data; continuing with the data: to join the other, start with an empty data directory',
       { 'cluster-id': own.clusterId, 'cluster-id-of-join': found.clusterId, 'data-dir': paths.dataDir },
     );
 }

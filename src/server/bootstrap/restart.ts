@@ -217,10 +217,13 @@ function checkedConfState(confState: ConfState, backend: Backend, log: Log): Con
   const known = new Set(readStoredMembers(backend).map((m) => m.id));
   const strangers = known.size === 0 ? [] : unknownIdsInConfState(confState, known);
   if (strangers.length === 0) return confState;
-  log.warn("raft's configuration names voters or learners that are no members of the cluster; going on without them", {
-    'unknown-member-ids': strangers.map(formatIdAsHex),
-    'member-ids': [...known].map(formatIdAsHex),
-  });
+  log.warn(
+    "raft's configuration names voters or learners that are no members of the cluster; continuing without them",
+    {
+      'unknown-member-ids': strangers.map(formatIdAsHex),
+      'member-ids': [...known].map(formatIdAsHex),
+    },
+  );
   const checked = confStateWithoutUnknownIds(confState, known);
   backend.setConfState(checked);
   return checked;

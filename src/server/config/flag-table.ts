@@ -64,10 +64,10 @@ function section(
 }
 
 section('Member', (flag) => {
-  flag('name', 'string', 'default', 'Name of this member, for people.');
+  flag('name', 'string', 'default', 'Human-readable name of this member.');
   flag('data-dir', 'string', '', 'Data directory; ${name}.etcd when empty.');
-  flag('wal-dir', 'string', '', 'A directory of its own for the write-ahead log.');
-  flag('snapshot-count', 'uint', '10000', 'Applied entries after which a raft snapshot is taken.');
+  flag('wal-dir', 'string', '', 'Separate directory for the write-ahead log.');
+  flag('snapshot-count', 'uint', '10000', 'Number of applied entries between raft snapshots.');
   flag('heartbeat-interval', 'uint', '100', 'Milliseconds between heartbeats.');
   flag(
     'election-timeout',
@@ -76,16 +76,16 @@ section('Member', (flag) => {
     'Milliseconds without a leader before an election; at least five heartbeats.',
   );
   flag('initial-election-tick-advance', 'bool', 'true', 'Shorten the first election timeout after start.');
-  flag('listen-peer-urls', 'urls', 'http://localhost:2380', 'URLs to listen on for members.');
+  flag('listen-peer-urls', 'urls', 'http://localhost:2380', 'URLs to listen on for peer traffic.');
   flag(
     'listen-client-urls',
     'urls',
     'http://localhost:2379',
-    'URLs to listen on for clients (gRPC, and HTTP unless it has its own).',
+    'URLs to listen on for client traffic: gRPC, and HTTP unless --listen-client-http-urls is set.',
   );
-  flag('listen-client-http-urls', 'urls', '', 'URLs for HTTP clients only; takes HTTP off the client URLs.');
-  flag('max-snapshots', 'uint', '5', 'Raft snapshot files kept; 0 keeps all. Deprecated by etcd.');
-  flag('max-wals', 'uint', '5', 'WAL files kept; 0 keeps all.');
+  flag('listen-client-http-urls', 'urls', '', 'URLs for HTTP client traffic; the client URLs then serve only gRPC.');
+  flag('max-snapshots', 'uint', '5', 'Number of raft snapshot files to keep; 0 keeps all. Deprecated by etcd.');
+  flag('max-wals', 'uint', '5', 'Number of WAL files to keep; 0 keeps all.');
   flag('memory-mlock', 'bool', 'false', 'Lock memory pages.', {
     reason:
       'a JavaScript engine cannot lock its memory; turn swap off, or run the member in a control group without it',
@@ -100,31 +100,31 @@ section('Member', (flag) => {
     'backend-bbolt-freelist-type',
     'string',
     '',
-    'Kind of bbolt free list; the store here has none, so array and map are alike.',
+    'Type of the bbolt freelist, array or map; has no effect in tsetcd.',
   );
-  flag('backend-batch-interval', 'duration', '0s', 'Longest time before the store commits; 0 means 100ms.');
-  flag('backend-batch-limit', 'int', '0', 'Most operations before the store commits; 0 means 10000.');
+  flag('backend-batch-interval', 'duration', '0s', 'Maximum time between store commits; 0 means 100ms.');
+  flag('backend-batch-limit', 'int', '0', 'Maximum number of operations per store commit; 0 means 10000.');
   flag(
     'backend-cache-bytes',
     'uint',
     '100663296',
-    'Memory for the index, which takes some 100 bytes a key. Reads and writes in random order are slower when it does not fit. The default shrinks with a memory limit below 1 GiB.',
+    'Size of the index cache. The index takes about 100 bytes per key; random reads and writes are slower if it does not fit. The default shrinks with a memory limit below 1 GiB.',
   );
   flag(
     'snapshot-send-bytes-per-second',
     'uint',
     '0',
-    'Bytes a second at which the leader sends its store to members that join or are far behind; 0 means no limit.',
+    'Rate limit, in bytes per second, for sending the store to new or lagging members; 0 means no limit.',
   );
-  flag('max-txn-ops', 'uint', '128', 'Operations allowed in one transaction.');
-  flag('max-request-bytes', 'uint', '1572864', 'Largest client request in bytes.');
+  flag('max-txn-ops', 'uint', '128', 'Maximum number of operations in a transaction.');
+  flag('max-request-bytes', 'uint', '1572864', 'Maximum size of a client request, in bytes.');
   flag(
     'max-concurrent-streams',
     'uint32',
     '4294967295',
-    'Streams a client connection may have open; the default and 0 mean 10000.',
+    'Maximum concurrent streams per client connection; the default and 0 mean 10000.',
   );
-  flag('grpc-keepalive-min-time', 'duration', '5s', 'Shortest time a client must leave between pings.');
+  flag('grpc-keepalive-min-time', 'duration', '5s', "Minimum interval between a client's pings.");
   flag('grpc-keepalive-interval', 'duration', '2h', 'Time between pings to a client; 0 turns them off.');
   flag('grpc-keepalive-timeout', 'duration', '20s', 'Time a client has to answer a ping; 0 turns it off.');
   flag('socket-reuse-port', 'bool', 'false', 'SO_REUSEPORT on listeners.', {
@@ -149,50 +149,55 @@ section('Clustering', (flag) => {
     'initial-advertise-peer-urls',
     'urls',
     'http://localhost:2380',
-    'Peer URLs of this member as told to the cluster.',
+    'Peer URLs that this member advertises to the cluster.',
   );
   flag(
     'initial-cluster',
     'string',
     'default=http://localhost:2380',
-    'Members at the first start, as name=url, comma separated.',
+    'Initial members of the cluster, as comma-separated name=url pairs.',
   );
   flag('initial-cluster-state', 'enum', 'new', "'new' for a new cluster, 'existing' to join one.", {
     choices: ['new', 'existing'],
   });
-  flag('initial-cluster-token', 'string', 'etcd-cluster', 'Salt of the ids of a new cluster and its members.');
+  flag(
+    'initial-cluster-token',
+    'string',
+    'etcd-cluster',
+    'Token from which the IDs of a new cluster and its members are derived.',
+  );
   flag(
     'join',
     'strings',
     '',
-    'Join the running cluster with these client endpoints, HOST[:PORT] with commas: as a learner first, then with a vote.',
+    'Join the running cluster at these client endpoints (comma-separated HOST[:PORT]) as a learner, which is promoted when it has caught up.',
   );
   flag(
     'join-user',
     'string',
     '',
-    'User with the root role who adds this member; the password: TSETCD_JOIN_PASSWORD or the next flag.',
+    'User with the root role who adds this member; the password comes from TSETCD_JOIN_PASSWORD or --join-password-file.',
   );
   flag('join-password-file', 'string', '', 'File whose first line is the password of --join-user.');
-  flag('advertise-client-urls', 'urls', 'http://localhost:2379', 'Client URLs of this member as told to clients.');
+  flag('advertise-client-urls', 'urls', 'http://localhost:2379', 'Client URLs that this member advertises.');
   flag('discovery-token', 'string', '', 'Discovery: token.', { key: 'discovery-config.token' });
   flag('discovery-endpoints', 'strings', '', 'Discovery: endpoints.', { key: 'discovery-config.client.endpoints' });
-  flag('discovery-dial-timeout', 'duration', '2s', 'Discovery: time to connect.', {
+  flag('discovery-dial-timeout', 'duration', '2s', 'Discovery: dial timeout.', {
     key: 'discovery-config.client.dial-timeout',
   });
-  flag('discovery-request-timeout', 'duration', '5s', 'Discovery: time of a request.', {
+  flag('discovery-request-timeout', 'duration', '5s', 'Discovery: request timeout.', {
     key: 'discovery-config.client.request-timeout',
   });
-  flag('discovery-keepalive-time', 'duration', '2s', 'Discovery: time between pings.', {
+  flag('discovery-keepalive-time', 'duration', '2s', 'Discovery: keepalive interval.', {
     key: 'discovery-config.client.keepalive-time',
   });
-  flag('discovery-keepalive-timeout', 'duration', '6s', 'Discovery: time to answer a ping.', {
+  flag('discovery-keepalive-timeout', 'duration', '6s', 'Discovery: keepalive timeout.', {
     key: 'discovery-config.client.keepalive-timeout',
   });
   flag('discovery-insecure-transport', 'bool', 'true', 'Discovery: no TLS.', {
     key: 'discovery-config.client.secure.insecure-transport',
   });
-  flag('discovery-insecure-skip-tls-verify', 'bool', 'false', 'Discovery: take any certificate.', {
+  flag('discovery-insecure-skip-tls-verify', 'bool', 'false', "Discovery: do not verify the server's certificate.", {
     key: 'discovery-config.client.secure.insecure-skip-tls-verify',
   });
   flag('discovery-cert', 'string', '', 'Discovery: client certificate.', {
@@ -211,8 +216,13 @@ section('Clustering', (flag) => {
   flag('discovery-srv', 'string', '', 'DNS domain whose SRV records name the members.');
   flag('discovery-srv-name', 'string', '', 'Suffix of the SRV service name.');
   flag('strict-reconfig-check', 'bool', 'true', 'Refuse membership changes that would lose the quorum.');
-  flag('pre-vote', 'bool', 'true', 'Ask before an election whether it could be won.');
-  flag('auto-compaction-retention', 'string', '0', 'What auto-compaction keeps; 0 turns it off.');
+  flag(
+    'pre-vote',
+    'bool',
+    'true',
+    "Enable raft's pre-vote phase, so that a rejoining member does not disrupt the leader.",
+  );
+  flag('auto-compaction-retention', 'string', '0', 'How much history auto-compaction retains; 0 disables it.');
   flag(
     'auto-compaction-mode',
     'string',
@@ -223,7 +233,7 @@ section('Clustering', (flag) => {
     'auto-free-space',
     'bool',
     'false',
-    'From 80 % of the quota on, compact ahead of time, defragment, and take back the alarm NOSPACE.',
+    'Above 80 % of the quota, compact early, defragment, and clear the NOSPACE alarm.',
   );
   flag('v2-deprecation', 'enum', 'write-only', 'Without effect, as in etcd.', {
     choices: ['write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone'],
@@ -235,116 +245,141 @@ const peer = 'peer-transport-security';
 section('Security', (flag) => {
   const tls = (name: string, kind: ServerFlagKind, value: string, help: string, key: string): void =>
     flag(name, kind, value, help, { key });
-  tls('cert-file', 'string', '', 'Certificate for clients.', `${client}.cert-file`);
-  tls('key-file', 'string', '', 'Key of that certificate.', `${client}.key-file`);
-  tls('client-cert-auth', 'bool', 'false', 'Demand a certificate of clients.', `${client}.client-cert-auth`);
-  tls('client-cert-file', 'string', '', 'Certificate this member shows as a client.', `${client}.client-cert-file`);
-  tls('client-key-file', 'string', '', 'Key of that certificate.', `${client}.client-key-file`);
-  flag('client-crl-file', 'string', '', 'Revoked client certificates.', { noKey: true });
+  tls('cert-file', 'string', '', 'Server certificate for client connections.', `${client}.cert-file`);
+  tls('key-file', 'string', '', 'Private key of that certificate.', `${client}.key-file`);
+  tls(
+    'client-cert-auth',
+    'bool',
+    'false',
+    'Require clients to present a certificate signed by the trusted CA.',
+    `${client}.client-cert-auth`,
+  );
+  tls(
+    'client-cert-file',
+    'string',
+    '',
+    'Certificate that this member presents when it acts as a client.',
+    `${client}.client-cert-file`,
+  );
+  tls('client-key-file', 'string', '', 'Private key of that certificate.', `${client}.client-key-file`);
+  flag('client-crl-file', 'string', '', 'Certificate revocation list (CRL) for client certificates.', { noKey: true });
   tls(
     'client-cert-allowed-hostname',
     'strings',
     '',
-    'Names allowed in client certificates.',
+    'Host names allowed in client certificates.',
     `${client}.allowed-hostname`,
   );
-  tls('trusted-ca-file', 'string', '', 'CA of client certificates.', `${client}.trusted-ca-file`);
-  tls('auto-tls', 'bool', 'false', 'Make certificates for clients.', `${client}.auto-tls`);
-  tls('peer-cert-file', 'string', '', 'Certificate for members.', `${peer}.cert-file`);
-  tls('peer-key-file', 'string', '', 'Key of that certificate.', `${peer}.key-file`);
-  tls('peer-client-cert-auth', 'bool', 'false', 'Demand a certificate of members.', `${peer}.client-cert-auth`);
-  tls('peer-client-cert-file', 'string', '', 'Certificate this member shows to members.', `${peer}.client-cert-file`);
-  tls('peer-client-key-file', 'string', '', 'Key of that certificate.', `${peer}.client-key-file`);
-  tls('peer-trusted-ca-file', 'string', '', 'CA of members.', `${peer}.trusted-ca-file`);
-  tls('peer-cert-allowed-cn', 'strings', '', 'Common names allowed in certificates of members.', `${peer}.allowed-cn`);
+  tls('trusted-ca-file', 'string', '', 'CA certificates with which to verify clients.', `${client}.trusted-ca-file`);
+  tls('auto-tls', 'bool', 'false', 'Generate a self-signed certificate for client connections.', `${client}.auto-tls`);
+  tls('peer-cert-file', 'string', '', 'Server certificate for peer connections.', `${peer}.cert-file`);
+  tls('peer-key-file', 'string', '', 'Private key of that certificate.', `${peer}.key-file`);
+  tls(
+    'peer-client-cert-auth',
+    'bool',
+    'false',
+    'Require peers to present a certificate signed by the peer CA.',
+    `${peer}.client-cert-auth`,
+  );
+  tls(
+    'peer-client-cert-file',
+    'string',
+    '',
+    'Client certificate that this member presents to peers.',
+    `${peer}.client-cert-file`,
+  );
+  tls('peer-client-key-file', 'string', '', 'Private key of that certificate.', `${peer}.client-key-file`);
+  tls('peer-trusted-ca-file', 'string', '', 'CA certificates with which to verify peers.', `${peer}.trusted-ca-file`);
+  tls('peer-cert-allowed-cn', 'strings', '', 'Common names allowed in peer certificates.', `${peer}.allowed-cn`);
   tls(
     'peer-cert-allowed-hostname',
     'strings',
     '',
-    'Names allowed in certificates of members.',
+    'Host names allowed in peer certificates.',
     `${peer}.allowed-hostname`,
   );
-  tls('peer-auto-tls', 'bool', 'false', 'Make certificates for members.', `${peer}.auto-tls`);
-  tls('self-signed-cert-validity', 'uint', '1', 'Years a made certificate lasts.', 'self-signed-cert-validity');
-  flag('peer-crl-file', 'string', '', 'Revoked certificates of members.', { noKey: true });
+  tls('peer-auto-tls', 'bool', 'false', 'Generate a self-signed certificate for peer connections.', `${peer}.auto-tls`);
+  tls(
+    'self-signed-cert-validity',
+    'uint',
+    '1',
+    'Validity of generated certificates, in years.',
+    'self-signed-cert-validity',
+  );
+  flag('peer-crl-file', 'string', '', 'Certificate revocation list (CRL) for peer certificates.', { noKey: true });
   tls(
     'peer-skip-client-san-verification',
     'bool',
     'false',
-    'No check of names in certificates of members.',
+    "Do not verify the subject alternative names of peers' client certificates.",
     `${peer}.skip-client-san-verification`,
   );
   tls('cipher-suites', 'strings', '', 'TLS cipher suites.', 'cipher-suites');
-  flag('cors', 'urls', '*', 'Origins allowed to call; * means all.');
-  flag('host-whitelist', 'strings', '*', 'Host names answered to without TLS; * means all.');
+  flag('cors', 'urls', '*', 'Origins allowed by CORS; * means all.');
+  flag('host-whitelist', 'strings', '*', 'Host headers accepted without TLS; * means all.');
   tls('tls-min-version', 'string', 'TLS1.2', 'Lowest TLS version: TLS1.2 or TLS1.3.', 'tls-min-version');
   tls('tls-max-version', 'string', '', 'Highest TLS version: TLS1.2 or TLS1.3.', 'tls-max-version');
 });
 
 section('Auth', (flag) => {
-  flag('auth-token', 'string', 'simple', "Kind of token: 'simple', or 'jwt' with options.");
-  flag('bcrypt-cost', 'uint', '10', 'Cost of password hashes, 4 to 31.');
-  flag('auth-token-ttl', 'uint', '300', 'Seconds a simple token lasts without use.');
+  flag('auth-token', 'string', 'simple', "Auth token type: 'simple', or 'jwt' with options.");
+  flag('bcrypt-cost', 'uint', '10', 'bcrypt cost of password hashes, 4 to 31.');
+  flag('auth-token-ttl', 'uint', '300', 'Seconds after which an unused simple token expires.');
 });
 
 section('Profiling and Monitoring', (flag) => {
   flag('enable-pprof', 'bool', 'false', 'Serve CPU and heap profiles of V8 under /debug/pprof.');
   flag('metrics', 'string', 'basic', "'extensive' adds histograms of gRPC calls.");
-  flag('listen-metrics-urls', 'urls', '', 'More URLs for /metrics and /health.');
+  flag('listen-metrics-urls', 'urls', '', 'Additional URLs for /metrics and /health.');
 });
 
 section('Console', (flag) => {
-  flag(
-    'console-listen-urls',
-    'urls',
-    '',
-    'URLs to serve the web console on. Its users log in with their names in the cluster.',
-  );
+  flag('console-listen-urls', 'urls', '', 'URLs to serve the web console on. Visitors log in as users of the cluster.');
   flag(
     'console-public-urls',
     'strings',
     '',
-    'Addresses that browsers use behind a proxy, as https://NAME. Then everybody logs in.',
+    'Public URLs of the console behind a reverse proxy, as https://NAME. A login is then always required.',
   );
 });
 
 section('Logging', (flag) => {
-  flag('logger', 'string', 'zap', "Shape of the log; only 'zap'.");
+  flag('logger', 'string', 'zap', "Logger type; only 'zap' is supported.");
   flag('log-outputs', 'strings', 'default', "'stderr', 'stdout' or file paths, comma separated.");
   flag('log-level', 'string', 'info', 'debug, info, warn, error, panic or fatal.');
   flag('log-format', 'string', 'json', 'json or console.');
-  flag('enable-log-rotation', 'bool', 'false', 'Replace the log file when it is full.');
+  flag('enable-log-rotation', 'bool', 'false', 'Rotate the log file when it reaches its size limit.');
   flag(
     'log-rotation-config-json',
     'string',
     '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}',
-    'When and how: megabytes, days and files kept, local time in names, gzip.',
+    'Log rotation settings as JSON: size in megabytes, retention in days and files, local time in file names, gzip.',
   );
   flag(
     'audit-log',
     'string',
     '',
-    'File with a line for each call: who asked for which keys, and what came of it; never a value.',
+    'Audit log file, with one line per request: user, keys and result, but never values.',
   );
   flag(
     'audit-log-prefixes',
     'strings',
     '',
-    'Only calls about keys with these prefixes, and those that are not about keys.',
+    'Audit key requests only for these prefixes; other requests are always audited.',
   );
   flag(
     'audit-log-rotation-config-json',
     'string',
     '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}',
-    'When the audit log is replaced by a new file, as for the log.',
+    'Rotation settings of the audit log, in the same format as for the log.',
   );
   flag(
     'log-request-keys',
     'bool',
     'false',
-    'Name the keys in lines about slow calls; without it only their lengths are shown.',
+    'Include keys in slow-request log lines; by default only their lengths are logged.',
   );
-  flag('warning-unary-request-duration', 'duration', '300ms', 'A call that takes longer is logged.');
+  flag('warning-unary-request-duration', 'duration', '300ms', 'Log a warning for requests that take longer than this.');
 });
 
 section('Distributed tracing', (flag) => {
@@ -352,30 +387,35 @@ section('Distributed tracing', (flag) => {
   flag('distributed-tracing-address', 'string', 'localhost:4317', 'Address of the collector.');
   flag('distributed-tracing-service-name', 'string', 'etcd', 'Service name in traces.');
   flag('distributed-tracing-instance-id', 'string', '', 'Instance id in traces.');
-  flag('distributed-tracing-sampling-rate', 'int', '0', 'Samples in a million spans.');
+  flag('distributed-tracing-sampling-rate', 'int', '0', 'Number of spans sampled per million.');
 });
 
 section('Features', (flag) => {
-  flag('corrupt-check-time', 'duration', '0s', 'Time between checks of the content among members; 0 is off.');
+  flag('corrupt-check-time', 'duration', '0s', 'Interval between corruption checks across members; 0 disables them.');
   flag('compact-hash-check-time', 'duration', '1m0s', "Time between the leader's checks of compaction hashes.");
-  flag('compaction-batch-limit', 'int', '0', 'Revisions a compaction batch looks at; 0 means 1000.');
+  flag('compaction-batch-limit', 'int', '0', 'Maximum number of revisions per compaction batch; 0 means 1000.');
   flag('compaction-sleep-interval', 'duration', '0s', 'Pause between compaction batches; 0 means 10ms.');
   flag('watch-progress-notify-interval', 'duration', '0s', 'Time between progress notifications; 0 means 10m.');
-  flag('warning-apply-duration', 'duration', '100ms', 'An apply that takes longer is logged.');
+  flag('warning-apply-duration', 'duration', '100ms', 'Log a warning for applies that take longer than this.');
   flag(
     'bootstrap-defrag-threshold-megabytes',
     'uint',
     '0',
-    'Defragment at start when that gives back so much; 0 is off.',
+    'Defragment at startup if that frees at least this many megabytes; 0 disables it.',
   );
   flag('max-learners', 'int', '1', 'Learners allowed.');
-  flag('snapshot-catchup-entries', 'uint', '5000', 'Raft entries kept behind a snapshot for slow followers.');
-  flag('downgrade-check-time', 'duration', '5s', 'Time between checks of a downgrade.');
+  flag(
+    'snapshot-catchup-entries',
+    'uint',
+    '5000',
+    'Number of raft entries kept after a snapshot, so that slow followers can catch up.',
+  );
+  flag('downgrade-check-time', 'duration', '5s', 'Interval between downgrade status checks.');
 });
 
 section('Unsafe feature', (flag) => {
-  flag('force-new-cluster', 'bool', 'false', 'Make a one-member cluster of this data directory.');
-  flag('unsafe-no-fsync', 'bool', 'false', 'Never sync: a crash of the machine loses data.');
+  flag('force-new-cluster', 'bool', 'false', 'Force a new single-member cluster from this data directory.');
+  flag('unsafe-no-fsync', 'bool', 'false', 'Disable fsync: a machine crash loses acknowledged writes.');
   flag(
     'unsafe-skip-fencing',
     'bool',
@@ -389,17 +429,17 @@ section('Meta', (flag) => {
     'config-file',
     'string',
     '',
-    'YAML or JSON file with the configuration; flags and environment are then left aside.',
+    'YAML or JSON configuration file; flags and environment variables are then ignored.',
     {
       noKey: true,
     },
   );
   flag('version', 'bool', 'false', 'Print the version and exit.', { noKey: true });
-  flag('help', 'bool', 'false', 'Print this and exit.', { noKey: true });
-  flag('h', 'bool', 'false', 'Print this and exit.', { noKey: true });
+  flag('help', 'bool', 'false', 'Print this help and exit.', { noKey: true });
+  flag('h', 'bool', 'false', 'Print this help and exit.', { noKey: true });
 });
 
-const fileAlone = 'Config file alone';
+const fileAlone = 'Configuration file only';
 section(fileAlone, (flag) => {
   flag('client-cert-allowed-cn', 'strings', '', 'Common names allowed in client certificates.', {
     key: `${client}.allowed-cn`,
@@ -408,28 +448,32 @@ section(fileAlone, (flag) => {
     'client-skip-client-san-verification',
     'bool',
     'false',
-    'No check of names in certificates of clients of the metrics port.',
+    'Do not verify the subject alternative names of client certificates on the metrics port.',
     {
       key: `${client}.skip-client-san-verification`,
     },
   );
-  flag('discovery-server-name', 'string', '', "Discovery: name in the registry's certificate.", {
+  flag('discovery-server-name', 'string', '', 'Discovery: server name expected in the certificate.', {
     key: 'discovery-config.client.secure.server-name',
   });
-  flag('discovery-auth-token', 'string', '', 'Discovery: token in place of a login.', {
+  flag('discovery-auth-token', 'string', '', 'Discovery: auth token to use instead of a login.', {
     key: 'discovery-config.client.auth.token',
   });
   flag('discovery-max-request-bytes', 'int', '0', 'Discovery: largest request; 0 means 2 MiB.', {
     key: 'discovery-config.client.max-request-bytes',
   });
-  flag('discovery-max-recv-bytes', 'int', '0', 'Discovery: largest answer; 0 means no limit.', {
+  flag('discovery-max-recv-bytes', 'int', '0', 'Discovery: maximum response size; 0 means no limit.', {
     key: 'discovery-config.client.max-recv-bytes',
   });
   // Go's JSON decoder uses the field's name when it has no tag. This is the only way to set a
   // revocation list in etcd's file.
-  flag('client-crl-file', 'string', '', 'Revoked client certificates.', { key: 'clienttlsinfo.crlfile' });
-  flag('peer-crl-file', 'string', '', 'Revoked certificates of members.', { key: 'peertlsinfo.crlfile' });
-  flag('grpc-additional-server-options', 'strings', '', "Go values of programs that embed etcd; a file's are refused.");
+  flag('client-crl-file', 'string', '', 'Certificate revocation list (CRL) for client certificates.', {
+    key: 'clienttlsinfo.crlfile',
+  });
+  flag('peer-crl-file', 'string', '', 'Certificate revocation list (CRL) for peer certificates.', {
+    key: 'peertlsinfo.crlfile',
+  });
+  flag('grpc-additional-server-options', 'strings', '', 'Only for Go programs that embed etcd; rejected in a file.');
 });
 
 section('Ignored', (flag) => {

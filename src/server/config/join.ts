@@ -36,14 +36,14 @@ export function parseJoinConfig({ values, given }: Pick<RawServerOptions, 'value
     return undefined;
   }
   if (given.has('force-new-cluster'))
-    refuse('--force-new-cluster goes on alone with the data that is there: leave out --join for this start');
+    refuse('--force-new-cluster uses the existing data: leave out --join for this start');
   const others = ['initial-cluster', 'discovery-srv', 'discovery-endpoints'].filter((name) => given.has(name));
   if (others.length > 0)
-    refuse(`--join finds the cluster by itself: leave out ${others.map((name) => `--${name}`).join(' and ')}`);
+    refuse(`--join discovers the cluster's members: leave out ${others.map((name) => `--${name}`).join(' and ')}`);
   if (given.has('initial-cluster-state') && text('initial-cluster-state') === 'new')
     refuse('--join is for a cluster that exists: leave out --initial-cluster-state');
   if (user.includes(':'))
-    refuse('--join-user is a name alone: a password belongs into --join-password-file or TSETCD_JOIN_PASSWORD');
+    refuse('--join-user takes only a name: put the password in --join-password-file or TSETCD_JOIN_PASSWORD');
   return Object.freeze({
     endpoints: hosts.map((host) => normalizeJoinEndpoint(host) ?? refuse(invalidHostMessage(host))),
     user,

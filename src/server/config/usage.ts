@@ -6,12 +6,15 @@ export const minClusterVersion = '3.0.0';
 
 /** Examples for the help and the manual page: what they do, and the command line. */
 export const serverHelpExamples = [
-  ['A member alone, with its data in ./default.etcd, for clients on this machine.', ''],
+  ['A single member, with its data in ./default.etcd, for clients on this machine.', ''],
   [
     'A member that other machines reach, with its data in /var/lib/tsetcd.',
     '--name=a --data-dir=/var/lib/tsetcd --listen-client-urls=http://0.0.0.0:2379 --advertise-client-urls=http://10.0.0.1:2379',
   ],
-  ['A further member of the cluster to which 10.0.0.1 belongs.', '--name=b --data-dir=/var/lib/tsetcd --join=10.0.0.1'],
+  [
+    'An additional member of the cluster to which 10.0.0.1 belongs.',
+    '--name=b --data-dir=/var/lib/tsetcd --join=10.0.0.1',
+  ],
 ] as const;
 
 /**
@@ -32,8 +35,8 @@ export function serverUsageText(program: string): string {
     Print all flags.
 
   ${program} --config-file
-    Read the configuration from a file. Flags and environment are then left aside. Durations in
-    the file are whole nanoseconds (600000000000 for 10m); texts such as "10m" are for flags.
+    Read the configuration from a file. Flags and environment are then ignored. Durations in
+    the file are integer nanoseconds (600000000000 for 10m); "10m" works only in flags.
 
   ${program} --container-defaults [flags]
     Start a member with the defaults of the image: data in /var/lib/tsetcd/data, clients on
@@ -44,7 +47,7 @@ export function serverUsageText(program: string): string {
     TSETCD_HEALTH_SOCKET=1, which the image sets.
 
   ${program} --check-config [flags]
-    Say what a configuration comes to, and what a config file makes ignored, without a start.
+    Print the effective configuration and any ignored settings, without starting.
 
   ${front}gateway
     Run the stateless TCP forwarding proxy.

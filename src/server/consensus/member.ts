@@ -779,7 +779,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     };
     this.clock.after(removedStopMs, () => {
       if (!mayBeNeeded || this.#stopped) return stop();
-      this.log.warn('this member is removed; it goes on until another member says that it knows', {
+      this.log.warn('this member has been removed; it keeps running until another member confirms the removal', {
         'local-member-id': this.memberId,
         'at-most': formatDuration(removedVoterStopMs),
       });

@@ -116,7 +116,7 @@ export class LoneMemberGuard {
     if (action === 'stop') own.onStop();
     if (action !== 'ignore') return;
     this.#log.warn(
-      'refusing a member of the former cluster, which runs with its old data: this one was restored or forced to go on alone. ' +
+      'refusing a member of the former cluster, which runs with its old data: this one was restored or forced into a new cluster. ' +
         'Stop that one, and let it join with an empty data directory',
       { 'remote-peer-id': from, 'peer-urls': urls },
     );

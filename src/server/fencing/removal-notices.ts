@@ -124,7 +124,7 @@ export class RemovalNoticeHandler {
     if (this.#warned.has(peerId)) return;
     this.#warned.add(peerId);
     this.#options.log.warn(
-      'another member says that this one was removed, but the cluster has a leader and goes on: that member was probably forced to go on alone (--force-new-cluster, cluster rescue) while it was cut off, or while the others were down. ' +
+      'another member says that this one was removed, but the cluster has a leader and goes on: that member was probably forced into a new cluster (--force-new-cluster, cluster rescue) while it was cut off, or while the others were down. ' +
         'Clients that reach it see other data. If it was cut off, stop it, keep its directory if clients have written there, and replace that member: tsetcd cluster replace. ' +
         'If it was rescued on purpose, and is to go on, stop this member and the others of its cluster instead, and keep their directories',
       { 'remote-peer-id': peerId },

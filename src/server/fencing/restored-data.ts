@@ -141,11 +141,11 @@ async function compareHashWithLeader(options: RestoredDataCheckOptions): Promise
 
 function describeMismatch(memberId: MemberId, isLacking: boolean): DataMismatch {
   // The others have acknowledgements of this member, so it must not come back empty as the same one.
-  const rejoin = `take this member out, and let it join with an empty data directory: tsetcd member remove ${formatIdAsHex(memberId)}; tsetcd server --join`;
+  const rejoin = `remove this member, and let it join with an empty data directory: tsetcd member remove ${formatIdAsHex(memberId)}; tsetcd server --join`;
   const message = isLacking
     ? 'the other members were restored from a backup, and this one lacks data of it: it was started with an empty data directory before they ran, or restored from an older backup. ' +
       `It has served nobody. To go on, ${rejoin}. If too few members have the backup for that, stop all, and restore each from the same file`
     : 'this member was restored from a backup, but the others run without that data: they were started with empty data directories, or restored from another backup. ' +
-      `It has served nobody. To go on with the backup, stop all members, and restore each from the same file. To go on without it, ${rejoin}`;
+      `It has served nobody. To continue with the backup, stop all members, and restore each from the same file. To continue without it, ${rejoin}`;
   return { message, isLacking };
 }

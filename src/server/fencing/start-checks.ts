@@ -79,7 +79,7 @@ export async function checkDataStart(
   const { rule } = decide('dataStart', { successor, runningAt });
   const id = formatIdAsHex(own.memberId);
   const choice =
-    'To join it, start with an empty data directory, and keep this one. To go on with this data instead, stop the members of that cluster';
+    'To join it, start with an empty data directory, and keep this one. To continue with this data instead, stop the members of that cluster';
   if (rule === 'replaced')
     return `the cluster waits for a new member at ${successor?.peerUrls.join(',')}, but ${paths.dataDir} holds the data of member ${id}, which has left that cluster and would go on alone. ${choice}`;
   if (rule === 'copied')
@@ -113,8 +113,8 @@ async function fetchCurrentMembers(
   if (now.some(byId(memberId)) || !now.some((m) => !hasServed(m) && wasRemoved(m))) return now;
   // No refusal, since the member that has answered may be the only one that lost its data.
   log.warn(
-    'another member does not know this one, and waits for one that was removed: the others may have founded the cluster again, with empty data directories. ' +
-      `Then this may be the only copy of the former data. To go on with it, stop all members and see: tsetcd cluster rescue ${dataDir} --dry-run`,
+    'another member does not know this one, and waits for one that was removed: the others may have bootstrapped the cluster again, with empty data directories. ' +
+      `Then this may be the only copy of the former data. To continue with it, stop all members and see: tsetcd cluster rescue ${dataDir} --dry-run`,
     { 'data-dir': dataDir },
   );
   return [];
@@ -224,14 +224,14 @@ function describeForcedStartRefusal(
   const { dataDir, walDir } = options.config;
   if (rule === 'outdated-rescue')
     return (
-      `${dataDir} was forced to go on alone (cluster rescue), but this member has run with the copy ${newerCopy} since: here it would serve older data, and end the other members. ` +
+      `${dataDir} was forced into a new cluster (cluster rescue), but this member has run with the copy ${newerCopy} since: here it would serve older data, and end the other members. ` +
       `Start it with --data-dir ${newerCopy}${walDir === '' ? '' : ` --wal-dir ${newerCopy}.wal`}. ${outdatedDataCopyMessage(dataDir)}`
     );
   const what = hasLeft
-    ? 'this one, which was forced to go on alone (cluster rescue) while they were away,'
+    ? 'this one, which was forced into a new cluster (cluster rescue) while they were away,'
     : '--force-new-cluster';
   const remedy = hasLeft ? preRescueCopyAdvice(options) : 'Start it without the flag';
-  const override = 'To go on with this data alone, stop the others first, and start it with --force-new-cluster';
+  const override = 'To continue with this data alone, stop the others first, and start it with --force-new-cluster';
   if (rule === 'others-ran')
     return `the other members ran at an earlier start, and may still do: ${what} would end them. ${remedy}. ${override}; if their machines are down, add --unsafe-skip-fencing`;
   if (rule === 'quorum-possible')
@@ -241,15 +241,15 @@ function describeForcedStartRefusal(
     return `the cluster serves without this member, says ${serving.url}: another one was rescued, too, or this one was removed. To join it, start with an empty data directory and --join, and keep ${dataDir}. ${override}`;
   if (hasLeft && there !== undefined && !hasServed(there))
     return (
-      `the other members serve, says ${serving?.url}, but have founded the cluster again without this data: this one would end them, and lose what was written there since. ` +
-      `To go on with theirs, keep ${dataDir}, and replace this member: tsetcd cluster replace. ${override}`
+      `the other members serve, says ${serving?.url}, but have bootstrapped the cluster again without this data: this one would end them, and lose what was written there since. ` +
+      `To continue with theirs, keep ${dataDir}, and replace this member: tsetcd cluster replace. ${override}`
     );
   return `the other members serve, says ${serving?.url}: ${what} would end them, and lose the writes that it has missed. ${remedy}. ${override}`;
 }
 
 /** A restored member has the same ids and a shorter log, so a copy from before the restore seems to be newer. */
 export const outdatedDataCopyMessage = (dataDir: string): string =>
-  `But if ${dataDir} was restored from a backup after that copy was last used, the copy is the older one. Then, or to go on with ${dataDir} all the same, move the copy away`;
+  `But if ${dataDir} was restored from a backup after that copy was last used, the copy is the older one. Then, or to continue with ${dataDir} all the same, move the copy away`;
 
 /** How to start with the data from before the rescue. */
 function preRescueCopyAdvice({ config: { dataDir, walDir }, disk }: StartCheckOptions): string {

@@ -95,7 +95,7 @@ export class CorruptRowHandler {
     const place = `${error.path}:${String(error.offset)}:${String(error.key !== undefined)}`;
     if (!this.#logged.has(place) && this.#logged.size < loggedRowsMax) {
       this.#logged.add(place);
-      log.error('a row is damaged; the member goes on without it: write or delete its key, or restore a backup', {
+      log.error('a record is corrupt; the member continues without it: write or delete its key, or restore a backup', {
         path: error.path,
         offset: error.offset,
         ...(error.key === undefined ? {} : { key: Buffer.from(error.key).toString() }),
@@ -160,7 +160,7 @@ export class CorruptRowHandler {
             break;
           }
         } catch (error) {
-          this.#options.log.warn('the search for damaged rows was given up', {
+          this.#options.log.warn('the search for corrupt records was given up', {
             error: error instanceof Error ? error.message : String(error),
           });
         }

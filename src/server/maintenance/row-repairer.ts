@@ -82,7 +82,7 @@ export class PeerRowRepairer {
     if (known?.store === store) return !known.isLost;
     if (this.#rows.size >= rowsMax) return true;
     const fields = { path, offset, revision: revision.main };
-    this.#options.log.warn('a row is damaged; fetching it from another member', { ...fields, error: error.message });
+    this.#options.log.warn('a record is corrupt; fetching it from another member', { ...fields, error: error.message });
     const row = { error, revision, store, fields, isRefused: false, triesSinceRefusal: 0, isLost: false };
     this.#rows.set(place, row);
     // Deferred, since this may be in the middle of applying an entry.
@@ -99,7 +99,7 @@ export class PeerRowRepairer {
     }
     if (row.isRefused && ++row.triesSinceRefusal >= triesMax) {
       row.isLost = true;
-      log.error('no other member has the damaged row; replace this member, or write or delete the key', row.fields);
+      log.error('no other member has the corrupt record; replace this member, or write or delete the key', row.fields);
       clock.after(lostRowRetryMs, () => this.#rows.delete(place));
       return;
     }
@@ -117,7 +117,7 @@ export class PeerRowRepairer {
       if (result === 'unfit') row.isRefused = true;
       if ((result !== 'repaired' && result !== 'gone') || !this.#rows.delete(place)) return;
       if (result === 'repaired')
-        this.#options.log.info('repaired a damaged row with the copy of another member', row.fields);
+        this.#options.log.info('repaired a corrupt record with the copy of another member', row.fields);
     });
   }
 }

@@ -78,7 +78,7 @@ export class AutoSpaceReclaimer {
       if (!isSure) return;
       if (!this.#logged)
         this.#log.warn(
-          'the store is nearly full, and nothing can be freed now: raise the quota, delete keys, or let compaction keep less',
+          'the store is nearly full, and nothing can be freed now: raise the quota, delete keys, or shorten the compaction retention',
           {
             'current-db-size-bytes': backend.sizeBytes,
             'current-db-size-in-use-bytes': backend.sizeInUseBytes,
@@ -103,7 +103,7 @@ export class AutoSpaceReclaimer {
   #compact(): boolean {
     const revision = this.#compaction.allowedRevision();
     if (!this.#member.isLeader || revision <= this.#compacted) return false;
-    this.#log.info('compacting ahead of time: the store is nearly full', { revision });
+    this.#log.info('compacting early: the store is nearly full', { revision });
     this.#member.propose(
       { compaction: { revision } },
       undefined,
@@ -134,7 +134,7 @@ export class AutoSpaceReclaimer {
   #disarmAlarm(): void {
     const { alarms, memberId } = this.#member;
     if (!alarms.list(AlarmType.NOSPACE).some((a) => a.memberId === memberId)) return;
-    this.#log.info('taking back the alarm NOSPACE: there is room again', {
+    this.#log.info('clearing the NOSPACE alarm: space is available again', {
       'current-db-size-bytes': this.#member.backend.sizeBytes,
     });
     const alarm = { memberID: memberId, action: AlarmAction.DEACTIVATE, alarm: AlarmType.NOSPACE };

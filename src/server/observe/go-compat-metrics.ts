@@ -15,7 +15,7 @@ export interface RuntimeMetricsSource {
   cpus(): number;
 }
 
-const none = 'Nothing of the kind here: always 0.';
+const none = 'Not applicable to tsetcd: always 0.';
 
 /** Metrics of the v2 API and of a proxy, which dashboards query; always zero. */
 export function registerLegacyV2Metrics(r: MetricsRegistry): void {
@@ -42,7 +42,7 @@ export function registerGoRuntimeMetrics(r: MetricsRegistry, f: JsRuntimeMetrics
     count: stopping.reduce((sum, h) => sum + h.counts.reduce((a, b) => a + b, 0), 0),
   }));
   gauge('go_gc_gogc_percent', none, zero);
-  gauge('go_gc_gomemlimit_bytes', 'Most that the heap may grow to.', () => f.heap().limit);
+  gauge('go_gc_gomemlimit_bytes', 'Heap size limit.', () => f.heap().limit);
   gauge('go_goroutines', 'Sockets, timers and files that the event loop waits for.', () => p.resources());
   r.gauges('go_info', 'The runtime.', ['version']).with(f.version).set(1);
   gauge('go_sched_gomaxprocs_threads', 'Processors.', () => p.cpus());
@@ -51,9 +51,9 @@ export function registerGoRuntimeMetrics(r: MetricsRegistry, f: JsRuntimeMetrics
     alloc: ['Heap in use.', () => f.heap().used],
     heap_alloc: ['Heap in use.', () => f.heap().used],
     heap_inuse: ['Heap in use.', () => f.heap().used],
-    heap_idle: ['Heap taken and not in use.', () => f.heap().total - f.heap().used],
+    heap_idle: ['Heap that is allocated but not in use.', () => f.heap().total - f.heap().used],
     heap_sys: ['Heap taken.', () => f.heap().total],
-    next_gc: ['Most that the heap may grow to.', () => f.heap().limit],
+    next_gc: ['Heap size limit.', () => f.heap().limit],
     other_sys: ['Memory outside the heap.', () => f.heap().external],
     sys: ['Resident memory.', () => p.residentBytes()],
   };
@@ -72,7 +72,7 @@ export function registerGoRuntimeMetrics(r: MetricsRegistry, f: JsRuntimeMetrics
     gauge(`go_memstats_${name}_bytes`, none, zero);
   gauge('go_memstats_heap_objects', none, zero);
   gauge('go_memstats_last_gc_time_seconds', none, zero);
-  counter('go_memstats_alloc_bytes_total', 'Put on the heap since the start, estimated from its collections.', () =>
+  counter('go_memstats_alloc_bytes_total', 'Bytes allocated since the start, estimated from garbage collections.', () =>
     f.allocated(),
   );
   for (const name of ['frees', 'mallocs']) counter(`go_memstats_${name}_total`, none, zero);

@@ -220,7 +220,7 @@ export class ServerMetrics {
     };
     const loop = 'etcd_debugging_server_watch_send_loop';
     r.show(`${loop}_watch_stream_duration_seconds`, 'Time to send the events of one message.', this.watchTimes.events);
-    r.show(`${loop}_watch_stream_duration_per_event_seconds`, 'The same for each event.', this.watchTimes.perEvent);
+    r.show(`${loop}_watch_stream_duration_per_event_seconds`, 'Time to send one event.', this.watchTimes.perEvent);
     r.show(
       `${loop}_control_stream_duration_seconds`,
       'Time to answer requests of watch streams.',
@@ -252,7 +252,7 @@ export class ServerMetrics {
       ['Hash', r.histogram('etcd_mvcc_hash_duration_seconds', 'Time to hash the store.', hashBuckets)],
       ['HashKV', r.histogram('etcd_mvcc_hash_rev_duration_seconds', 'Time to hash a revision.', hashBuckets)],
     ]);
-    this.#inFlight = new Map([['Defragment', r.gauge('etcd_disk_defrag_inflight', 'Defragmentations that run.')]]);
+    this.#inFlight = new Map([['Defragment', r.gauge('etcd_disk_defrag_inflight', 'Defragmentations in progress.')]]);
     this.#lease = {
       granted: r.counter('etcd_debugging_lease_granted_total', 'Leases granted.'),
       revoked: r.counter('etcd_debugging_lease_revoked_total', 'Leases revoked.'),
@@ -309,10 +309,10 @@ export class ServerMetrics {
       ),
       sentBytes: r.counter('etcd_network_client_grpc_sent_bytes_total', 'Bytes of messages sent to clients.'),
     };
-    const readings = r.counters('promhttp_metric_handler_requests_total', 'Readings of these metrics.', ['code']);
+    const readings = r.counters('promhttp_metric_handler_requests_total', 'Scrapes of these metrics.', ['code']);
     for (const code of ['500', '503']) readings.with(code);
     this.#readings = readings.with('200');
-    r.gauge('promhttp_metric_handler_requests_in_flight', 'Readings of these metrics under way.');
+    r.gauge('promhttp_metric_handler_requests_in_flight', 'Scrapes in progress.');
     registerLegacyV2Metrics(r);
   }
 
@@ -492,15 +492,15 @@ export class ServerMetrics {
     counter('etcd_server_heartbeat_send_failures_total', 'Heartbeats sent too late.', () => member.heartbeatFailures);
     gauge('etcd_server_proposals_committed_total', 'Raft index committed.', () => member.committedIndex);
     gauge('etcd_server_proposals_applied_total', 'Raft index applied.', () => member.appliedIndex);
-    gauge('etcd_server_proposals_pending', 'Proposals waited for.', () => member.proposals.pending);
+    gauge('etcd_server_proposals_pending', 'Pending proposals.', () => member.proposals.pending);
     counter('etcd_server_proposals_failed_total', 'Proposals that failed.', () => member.proposals.failed);
     counter('etcd_server_slow_apply_total', 'Applies that took too long.', () => member.slowApplies);
     counter(
       'etcd_server_slow_read_indexes_total',
-      'Answers to read-index questions that came too late.',
+      'Read-index responses that arrived too late.',
       () => member.reads.slow,
     );
-    counter('etcd_server_read_indexes_failed_total', 'Read-index questions that failed.', () => member.reads.failed);
+    counter('etcd_server_read_indexes_failed_total', 'Read-index requests that failed.', () => member.reads.failed);
     counter(
       'etcd_server_learner_promote_successes',
       'Learners promoted through this member.',
@@ -536,12 +536,12 @@ export class ServerMetrics {
 
     r.show(
       'etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds',
-      'How long slices of compactions held everything else up.',
+      'Pauses caused by compaction batches.',
       kv.compactionPauses.rows,
     );
     r.show(
       'etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds',
-      'The same of the index: rows and index are compacted in one pass.',
+      'Pauses caused by index compaction, which runs in the same pass.',
       kv.compactionPauses.index,
     );
     gauge(
@@ -558,7 +558,11 @@ export class ServerMetrics {
       'Size of the store, as bbolt would hold it.',
       () => member.backend.sizeBytes,
     );
-    gauge('etcd_mvcc_db_total_size_in_use_in_bytes', 'The part of it in use.', () => member.backend.sizeInUseBytes);
+    gauge(
+      'etcd_mvcc_db_total_size_in_use_in_bytes',
+      'Size of the store that is in use.',
+      () => member.backend.sizeInUseBytes,
+    );
     gauge('tsetcd_disk_bytes', 'Bytes that the files of the store take.', () => member.backend.diskBytes);
     gauge('etcd_debugging_mvcc_current_revision', 'Current revision.', () => kv.currentRev);
     gauge('etcd_debugging_mvcc_compact_revision', 'Compacted revision.', () => kv.compactRev);
@@ -569,7 +573,7 @@ export class ServerMetrics {
     counter('etcd_debugging_mvcc_events_total', 'Events sent to watchers.', () => kv.stats.events);
     counter(
       'etcd_debugging_mvcc_db_compaction_keys_total',
-      'Rows removed by compactions.',
+      'Key versions removed by compactions.',
       () => kv.stats.compactedRows,
     );
     gauge(
@@ -581,7 +585,7 @@ export class ServerMetrics {
     gauge('etcd_debugging_mvcc_watcher_total', 'Watchers.', () => kv.watchers.watcherCount);
     gauge('etcd_debugging_mvcc_watch_stream_total', 'Watch streams.', () => kv.watchers.streamCount);
     gauge('etcd_debugging_auth_revision', 'Revision of the auth store.', () => member.auth.revision);
-    counter('etcd_debugging_server_lease_expired_total', 'Leases that ended.', () => member.duties.expiredLeases);
+    counter('etcd_debugging_server_lease_expired_total', 'Leases that expired.', () => member.duties.expiredLeases);
     counter('etcd_debugging_lease_renewed_total', 'Leases renewed here.', () => member.leaseRenewals);
     gauge('tsetcd_leases', 'Leases.', () => lessor.count);
   }
@@ -595,7 +599,7 @@ export class ServerMetrics {
     r.read(
       'tsetcd_auth_passwords_refused_total',
       'counter',
-      'Passwords turned away because too many waited.',
+      'Password checks rejected because the queue was full.',
       () => stats.refused + logins.refused,
     );
   }
@@ -623,11 +627,9 @@ export class ServerMetrics {
     r.read('process_cpu_seconds_total', 'counter', 'CPU time of the process.', () => p.cpuSeconds());
     r.read('process_resident_memory_bytes', 'gauge', 'Resident memory.', () => p.residentBytes());
     r.read('process_virtual_memory_bytes', 'gauge', 'Virtual memory.', () => p.virtualBytes());
-    r.read('process_virtual_memory_max_bytes', 'gauge', 'Most virtual memory that may be taken.', () =>
-      p.virtualBytesMax(),
-    );
+    r.read('process_virtual_memory_max_bytes', 'gauge', 'Virtual memory limit.', () => p.virtualBytesMax());
     r.read('process_open_fds', 'gauge', 'Open file descriptors.', () => p.openFds());
-    r.read('process_max_fds', 'gauge', 'Most file descriptors that may be open.', () => p.maxFds());
+    r.read('process_max_fds', 'gauge', 'Limit on open file descriptors.', () => p.maxFds());
     r.read('process_start_time_seconds', 'gauge', 'Start of the process, Unix time.', () => p.startSeconds());
     r.read(
       'process_network_receive_bytes_total',
@@ -642,22 +644,22 @@ export class ServerMetrics {
       () => p.networkBytes().sent,
     );
     r.read('os_fd_used', 'gauge', 'Open file descriptors.', () => p.openFds());
-    r.read('os_fd_limit', 'gauge', 'Most file descriptors that may be open.', () => p.maxFds());
+    r.read('os_fd_limit', 'gauge', 'Limit on open file descriptors.', () => p.maxFds());
   }
 
   bindRuntime(f: JsRuntimeMetrics, p: ProcessMetricsSource): void {
     const r = this.registry;
     registerGoRuntimeMetrics(r, f, p);
     r.gauges('nodejs_version_info', 'Version of Node.', ['version']).with(f.version).set(1);
-    r.summary('nodejs_eventloop_delay_seconds', 'How late the event loop ran, since the last reading.', () =>
+    r.summary('nodejs_eventloop_delay_seconds', 'How late the event loop ran, since the last scrape.', () =>
       f.loopDelay(),
     );
-    r.read('nodejs_eventloop_utilization', 'gauge', 'Busy share of the event loop, since the last reading.', () =>
+    r.read('nodejs_eventloop_utilization', 'gauge', 'Busy share of the event loop, since the last scrape.', () =>
       f.loopUtilization(),
     );
     const longest = r.gauges(
       'tsetcd_eventloop_longest_seconds',
-      'Longest time that each kind of work blocked the event loop, since the last reading.',
+      'Longest time that each kind of work blocked the event loop, since the last scrape.',
       ['work'],
     );
     r.onCollect(() => {
@@ -668,9 +670,9 @@ export class ServerMetrics {
       r.read(name, 'gauge', help, () => f.heap()[part]);
     heap('nodejs_heap_size_used_bytes', 'JavaScript heap in use.', 'used');
     heap('nodejs_heap_size_total_bytes', 'JavaScript heap.', 'total');
-    heap('nodejs_heap_size_limit_bytes', 'Most that the JavaScript heap may grow to.', 'limit');
+    heap('nodejs_heap_size_limit_bytes', 'JavaScript heap size limit.', 'limit');
     heap('nodejs_external_memory_bytes', 'Memory of objects outside the heap.', 'external');
-    heap('nodejs_array_buffers_bytes', 'The part of it in buffers.', 'arrayBuffers');
+    heap('nodejs_array_buffers_bytes', 'Memory in array buffers.', 'arrayBuffers');
   }
 
   text(): string {

@@ -19,7 +19,7 @@ export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths
     release = await lockWal(tool, paths);
   } catch (error) {
     if (error instanceof OfflineToolError)
-      throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by an etcd`, { cause: error });
+      throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by etcd`, { cause: error });
     throw error;
   }
   try {
@@ -41,7 +41,7 @@ async function adopt(tool: OfflineToolContext, paths: DataDirPaths): Promise<voi
     if (isUnreadable(error, paths.databaseFile)) {
       const aside = setAsideCorruptDatabase(disk, paths.snapDir);
       if (aside !== undefined) {
-        tool.log.warn('the bbolt file that the last stop left cannot be read; going on with the store beside it', {
+        tool.log.warn('the bbolt file that the last stop left cannot be read; continuing with the store beside it', {
           path: paths.databaseFile,
           'set-aside': aside,
           error: (error as Error).message,
@@ -51,7 +51,7 @@ async function adopt(tool: OfflineToolContext, paths: DataDirPaths): Promise<voi
     }
     if (!(error instanceof OfflineToolError || error instanceof BoltFormatError)) throw error;
     const store = paths.backendDir;
-    const remedy = disk.stat(store) === undefined ? '' : `; to go on with ${store}, remove the file`;
+    const remedy = disk.stat(store) === undefined ? '' : `; to continue with ${store}, remove the file`;
     throw new UnusableDataError(
       `${paths.databaseFile} is a bbolt file that cannot be taken over: ${error.message}${remedy}`,
       { cause: error },

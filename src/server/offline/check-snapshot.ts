@@ -36,7 +36,7 @@ export function checkSnapshotRestorable(
 ): Promise<SnapshotCheckResult> {
   return withOfflineToolErrors(async () => {
     const parts = readSnapshotFileLayout(file);
-    if (parts.digest === undefined) throw new OfflineToolError(`${file.path} was cut short: its digest is missing`);
+    if (parts.digest === undefined) throw new OfflineToolError(`${file.path} is truncated: its digest is missing`);
     await verifySnapshotDigest(tool, file, parts);
     const builder: BackendBuilder = {
       addRow: (row) => see.addRow(row),

@@ -31,7 +31,7 @@ export function formatDiskError(error: DiskError, op = error.op, path = error.pa
   return `${op} ${path}: ${errnoText(error.code) ?? error.code}`;
 }
 
-const salvageHint = 'save all that is sound with --skip-corrupt (tsetcd util migrate-to-etcd, snapshot restore)';
+const salvageHint = 'recover the intact records with --skip-corrupt (tsetcd util migrate-to-etcd, snapshot restore)';
 
 /**
  * Turns a disk error or a damaged file into the tool's final error; returns other errors unchanged.
@@ -42,11 +42,11 @@ export function toOfflineToolError(error: unknown): unknown {
     if (error.isOtherFormat)
       return new OfflineToolError('invalid database', {
         cause: error,
-        hint: `${error.path} is not a database of etcd`,
+        hint: `${error.path} is not an etcd database`,
       });
     return new OfflineToolError(`invalid database: ${error.message}`, {
       cause: error,
-      hint: `${error.path} is damaged: use another copy of it, or ${salvageHint}`,
+      hint: `${error.path} is corrupt: use another copy of it, or ${salvageHint}`,
     });
   }
   // The message includes the remedy, since the user may have no other copy.

@@ -46,9 +46,7 @@ export async function openMemberDir(
   if (incomplete === 'being written')
     throw new OfflineToolError(`a restore or a conversion into ${paths.dataDir} is running`);
   if (incomplete === 'left')
-    throw new OfflineToolError(
-      `${paths.dataDir} is incomplete: a restore or a conversion into it did not come to its end`,
-    );
+    throw new OfflineToolError(`${paths.dataDir} is incomplete: a restore or a conversion into it did not finish`);
   const take = (): Promise<() => void> => (stat.isDirectory ? lockMember(tool, paths) : lockWal(tool, paths));
   const release = options.reads === true ? await lockUnlessReadOnly(tool, paths.dataDir, take) : await take();
   // A member that shut down while this waited for the lock has left an export.
@@ -66,7 +64,7 @@ function dataDirHint({ disk }: OfflineToolContext, given: string): string {
   return inside !== undefined &&
     disk.stat(resolveDataDirPaths({ dataDir: outer, walDir: '' }).databaseFile) !== undefined
     ? `give the data directory itself: ${outer}`
-    : "give the member's --data-dir, which contains the folder `member`";
+    : "give the member's --data-dir, which contains the directory `member`";
 }
 
 async function lockMember(tool: OfflineToolContext, paths: DataDirPaths): Promise<() => void> {
@@ -88,7 +86,7 @@ export async function lockWal(tool: OfflineToolContext, paths: DataDirPaths): Pr
     if (lockTimeoutMs > 0 && clock.mono() - start >= lockTimeoutMs) {
       file.close();
       throw new OfflineToolError(`failed to lock ${paths.databaseFile}: timeout`, {
-        hint: 'an etcd uses this data directory: stop it first',
+        hint: 'etcd is using this data directory: stop it first',
       });
     }
     await sleep(clock, lockRetryMs);

@@ -259,7 +259,7 @@ export function readRaftState(
   const { disk, storageLog: log } = tool;
   if (disk.stat(paths.walDir) === undefined || listWalSegments(disk, paths.walDir).length === 0)
     throw new OfflineToolError(`stat ${paths.walDir}: no such file or directory`, {
-      hint: 'a WAL that lies elsewhere is given with --wal-dir',
+      hint: 'if the WAL is in a separate directory, pass --wal-dir',
     });
   try {
     const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log });
@@ -366,7 +366,7 @@ function withRole(entry: Uint8Array, confState: ConfState): Uint8Array {
 function loggedConfState(raft: PersistedRaftState, index: number): ConfState {
   const start = configFromConfState(raft.snapshot?.metadata?.confState ?? emptyConfState());
   if (start.config === undefined)
-    throw new OfflineToolError(`the snapshot's configuration cannot be: ${start.refused}`);
+    throw new OfflineToolError(`the snapshot's configuration is invalid: ${start.refused}`);
   let { config } = start;
   for (const entry of raft.wal.entries) {
     if (entry.Index > index) break;

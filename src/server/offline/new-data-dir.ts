@@ -33,11 +33,10 @@ function recoveryHint(disk: Disk, dataDir: string, walDir: string): string {
   const { memberDir } = resolveDataDirPaths({ dataDir, walDir });
   const incomplete = detectIncompleteDataDir(disk, { memberDir });
   if (incomplete === 'being written') return beingWritten;
-  if (incomplete === 'left')
-    return 'an earlier restore or conversion into it did not come to its end: remove it, and do this again';
+  if (incomplete === 'left') return 'an earlier restore or conversion into it did not finish: remove it, and try again';
   return disk.stat(memberDir) === undefined
-    ? 'a disk of its own has lost+found in it: name a new directory below'
-    : 'it has the data of a member: move that away, and keep it until all is well';
+    ? 'a mount point contains lost+found: use a new subdirectory'
+    : 'it has the data of a member: move it elsewhere, and keep it until the restore is verified';
 }
 
 export interface IncompleteDataDir {

@@ -77,7 +77,7 @@ export function ensureRescueCopy(
       full ??= error;
     }
   throw new OfflineToolError(
-    `nothing was changed, since there is no place for a copy of ${paths.dataDir}${full === undefined ? '' : ` (${formatDiskError(full)})`}. ` +
+    `nothing was changed, since there is no space for a copy of ${paths.dataDir}${full === undefined ? '' : ` (${formatDiskError(full)})`}. ` +
       'Free some space there, or copy the directory to a larger disk, and rescue and start it there',
     { cause: full },
   );
@@ -120,7 +120,7 @@ function copyTo(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: b
   // Also when earlier ones were removed: the highest number is the newest copy.
   const copy = names[names.findLastIndex(isTaken) + 1];
   if (copy === undefined)
-    throw new OfflineToolError(`${copiesMax} copies lie at ${place}.*: remove those that nobody needs`);
+    throw new OfflineToolError(`${copiesMax} copies exist at ${place}.*: remove those that you no longer need`);
   // Copy the directory last: its presence shows that the copy is complete.
   if (logIsElsewhere) copyDirAtomically(tool, paths.walDir, rescueCopyWalPath(copy));
   try {

@@ -250,7 +250,8 @@ async function openSource(tool: OfflineToolContext, path: string): Promise<Sourc
     return {
       bytes: store.sizeBytes,
       async verify(skip) {
-        if (!skip) throw new OfflineToolError(missingHash, { hint: `${path} is no saved snapshot: it has no digest` });
+        if (!skip)
+          throw new OfflineToolError(missingHash, { hint: `${path} is not a saved snapshot: it has no digest` });
       },
       open: () => store,
       close: () => store.close(),
@@ -265,7 +266,7 @@ async function openSource(tool: OfflineToolContext, path: string): Promise<Sourc
         if (skip) return;
         if (parts.digest === undefined)
           throw new OfflineToolError(missingHash, {
-            hint: `${path} was cut short, or is a copy of a database file rather than a saved snapshot`,
+            hint: `${path} is truncated, or is a copy of a database file rather than a saved snapshot`,
           });
         await verifySnapshotDigest(tool, file, parts);
       },

@@ -37,7 +37,7 @@ export function refuseNonSnapshotBackup(file: DiskFile): void {
   file.read(begin, 0);
   if (backupShape.test(begin.toString('latin1')))
     throw new OfflineToolError(
-      `${file.path} is a backup that is encrypted or needs the whole one before it; \`tsetcd backup fetch\` writes it as a snapshot file`,
+      `${file.path} is a backup that is encrypted or differential; \`tsetcd backup fetch\` writes it as a snapshot file`,
     );
 }
 
@@ -75,6 +75,6 @@ export async function verifySnapshotDigest(
   const found = hash.digest();
   if (equalBytes(found, digest)) return;
   throw new OfflineToolError(`expected sha256 [${digest.join(' ')}], got [${found.join(' ')}]`, {
-    hint: `${file.path} was altered or damaged after it was saved: use another copy`,
+    hint: `${file.path} was altered or corrupted after it was saved: use another copy`,
   });
 }

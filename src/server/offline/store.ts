@@ -120,7 +120,7 @@ function reportTornTail({ salvage, storageLog }: OfflineToolContext, { tornAtOpe
   if (tornAtOpen === undefined) return;
   const { path, offset, bytes, wasDurable } = tornAtOpen;
   const cause = wasDurable
-    ? 'the last commit is damaged'
+    ? 'the last commit is corrupt'
     : `the last ${bytes} bytes are an unfinished or corrupt commit`;
   const what = `${cause}; the store ends at revision ${lastMain}, without later writes`;
   if (salvage !== undefined) salvage.leftOut(new StoreCorruptError({ path, offset, what }));

@@ -272,7 +272,7 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
         throw new OfflineToolError(
-          `${dataDir} was forced to go on alone, but a note about that is missing (${formatDiskError(error)}): correct this, and give the command again before you start the member`,
+          `${dataDir} was forced into a new cluster, but a note about that is missing (${formatDiskError(error)}): correct this, and run the command again before you start the member`,
           { cause: error },
         );
       }

@@ -24,7 +24,7 @@ export class PeerMetrics {
     this.#received = r.counters('etcd_network_peer_received_bytes_total', 'Bytes received from members.', ['From']);
     this.#receivedFailures = r.counters(
       'etcd_network_peer_received_failures_total',
-      'Messages of members that could not be taken.',
+      'Messages from peers that could not be processed.',
       ['From'],
     );
     this.#sent = r.counters('etcd_network_peer_sent_bytes_total', 'Bytes sent to members.', ['To']);
@@ -102,7 +102,7 @@ class SnapshotMetrics {
 
   constructor(r: MetricsRegistry, way: 'send' | 'receive', label: string) {
     const name = `etcd_network_snapshot_${way}`;
-    this.#success = r.counters(`${name}_success`, 'Database snapshots that went through.', [label]);
+    this.#success = r.counters(`${name}_success`, 'Database snapshots that were transferred.', [label]);
     this.#failures = r.counters(`${name}_failures`, 'Database snapshots that failed.', [label]);
     this.#inflight = r.gauges(`${name}_inflights_total`, 'Database snapshots under way.', [label]);
     this.#duration = r.histograms(

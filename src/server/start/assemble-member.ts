@@ -16,7 +16,6 @@ import { nullPeerTransport, type PeerTransport } from '../consensus/peer-transpo
 import type { RevisionTimes } from '../times/revision-times.ts';
 import type { ServerMetrics } from '../observe/server-metrics.ts';
 import type * as PeerRoom from '../peer/peer-network.ts';
-import type { ServerOptions } from '../server.ts';
 import type { CurrentStore } from './current-store.ts';
 import { ensureReceivedStoreIndex } from './complete-index.ts';
 import type { openPeerTls } from './listeners.ts';
@@ -25,6 +24,7 @@ import { openReplicatedState } from './replicated-state.ts';
 import { findDataMismatch } from '../fencing/restored-data.ts';
 import { fenceMember } from './fence-member.ts';
 import type { CleanupStack } from './cleanup-stack.ts';
+import type { ServerOptions } from '../server-types.ts';
 
 /** etcd's raft settings. */
 const maxSizePerMsgBytes = 1 << 20;

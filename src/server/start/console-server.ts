@@ -15,8 +15,8 @@ import type { ChannelTls } from '../../wire/channel-options.ts';
 import { loadTlsFromFiles } from '../../wire/tls-from-files.ts';
 import type { HttpRequest } from '../../wire/http.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
-import type { ServerOptions } from '../server.ts';
 import type { ServerConfig } from '../config/config.ts';
+import type { ServerOptions } from '../server-types.ts';
 
 export interface MemberConsoleOptions extends Pick<ServerOptions, 'config' | 'clock' | 'log'> {
   /**

@@ -17,7 +17,6 @@ import { readStoredMembers } from '../membership/conf-state.ts';
 import type { WatchableStore } from '../mvcc/store.ts';
 import type { RevisionTimes } from '../times/revision-times.ts';
 import type { ServerMetrics } from '../observe/server-metrics.ts';
-import type { ServerOptions } from '../server.ts';
 import { openSegmentLimit } from './file-descriptors.ts';
 import { StartupRepairError } from './startup-repair.ts';
 import { SwappableBackend } from '../../store/swappable-backend.ts';
@@ -27,6 +26,7 @@ import { MeteredDisk } from '../../store/metered-disk.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../store/revlog/log-backend.ts';
 import { hex16 } from '../wal/format.ts';
 import { sleep } from '../../base/sleep.ts';
+import type { ServerOptions } from '../server-types.ts';
 
 /** Buckets that must be completely readable for a start: access control and membership. */
 const requiredBuckets: readonly BucketName[] = ['auth', 'authRoles', 'authUsers', 'members', 'members_removed'];
@@ -209,6 +209,6 @@ function refuseCorruptStore(store: LogBackend, name: string): void {
   throw new StoreCorruptError({
     path: damage.path,
     offset: damage.offset,
-    what: `${damage.what}; with them went entries of ${lost.join(', ')}, without which the member would let in anybody, or not know its peers: "tsetcd util snapshot restore --skip-corrupt" saves the rest`,
+    what: `${damage.what}; this lost entries of ${lost.join(', ')}, without which the member would let in anybody, or not know its peers: "tsetcd util snapshot restore --skip-corrupt" saves the rest`,
   });
 }

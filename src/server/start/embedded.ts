@@ -8,7 +8,7 @@ import { parseAuthTokenOptions } from '../auth/token-options.ts';
 import { buildServerConfig } from '../config/build-config.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { readServerOptions } from '../config/options.ts';
-import type { ServerOptions } from '../server.ts';
+import type { ServerOptions } from '../server-types.ts';
 
 /** Flags of `tsetcd server`, without dashes. A later entry overrides an earlier one. */
 type Flags = Readonly<Record<string, string | number | boolean>>;

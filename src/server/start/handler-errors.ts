@@ -17,7 +17,7 @@ export function createHandlerErrorCallback(log: Log, onFatal: (error: Error) => 
     if (error instanceof InvariantError || error instanceof DiskError || error instanceof StoreCorruptError)
       onFatal(error);
     else
-      log.error('a request failed for a mistake in this program', {
+      log.error('a request failed because of a bug in tsetcd', {
         error,
         stack: error instanceof Error ? error.stack : undefined,
       });

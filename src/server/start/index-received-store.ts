@@ -35,6 +35,6 @@ export async function indexReceivedStore(
     throw new StoreCorruptError({
       path: dir,
       offset: 0,
-      what: 'the received store is damaged, or has no room for its index',
+      what: 'the received store is corrupt, or there is no space left for its index',
     });
 }

@@ -18,7 +18,6 @@ import type { TlsFiles } from '../../host/tls/tls-files.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { ClientListener, ListenerTls } from '../../wire/listener.ts';
 import type { SharedConnectionCount } from '../../wire/port.ts';
-import type { ServerOptions } from '../server.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { isSecureUrl } from '../config/tls.ts';
 import { etcdServerVersion } from '../../base/version.ts';
@@ -42,6 +41,7 @@ import type { RevisionTimes } from '../times/revision-times.ts';
 import type { AuditLog } from '../observe/audit-log.ts';
 import type { GrpcCallObserver } from '../../wire/observer.ts';
 import type { Tracing } from '../observe/tracing.ts';
+import type { ServerOptions } from '../server-types.ts';
 
 /**
  * Open calls have this time, ms, plus twice the election timeout, when the member stops: as long as

@@ -8,9 +8,9 @@ import { isPlaceholderWithoutStore, reconcileDatabaseFile } from '../bootstrap/d
 import type { PeerUrlComparer } from '../bootstrap/url-comparer.ts';
 import { reducedStoreMemory } from '../config/memory-budget.ts';
 import { formatDuration } from '../../base/duration.ts';
-import type { ServerOptions } from '../server.ts';
 import { logServerStart } from './start-log.ts';
 import type { CleanupStack } from './cleanup-stack.ts';
+import type { ServerOptions } from '../server-types.ts';
 
 export interface PreparedDataDir {
   readonly paths: DataDirPaths;
@@ -54,13 +54,13 @@ function foreignDatabase(paths: DataDirPaths): string {
 /** Replaces a database that etcd or its tools wrote by a store. */
 async function convertBoltDatabase({ config, disk, clock, log }: ServerOptions, paths: DataDirPaths): Promise<void> {
   const start = clock.mono();
-  log.info('taking over the bbolt file of an etcd', { path: paths.databaseFile });
+  log.info('taking over the bbolt file of etcd', { path: paths.databaseFile });
   const { convertEtcdDatabaseInPlace } = await import('../offline/adopt.ts');
   await convertEtcdDatabaseInPlace(
     { disk, clock, log, storageLog: log, lockTimeoutMs: 1, memory: reducedStoreMemory(config) },
     paths,
   );
-  log.info('took over the bbolt file of an etcd', {
+  log.info('took over the bbolt file of etcd', {
     path: paths.databaseFile,
     took: formatDuration(clock.mono() - start),
   });

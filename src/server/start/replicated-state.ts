@@ -11,11 +11,11 @@ import { Lessor, minLeaseTtl } from '../lease/lessor.ts';
 import { CorruptRowHandler } from '../maintenance/corrupt-row-handler.ts';
 import { ClusterMembership } from '../membership/cluster.ts';
 import { WatchableStore } from '../mvcc/store.ts';
-import type { ServerOptions } from '../server.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { CurrentStore } from './current-store.ts';
 import { logBackendQuota } from './start-log.ts';
 import type { CleanupStack } from './cleanup-stack.ts';
+import type { ServerOptions } from '../server-types.ts';
 
 /** Interval between checkpoints of a lease, ms. */
 const checkpointIntervalMs = 5 * 60_000;

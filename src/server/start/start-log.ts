@@ -4,10 +4,10 @@ import type { Backend } from '../../store/backend.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { Log, LogFields } from '../../base/log.ts';
-import type { ServerOptions } from '../server.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { featureGates } from '../config/flag-table.ts';
 import { tsetcdVersion, etcdServerVersion } from '../../base/version.ts';
+import type { ServerOptions } from '../server-types.ts';
 
 export function logBackendQuota(config: ServerConfig, log: Log): void {
   const bytes = config.quotaBackendBytes;

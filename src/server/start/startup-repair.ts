@@ -11,9 +11,9 @@ import type { DataDirPaths } from '../bootstrap/data-dir.ts';
 import { PeerRowRepairer, type RepairableStore } from '../maintenance/row-repairer.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import type { PeerDialTls } from '../peer/peer-client.ts';
-import type { ServerOptions } from '../server.ts';
 import { readWalIdentity } from '../wal/identity.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
+import type { ServerOptions } from '../server-types.ts';
 
 /** Interval of checks whether all rows are repaired, ms. */
 const pollMs = 100;
@@ -42,7 +42,7 @@ export class StartupRepairError extends StoreCorruptError {
     super({
       path,
       offset,
-      what: `${what}; the other members have this data. Replace this one: "${command}", and start it anew as that says`,
+      what: `${what}; the other members have this data. Replace this one: "${command}", and start it as that command describes`,
     });
     this.rows = rows;
     this.members = members;
@@ -89,7 +89,7 @@ export async function repairStartupRowsFromPeers(
     while (missing.size > 0) {
       if (clock.mono() >= until || ![...missing].every((row) => repairer.fetch(row))) return false;
       if (clock.mono() >= reportAt) {
-        log.warn('the start needs damaged rows; waiting for other members', { rows: missing.size });
+        log.warn('the start needs corrupt records; waiting for other members', { rows: missing.size });
         server.onLongStart?.();
         reportAt = clock.mono() + reportIntervalMs;
       }

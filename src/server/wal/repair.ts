@@ -52,7 +52,7 @@ export function restoreWalLengthFields(
     new DataView(field.buffer).setUint32(0, bodyBytes, true);
     if (padding !== 0) field[7] = 0x80 | padding;
     file.write(field, offset);
-    log.warn('repaired WAL: restored the length of a sound record', { path: file.path, offset });
+    log.warn('repaired WAL: restored the length of an intact record', { path: file.path, offset });
   }
 }
 

@@ -144,7 +144,7 @@ export class WalSegmentPreallocator {
       this.#disk.unlink(spare.path);
     } catch (error) {
       // The next start removes such files.
-      this.#log.warn('failed to remove a spare WAL segment', { path: spare.path, error: String(error) });
+      this.#log.warn('failed to remove a preallocated WAL segment', { path: spare.path, error: String(error) });
     }
   }
 }

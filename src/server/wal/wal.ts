@@ -290,7 +290,7 @@ export class WAL {
       // a failed sync that would not be enough: see `failed-sync.ts`. Only the last segment can be
       // affected, since each one is synced completely before the next one gets its name.
       if (hasFailedSyncMarker(disk, dir)) {
-        log.warn('a sync of the WAL failed in an earlier run; writing its last segment anew', {
+        log.warn('a sync of the WAL failed in an earlier run; rewriting its last segment', {
           path: last.path,
           bytes: tail.offset,
         });

@@ -198,7 +198,7 @@ function readMeta(file: DiskFile, bytes: number): BoltMeta {
   if (meta.pages * meta.pageBytes > bytes)
     throw new BoltFormatError({
       path,
-      what: `the file is cut short: ${bytes} bytes for ${meta.pages} pages of ${meta.pageBytes}`,
+      what: `the file is truncated: ${bytes} bytes for ${meta.pages} pages of ${meta.pageBytes}`,
     });
   return meta;
 }

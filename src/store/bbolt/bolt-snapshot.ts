@@ -66,7 +66,7 @@ export class RowCountMismatchError extends Error {
 
   constructor(rows: { readonly read: number; readonly counted: number }) {
     super(
-      `the snapshot would have ${rows.read} rows, but the store counts ${rows.counted}: check the disk, and let the member build its index anew (docs/runbooks/damaged-data.md)`,
+      `the snapshot would have ${rows.read} rows, but the store counts ${rows.counted}: check the disk, and let the member rebuild its index (docs/runbooks/damaged-data.md)`,
     );
   }
 }

@@ -76,9 +76,9 @@ export class DeadRowTracker {
   skipCorruptRow(error: unknown): StoreCorruptError {
     if (!(error instanceof StoreCorruptError)) throw error;
     const fields = { path: error.path, offset: error.offset, error: error.message };
-    if (error.key !== undefined) this.#report.warn('a row that is no longer needed is damaged: check the disk', fields);
+    if (error.key !== undefined) this.#report.warn('a row that is no longer needed is corrupt: check the disk', fields);
     else {
-      if (!this.#corrupt.has(error.path)) this.#report.error('a log segment is damaged; it is not rewritten', fields);
+      if (!this.#corrupt.has(error.path)) this.#report.error('a log segment is corrupt; it is not rewritten', fields);
       this.#corrupt.set(error.path, undefined);
     }
     return error;

@@ -445,7 +445,7 @@ export class LogCommitter {
     } catch (error) {
       if (!(error instanceof DiskError) || isBuild || old.end >= segmentBytesLimit) throw error;
       this.leaveError = error;
-      housekeeping.rest('the last log segment goes on: the next one cannot be made', error);
+      housekeeping.rest('continuing in the last log segment: the next one cannot be created', error);
       return;
     }
     this.leaveError = undefined;

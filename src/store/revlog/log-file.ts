@@ -473,7 +473,7 @@ export function walkSegmentRecords(
         at += length;
       } else at = goOn(b, at, offset + at, 'record with a wrong checksum') - offset;
     }
-    offset = at === 0 ? goOn(b, 0, offset, 'record cut short') : offset + at;
+    offset = at === 0 ? goOn(b, 0, offset, 'record truncated') : offset + at;
   }
 }
 

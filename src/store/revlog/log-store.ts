@@ -472,7 +472,7 @@ export class SegmentStore {
       if (file.sealed && to - from <= scratchBytes) {
         b = this.#scratch.subarray(0, to - from);
         const n = file.read(b, from);
-        if (n !== b.length) throw new StoreCorruptError({ path: file.path, offset: from + n, what: 'file cut short' });
+        if (n !== b.length) throw new StoreCorruptError({ path: file.path, offset: from + n, what: 'file truncated' });
       } else b = this.readByteRange(file, from, to);
       this.#searched = { file, from, bytes: b };
     }
@@ -558,7 +558,7 @@ export class SegmentStore {
     const b =
       into !== undefined && into.length >= to - from ? into.subarray(0, to - from) : Buffer.allocUnsafeSlow(to - from);
     const n = file.read(b, from);
-    if (n !== b.length) throw new StoreCorruptError({ path: file.path, offset: from + n, what: 'file cut short' });
+    if (n !== b.length) throw new StoreCorruptError({ path: file.path, offset: from + n, what: 'file truncated' });
     return b;
   }
 
@@ -579,7 +579,7 @@ export class SegmentStore {
             break;
           }
         const n = file.read(out.subarray(o - from, stop - from), o);
-        if (n !== stop - o) throw new StoreCorruptError({ path: file.path, offset: o + n, what: 'file cut short' });
+        if (n !== stop - o) throw new StoreCorruptError({ path: file.path, offset: o + n, what: 'file truncated' });
         o = stop;
       }
     }

@@ -143,7 +143,7 @@ export class StoreComponents {
     const { disk, dir, log, readers } = this;
     const report = this.options.log;
     for (const f of log.files.slice(-2)) {
-      report.warn('writing a log segment anew after a failed sync', { path: f.path });
+      report.warn('rewriting a log segment after a failed sync', { path: f.path });
       const bytes = f.file.size();
       f.file = rewriteFileDurably({ disk, log: report }, f.file, {
         path: f.path,

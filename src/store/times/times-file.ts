@@ -109,7 +109,7 @@ export class RevisionTimesFile {
         return table;
       }
       if (readAll(bytes, table)) this.#idMs = bytes.readDoubleLE(24);
-      else log.warn('the times of revisions are damaged; some are unknown', { path });
+      else log.warn('the times of revisions are corrupt; some are unknown', { path });
     } catch (error) {
       if (!(error instanceof DiskError || error instanceof ProtoDecodeError)) throw error;
       log.warn('the times of revisions cannot be read; they are unknown', { path, error: error.message });

@@ -162,7 +162,7 @@ describe('a backup', () => {
     const here = new Date(timeMs).toISOString();
     expect(notes).toEqual([
       expect.stringMatching(
-        `^the clock of this machine says ${here}, and that of ${dir} 2.*: \`restore --at\` goes by`,
+        `^the clock of this machine says ${here}, and that of ${dir} 2.*: \`restore --at\` uses this machine's clock`,
       ),
     ]);
     expect((await makeBackup(options(place))).notes).toEqual([]);
@@ -314,7 +314,7 @@ describe('the one that is restored', () => {
     expect(choose(all, 'x', wanted).name).toBe('c');
     expect(choose(all, 'x', { ...wanted, atMs: 20 }).name).toBe('b');
     expect(choose(all, 'x', { ...wanted, atMs: 19 }).name).toBe('a');
-    expect(() => choose(all, 'x', { ...wanted, atMs: 9 })).toThrow('the oldest is of 1970');
+    expect(() => choose(all, 'x', { ...wanted, atMs: 9 })).toThrow('the oldest is from 1970');
     expect(() => choose(of(), 'x', wanted)).toThrow('no backup in x');
   });
 

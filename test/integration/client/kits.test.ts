@@ -246,7 +246,7 @@ describe('mirror', () => {
     expect(updates).toEqual(['0 m/99999', '1 m/00000']);
     watcher.cancel();
     await reading;
-    expect(() => new Syncer(client).updates()).toThrow('updates follow a base');
+    expect(() => new Syncer(client).updates()).toThrow('read the initial snapshot first');
   });
 
   it('begins at a revision that is named', async () => {

@@ -244,7 +244,7 @@ describe('mistakes', () => {
       () => connect({ tls: { ca: '/etc/ca.crt' } }),
       'the name of a file is given as caFile',
     ],
-    ['a client of nothing', () => new Client('a' as never), 'a client is made by connect({ endpoints })'],
+    ['a client of nothing', () => new Client('a' as never), 'create a client with connect({ endpoints })'],
   ])('%s is a TypeError with advice', async (_what, make, text) => {
     const error = await (async () => make())().catch((e: unknown) => e);
     expect(error).toBeInstanceOf(TypeError);

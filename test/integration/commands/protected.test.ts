@@ -134,7 +134,7 @@ describe('commands that change the cluster', () => {
   ])('%s is refused, only told, and done with --yes', async (line, call, dryRun = /^would /) => {
     const words = wordsOf(line);
     const refused = await desk.fails(words, { env: { HOME: home }, stdin: 'word\n' });
-    expect(refused).toEqual({ code: 1, error: expect.stringContaining('--yes says that it is meant') as string });
+    expect(refused).toEqual({ code: 1, error: expect.stringContaining('--yes to confirm') as string });
     const { stdout, stderr } = await desk.run([...words, '--dry-run'], { env: { HOME: home } });
     expect(stdout + stderr).toMatch(dryRun);
     expect(await callsOf(line, '--yes')).toEqual([call]);

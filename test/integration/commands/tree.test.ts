@@ -167,18 +167,18 @@ describe('help', () => {
     expect(wordsOf(stdout)).toBe(
       [
         'Usage: tsetcd lock <name> [-- command [args...]] [flags]',
-        'Hold a lock',
-        'Waits for a lock, prints the key that holds it, and keeps it until interrupted; or runs a command while holding it and ends with its exit code.',
-        'The command finds the key in ETCD_LOCK_KEY and its revision, which grows with each owner, in ETCD_LOCK_REV. When the lock is lost, the command is not stopped, and standard error tells: guard its writes by that revision.',
-        'With --try or --timeout, a lock that is not free in time ends with exit code 1, and the command is not run.',
+        'Acquire a distributed lock',
+        'Acquires a lock, prints its key, and holds it until interrupted. If a command is given, runs it while holding the lock and exits with its status.',
+        "The command receives the lock's key in ETCD_LOCK_KEY and a fencing token, which increases with each holder, in ETCD_LOCK_REV. If the lock is lost, a warning is printed but the command keeps running, so guard its writes with the token.",
+        'With --try or --timeout, if the lock is not acquired in time, the command is not run and the exit status is 1.',
         'Flags:',
         '--timeout <TIME> wait for the lock at most this long, such as 30s',
-        '--try do not wait: give up when somebody has the lock',
-        '--ttl <seconds> seconds, or a time such as 5m, after which the lock is free when its holder is gone (default: 10)',
+        '--try fail immediately if the lock is held',
+        '--ttl <seconds> session TTL, in seconds or as a duration such as 5m: the lock is released this long after its holder dies (default: 10)',
         '-h, --help help for lock',
         'Examples:',
         '# one backup at a time tsetcd lock backup -- ./backup.sh --full',
-        '# not at all while another one runs tsetcd lock backup --try -- ./backup.sh',
+        '# skips the run if another one holds the lock tsetcd lock backup --try -- ./backup.sh',
         '# until interrupted tsetcd lock backup',
         'Use "tsetcd options" for a list of global command-line options (applies to all commands).',
       ].join(' '),
@@ -189,13 +189,13 @@ describe('help', () => {
   });
 
   it('of a group has its commands, and of a command in it the flags of the group with their variables', async () => {
-    const cluster = "--cluster all members' client URLs instead of --endpoints (env: ETCDCTL_CLUSTER)";
+    const cluster = '--cluster use the client URLs of all members instead of --endpoints (env: ETCDCTL_CLUSTER)';
     expect(wordsOf((await commandLine(['endpoint'], { program: 'etcdctl' })).stdout)).toBe(
       [
         'Usage: etcdctl endpoint [command]',
-        'Look at endpoints Health, state and data hash of the given endpoints, or of all members.',
+        'Inspect endpoints Shows the health, status or key-value hash of the given endpoints, or of all members.',
         `Flags: ${cluster} -h, --help help for endpoint`,
-        'Available Commands: hashkv Show a hash of the data of endpoints health Check that endpoints can commit status Show the state of endpoints',
+        'Available Commands: hashkv Show the key-value hash of endpoints health Check the health of endpoints status Show the status of endpoints',
         'Use "etcdctl endpoint [command] --help" for more information about a command.',
         'Use "etcdctl options" for a list of global command-line options (applies to all commands).',
       ].join(' '),
@@ -209,7 +209,7 @@ describe('help', () => {
     const text = wordsOf((await commandLine(['util', 'snapshot', 'status', '-h'])).stdout);
     expect(text).toContain('Usage: tsetcd util snapshot status <filename> [flags]');
     expect(text).toContain(
-      'Global flags: --timeout <duration> wait so long for a data directory that is in use; 0 for ever (default: 10s) -w, --write-out <FORMAT> output format: fields, json, protobuf, simple or table (default: "simple")',
+      'Global flags: --timeout <duration> how long to wait for a data directory that is in use; 0 waits forever (default: 10s) -w, --write-out <FORMAT> output format: fields, json, protobuf, simple or table (default: "simple")',
     );
     expect(text).not.toContain('for a list of global');
   });
@@ -240,8 +240,8 @@ describe('help', () => {
   it('lists all global flags, those of ours without a variable', async () => {
     const all = wordsOf((await commandLine(['options'])).stdout);
     expect(all).toMatch(/^The following options can be passed to any command: --auth-jwt-token <TOKEN> token /);
-    expect(all).toContain('--hex print bytes and ids in hexadecimal (env: ETCDCTL_HEX) ');
-    expect(all).toContain('--no-pager on a terminal, do not show long tables through PAGER --utf8');
+    expect(all).toContain('--hex print byte strings and IDs in hexadecimal (env: ETCDCTL_HEX) ');
+    expect(all).toContain('--no-pager do not pipe long tables through PAGER --utf8');
     expect(wordsOf((await commandLine(['options'], { program: 'etcdctl' })).stdout)).not.toContain('--no-pager');
   });
 
@@ -254,7 +254,7 @@ describe('help', () => {
       ['Unknown help topic [`lease` `nope`]', 'Usage: tsetcd [command]'],
     ]);
     const codes = (await commandLine(['help', 'exit-codes'])).stdout.split('\n');
-    expect([codes.length, codes[8]]).toEqual([11, '  130, 143  ended by SIGINT or SIGTERM']);
+    expect([codes.length, codes[8]]).toEqual([11, '  130, 143  terminated by SIGINT or SIGTERM']);
     expect((await commandLine(['help', 'exit-codes'], { program: 'etcdctl' })).stderr).toContain('Unknown help topic');
   });
 });
@@ -278,10 +278,12 @@ describe('other faces', () => {
   it('a member is not started by a command line of the control tool', async () => {
     expect(await commandLine(['--hex', 'server'])).toMatchObject({
       code: 128,
-      stderr: expect.stringContaining('a member is started by') as string,
+      stderr: expect.stringContaining('start a member with') as string,
     });
     const flags = (await commandLine(['__complete', 'server', '--'])).stdout.split('\n');
-    expect(flags).toContain('--pre-vote\tAsk before an election whether it could be won.');
+    expect(flags).toContain(
+      "--pre-vote\tEnable raft's pre-vote phase, so that a rejoining member does not disrupt the leader.",
+    );
     expect(flags.filter((line) => line.startsWith('--data-dir'))).toEqual([expect.stringMatching(/^--data-dir=\t./)]);
   });
 

@@ -80,7 +80,7 @@ describe('an authority', () => {
   });
 
   it('replaces nothing unasked, and a link instead of what it leads to', async () => {
-    await expect(createCa(dir, { name: 'x', days: 10, nowMs: now, force: false })).rejects.toThrow('is there already');
+    await expect(createCa(dir, { name: 'x', days: 10, nowMs: now, force: false })).rejects.toThrow('already exists');
     await expect(issue('m1')).rejects.toThrow('m1.crt is there already');
     const victim = join(place.dir, 'victim');
     writeFileSync(victim, 'untouched');
@@ -168,19 +168,19 @@ describe('a check', () => {
     await issue('old', { nowMs: now - 200 * dayMs });
     await issue('new', { nowMs: now + 5 * dayMs });
     await issue('soon', { days: 3 });
-    expect(bad('old')).toEqual([expect.stringMatching(/^error validity: the certificate has expired on 20/)]);
+    expect(bad('old')).toEqual([expect.stringMatching(/^error validity: the certificate expired on 20/)]);
     expect(bad('new')).toEqual([expect.stringMatching(/^error validity: the certificate is not valid before 20/)]);
     expect(bad('soon')).toEqual([expect.stringMatching(/^warning validity: the certificate expires in [23] days/)]);
   });
 
   it('tells of names, use and common name', () => {
     expect(bad('m1', { hosts: ['10.0.0.9', 'localhost', 'elsewhere'] })).toEqual([
-      expect.stringContaining('error names: it does not stand for 10.0.0.9, only for localhost'),
-      expect.stringContaining('it does not stand for elsewhere'),
+      expect.stringContaining('error names: it is not valid for 10.0.0.9, only for localhost'),
+      expect.stringContaining('it is not valid for elsewhere'),
     ]);
     expect(bad('alice', { hosts: [] })).toEqual([
       'error usage: the extended key usage lacks serverAuth',
-      'error names: there are no alternative names, and a common name is no host name',
+      'error names: there are no subject alternative names, and the common name is not used as a host name',
     ]);
     expect(bad('server', { hosts: [] })).toEqual([
       'error usage: the extended key usage lacks clientAuth: members are clients of each other',
@@ -192,7 +192,7 @@ describe('a check', () => {
 
   it('tells of keys', () => {
     expect(bad('m1', { keyFile: join(dir, 'alice.key') })).toEqual([
-      'error key: the key is not the one of the certificate',
+      'error key: the key does not match the certificate',
     ]);
     expect(bad('m1', { keyFile: join(dir, 'm1.crt') })).toEqual([
       expect.stringMatching(/^error key: .* holds no private key/),
@@ -225,7 +225,9 @@ describe('a check', () => {
       expect.stringMatching(/^error chain: no authority in .* has signed it; the issuer is CN=test CA/),
     ]);
     expect(bad('m1', { caFile: join(twin, 'ca.crt') })).toEqual([
-      expect.stringMatching(/^error chain: an authority of that name is in .*, but another key signed/),
+      expect.stringMatching(
+        /^error chain: a CA of that name is in .*, but the certificate was signed with another key/,
+      ),
     ]);
     expect(bad('m1', { caFile: join(dir, 'alice.crt') })).toEqual([
       expect.stringContaining('error chain: no authority'),

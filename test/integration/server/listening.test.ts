@@ -9,12 +9,12 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { KV, Lease } from '../../../src/api/gen/methods.ts';
 import { type Client, connect } from '../../../src/client/index.ts';
-import type { ServerOptions } from '../../../src/server/server.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
 import { CountedClock, CountedDisk } from '../../support/counted.ts';
 import { freePorts } from '../../support/free-ports.mjs';
 import { keptLog, type Member, startOn } from '../../unit/server/bootstrap/harness.ts';
 import { sleep, until } from '../../support/wait.mjs';
+import type { ServerOptions } from '../../../src/server/server-types.ts';
 
 interface Reply {
   readonly status: number;

@@ -5,7 +5,6 @@ import { Client } from '../../../src/client/index.ts';
 import { processMetricReaders } from '../../../src/host/process-metrics.ts';
 import { startRuntimeMetrics } from '../../../src/host/runtime-metrics.ts';
 import { nullPeerTransport, type PeerTransport } from '../../../src/server/consensus/peer-transport.ts';
-import type { RunningServer } from '../../../src/server/server.ts';
 import { CountedClock, CountedDisk } from '../../support/counted.ts';
 import type { PasswordHasher } from '../../../src/server/auth/password-hasher.ts';
 import { MessageType } from '../../../src/raft/types.ts';
@@ -14,6 +13,7 @@ import { httpGet } from '../../support/member.ts';
 import { clock, type Member, startOn } from '../../unit/server/bootstrap/harness.ts';
 import { TestCluster } from '../../unit/server/consensus/cluster.ts';
 import { until } from '../../support/wait.mjs';
+import type { RunningServer } from '../../../src/server/server-types.ts';
 
 describe('a leader that stops', () => {
   const cluster = new TestCluster(['a', 'b', 'c']);

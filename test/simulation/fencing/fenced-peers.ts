@@ -10,10 +10,10 @@ import type {
 } from '../../../src/server/fencing/evidence.ts';
 import { formatIdAsHex } from '../../../src/server/membership/ids.ts';
 import type { MemberIdentity } from '../../../src/server/membership/remote-cluster.ts';
-import type { RunningServer } from '../../../src/server/server.ts';
 import type { LogBackend } from '../../../src/store/revlog/log-backend.ts';
 import type { Machine, Process } from '../machine.ts';
 import { SimPeers } from '../sim-peers.ts';
+import type { RunningServer } from '../../../src/server/server-types.ts';
 
 const requestTimeoutMs = 5000;
 

@@ -97,7 +97,7 @@ describe('who cannot be reached', { timeout: 60_000 }, () => {
     expect(own).toEqual({
       code: 1,
       stdout: '',
-      stderr: `Error: context deadline exceeded\nhint: nobody listens at 127.0.0.1:${port}: is the member running, and is this its client port?\n`,
+      stderr: `Error: context deadline exceeded\nhint: nothing is listening at 127.0.0.1:${port}: is the member running, and is this its client port?\n`,
     });
     const theirs = await run(etcdctl, ['get', 'a'], { env });
     expect(theirs.code).toBe(1);
@@ -106,7 +106,7 @@ describe('who cannot be reached', { timeout: 60_000 }, () => {
     const unknown = await run(process.execPath, [program, 'get', 'a'], {
       env: { ...env, ETCDCTL_ENDPOINTS: 'nobody.invalid:2379' },
     });
-    expect(unknown.stderr).toContain('hint: the name in nobody.invalid:2379 is not known to DNS');
+    expect(unknown.stderr).toContain('hint: the name in nobody.invalid:2379 cannot be resolved');
   });
 
   it.each([

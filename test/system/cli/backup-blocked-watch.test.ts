@@ -88,7 +88,7 @@ it(
       const { stdout, stderr } = await commandLine(['backup', 'list', '--from=place', ...flags], { cwd: place.dir });
       return stdout + stderr;
     };
-    const fault = /changes behind revision \d+ do not arrive: .*connection/;
+    const fault = /changes after revision \d+ do not arrive: .*connection/;
 
     const first = follow();
     await until('the backup to begin', () => first.told().includes('following every change'));
@@ -101,7 +101,9 @@ it(
     const { refused } = door;
     await until('more attempts', () => door.refused > refused + 1);
     door.isShut = false;
-    await until('the changes to arrive', () => first.told().includes(`the backup has all up to revision ${revision}`));
+    await until('the changes to arrive', () =>
+      first.told().includes(`the backup is complete up to revision ${revision}`),
+    );
     expect(first.told().match(/do not arrive/g)).toHaveLength(1);
     await until('the place to show it', async () => !(await list()).includes('do not arrive'));
 
@@ -111,13 +113,13 @@ it(
     first.stop();
     expect(await first.ended, first.told()).toBe(1);
     expect(first.told()).toMatch(
-      new RegExp(`Error: changes behind revision ${revision} do not arrive: .* may be missing$`, 'm'),
+      new RegExp(`Error: changes after revision ${revision} do not arrive: .* may be missing$`, 'm'),
     );
     expect(await list()).toMatch(fault);
 
     door.isShut = false;
     const second = follow();
-    await until('the next run to go on', () => second.told().includes('going on with every change'));
+    await until('the next run to go on', () => second.told().includes('resuming the continuous backup'));
     second.stop();
     expect(await second.ended, second.told()).toBe(0);
     expect(await list()).not.toContain('do not arrive');

@@ -454,7 +454,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     const following = await follow('--to=another-place', '--command-timeout=1s');
     await member.stop('SIGKILL');
     expect(await following.end('SIGTERM'), following.told).toBe(1);
-    expect(following.told).toMatch(/Error: the cluster does not answer: changes behind revision \d+ may be missing$/m);
+    expect(following.told).toMatch(/Error: the cluster does not answer: changes after revision \d+ may be missing$/m);
     await member.start();
   });
 
@@ -566,7 +566,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     const second = await new Following(place.dir, member.endpoint, '--to=set-back', '--every=1s').ready(/^following/m);
     await second.end('SIGTERM');
     expect(second.told).toMatch(
-      /is not what it was: the cluster was restored or made anew; beginning anew with a full backup/,
+      /differs from the recorded one: the cluster was restored or recreated; starting over with a full backup/,
     );
     const { stdout } = await commandLine(['backup', 'list', '--from=set-back', '-w', 'json'], { cwd: place.dir });
     const { backups, continuous } = JSON.parse(stdout) as {
@@ -580,7 +580,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     const shown = await commandLine(['backup', 'show', '--from=set-back', revision], { cwd: place.dir });
     expect(shown.stdout).toMatch(/^other\n1$/m);
     expect(shown.stdout).not.toMatch(/^lost$/m);
-    expect(shown.stderr).toContain(`--backup=${ofLost[0]?.name} ${revision} takes that one`);
+    expect(shown.stderr).toContain(`--backup=${ofLost[0]?.name} ${revision} selects that one`);
   });
 
   it('keeps a cluster apart that was restored to an earlier revision', async () => {

@@ -40,6 +40,6 @@ it('begins, goes on and ends with all changes while a member is cut off', { time
     await client.put('k', 'v');
     run.kill('SIGTERM');
     expect(await ended, told).toBe(0);
-    expect(told).not.toContain('restored or made anew');
+    expect(told).not.toContain('restored or recreated');
   }
 });

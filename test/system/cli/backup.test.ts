@@ -124,7 +124,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     writeFileSync(join(place.dir, 'short.key'), 'password');
     expect(await backup('run', '--to=sealed', '--encryption-key-file=short.key')).toMatchObject({ code: 3 });
     expect((await backup('run', '--to=sealed', '--encryption-key-command=exit 3')).stderr).toBe(
-      'Error: the command for the key failed (exit status 3)\n',
+      'Error: the key command failed (exit status 3)\n',
     );
   });
 
@@ -141,7 +141,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect(seen.code).toBe(1);
     expect(seen.stdout.split('\n').sort()).toEqual([
       '',
-      `${a}: its checksum is another one: it was altered or damaged`,
+      `${a}: checksum mismatch: it is corrupt or was altered`,
       expect.stringMatching(`^${b} is 100 bytes long instead of \\d+$`),
       `${c}: sound`,
     ]);
@@ -198,8 +198,8 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
   it('tells a script what is wrong', async () => {
     const wrong: readonly (readonly [readonly string[], number, string])[] = [
       [['run'], 1, 'required flag(s) "to" not set'],
-      [['run', '--to=x', '--keep=5'], 1, '--keep does not know "5"'],
-      [['run', '--to=x', '--every=1ms'], 128, '--every is at least 1s'],
+      [['run', '--to=x', '--keep=5'], 1, 'invalid --keep rule "5"'],
+      [['run', '--to=x', '--every=1ms'], 128, '--every must be at least 1s'],
       [['run', '--to=no/such'], 6, 'no such file or directory'],
       [['run', '--to=x', '-w', 'protobuf'], 4, 'protobuf not supported'],
       [['list', '--from=nowhere'], 1, 'nowhere is not there'],

@@ -68,7 +68,7 @@ describe('contexts', { timeout: 120_000 }, () => {
     expect(named).toMatchObject({
       code: 0,
       stdout: 'one',
-      stderr: 'context one: what was given replaces its --endpoints\n',
+      stderr: 'context one: the given settings override its --endpoints\n',
     });
     await tsetcd(['context', 'use', 'other']);
   });
@@ -84,7 +84,7 @@ describe('contexts', { timeout: 120_000 }, () => {
     const asked = new Terminal([process.execPath, program, 'del', 'app/', '--prefix', '--context=prod'], {
       env: env(),
     });
-    await asked.see('Go on with prod? [y/N]');
+    await asked.see('Continue on prod? [y/N]');
     asked.type('n\n');
     expect(await asked.exit).toBe(0);
     expect(await root.getText('app/a')).toBe('1');
@@ -110,10 +110,10 @@ describe('contexts', { timeout: 120_000 }, () => {
     expect((await tsetcd(['__complete', 'get', '--context=o'])).stdout).toContain('--context=other');
     const file = join(place.dir, 'config/tsetcd/contexts.json');
     chmodSync(file, 0o666);
-    expect((await tsetcd(['get', 'where'])).stderr).toContain('others may write to it');
+    expect((await tsetcd(['get', 'where'])).stderr).toContain('it is writable by others');
     chmodSync(file, 0o600);
     writeFileSync(file, '{"contexts": {"a": {"endpoints": 1}}}');
-    expect((await tsetcd(['get', 'where'])).stderr).toContain('"endpoints" is no text');
+    expect((await tsetcd(['get', 'where'])).stderr).toContain('"endpoints" is not a string');
     expect((await tsetcd(['get', 'where', '--raw', `--endpoints=${other.endpoint}`])).stdout).toBe('other');
   });
 });

@@ -32,7 +32,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect(await tsetcd(['put', 'k', '1', '--if-absent'])).toMatchObject({ code: 0, stdout: 'OK\n' });
     expect(await tsetcd(['put', 'k', '2', '--if-absent'])).toMatchObject({
       code: 1,
-      stderr: 'Error: nothing was written: the key is there\n',
+      stderr: 'Error: nothing was written: the key exists\n',
     });
     const revision = (await client.getOne('k'))?.modRevision ?? 0;
     expect(await tsetcd(['put', 'k', '2', `--if-rev=${revision}`])).toMatchObject({ code: 0 });
@@ -105,7 +105,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
   it('waits for a key', async () => {
     expect(await tsetcd(['wait', 'later', '--deleted'])).toMatchObject({ code: 0 });
     const early = await tsetcd(['wait', 'later', '--for=200ms']);
-    expect([early.code, early.stderr]).toEqual([1, 'Error: "later" did not come to it within 0.2 s\n']);
+    expect([early.code, early.stderr]).toEqual([1, 'Error: "later" did not reach the expected state within 0.2 s\n']);
     const waiting = tsetcd(['wait', 'later', '--value=ready', '--for=60s']);
     await client.put('later', 'not yet');
     await client.put('later', 'ready');
@@ -180,7 +180,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     await client.delete('back/a');
     expect(await tsetcd(['undelete', 'back/a'])).toMatchObject({ code: 0, stdout: 'OK\n' });
     expect(await client.getText('back/a')).toBe('1');
-    expect(await tsetcd(['undelete', 'back/a'])).toMatchObject({ code: 1, stderr: 'Error: the key is there\n' });
+    expect(await tsetcd(['undelete', 'back/a'])).toMatchObject({ code: 1, stderr: 'Error: the key exists\n' });
     expect((await tsetcd(['undelete', 'never'])).code).toBe(1);
   });
 

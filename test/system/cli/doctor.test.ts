@@ -75,7 +75,7 @@ describe.each(kinds)('a cluster of %s', { timeout: 120_000 }, (kind) => {
       await c.member(1).stop('SIGKILL');
       const away = await report([endpoint]);
       expect([away.code, away.spare, stagedIn(away)]).toEqual([2, 0, ['quorum-at-risk', 'refused', 'unstarted']]);
-      expect(away.findings.find((f) => f.id === 'refused')?.what).toContain('m1 is away');
+      expect(away.findings.find((f) => f.id === 'refused')?.what).toContain('m1 is down');
       await c.member(2).stop('SIGKILL');
       await until('the leader to be missed', async () => stagedIn(await report([endpoint])).includes('no-leader'));
       expect((await report([endpoint])).unseen).toContain('alarms: members without a leader do not hear of new ones');
@@ -107,7 +107,7 @@ describe.each(kinds)('a cluster of %s', { timeout: 120_000 }, (kind) => {
       const peers = await report([`127.0.0.1:${options.peerPort}`]);
       expect([stagedIn(peers), peers.findings[0]?.remedy]).toEqual([
         ['peer-port'],
-        `call it --endpoints=http://${endpoint}`,
+        `use --endpoints=http://${endpoint}`,
       ]);
       expect(stagedIn(await report([`https://${endpoint}`]))).toEqual(['speaks-plain']);
     }));
@@ -179,12 +179,12 @@ describe('an endpoint', { timeout: 120_000 }, () => {
     const stranger = await report([plain]);
     expect([idsOf(stranger), stranger.findings[0]?.remedy]).toEqual([
       ['certificate'],
-      'give the authority that signed it: --cacert=FILE',
+      'pass the CA that signed it: --cacert=FILE',
     ]);
     const misnamed = await report([await member(authority.issue('elsewhere', { san: 'DNS:elsewhere' }), false)], ca);
     expect([idsOf(misnamed), misnamed.findings[0]?.remedy]).toEqual([
       ['certificate'],
-      expect.stringContaining('call it by a name'),
+      expect.stringContaining('use a name'),
     ]);
     const strict = await member(own, true);
     expect(idsOf(await report([strict], ca))).toEqual(['client-certificate']);
@@ -265,7 +265,7 @@ describe('an endpoint', { timeout: 120_000 }, () => {
     expect([found.code, idsOf(found), found.findings[0]?.what]).toEqual([
       1,
       ['refused'],
-      expect.stringMatching(/^m1 serves, but not where/),
+      expect.stringMatching(/^m1 is running, but not/),
     ]);
   });
 
@@ -276,7 +276,7 @@ describe('an endpoint', { timeout: 120_000 }, () => {
       0,
       [
         'healthy: 1 member, 0 may fail',
-        `unseen    disk, network and history of ${endpoint}: it shows no metrics there`,
+        `unseen    disk, network and history of ${endpoint}: it serves no metrics there`,
       ],
     ]);
   });

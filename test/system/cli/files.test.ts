@@ -103,13 +103,13 @@ describe('import', { timeout: 120_000 }, () => {
       [`${good}{"key":"r/a"}\n`, 'given:2: no value'],
       [`${good}{"key":"r/a","value":null}\n`, 'given:2: value is null'],
       ['keys:\n- key: r/b\n  value: 1\n- key: r/a\n  value:\n', 'given:4: value is null'],
-      [`${good}{"key":"r/a","value":"2"}\n${good}`, 'given:3: key r/b stands in line 1 already'],
+      [`${good}{"key":"r/a","value":"2"}\n${good}`, 'given:3: key r/b is already defined in line 1'],
       [Buffer.from('{"key":"r/a","value":"Zo\xeb"}\n', 'latin1'), 'given:1: invalid UTF-8'],
       [Buffer.from('keys:\n- key: r/a\n  value: Zo\xeb\n', 'latin1'), 'given:3: invalid UTF-8'],
-      ['{"key":"r/a","value_base64":"abcde"}\n', 'no base64'],
-      ['r/a:\n  b: 1\n', 'is no text'],
+      ['{"key":"r/a","value_base64":"abcde"}\n', 'not valid base64'],
+      ['r/a:\n  b: 1\n', 'is not a string'],
       ['', 'given: no keys: the file is empty'],
-      ['A=1\nB=a b # c\n', 'given:2: programs do not agree'],
+      ['A=1\nB=a b # c\n', 'given:2: this value is ambiguous'],
     ];
     for (const [content, why] of wrong) {
       const { code, stderr } = await take(content);

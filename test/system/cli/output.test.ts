@@ -63,7 +63,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     for (const name of ['a', 'b']) await client.put(`odd/${name}`, 'no json');
     const ran = await tsetcd(['get', 'odd/', '--prefix', '--decode=json']);
     expect([ran.code, ran.stdout]).toEqual([0, 'odd/a\nno json\nodd/b\nno json\n']);
-    expect(ran.stderr).toMatch(/^hint: what cannot be decoded is shown as it is: no JSON: .*\n$/);
+    expect(ran.stderr).toMatch(/^hint: values that cannot be decoded are shown unchanged: no JSON: .*\n$/);
     expect((await tsetcd(['get', 'odd/', '--prefix', '--decode=json', '--keys-only'])).stderr).toBe('');
     expect((await tsetcd(['get', 'odd/a', '--decode=jason'])).code).toBe(4);
     expect((await tsetcd(['get', 'odd/a', '--decode=json', '--raw'])).code).toBe(128);

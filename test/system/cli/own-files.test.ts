@@ -159,7 +159,7 @@ describe('commands of our own', { timeout: 60_000 }, () => {
       health: 'endpoint health',
     }))
       expect((await tsetcd([word])).stderr, word).toContain(`Did you mean this?\n\t${meant}`);
-    expect((await tsetcd(['serve'])).stderr).toContain('started by `tsetcd server');
+    expect((await tsetcd(['serve'])).stderr).toContain('start a member with `tsetcd server');
     expect((await tsetcd(['lease', 'grant', '2m'])).stdout).toContain('TTL(120s)');
     const held = [
       'lock',

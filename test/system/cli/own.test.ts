@@ -100,11 +100,11 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     await ok(['put', 'bad/a', '1']);
     const whole = await ok(['export', 'bad/']);
     const wrong: readonly (readonly [string, string])[] = [
-      [whole.slice(0, whole.lastIndexOf('{"end"')), 'cut off'],
+      [whole.slice(0, whole.lastIndexOf('{"end"')), 'truncated'],
       [whole.slice(0, -30), 'JSON'],
       ['{"export":9}\n{"end":true}\n', 'another version'],
       ['{"key":7.5,"value":""}\n{"key":""}\n', 'no key'],
-      ['{"key_base64":"?"}\n', 'no base64'],
+      ['{"key_base64":"?"}\n', 'not valid base64'],
       ['{"key":"k","lease":"xyz"}\n', 'lease'],
       ['just text\n', 'a list of'],
       ['keys: [\n', 'YAML'],
@@ -188,7 +188,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     await ok(['put', 'dry/b', '1', `--lease=${lease}`]);
     expect(await ok(['del', 'dry/', '--prefix', '--dry-run'])).toBe('would delete 2 keys\n  dry/a\n  dry/b\n');
     expect(await ok(['lease', 'revoke', lease, '--dry-run'])).toBe(
-      `would end lease ${lease} and delete its 1 keys\n  dry/b\n`,
+      `would revoke lease ${lease} and delete its 1 keys\n  dry/b\n`,
     );
     await ok(['user', 'add', 'dry:p']);
     expect(await ok(['user', 'delete', 'dry', '--dry-run'])).toBe('would delete user dry\n');
@@ -198,7 +198,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     expect(await ok(['member', 'remove', id, '--dry-run'])).toContain(
       `would remove member ${id}, called default, from a cluster of 1\n`,
     );
-    expect(await ok(['compaction', '2', '--dry-run'])).toContain('would forget history before revision 2');
+    expect(await ok(['compaction', '2', '--dry-run'])).toContain('would compact the history before revision 2');
     // Without a terminal nobody is asked.
     expect(await ok(['del', 'dry/a', '--confirm'])).toBe('1\n');
     expect(await ok(['get', 'dry/b', '--keys-only'])).toBe('dry/b\n\n');

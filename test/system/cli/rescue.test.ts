@@ -38,14 +38,14 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
       await one.stop();
       const served = await rescue(one.options.dataDir, '--yes');
       expect([served.code, served.stdout]).toEqual([1, '']);
-      expect(served.stderr).toMatch(/^Error: the cluster has a leader, says m\d at http/);
+      expect(served.stderr).toMatch(/^Error: the cluster has a leader, according to m\d at http/);
 
       // On the leader's disk, and nobody is left who could have it committed.
       await two.stop('SIGKILL');
       await expect(c.client(leader).put('on its way', 'yes', { timeoutMs: 3000 })).rejects.toThrow();
       const running = await rescue(one.options.dataDir, two.options.dataDir, '--yes');
       expect(running.stderr).toMatch(
-        new RegExp(`^Error: (the cluster has a leader, says )?${leader.options.name} at http`),
+        new RegExp(`^Error: (the cluster has a leader, according to )?${leader.options.name} at http`),
       );
       await leader.stop('SIGKILL');
 
@@ -57,13 +57,11 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
         new RegExp(`  ${leader.options.name}: log up to index \\d+ of term \\d+, the newest`),
       );
       expect(look.stdout).toContain('m0, m1, m2 are a majority');
-      expect(look.stdout).toMatch(
-        /also its end \(\d+ entr(y|ies)\), of which it did not know yet whether a majority had it/,
-      );
+      expect(look.stdout).toMatch(/including the tail \(\d+ entr(y|ies)\), that was not yet known to be committed/);
       const unasked = await rescue(...dirs);
       expect([unasked.code, unasked.stderr]).toEqual([
         1,
-        'Error: nothing was done, and nobody is there to ask: --yes says that it is meant\n',
+        'Error: nothing was done: there is no terminal to ask for confirmation; pass --yes to confirm\n',
       ]);
       expect(dirs.map(digest)).toEqual(before);
 

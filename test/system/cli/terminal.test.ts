@@ -60,7 +60,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     ] as const) {
       const t = tsetcd(['rollback', 'rolled', `--to=${header?.revision}`]);
       await t.see('~ rolled');
-      await t.see('Go on? [y/N]');
+      await t.see('Continue? [y/N]');
       t.type(`${answer}\n`);
       expect(await t.exit).toBe(0);
       expect(await client.getText('rolled')).toBe(value);
@@ -147,7 +147,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     await t.see('[y/N]');
     await piped(['put', 'e/2', 'x']);
     t.type('y\n');
-    await t.see('nothing was deleted: somebody has written there since you were asked');
+    await t.see('nothing was deleted: the keys changed while the prompt was open');
     expect(await t.exit).toBe(1);
     expect((await piped(['get', 'e/', '--prefix', '--keys-only'])).stdout).toBe('e/1\n\ne/2\n\n');
   });
@@ -284,11 +284,11 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     const t = tsetcd(words, { env });
     await t.see(`${escape}[31mError:${escape}[39m context deadline exceeded`);
     await t.see('hint:');
-    await t.see('nobody listens');
+    await t.see('nothing is listening');
     expect(await t.exit).toBe(1);
     const plain = tsetcd(words, { env: { ...env, NO_COLOR: '1' } });
     await plain.see('Error: context deadline exceeded');
-    await plain.see('hint: nobody listens');
+    await plain.see('hint: nothing is listening');
     expect(await plain.exit).toBe(1);
     expect(plain.text).not.toContain(escape);
     const link = at([join(dir, 'etcdctl'), ...words], { env });
@@ -301,7 +301,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
       });
     expect(await inPipe({ FORCE_COLOR: undefined })).toMatchObject({
       code: 1,
-      stderr: expect.stringMatching(/^Error: context deadline exceeded\nhint: nobody listens at .*\n$/) as string,
+      stderr: expect.stringMatching(/^Error: context deadline exceeded\nhint: nothing is listening at .*\n$/) as string,
     });
     expect((await inPipe({ FORCE_COLOR: '1' })).stderr).toContain(`${escape}[31mError:`);
     expect((await inPipe({ FORCE_COLOR: '0' })).stderr).toMatch(/^Error: context deadline exceeded\nhint: /);
@@ -324,10 +324,10 @@ describe('at a terminal', { timeout: 120_000 }, () => {
         `default=${peer}`,
       ]);
     const first = server('first');
-    await first.see(`\nThe member is ready at ${url}; Ctrl-C ends it.`);
+    await first.see(`\nThe member is ready at ${url}; Ctrl-C stops it.`);
     await first.see(`--endpoints ${url} put greeting hello`);
     const second = server('second');
-    await second.see(`\nport ${peerPort} of 127.0.0.1 is taken by another program`);
+    await second.see(`\nport ${peerPort} of 127.0.0.1 is in use by another program`);
     expect(await second.exit).toBe(1);
     first.type(ctrlC);
     await first.exit;

@@ -99,7 +99,7 @@ it('says so when a user may not see all changes', { timeout: 120_000 }, async ()
     const { code, stdout } = await run(process.execPath, [
       ...[program, 'top', `--endpoints=${member.endpoint}`, '--interval=500ms', '--user=alice:x'],
     ]);
-    expect([code, stdout]).toEqual([0, expect.stringContaining('changes are not seen: ')]);
+    expect([code, stdout]).toEqual([0, expect.stringContaining('changes cannot be watched: ')]);
   } finally {
     client.close();
     await member.remove();

@@ -99,8 +99,8 @@ describe('tsetcd cert', () => {
     );
     expect(bad.code).toBe(1);
     expect(JSON.parse(bad.stdout)).toMatchObject({ ok: false, certificate: { commonName: 'alice' } });
-    expect(bad.stdout).toContain('the key is not the one of the certificate');
-    expect((await tsetcd('cert', 'issue', 'm1', '--dir', pki, '--host', 'x')).stderr).toContain('is there already');
+    expect(bad.stdout).toContain('the key does not match the certificate');
+    expect((await tsetcd('cert', 'issue', 'm1', '--dir', pki, '--host', 'x')).stderr).toContain('already exists');
     expect((await tsetcd('cert', 'issue', 'x', '--dir', pki, '--for', 'everybody')).code).toBe(128);
     expect((await tsetcd('__complete', 'cert', '')).stdout).toMatch(/init\t[\s\S]*issue\t[\s\S]*check\t/);
     expect((await tsetcd('__complete', 'cert', 'issue', '--for', '')).stdout).toMatch(

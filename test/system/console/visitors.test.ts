@@ -70,7 +70,7 @@ describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
       ]);
       await tab.getByText('The cluster is healthy.').waitFor();
       const stranger = await openPage(browser, site);
-      await stranger.page.getByText('Open the address that the program has printed').waitFor();
+      await stranger.page.getByText('Open the URL that tsetcd printed').waitFor();
       expect(await stranger.page.getByLabel('Password').count()).toBe(0);
       const made = await stranger.page.evaluate(async () => {
         const headers = { 'content-type': 'application/json' };
@@ -97,7 +97,7 @@ describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
       await ui.stop();
       await page.getByText('The console is not reachable').waitFor();
       ui = await startUi(member.endpoint, args);
-      await page.getByText('Open the address that the program has printed').waitFor();
+      await page.getByText('Open the URL that tsetcd printed').waitFor();
       const tab = await page.context().newPage();
       await tab.goto(ui.url);
       await row(tab, 'a').waitFor();
@@ -154,7 +154,7 @@ describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
       await row(page, 'a').waitFor();
       await ui.stop();
       ui = await startUi(member.endpoint, args);
-      await page.getByText('Open the address that the program has printed').waitFor();
+      await page.getByText('Open the URL that tsetcd printed').waitFor();
       // Only what is behind the `#` is another: the page is not loaded again.
       await page.goto(ui.url);
       await page.locator('.banner').waitFor({ state: 'detached' });

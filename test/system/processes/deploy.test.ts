@@ -143,7 +143,7 @@ it('npm run cluster starts three members and a proxy, and says how to talk to th
   child.stderr.setEncoding('utf8').on('data', (d: string) => (said += d));
   const exit = new Promise<number | null>((resolve) => child.once('exit', (code) => resolve(code)));
   try {
-    await until('the cluster', () => said.includes('Ctrl-C ends all of them') || child.exitCode !== null, 120_000);
+    await until('the cluster', () => said.includes('Ctrl-C stops all of them') || child.exitCode !== null, 120_000);
     expect(said).toContain('3 members and a proxy serve');
     const ctl = (...more: string[]) =>
       run(process.execPath, [program, ...more], {

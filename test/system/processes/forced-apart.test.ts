@@ -13,7 +13,7 @@ afterEach(() => cluster.remove());
 const ended = 'data-dir used by this member must be removed';
 /** The same after a forced start: the directory may have writes that are nowhere else. */
 const endedByForce =
-  'another member was forced to go on alone (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory';
+  'another member was forced into a new cluster (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory';
 
 /** Starts three members, and cuts the last one off. */
 async function apart(last: Kind = 'tsetcd'): Promise<readonly [MemberProcess, MemberProcess, MemberProcess]> {

@@ -28,14 +28,14 @@ it('a member does not mix its data with that of a cluster founded again, and can
   last.spawn();
   expect(await last.exit).toEqual({ code: 20, signal: null });
   expect(last.log).toContain(
-    `the other members have founded this cluster again, without the data in ${last.options.dataDir}`,
+    `the other members have bootstrapped this cluster again, without the data in ${last.options.dataDir}`,
   );
   const rescue = () =>
     run(process.execPath, [program, 'cluster', 'rescue', last.options.dataDir, '--yes', `--endpoints=${a.endpoint}`]);
   const early = await rescue();
   expect([early.code, early.stderr]).toEqual([
     1,
-    expect.stringContaining(`founded again without the data in ${last.options.dataDir}`),
+    expect.stringContaining(`bootstrapped again without the data in ${last.options.dataDir}`),
   ]);
 
   // Without a leader, the longer log would win the election.

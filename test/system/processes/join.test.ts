@@ -69,7 +69,7 @@ const stages = [
   'joining a running cluster',
   'the cluster has this member as a learner',
   'joining an existing cluster',
-  'this member is a learner, and gets its vote',
+  'this member is a learner, and will be promoted',
 ];
 
 it.each(kinds)(
@@ -86,7 +86,11 @@ it.each(kinds)(
     for (const stage of stages) {
       const before = existsSync(late.logFile) ? late.log.length : 0;
       late.spawn();
-      await until(stage, () => late.log.slice(before).includes(stage) || late.log.includes('has its vote'), 60_000);
+      await until(
+        stage,
+        () => late.log.slice(before).includes(stage) || late.log.includes('was promoted to a voter'),
+        60_000,
+      );
       await late.stop('SIGKILL');
       const { members } = await client.call(rpc.Cluster.memberList, { linearizable: false });
       expect(members.length).toBeLessThanOrEqual(2);
@@ -266,7 +270,7 @@ it('asks a cluster with users and certificates by name and with its own certific
     ...more,
   ];
   const refused = await run(process.execPath, two());
-  expect(refused.stderr).toContain('the cluster has users, and adding a member takes one with the root role');
+  expect(refused.stderr).toContain('authentication is enabled, and adding a member requires a user with the root role');
   writeFileSync(join(place.dir, 'password'), 'wrong\n');
   const wrong = await run(
     process.execPath,
@@ -277,7 +281,7 @@ it('asks a cluster with users and certificates by name and with its own certific
   started.push({ remove: async () => late.kill('SIGKILL') });
   let log = '';
   late.stderr.setEncoding('utf8').on('data', (text: string) => (log += text));
-  await until('its vote', () => log.includes('has its vote'), 60_000);
+  await until('its vote', () => log.includes('was promoted to a voter'), 60_000);
   expect(log).not.toContain('secret');
   expect((await ctl('--user=root:secret', 'member', 'list')).stdout).toMatch(/started, two, .*, false\n/);
 }, 120_000);

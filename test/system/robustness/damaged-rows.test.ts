@@ -45,7 +45,7 @@ it('a compaction over a lost sector waits for its rows, and the member goes on',
   const { header } = await client.put('last', 'x');
   await client.compact(header?.revision ?? 0, { physical: true });
   await cluster.converged();
-  expect(victim.log).toContain('repaired a damaged row');
+  expect(victim.log).toContain('repaired a corrupt record');
 }, 180_000);
 
 it('a start that has to read a damaged row fetches it from the others', async () => {
@@ -53,7 +53,7 @@ it('a start that has to read a damaged row fetches it from the others', async ()
   damage(victim, 'value 70.', (bytes, at) => void (bytes[at] = 0x21));
   await victim.start();
   await cluster.converged();
-  expect(victim.log).toContain('repaired a damaged row');
+  expect(victim.log).toContain('repaired a corrupt record');
 }, 180_000);
 
 it('a start that cannot tell what is lost says how to replace the member', async () => {

@@ -11,10 +11,11 @@ import { createTokenProvider } from '../../../src/server/auth/create-token-provi
 import { parseAuthTokenOptions } from '../../../src/server/auth/token-options.ts';
 import { buildServerConfig } from '../../../src/server/config/build-config.ts';
 import { readServerOptions } from '../../../src/server/config/options.ts';
-import { type RunningServer, startServer } from '../../../src/server/server.ts';
+import { startServer } from '../../../src/server/server.ts';
 import { freePorts } from '../../support/member.ts';
 import { PeerNet } from '../../support/peer-net.ts';
 import { until } from '../../support/wait.mjs';
+import type { RunningServer } from '../../../src/server/server-types.ts';
 
 const keys = 1500;
 const value = 'v'.repeat(1000);

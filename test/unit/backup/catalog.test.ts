@@ -92,7 +92,7 @@ describe('an entry', () => {
       return (error as Error).message;
     }
   };
-  const none = `${a}.json is no entry of a catalogue`;
+  const none = `${a}.json is not a valid backup manifest`;
 
   it('is read as it was written', () => {
     const whole = { format: 1, timeMs: Date.UTC(2026, 0, 2, 3), ...entry(a) };
@@ -155,7 +155,7 @@ it('a place lists what is whole, the newest first, and says what is not', async 
   expect(entries).toEqual([]);
   expect([...problems].sort()).toEqual([
     `${a}.db is 99 bytes long instead of 100`,
-    `${b}.json is no entry of a catalogue`,
+    `${b}.json is not a valid backup manifest`,
     `${c}.db is missing`,
   ]);
   // Removed since the files were listed.
@@ -228,14 +228,14 @@ it('an entry that cannot be read costs no other backup', async () => {
 
 it('a backup without its entry is named, unless somebody is making it', async () => {
   const held = new Listed().add(backupDataFileName(a), 100).add(backupDataFileName(b), 100).add(`${b}.run`, 1);
-  const why = `${backupDataFileName(a)} has no ${manifestFileName(a)}; \`backup relist\` makes it anew`;
+  const why = `${backupDataFileName(a)} has no ${manifestFileName(a)}; \`backup relist\` rebuilds it`;
   expect(await readBackupCatalog(held.place)).toEqual({ entries: [], problems: [why] });
   await expect(readManifestByName(held.place, backupDataFileName(a))).rejects.toThrow(
-    'has no entry in the place; `backup relist` makes it anew',
+    'has no manifest in the place; `backup relist` rebuilds it',
   );
   await expect(readManifestByName(held.place, backupDataFileName(c))).rejects.toThrow('no backup');
   await expect(readManifestByName(held.place, 'notes')).rejects.toThrow(
-    'no backup notes in the place; `backup list` shows what is there',
+    'no backup notes in the place; `backup list` shows the available backups',
   );
 });
 
@@ -260,7 +260,7 @@ describe('the one that is meant', () => {
     const all = of(entry(c), entry(a));
     expect(() => choose(all, 'x', { ...wanted, clusterId: 'c2' })).toThrow(/^no backup of the cluster c2 in x$/);
     expect(() => choose(all, 'x', { ...wanted, atMs: 0 })).toThrow(
-      /^no backup in x is as old as that: the oldest is of 2026-01-02T03:00:00.000Z$/,
+      /^no backup in x is that old: the oldest is from 2026-01-02T03:00:00.000Z$/,
     );
   });
 
@@ -340,7 +340,7 @@ describe('the one that is meant', () => {
     );
     // The second cluster has no backup yet.
     expect(answer(Date.parse(further.time))).toMatch(new RegExp(`choose one that had a backup at that time: ${of1}$`));
-    expect(answer(0)).toMatch(/the oldest is of/);
+    expect(answer(0)).toMatch(/the oldest is from/);
   });
 
   it('is not asked for because a corrupt member was backed up in turn with the others', () => {
@@ -510,10 +510,7 @@ describe('what is cleared', () => {
     // Signs of life alone do no harm.
     expect([await clear(), told, asked]).toEqual([[], [], 3]);
     held.add(`${b}.run`, 1, 0).add(backupDataFileName(b), 1, 0);
-    expect([await clear(), told]).toEqual([
-      [],
-      ['what 1 unfinished backup had left could not be removed: AccessDenied'],
-    ]);
+    expect([await clear(), told]).toEqual([[], ['what 1 unfinished backup could not be removed: AccessDenied']]);
   });
 });
 
@@ -547,7 +544,7 @@ describe('the sign of life of a backup', () => {
     expect(held.written).toBe(6);
     hold.check();
     await vi.advanceTimersByTimeAsync(600);
-    const why = 'the place could not be written to for 6 s, and others may have cleared parts of the backup';
+    const why = 'the place could not be written to for 6 s, and other jobs may have deleted parts of the backup';
     expect(() => hold.check()).toThrow(why);
     held.broken = false;
     await vi.advanceTimersByTimeAsync(20_000);

@@ -118,7 +118,7 @@ describe('keys', () => {
     script.answers.push({ ID: 9n }, silent);
     await expect(client.put('a', 'v', { ttl: 60 })).rejects.toBe(silent);
     expect(script.called.at(-1)?.method).toBe('Put');
-    await expect(client.put('a', 'v', { ttl: 0.5 })).rejects.toThrow('a ttl is a whole number');
+    await expect(client.put('a', 'v', { ttl: 0.5 })).rejects.toThrow('a ttl must be a whole number');
     for (const both of [{ lease: 1n }, { ignoreLease: true }])
       await expect(client.put('a', 'v', { ttl: 60, ...both })).rejects.toThrow('either a ttl or a lease');
   });

@@ -7,8 +7,8 @@ const layer = { call: () => Promise.resolve('sent') } as unknown as CallLayer;
 
 it('an await on a transaction ends with the reason', async () => {
   const made = new Txn(layer).then(op.put('a', '1')) as unknown;
-  await expect((async () => await made)()).rejects.toThrow('send it with commit()');
-  expect(() => new Txn(layer).then((() => undefined) as never)).toThrow('a transaction is no promise');
+  await expect((async () => await made)()).rejects.toThrow('call commit() first');
+  expect(() => new Txn(layer).then((() => undefined) as never)).toThrow('a Txn cannot be awaited');
 });
 
 it('a transaction that is committed is sent', async () => {

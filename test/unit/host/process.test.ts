@@ -119,7 +119,7 @@ describe.skipIf(process.platform === 'win32')('a signal', () => {
     onStopSignal(log, () => Promise.reject(new Error('stuck')));
     process.emit('SIGINT', 'SIGINT');
     await vi.advanceTimersByTimeAsync(0);
-    expect([lines[1]?.startsWith('error: failed to stop in order'), kill.mock.calls.length]).toEqual([true, 1]);
+    expect([lines[1]?.startsWith('error: failed to shut down gracefully'), kill.mock.calls.length]).toEqual([true, 1]);
     await vi.advanceTimersByTimeAsync(60_000);
     expect(lines.filter((line) => line.includes('still stopping'))).toEqual([]);
   });
@@ -138,10 +138,10 @@ describe('what nobody caught', () => {
   ])('ends the process (%s), with a code for it', (event, error, shown) => {
     exitOnUncaughtError(log, (e) => (e === error ? 22 : 1));
     added(event)[0]?.(error);
-    expect([
-      lines[0]?.startsWith('fatal: stopping after an error that nobody handled'),
-      lines[0]?.includes(shown),
-    ]).toEqual([true, true]);
+    expect([lines[0]?.startsWith('fatal: stopping after an unhandled error'), lines[0]?.includes(shown)]).toEqual([
+      true,
+      true,
+    ]);
     expect(exit).toHaveBeenCalledExactlyOnceWith(22);
   });
 

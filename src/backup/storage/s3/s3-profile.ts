@@ -112,7 +112,10 @@ export function parseAwsConfigSections(text: string, file: string): ReadonlyMap<
     }
     const [, key = '', value = ''] = /^\s*([^\s=:]+)\s*[=:]\s*(.*)$/.exec(content) ?? [];
     if (key === '' || section === undefined)
-      throw new BackupError(`line ${i + 1} of ${file} is no setting`, 'a line is NAME = VALUE, below a [PROFILE]');
+      throw new BackupError(
+        `line ${i + 1} of ${file} is not a valid setting`,
+        'a line is NAME = VALUE, below a [PROFILE]',
+      );
     // AWS's programs would read this line as part of the value above it.
     if (isBelow && !above.isOpen)
       throw new BackupError(`line ${i + 1} of ${file} is indented further than ${above.name} above it`);

@@ -40,10 +40,7 @@ export function resolveS3Settings(place: string, endpoint: string, env: AwsEnvir
     throw new BackupError(`${place} names no bucket`, 'it is s3://BUCKET or s3://BUCKET/PREFIX');
   const path = (m?.[2] ?? '').replace(/\/+$/, '');
   if (path.split('/').some((part) => part === '.' || part === '..'))
-    throw new BackupError(
-      `${place} has "." or ".." as a part`,
-      'a bucket has no folders that they could stand for: write the prefix itself',
-    );
+    throw new BackupError(`${place} has "." or ".." as a part`, 'a bucket has no directories: write out the prefix');
   const profile = readAwsProfile(env);
   const region = env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || profile.settings.get('region') || 'us-east-1';
   const service = endpoint || configuredEndpoint('s3', env, profile);
@@ -108,7 +105,7 @@ function parseEndpoint(service: string, endpoint: string): URL {
     url.username !== ''
   )
     throw new BackupError(
-      `the ${service} endpoint ${endpoint.replace(/\/\/.*@/s, '//')} is no URL of a service`,
+      `the ${service} endpoint ${endpoint.replace(/\/\/.*@/s, '//')} is not a valid service URL`,
       'such as https://s3.example.com',
     );
   return url;
@@ -132,7 +129,7 @@ const domains: readonly (readonly [begin: string, domain: string])[] = [
 ];
 
 function amazonDomain(region: string): string | undefined {
-  if (!/^[a-z0-9-]+$/.test(region)) throw new BackupError(`${region} is no region`, 'such as eu-central-1');
+  if (!/^[a-z0-9-]+$/.test(region)) throw new BackupError(`${region} is not a valid region`, 'such as eu-central-1');
   return domains.findLast(([begin]) => region.startsWith(begin))?.[1];
 }
 

@@ -92,7 +92,7 @@ export class S3Storage implements BackupStorage {
       if (status !== 200) return;
       if (xmlRootName(text) !== kind)
         throw new BackupError(
-          `what answers for ${this.name} does not speak S3`,
+          `the service of ${this.name} does not speak S3`,
           'check the endpoint: a console often has another port',
         );
       yield text;
@@ -101,7 +101,7 @@ export class S3Storage implements BackupStorage {
         from === 'NextKeyMarker' ? this.#decodeListedKey(text, xmlElementText(text, from)) : xmlElementText(text, from);
       const following = Object.fromEntries(Object.entries(next).map(([name, from]) => [name, markerOf(from)]));
       if (Object.values(following)[0] === '')
-        throw new BackupError(`the service of ${this.name} does not say how its list goes on`);
+        throw new BackupError(`the service of ${this.name} returned a truncated listing without a continuation token`);
       from = following;
     }
     throw new BackupError(`the service of ${this.name} repeats a page of its list`);
@@ -135,7 +135,7 @@ export class S3Storage implements BackupStorage {
   /** These times decide whether a run is considered dead, so never invent one. */
   #parseTime(text: string): number {
     const ms = Date.parse(text);
-    if (Number.isNaN(ms)) throw new BackupError(`the service of ${this.name} does not say when a file was written`);
+    if (Number.isNaN(ms)) throw new BackupError(`the service of ${this.name} does not report modification times`);
     return ms;
   }
 
@@ -174,7 +174,7 @@ export class S3Storage implements BackupStorage {
     if (status === 404) return undefined;
     // Status 416: an empty file has no first byte.
     if (status === 416) return new Uint8Array();
-    if (body.length > smallFileBytesMax) throw new BackupError(`${name} is too large for an entry of the catalogue`);
+    if (body.length > smallFileBytesMax) throw new BackupError(`${name} is too large to be a backup manifest`);
     return body;
   }
 

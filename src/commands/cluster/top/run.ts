@@ -87,7 +87,7 @@ function runLiveView(
     let timer: NodeJS.Timeout | undefined;
     let over = false;
     const draw = (): void => {
-      const keys = paused ? 'paused: p goes on, q ends' : `every ${intervalMs / 1000} s: p halts, q ends`;
+      const keys = paused ? 'paused: p resumes, q quits' : `every ${intervalMs / 1000} s: p pauses, q quits`;
       const page = { rows: screen.rows - 1, columns: screen.columns };
       screen.draw([...(shown === undefined ? ['reading …'] : renderTopLines(shown, page)).slice(0, page.rows), keys]);
     };

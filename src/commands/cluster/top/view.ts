@@ -70,7 +70,7 @@ export function renderTopLines({ load, changes }: TopViewData, { rows, columns: 
     m.away === undefined
       ? []
       : [
-          `${nameOf(m)} ${m.role === 'away' ? 'is away' : 'is cut off'}: ${quoteIfUnprintable(argumentToBytes(m.away))}`,
+          `${nameOf(m)} ${m.role === 'away' ? 'is down' : 'is cut off'}: ${quoteIfUnprintable(argumentToBytes(m.away))}`,
         ],
   );
   return [head, '', ...lines, ...away, '', ...changeLines(changes, rows - lines.length - away.length - 3)];
@@ -87,7 +87,7 @@ function tableLines(members: readonly MemberLoad[], shown: typeof columns): stri
 }
 
 function changeLines({ refused, seconds, keys, folders }: HotKeysSummary, rows: number): string[] {
-  if (refused !== undefined) return [`changes are not seen: ${quoteIfUnprintable(argumentToBytes(refused))}`];
+  if (refused !== undefined) return [`changes cannot be watched: ${quoteIfUnprintable(argumentToBytes(refused))}`];
   const lineOf = ({ name, changes }: HotKeyCount): string =>
     `${rate(changes / seconds).padStart(9)}  ${quoteIfUnprintable(name)}`;
   const half = Math.max(1, Math.floor((rows - 3) / 2));

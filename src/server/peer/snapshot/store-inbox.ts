@@ -107,7 +107,7 @@ export class StoreTransferInbox {
     const former = this.#delivery;
     if (this.#isBusy || this.#closed || (former !== undefined && delivery.term < former.term)) return false;
     this.#delivery = delivery;
-    former?.cancel('another delivery takes its place');
+    former?.cancel('superseded by another transfer');
     return true;
   }
 
@@ -211,7 +211,7 @@ export class StoreTransferInbox {
   close(): void {
     this.#closed = true;
     this.#expiry?.cancel();
-    this.#delivery?.cancel('the member stops');
+    this.#delivery?.cancel('the member is stopping');
     this.#writes?.close();
     this.#syncs?.close();
   }
@@ -235,7 +235,7 @@ export class StoreTransferInbox {
   #run(ops: readonly DiskOp[]): Promise<void> {
     return new Promise((resolve, reject) => {
       const taken = this.#submit(ops, (error) => (error === undefined ? resolve() : reject(error)));
-      if (!taken) reject(new Error('the member stops'));
+      if (!taken) reject(new Error('the member is stopping'));
     });
   }
 

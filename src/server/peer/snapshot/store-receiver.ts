@@ -124,7 +124,7 @@ class StoreReceiver {
       const head = parseStoreFileHeader(text);
       const isSegment = head !== undefined && parseSegmentName(head.name) !== undefined;
       if (head === undefined || !(isSegment || isIndexFileName(head.name)) || this.#names.has(head.name))
-        return this.#fail('decode', 'no file of a store');
+        return this.#fail('decode', 'not a store file');
       const { name, bytes } = head;
       this.#names.add(name);
       // With an index, nothing else reads every row before the store is used.
@@ -148,7 +148,7 @@ class StoreReceiver {
         () =>
           this.#parts.whole(4, (sent) => {
             if (sent.readUInt32BE(0) === checksum.value) this.#endFile(file, name, checksum.value, records);
-            else this.#fail('decode', `${name} arrived with another checksum`);
+            else this.#fail('decode', `${name} arrived with a checksum mismatch`);
           }),
       );
     });

@@ -213,7 +213,7 @@ function readHeaders(
     const made = place.opensDamaged ? headerFromContent(place, f) : undefined;
     if (made === undefined)
       throw new StoreCorruptError({ path: f.path, offset: 0, what: 'segment header with a wrong checksum' });
-    place.log.warn('a log segment has a damaged header; it was read without it', { path: f.path });
+    place.log.warn('a log segment has a corrupt header; it was read without it', { path: f.path });
     headers.push(made);
   }
   return { headers, broken: [] };
@@ -273,7 +273,7 @@ function quarantineSegment(place: OpenLogOptions, segment: Segment): void {
   }
   const aside = findQuarantinePath(disk, path);
   disk.rename(path, aside);
-  log.warn('set aside a log segment without a durable commit; it can be removed once the member is well', {
+  log.warn('set aside a log segment without a durable commit; it can be removed once the member is healthy', {
     path: aside,
   });
 }
@@ -308,12 +308,12 @@ function loadRows(place: OpenLogOptions, f: LogSegmentFile, next: LogSegmentFile
     // A segment that was never rewritten can be used without its trailer: count its rows.
     const expected = next.header.before;
     if (expected.segment !== f.last || expected.offset > f.file.size())
-      throw new StoreCorruptError({ path: f.path, offset: f.file.size(), what: 'segment cut short' });
+      throw new StoreCorruptError({ path: f.path, offset: f.file.size(), what: 'segment truncated' });
     f.end = expected.offset;
   } else f.end = findEndWithoutTrailer(place, f);
   rebuildRowStats(f, place.opensDamaged);
   f.sealed = true;
-  place.log.warn('a log segment had no readable trailer; its rows were counted anew', { path: f.path });
+  place.log.warn('a log segment had no readable trailer; its rows were recounted', { path: f.path });
 }
 
 /** Rebuilds a file's row statistics and directory from its records. */

@@ -134,7 +134,7 @@ export class LogReplay {
       throw new IndexPageError({
         path: shown.path,
         offset: checkpoint.at.offset,
-        what: 'the commit that the index shows is damaged',
+        what: 'the commit that the index shows is corrupt',
       });
     if (shown === undefined || commit === undefined || commit.number !== checkpoint.commit) {
       const path = shown?.path ?? dir;
@@ -199,7 +199,7 @@ export class LogReplay {
     if (found.lostCommit) this.#saveTruncatedTail(tail, found.end, found.cutBytes);
     if (tail.file.size() > found.end) {
       tail.file.truncate(found.end);
-      options.log.info('cut the revision log after its last whole commit', {
+      options.log.info('cut the revision log after its last complete commit', {
         path: tail.path,
         offset: found.end,
         bytes: found.cutBytes,
@@ -247,7 +247,7 @@ export class LogReplay {
       file.close();
     }
     options.log.warn(
-      'the last commit of the revision log is damaged; what it ended was set aside, and comes from the WAL again',
+      'the last commit of the revision log is corrupt; what it ended was set aside, and comes from the WAL again',
       { path },
     );
   }

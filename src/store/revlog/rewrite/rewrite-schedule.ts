@@ -85,7 +85,7 @@ export class SegmentRewriteScheduler {
       });
       dead.markCorrupt(error);
     } else if (error instanceof SnapshotExpiredError) {
-      report.warn('a rewrite was given up', { path: dir, error: error.message });
+      report.warn('a rewrite was aborted', { path: dir, error: error.message });
     } else
       clock.defer(() => {
         throw error;

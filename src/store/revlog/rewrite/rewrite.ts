@@ -158,7 +158,7 @@ class SegmentRewrite {
     const b = bytes <= sliceBytes ? this.#in.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes);
     const n = file.read(b, this.#offset);
     if (n !== bytes)
-      throw new StoreCorruptError({ path: file.path, offset: this.#offset + n, what: 'segment cut short' });
+      throw new StoreCorruptError({ path: file.path, offset: this.#offset + n, what: 'segment truncated' });
     return b;
   }
 

@@ -226,10 +226,10 @@ it('a damaged whole backup is named, and one that does not need it', async () =>
   writeFileSync(file, Buffer.concat([bytes.subarray(0, -1), Buffer.from([(bytes.at(-1) as number) ^ 1])]));
   const { code, stderr } = await restored();
   expect(code).toBe(1);
-  expect(stderr).toContain(`${later.name} cannot be restored: it needs ${whole.name}, which is damaged: `);
-  expect(stderr).toContain(`; the nearest that does not need that: --backup=${before.name}\n`);
+  expect(stderr).toContain(`${later.name} cannot be restored: it needs ${whole.name}, which is corrupt: `);
+  expect(stderr).toContain(`; the nearest backup that does not depend on it: --backup=${before.name}\n`);
   const verified = await commandLine(['backup', 'verify', `--from=${folder}`]);
-  expect(verified.stdout).toContain(`${later.name}: it needs ${whole.name}, which is damaged: `);
+  expect(verified.stdout).toContain(`${later.name}: it needs ${whole.name}, which is corrupt: `);
   // Cut short, it is left out with all that need it, and replaces no sound one.
   writeFileSync(file, bytes.subarray(512));
   const pruned = await commandLine(['backup', 'prune', `--from=${folder}`, '--keep=1h', '--yes']);
@@ -249,7 +249,7 @@ it('another snapshot in place of the whole one is not taken for it', async () =>
   const file = join(folder, whole.name);
   const other = Buffer.from(readFileSync(file, 'latin1').slice(0, -32).replaceAll('as it was', 'otherwise'), 'latin1');
   writeFileSync(file, Buffer.concat([other, createHash('sha256').update(other).digest()]));
-  const why = `it needs ${whole.name}, which is damaged: its checksum is another one`;
+  const why = `it needs ${whole.name}, which is corrupt: checksum mismatch`;
   const shown = await commandLine(['backup', 'show', 'stays', `--from=${folder}`]);
   expect(shown).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining(why) as string });
   expect((await commandLine(['backup', 'verify', `--from=${folder}`])).stdout).toContain(`${later.name}: ${why}`);
@@ -261,7 +261,7 @@ it('another snapshot in place of the whole one is not taken for it', async () =>
     expect(await commandLine([...words, `--from=${folder}`])).toMatchObject({
       code: 1,
       stdout: '',
-      stderr: expect.stringContaining(`${whole.name} cannot be restored: its checksum is another one`) as string,
+      stderr: expect.stringContaining(`${whole.name} cannot be restored: checksum mismatch`) as string,
     });
 });
 
@@ -318,7 +318,7 @@ it('is encrypted like the whole one, or whole', async () => {
   const mixed = await commandLine(['backup', 'show', 'secret', `--from=${folder}`, `--encryption-key-file=${one}`]);
   expect(mixed).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining(`${whole.name} was altered or damaged, or is another file`) as string,
+    stderr: expect.stringContaining(`${whole.name} is corrupt, or was altered or replaced`) as string,
   });
   writeFileSync(file, before);
   expect((await run(`--encryption-key-file=${other}`)).since).toBeUndefined();

@@ -97,7 +97,7 @@ it('lets a damaged file cost only the moments behind it', async () => {
   expect(await at(2.5)).toBe(12);
   expect(await at({ revision: 13 })).toBe(13);
   const told =
-    /15-16.changes was altered, damaged or cut short; the last moment before is --backup=etcd-base.db --revision=14$/;
+    /15-16.changes was altered, or is corrupt or truncated; the last restorable point before that is --backup=etcd-base.db --revision=14$/;
   for (const moment of [{}, 7, { revision: 16 }, { revision: 17 }]) await expect(at(moment)).rejects.toThrow(told);
 });
 

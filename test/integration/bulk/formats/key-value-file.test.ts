@@ -174,7 +174,7 @@ describe('what is read', () => {
     for (const content of ['a\nb\n', 'a,b,c\n', 'a;b,c\n', 'a, b\n'])
       await expect(read(content, table)).rejects.toMatchObject({
         kind: 'invalidInput',
-        message: expect.stringContaining('which columns are meant?') as string,
+        message: expect.stringContaining('cannot identify the columns?') as string,
       });
   });
 
@@ -227,8 +227,8 @@ describe('what is read', () => {
 describe('what is refused', () => {
   it.each<readonly [string, string | Uint8Array, string]>([
     ['an empty file', '\n# nothing\n', `${name}: no keys: the file is empty`],
-    ['an export that was cut off', '{"export":1,"revision":9}\n{"key":"a","value":"1"}\n', 'cut off'],
-    ['a YAML export that was cut off', 'export: 1\nrevision: 9\nkeys:\n  - key: a\n    value: x\n', 'cut off'],
+    ['an export that was cut off', '{"export":1,"revision":9}\n{"key":"a","value":"1"}\n', 'truncated'],
+    ['a YAML export that was cut off', 'export: 1\nrevision: 9\nkeys:\n  - key: a\n    value: x\n', 'truncated'],
     ['another version', '{"export":2,"revision":9}\n{"end":true}\n', 'another version: export 2'],
     ['no JSON', '{"key":"a","value":"1"}\n{"key"}\n', `${name}:2: invalid JSON: `],
     ['a list on a line', '{"key":"a","value":"1"}\n[1]\n', `${name}:2: expected a JSON object`],
@@ -238,31 +238,35 @@ describe('what is refused', () => {
     ['no key', '{"value":"a"}\n', `${name}:1: no key`],
     ['an empty key', '{"key":"","value":"a"}\n', `${name}:1: no key`],
     ['an empty name in a map', '{"":"a"}\n', `${name}:1: no key`],
-    ['a map in a map', '{"a":{"b":"1"}}\n', 'the value of "a" is no text'],
+    ['a map in a map', '{"a":{"b":"1"}}\n', 'the value of "a" is not a string'],
     ['null as a value', '{"key":"a","value":null}\n', 'value is null: write "" for an empty one'],
     ['null in YAML', '- key: a\n  value: ~\n', `${name}:1: value is null`],
-    ['a list as a value', '{"key":"a","value":[]}\n', 'value is no text'],
+    ['a list as a value', '{"key":"a","value":[]}\n', 'value is not a string'],
     ['both forms', '{"key":"a","value":"1","value_base64":"MQ=="}\n', 'both value and value_base64'],
-    ['no base64', '{"key":"a","value_base64":"M*=="}\n', 'value_base64 is no base64'],
-    ['half a character', '{"key":"a","value":"\\ud800"}\n', 'value has half a character'],
+    ['no base64', '{"key":"a","value_base64":"M*=="}\n', 'value_base64 is not valid base64'],
+    ['half a character', '{"key":"a","value":"\\ud800"}\n', 'value has an unpaired surrogate'],
     ['a lease that is no id', '{"key":"a","value":"1","lease":"xyz"}\n', 'lease is not a hexadecimal ID'],
     [
       'a lease of too many digits',
       `{"key":"a","value":"1","lease":"${'1'.repeat(17)}"}\n`,
       'lease is not a hexadecimal ID',
     ],
-    ['a time to live below nothing', '{"key":"a","value":"1","lease":"1","ttl":-1}\n', 'ttl is no number of seconds'],
-    ['a time to live in parts', '{"key":"a","value":"1","lease":"1","ttl":1.5}\n', 'ttl is no number of seconds'],
+    [
+      'a time to live below nothing',
+      '{"key":"a","value":"1","lease":"1","ttl":-1}\n',
+      'ttl is not a number of seconds',
+    ],
+    ['a time to live in parts', '{"key":"a","value":"1","lease":"1","ttl":1.5}\n', 'ttl is not a number of seconds'],
     ['what `get -w jsonl` prints', '{"key":"YQ==","create_revision":2,"mod_revision":2}\n', 'use `export`'],
     ['text', 'just text\n', `${name}:1: expected a list`],
     ['no YAML', 'a: [\n', `${name}:2: invalid YAML: `],
-    ['a name that comes twice on a line', '{"a":"1","a":"2"}\n', `${name}:1: key "a" stands in line 1 already`],
+    ['a name that comes twice on a line', '{"a":"1","a":"2"}\n', `${name}:1: key "a" is already defined in line 1`],
     [
       'a value that comes twice on a line',
       '{"key":"a","value":"1","value":"2"}\n',
-      'key "value" stands in line 1 already',
+      'key "value" is already defined in line 1',
     ],
-    ['a name that comes twice in YAML', 'a: 1\nb: 1\na: 2\n', `${name}:3: key "a" stands in line 1 already`],
+    ['a name that comes twice in YAML', 'a: 1\nb: 1\na: 2\n', `${name}:3: key "a" is already defined in line 1`],
     [
       'a pair with a remark',
       '{"key":"a","value":"1","about":"x"}\n',
@@ -276,11 +280,11 @@ describe('what is refused', () => {
     [
       'a value that stands for another',
       'host: db\npassword: !secret db_password\n',
-      `${name}:2: the tag !secret is not understood`,
+      `${name}:2: the tag !secret is not supported`,
     ],
-    ['a name that stands for another', '!env A: 1\n', `${name}:1: the tag !env is not understood`],
-    ['an encrypted value', 'a: !vault |\n  $ANSIBLE_VAULT;1.1\n', `${name}:1: the tag !vault is not understood`],
-    ['an alias of nothing', 'a: *x\n', `${name}:1: nothing is called &x`],
+    ['a name that stands for another', '!env A: 1\n', `${name}:1: the tag !env is not supported`],
+    ['an encrypted value', 'a: !vault |\n  $ANSIBLE_VAULT;1.1\n', `${name}:1: the tag !vault is not supported`],
+    ['an alias of nothing', 'a: *x\n', `${name}:1: undefined anchor &x`],
     [
       'many aliases',
       `a: &a0 [x]\n${Array.from({ length: 30 }, (_, i) => `b${i}: &a${i + 1} [*a${i}, *a${i}]\n`).join('')}`,
@@ -305,7 +309,7 @@ describe('what is refused', () => {
     [
       'a Deployment',
       'apiVersion: apps/v1\nkind: Deployment\nmetadata:\n  name: x\n',
-      'a Deployment has no keys and values',
+      'a Deployment has no key-value pairs',
     ],
     [
       'a Secret that sops has encrypted',
@@ -315,15 +319,15 @@ describe('what is refused', () => {
     [
       'a Secret whose data is no base64',
       'apiVersion: v1\nkind: Secret\ndata:\n  a: "?"\n',
-      `${name}:4: "a" is no base64`,
+      `${name}:4: "a" is not valid base64`,
     ],
-    ['a quote of a table that is not closed', 'key,value\na,"1\nb,2\n', `${name}:2: the quote of a cell is not closed`],
+    ['a quote of a table that is not closed', 'key,value\na,"1\nb,2\n', `${name}:2: a quoted cell is not closed`],
     [
       'a value of a table that would lose its end',
       'key,value\nhosts,a,b\n',
       `${name}:2: 3 cells where 2 are expected: put a value with "," in it in quotes`,
     ],
-    ['a time to live without a lease', '{"key":"a","value":"1","ttl":60}\n', 'a ttl belongs to a lease'],
+    ['a time to live without a lease', '{"key":"a","value":"1","ttl":60}\n', 'a ttl needs a lease'],
     ['a map, or a pair with the version of something', 'key: a\nvalue: b\nversion: 1.10\n', 'or 3 keys?'],
     ['a row without a value', 'key,value\na\n', `${name}:2: 1 cells where a key and a value are expected`],
     ['a cell that is a text or bytes', 'key,value\na,base64:/w==\n', `${name}:2: is "base64:/w==" text, or bytes?`],
@@ -338,7 +342,7 @@ describe('what is refused', () => {
       `${name}:2: programs do not agree on what \${A is in double quotes`,
     ],
     ['an apostrophe in an environment', "A=it's\n", 'put it in double quotes'],
-    ['a YAML list of texts', '- a\n- b\n', `${name}:1: not a pair of key and value`],
+    ['a YAML list of texts', '- a\n- b\n', `${name}:1: not a key-value pair`],
     ['bytes that are no UTF-8', Buffer.from('{"key":"a","value":"\xff"}\n', 'latin1'), `${name}:1: invalid UTF-8`],
     ['bytes that are no UTF-8 in YAML', Buffer.from('a: 1\nb: \xff\n', 'latin1'), `${name}:2: invalid UTF-8`],
     [
@@ -347,8 +351,8 @@ describe('what is refused', () => {
       'looks like UTF-16LE, but is not',
     ],
     ['a line of an environment that is none', 'A=1\nB\n', `${name}:2: neither NAME=value nor a comment`],
-    ['a value that programs read differently', 'A=1\nB=$HOME\n', `${name}:2: programs do not agree`],
-    ['a value behind a blank', 'A= 1\n', `${name}:1: programs do not agree`],
+    ['a value that programs read differently', 'A=1\nB=$HOME\n', `${name}:2: this value is ambiguous`],
+    ['a value behind a blank', 'A= 1\n', `${name}:1: this value is ambiguous`],
     ['an unknown escape', 'A="\\q"\n', 'unknown escape \\q'],
   ])('%s', async (_what, content, why) => {
     await expect(read(content)).rejects.toMatchObject({

@@ -115,8 +115,10 @@ describe('the reason', () => {
 
   it('TLS on one side alone', async () => {
     const [secure, plain] = [await member({ tls: { options: files(pair) } }), await member()];
-    expect(await reason(secure.endpoint)).toBe('needs-tls: it speaks TLS, and was called without');
-    expect(await reason(`https://${plain.endpoint}`)).toBe('speaks-plain: it speaks no TLS, and was called with');
+    expect(await reason(secure.endpoint)).toBe('needs-tls: it requires TLS, but the endpoint does not use it');
+    expect(await reason(`https://${plain.endpoint}`)).toBe(
+      'speaks-plain: it does not support TLS, but the endpoint uses it',
+    );
   });
 
   it('a certificate that is not to be trusted, unless nobody minds', async () => {
@@ -132,7 +134,7 @@ describe('the reason', () => {
     const one = await member({ tls: { options } });
     const tls = { ca: readFileSync(authority.ca), insecureSkipVerify: false };
     expect(await reason(one.endpoint, { tls })).toBe(
-      'client-certificate: it refuses the certificate that it was shown, or wants one',
+      'client-certificate: it rejects the client certificate, or requires one',
     );
     expect(await reason(one.endpoint, { tls: { ...tls, ...files(pair) } })).toBe('none');
   });
@@ -140,10 +142,10 @@ describe('the reason', () => {
   it('the port for other members', async () => {
     const members = '[{"id":1,"peerURLs":["http://a:1"],"name":"m","clientURLs":["http://a:2","http://a:3"]}]';
     expect(await reason(await listening(page(members, /^\/members$/)))).toBe(
-      'peer-port: this is the port for other members, but http://a:2',
+      'peer-port: this is the peer port, but http://a:2',
     );
     expect(await reason(await listening(page('{"peerURLs":[]}', /^\/members$/)))).toBe(
-      'peer-port: this is the port for other members',
+      'peer-port: this is the peer port',
     );
     // Of several members, the one that is known by this URL.
     const asked = createHttp(({ url, headers }, response) => {
@@ -152,11 +154,11 @@ describe('the reason', () => {
         `${members.slice(0, -1)},{"id":2,"peerURLs":["http://${headers.host}"],"name":"n","clientURLs":["http://b:2"]}]`,
       );
     });
-    expect(await reason(await listening(asked))).toBe('peer-port: this is the port for other members, but http://b:2');
+    expect(await reason(await listening(asked))).toBe('peer-port: this is the peer port, but http://b:2');
   });
 
   it('something else altogether, or a member that fails', async () => {
-    expect(await reason(await listening(page('<html>')))).toBe('not-etcd: something answers there that is no etcd');
+    expect(await reason(await listening(page('<html>')))).toBe('not-etcd: the service at this address is not etcd');
     const one = await member();
     one.pages['/metrics'] = () => 'etcd_server_has_leader 1\n';
     const refused: readonly (readonly [Status, string])[] = [
@@ -218,7 +220,7 @@ describe('a name', () => {
       host: 'gone.test',
       secure: false,
       given: false,
-      trouble: { kind: 'unknown-name', text: 'the name gone.test has no address' },
+      trouble: { kind: 'unknown-name', text: 'the name gone.test does not resolve' },
     });
   });
 });

@@ -165,7 +165,7 @@ describe('read-write lock', () => {
     expect(w.revision).toBeGreaterThan(r2.revision);
     await w.unlock();
     await reading;
-    await expect(r3.readLock()).rejects.toThrow('locked already');
+    await expect(r3.readLock()).rejects.toThrow('already locked');
     expect((await client.txn().if(r3.isOwner()).commit()).succeeded).toBe(true);
     expect((await client.txn().if(w.isOwner()).commit()).succeeded).toBe(false);
     await session.close();

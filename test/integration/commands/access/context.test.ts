@@ -90,11 +90,11 @@ it('the first context is in use at once, and a later one when it is chosen', asy
 });
 
 it.each([
-  [['add', 'x'], 'say where the cluster is'],
-  [['add', 'x/y', '--endpoints=a:1'], 'the name of a context'],
-  [['add', 'x'.repeat(65), '--endpoints=a:1'], 'the name of a context'],
-  [['add', 'x', '--endpoints=a:1', '--user=a:b'], 'a context keeps no password'],
-  [['add', 'x', '--endpoints=a:1', '--user=a', '--password=b'], 'a context keeps no password'],
+  [['add', 'x'], 'specify the cluster with'],
+  [['add', 'x/y', '--endpoints=a:1'], 'a context name'],
+  [['add', 'x'.repeat(65), '--endpoints=a:1'], 'a context name'],
+  [['add', 'x', '--endpoints=a:1', '--user=a:b'], 'a context does not store a password'],
+  [['add', 'x', '--endpoints=a:1', '--user=a', '--password=b'], 'a context does not store a password'],
   [['add', '--endpoints=a:1'], 'context add command needs one name'],
   [['add', 'x', 'y', '--endpoints=a:1'], 'context add command needs one name'],
   [['use', 'none'], 'there is no context "none"'],
@@ -114,17 +114,17 @@ describe('the file', () => {
   };
 
   it.each([
-    ['{"contexts":{"a":{"endpoints":"x"}}}', 0o620, 'others may write to it'],
-    ['{"contexts":{"a":{"endpoints":"x"}}}', 0o602, 'others may write to it'],
-    ['{"contexts":[]}', 0o600, 'no file of contexts'],
-    ['[]', 0o600, 'no file of contexts'],
-    ['{"contexts":{"a":1}}', 0o600, 'context "a" is no object'],
-    ['{"contexts":{"a":{"protected":"yes"}}}', 0o600, '"protected" is true or false'],
+    ['{"contexts":{"a":{"endpoints":"x"}}}', 0o620, 'it is writable by others'],
+    ['{"contexts":{"a":{"endpoints":"x"}}}', 0o602, 'it is writable by others'],
+    ['{"contexts":[]}', 0o600, 'not a valid contexts file'],
+    ['[]', 0o600, 'not a valid contexts file'],
+    ['{"contexts":{"a":1}}', 0o600, 'context "a" is not an object'],
+    ['{"contexts":{"a":{"protected":"yes"}}}', 0o600, '"protected" must be true or false'],
     ['{"contexts":{"a":{"endpoint":"x"}}}', 0o600, 'unknown setting "endpoint"'],
-    ['{"contexts":{"a":{"endpoints":1}}}', 0o600, '"endpoints" is no text'],
+    ['{"contexts":{"a":{"endpoints":1}}}', 0o600, '"endpoints" is not a string'],
     ['{', 0o600, 'JSON'],
     ['{\n"contexts": {\n// mine\n}}', 0o600, 'in line 3'],
-    [`${' '.repeat(1024 * 1024 + 1)}`, 0o600, 'no file of contexts'],
+    [`${' '.repeat(1024 * 1024 + 1)}`, 0o600, 'not a valid contexts file'],
   ])('%.40s (%o) is refused', async (text, mode, why) => {
     write(text, mode);
     const { code, stderr } = await line(['context', 'list']);
@@ -172,9 +172,11 @@ describe('command lines', () => {
 
   it('put their own flags first, and say so where the context was named', async () => {
     const ran = await line(['get', 'ns/k', '--namespace=', '--context=here']);
-    expect(ran.stderr).toBe('context here: what was given replaces its --namespace\n');
+    expect(ran.stderr).toBe('context here: the given settings override its --namespace\n');
     expect((await line(['get', 'k', '--namespace='])).stderr).toBe('');
-    expect((await line(['get', 'k', '--namespace='], { terminal: true })).stderr).toContain('replaces its --namespace');
+    expect((await line(['get', 'k', '--namespace='], { terminal: true })).stderr).toContain(
+      'settings override its --namespace',
+    );
   });
 
   it('an etcdctl knows nothing of them', async () => {
@@ -231,7 +233,7 @@ describe('a protected cluster', () => {
 
   it('wants --yes from scripts, and a yes from people; a single key is a small thing', async () => {
     const refused =
-      'Error: nothing was done: cluster prod is protected, and nobody is there to ask; --yes says that it is meant\n';
+      'Error: nothing was done: cluster prod is protected, and there is no terminal to ask for confirmation; pass --yes to confirm\n';
     expect(await line(['del', 'p/', '--prefix'])).toMatchObject({ code: 1, stderr: refused });
     // Also who names its endpoints by hand, in whatever way.
     const [endpoint = ''] = desk.member.endpoints;
@@ -245,7 +247,7 @@ describe('a protected cluster', () => {
         stderr: refused,
       });
     const asked = await line(['del', 'p/', '--prefix'], { terminal: true, stdin: 'no\n' });
-    expect(asked.stderr).toBe('This will delete 2 keys:\n  p/a\n  p/b\nGo on with prod? [y/N] ');
+    expect(asked.stderr).toBe('This will delete 2 keys:\n  p/a\n  p/b\nContinue on prod? [y/N] ');
     expect(await desk.pairs('p/')).toEqual({ 'p/a': '1', 'p/b': '2' });
     expect(await line(['del', 'p/a'])).toMatchObject({ code: 0, stdout: '1\n' });
     expect(await line(['del', 'p/', '--prefix'], { terminal: true, stdin: 'Yes\n' })).toMatchObject({

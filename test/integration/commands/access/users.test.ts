@@ -42,13 +42,13 @@ describe('what only would happen', () => {
     [['user', 'delete', 'ann'], 'delete user ann, who has the roles reader, writer'],
     [['user', 'delete', 'bob'], 'delete user bob'],
     [['role', 'delete', 'reader'], 'delete role reader with its 2 permissions'],
-    [['auth', 'enable'], 'refuse every call without a user'],
+    [['auth', 'enable'], 'reject every request without a user'],
     [['auth', 'disable'], 'let everyone read and write every key'],
-    [['compaction', '30'], 'forget history before revision 30; the newest is 40'],
+    [['compaction', '30'], 'compact the history before revision 30; the newest is 40'],
   ])('%j', async (words, deed) => {
     expect(await line([...words, '--dry-run'])).toMatchObject({ code: 0, stdout: `would ${deed}\n`, stderr: '' });
     const asked = await line([...words, '--confirm'], { terminal: true, stdin: 'no\n' });
-    expect([asked.code, asked.stdout, asked.stderr]).toEqual([0, '', `This will ${deed}.\nGo on? [y/N] `]);
+    expect([asked.code, asked.stdout, asked.stderr]).toEqual([0, '', `This will ${deed}.\nContinue? [y/N] `]);
     expect(requests).toEqual([]);
     expect((await line([...words, '--confirm'], { terminal: true, stdin: 'yes\n' })).code).toBe(0);
     expect(requests).toHaveLength(1);

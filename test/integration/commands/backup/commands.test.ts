@@ -44,7 +44,7 @@ interface Entry {
 }
 /** What `run` says of a new folder: each test has one of its own, for the same cluster. */
 const newPlace = (folder: string): string =>
-  `${at(folder)} had no backup, though this cluster was backed up before: if that was to this place, its disk is not mounted, or the name is wrong\n`;
+  `${at(folder)} had no backup, though this cluster was backed up before: if this is the same location, its disk is not mounted, or the name is wrong\n`;
 const made = async (folder: string, ...words: string[]): Promise<Entry> => {
   const { code, stdout, stderr } = await backup(['run', `--to=${at(folder)}`, '-w', 'json', ...words]);
   expect({ code, stderr: stderr.replace(newPlace(folder), '') }).toEqual({ code: 0, stderr: '' });
@@ -143,7 +143,7 @@ it('verify reads them whole, and tells which are damaged', async () => {
   const all = await backup(['verify', from]);
   expect(all.code).toBe(1);
   expect(all.stdout.split('\n').slice(0, -1).sort()).toEqual([
-    `${a}: its checksum is another one: it was altered or damaged`,
+    `${a}: checksum mismatch: it is corrupt or was altered`,
     expect.stringMatching(new RegExp(`^${b} is 100 bytes long instead of \\d+$`)),
     `${c}: sound`,
   ]);
@@ -209,7 +209,9 @@ describe('an earlier one', () => {
     expect(await taken('--at=0s')).toBe(second.name);
     expect(await taken(`--backup=${first.name}`)).toBe(first.name);
     expect(await taken('--at=100h')).toMatch(/^Error: /);
-    expect(await taken('--at=2999-01-01')).toMatch(/^Error: "2999-01-01" is still to come: the clock here shows 2/);
+    expect(await taken('--at=2999-01-01')).toMatch(
+      /^Error: "2999-01-01" is in the future: this machine's clock shows 2/,
+    );
     expect(await taken('--cluster-id=1')).toMatch(/^Error: /);
     for (const words of [['--at=soon'], ['--at=0s', `--backup=${first.name}`]])
       expect(await backup(['fetch', at('t.db'), `--from=${at('times')}`, ...words])).toMatchObject({ code: 128 });
@@ -293,7 +295,7 @@ describe('encrypted for a public key', () => {
       expect((await backup(['run', `--to=${at('refused')}`, ...words])).code, words.join()).not.toBe(0);
     writeFileSync(at('locked'), 'age-encryption.org/v1\n-> scrypt');
     expect((await backup(['verify', `--from=${at('age')}`, `--identity-file=${at('locked')}`])).stderr).toContain(
-      'is encrypted itself',
+      'is itself encrypted',
     );
     writeFileSync(at('phrase'), 'words\n');
     const both = [
@@ -310,7 +312,7 @@ describe('encrypted for a public key', () => {
 it.each(['s3:bucket', 'S3://bucket', 'https://s3.example.com'])('%s is no folder to be made', async (to) => {
   expect(await backup(['run', `--to=${to}`])).toMatchObject({
     code: 1,
-    stderr: `Error: ${to} is not there; backups lie in a folder, or in s3://BUCKET/PREFIX\n`,
+    stderr: `Error: ${to} is not there; a backup location is a directory or s3://BUCKET/PREFIX\n`,
   });
   expect(existsSync(to)).toBe(false);
 });
@@ -367,14 +369,14 @@ describe('a place that was copied in part', () => {
       [first, second, third].map(({ name }) => `${name} ${clusterId}`).sort(),
     );
     expect(await backup(['verify', from])).toMatchObject({ code: 0 });
-    expect(await backup(['relist', from])).toMatchObject({ code: 0, stderr: 'every backup has its entry\n' });
+    expect(await backup(['relist', from])).toMatchObject({ code: 0, stderr: 'every backup has a manifest\n' });
     expect(await backup(['relist', from, 'x'])).toMatchObject({ code: 1 });
   });
 
   it('does not list what is damaged', async () => {
     const { name } = await made('damaged-copy');
     writeFileSync(join(at('damaged-copy'), name.replace(/db$/, 'json')), '');
-    expect((await backup(['list', `--from=${at('damaged-copy')}`])).stderr).toContain('is no entry of a catalogue');
+    expect((await backup(['list', `--from=${at('damaged-copy')}`])).stderr).toContain('is not a valid backup manifest');
     rmSync(join(at('damaged-copy'), name.replace(/db$/, 'json')));
     truncateSync(join(at('damaged-copy'), name), 5000);
     expect(await backup(['relist', `--from=${at('damaged-copy')}`])).toMatchObject({ code: 1, stdout: '' });

@@ -102,7 +102,7 @@ it('what only the lost members had stays, however far the member that was behind
   for (let i = 0; i < 10; i++) use(behind);
   const next = await run(behind, '1h');
   expect(names()).toEqual([last, next]);
-  expect(told.at(-1)).toContain(`goes on from ${last}, `);
+  expect(told.at(-1)).toContain(`continues the history of ${last}, `);
   // It goes on being so.
   use(behind);
   expect([await run(behind, '1h')].concat(last).sort()).toEqual(names());
@@ -224,7 +224,7 @@ it('where the cluster takes no marks, all rows are proof, as long as no compacti
   use(store);
   const third = await run(store, '1h', false);
   expect(names()).toEqual([second, third]);
-  expect(told.at(-1)).toContain(`goes on from ${second}, `);
+  expect(told.at(-1)).toContain(`continues the history of ${second}, `);
 });
 
 it('backups of early versions go in their order, but for the last ones', async () => {
@@ -319,7 +319,7 @@ it('where nobody may remove files, a backup that lost its entry is no remainder 
   // This one may not be removed either.
   await run(store, '1y');
   place.files.delete(first.replace(/db$/, 'json'));
-  const problem = `${first} has no ${first.replace(/db$/, 'json')}; \`backup relist\` makes it anew`;
+  const problem = `${first} has no ${first.replace(/db$/, 'json')}; \`backup relist\` rebuilds it`;
   expect((await backups.readBackupCatalog(place)).problems).toEqual([problem]);
   place.locked = false;
   await run(new ModelStore(), '1y');
@@ -344,7 +344,7 @@ it('after a change of versions, only what was compared is called another cluster
   }
   told = [];
   await run(store, '9h');
-  expect(told).toEqual([expect.stringContaining(`this cluster does not go on from ${last}, revision `)]);
+  expect(told).toEqual([expect.stringContaining(`this cluster does not continue the history of ${last}, revision `)]);
 });
 
 it('a cluster that was out of space, and whose keys were all replaced, is not called another one', async () => {
@@ -355,9 +355,11 @@ it('a cluster that was out of space, and whose keys were all replaced, is not ca
   store.compact();
   store.put('small', 'x');
   await run(store, '1h');
-  expect(told).toEqual([expect.stringContaining(`nothing shows that this cluster goes on from ${full}, revision 2: `)]);
+  expect(told).toEqual([
+    expect.stringContaining(`there is no proof that this cluster continues the history of ${full}, revision 2: `),
+  ]);
   const anew = new ModelStore();
   anew.put('small', 'x');
   await run(anew, '1h');
-  expect(told.at(-1)).toContain('this cluster does not go on from ');
+  expect(told.at(-1)).toContain('this cluster does not continue the history of ');
 });

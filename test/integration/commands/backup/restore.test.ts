@@ -92,7 +92,7 @@ it('takes the newest of the cluster that took the place of a lost one, and never
     });
     expect((await restore(`--data-dir=${at('then')}`, `--at=${first.time}`)).stderr).toBe(
       `taking ${first.name} of ${first.time}, revision ${first.revision}\n${more}` +
-        `nothing shows that this cluster goes on from ${name} of ${time}, revision ${first.revision}; --backup takes that one\n`,
+        `there is no proof that this cluster continues the history of ${name} of ${time}, revision ${first.revision}; --backup selects that one\n`,
     );
   } finally {
     for (const file of files) rmSync(file);
@@ -105,7 +105,7 @@ it('says that the one of an earlier time may have later writes, when a clock was
     code: 0,
     stderr:
       `taking ${further.name} of ${further.time}, revision ${further.revision}\n` +
-      `it contains ${first.name}, whose time is later by the clock of ${hostname()}, ${first.time}: a clock was wrong, and it may have later writes than --at wants\n`,
+      `it contains ${first.name}, whose time is later by the clock of ${hostname()}, ${first.time}: a clock was wrong, and it may contain writes made after --at\n`,
   });
 });
 
@@ -119,7 +119,7 @@ it('says that a backup has a time that has not come yet', async () => {
       code: 0,
       stderr:
         `taking ${further.name} of ${time}, revision ${further.revision}\n` +
-        `that time has not come yet: the clock of ${hostname()} or of this machine is wrong, and \`backup list\` may show a newer one\n`,
+        `that time is in the future: the clock of ${hostname()} or of this machine is wrong, and \`backup list\` may show a newer one\n`,
     });
   } finally {
     writeFileSync(file, text);
@@ -137,7 +137,7 @@ it('passes over a time that has not come yet, and says so', async () => {
       code: 0,
       stderr:
         `taking ${further.name} of ${further.time}, revision ${further.revision}\n` +
-        `${first.name} does not count: its time by the clock of ${hostname()}, ${time}, has not come yet, and another backup goes further\n`,
+        `${first.name} is ignored: its time by the clock of ${hostname()}, ${time}, is in the future, and another backup reaches a later revision\n`,
     });
   } finally {
     writeFileSync(file, text);
@@ -256,7 +256,7 @@ it('hands on what the new member is to be, and checks the backup before', async 
   expect(await restore(key)).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(
-      /^taking .*\n.*\nError: \S+\.db cannot be restored: damaged; take another one by --backup: `backup list` shows them\n$/,
+      /^taking .*\n.*\nError: \S+\.db cannot be restored: damaged; select another one with --backup: `backup list` shows them\n$/,
     ) as string,
   });
   expect(into).toHaveBeenCalledOnce();
@@ -283,9 +283,7 @@ it('says what it leaves out, and refuses what cannot be meant', async () => {
     const { code, stderr } = await restore(...words);
     return `${code}: ${stderr}`;
   };
-  expect(await why('x')).toContain(
-    '128: Error: backup restore takes no arguments: a certain backup is named by --backup\n',
-  );
+  expect(await why('x')).toContain('128: Error: backup restore takes no arguments: select a backup with --backup\n');
   expect(await why('--at=1h', '--backup=x')).toContain('128: Error: --at and --backup cannot be given together\n');
   expect(await why(`--backup=${further.name}`)).toBe(
     `1: Error: ${further.name} is encrypted; give --encryption-key-file or --encryption-key-command\n`,
@@ -293,7 +291,7 @@ it('says what it leaves out, and refuses what cannot be meant', async () => {
   const noEntry = 'etcd-20260102T030405Z-0000000a.json';
   writeFileSync(join(backups, noEntry), '{');
   expect(await why('--cluster-id=none')).toBe(
-    `1: left out: ${noEntry} is no entry of a catalogue\nError: no backup of the cluster none in ${backups}\n`,
+    `1: left out: ${noEntry} is not a valid backup manifest\nError: no backup of the cluster none in ${backups}\n`,
   );
   expect(into).not.toHaveBeenCalled();
 });

@@ -94,7 +94,7 @@ describe('a failure', () => {
     const words = ['get', 'a', `--endpoints=${nobody}`, '--command-timeout=300ms'];
     expect((await line(words)).stderr).toMatch(
       new RegExp(
-        `^Error: .*\nhint: nobody listens at ${nobody}: is the member running, and is this its client port\\?\n$`,
+        `^Error: .*\nhint: nothing is listening at ${nobody}: is the member running, and is this its client port\\?\n$`,
       ),
     );
     expect((await line(words, { program: 'etcdctl' })).stderr).toMatch(

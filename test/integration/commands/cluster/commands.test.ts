@@ -141,7 +141,7 @@ describe('top', () => {
     ]);
     expect(cells[2]?.slice(0, 3)).toEqual(['a2', 'away', '-']);
     expect(lines.slice(5)).toEqual([
-      'a2 is away: no answer',
+      'a2 is down: no answer',
       '',
       'changes/s  below',
       '       11  k/',
@@ -169,7 +169,7 @@ describe('top', () => {
     ).toBe('no key changes');
     expect(
       renderTopLines({ load, changes: { ...changes, refused: 'not you' } }, { rows: 20, columns: 200 }).at(-1),
-    ).toBe('changes are not seen: not you');
+    ).toBe('changes cannot be watched: not you');
   });
 });
 
@@ -319,7 +319,7 @@ describe('a member that is to join', () => {
     const id = desk.member.memberId.toString(16);
     for (const name of ['embedded', id, `00${id.toUpperCase()}`])
       expect(await desk.ok(['cluster', 'replace', name, '--name=n', `--peer-urls=http://${nobody}`, '--dry-run'])).toBe(
-        `would change a cluster of 1, in this order\n  add n at http://${nobody} as a learner, and give it its vote when it has caught up\n  remove ${name}\n  0 of 1 voters may fail now, 0 of 1 afterwards\n`,
+        `would change a cluster of 1, in this order\n  add n at http://${nobody} as a learner, and promote it when it has caught up\n  remove ${name}\n  0 of 1 voters may fail now, 0 of 1 afterwards\n`,
       );
   });
 
@@ -329,7 +329,7 @@ describe('a member that is to join', () => {
       const ran = await desk.run(words, { env: { XDG_CACHE_HOME: dir } });
       expect(ran).toMatchObject({
         code: 0,
-        stderr: `0 of 1 voters may fail now, 0 of 1 afterwards\n${added}when it runs, give this command again: embedded stays until then\n`,
+        stderr: `0 of 1 voters may fail now, 0 of 1 afterwards\n${added}when it runs, run this command again: embedded stays until then\n`,
       });
       expect(ran.stdout).toContain('tsetcd server --name n --data-dir /var/lib/n.etcd --join ');
     }

@@ -165,7 +165,7 @@ describe('defrag', () => {
     expect([ran.code, timeless(ran.stderr)]).toEqual([
       1,
       `Failed to defragment etcd member[${a.endpoint}]. took T. (context deadline exceeded)\n` +
-        `hint: the member may continue with it, and an etcd does not answer until then; nothing was done at ${b.endpoint}\n`,
+        `hint: the member may still be defragmenting, and etcd does not respond until then; nothing was done at ${b.endpoint}\n`,
     ]);
     expect(b.asked).toEqual([]);
     // The connection breaks, and the member does not answer yet.
@@ -193,7 +193,7 @@ describe('defrag', () => {
       code: 1,
       stdout: '',
       stderr: expect.stringMatching(
-        /^hint: the member runs, and may still be at an earlier defrag.*; nothing was done at /m,
+        /^hint: the member is running, and may still be busy with an earlier defrag.*; nothing was done at /m,
       ) as string,
     });
     // It would wait for a minute.
@@ -284,7 +284,7 @@ it('move-leader passes over a member that is away', async () => {
     stdout: '',
   });
   const only = await line(['move-leader', 'fe', '--command-timeout=500ms'], { env: { ETCDCTL_ENDPOINTS: a.endpoint } });
-  expect([only.code, only.stderr]).toEqual([1, expect.stringContaining(`nobody listens at ${a.endpoint}`)]);
+  expect([only.code, only.stderr]).toEqual([1, expect.stringContaining(`nothing is listening at ${a.endpoint}`)]);
 });
 
 describe('alarms', () => {

@@ -54,7 +54,7 @@ describe('of a cluster of one', () => {
 
   it('asks at a terminal, since all writes stop', async () => {
     const { stdout, stderr } = await desk.run(add, { terminal: true, stdin: '\n' });
-    expect([stdout, stderr]).toEqual(['', expect.stringMatching(/nothing can be written until.*\nGo on\?/)]);
+    expect([stdout, stderr]).toEqual(['', expect.stringMatching(/nothing can be written until.*\nContinue\?/)]);
     expect(await writes()).toBe(true);
   });
 

@@ -114,7 +114,7 @@ describe('a member that serves', () => {
   it('goes first when it is cut off, and has to be stopped', async () => {
     old.on(Maintenance.status, () => ({ header: { memberId: 2n }, leader: 0n }));
     expect((await replace()).stderr).toBe(
-      `${may(0)}removed m2 (2)\nm2 still runs, and may not hear of it: stop it, or clients read old data there\nadded m4 as a learner\n`,
+      `${may(0)}removed m2 (2)\nm2 is still running, and may not learn of its removal: stop it, or its clients will read stale data\nadded m4 as a learner\n`,
     );
   });
 
@@ -150,7 +150,7 @@ describe('a member that serves', () => {
       stdin: 'y\n',
     });
     expect(ran.code).toBe(1);
-    expect(ran.stderr).toContain('nothing was done: the cluster has changed while you were asked');
+    expect(ran.stderr).toContain('nothing was done: the cluster changed while the prompt was open');
     expect(ids()).toEqual(['1 m1', '2 m2']);
   });
 
@@ -174,7 +174,7 @@ describe('a member that serves', () => {
     refusals = [errors.unhealthy, errors.unhealthy];
     const ran = await replace();
     expect(ran.stderr).toMatch(
-      /^.*\nm3 is away \(.*\), and until it runs the cluster takes no new member: start it, or replace that one first\nadded m4/,
+      /^.*\nm3 is away \(.*\), and until it is running the cluster accepts no new member: start it, or replace that one first\nadded m4/,
     );
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
   });
@@ -185,7 +185,7 @@ describe('a member that serves', () => {
     });
     expect(await replace('--dry-run')).toMatchObject({
       code: 0,
-      stdout: `would change a cluster of 3, in this order\n  add m4 at ${newUrl} as a learner, and give it its vote when it has caught up\n  remove m2 (etcdserver: permission denied)\n  ${may(0)}`,
+      stdout: `would change a cluster of 3, in this order\n  add m4 at ${newUrl} as a learner, and promote it when it has caught up\n  remove m2 (etcdserver: permission denied)\n  ${may(0)}`,
     });
     expect((await replace()).stderr).toBe(`${may(0)}added m4 as a learner\nremoved m2 (2)\n`);
   });
@@ -196,7 +196,7 @@ describe('a dead member', () => {
 
   it('goes first, and nothing is noted once all is done', async () => {
     expect((await replace('--dry-run')).stdout).toBe(
-      `would change a cluster of 3, in this order\n  remove m2, which does not answer\n  add m4 at ${newUrl} as a learner, and give it its vote when it has caught up\n  ${may(0)}`,
+      `would change a cluster of 3, in this order\n  remove m2, which does not answer\n  add m4 at ${newUrl} as a learner, and promote it when it has caught up\n  ${may(0)}`,
     );
     expect(ids()).toHaveLength(3);
     expect(await replace()).toMatchObject({
@@ -274,7 +274,7 @@ describe('the new member', () => {
     const ran = await replace('--for=100ms');
     expect(ran).toMatchObject({
       code: 1,
-      stderr: `${may(0)}added m4 as a learner\nError: waited 0 s for m4 to start; give the same command again to go on\n`,
+      stderr: `${may(0)}added m4 as a learner\nError: waited 0 s for m4 to start; run the same command again to continue\n`,
     });
     expect(ran.stdout).toContain(
       `  tsetcd server --name m4 --data-dir /var/lib/m4.etcd --join ${one.url},${old.url} --listen-peer-urls ${newUrl} `,
@@ -292,7 +292,7 @@ describe('the new member', () => {
     startsAs = '';
     away();
     expect((await replace('--for=0s')).stderr).toBe(
-      `${may(0)}removed m2 (2)\nadded m4 as a learner\nwhen it runs, give this command again; a member that was started with --join gets its vote by itself\n`,
+      `${may(0)}removed m2 (2)\nadded m4 as a learner\nwhen it runs, run this command again; a member that was started with --join is promoted automatically\n`,
     );
     expect(ids()).toEqual(['1 m1', '3 m3', '4 , a learner']);
   });

@@ -73,13 +73,13 @@ describe('the report', () => {
   m2: log up to index 6 of term 2 (/m2)
   abc, m3, m5: no data directory given, and no answer
 
-Going on with m1 alone:
-  Everything on its log is kept, also its end (2 entries), of which it did not know yet whether a majority had it.
-  m2 has 3 entries of an older term that are lost: no majority ever had them, so nobody was told that they were written.
-  Writes that only abc, m3, m5 had are lost; how many cannot be told from here.
-  No answer is no proof: if they serve where this machine does not reach them, two clusters go on, each with its own writes.
-  No members any more: abc, m2, m3, m5. They can join again, with empty data directories.
-  One member is left then, and none may fail until others have joined.
+Forcing a new cluster from m1:
+  Its whole log is kept, including the tail (2 entries), that was not yet known to be committed.
+  m2 has 3 entries of an older term that are lost: they were never committed or acknowledged.
+  Writes that only abc, m3, m5 had are lost; their number is unknown.
+  They may only be unreachable from this machine. If so, there will be two clusters, each with its own writes.
+  Removed from the cluster: abc, m2, m3, m5. They can join again, with empty data directories.
+  The cluster then has one member, and no fault tolerance until others have joined.
   Its directory is copied first, which takes up to 102 MB; 159 MB are free on that disk.
 `,
     });
@@ -108,12 +108,12 @@ Going on with m1 alone:
 
 m1, m3 are a majority: started with their data at their old addresses they serve, and nothing is lost.
 
-Going on with m1 alone:
-  Everything on its log is kept, also its end (1 entry), of which it did not know yet whether a majority had it.
-  Writes that only m2 had are lost; how many cannot be told from here.
-  No answer is no proof: if they serve where this machine does not reach them, two clusters go on, each with its own writes.
-  No members any more: m2, m3. They can join again, with empty data directories.
-  One member is left then, and none may fail until others have joined.
+Forcing a new cluster from m1:
+  Its whole log is kept, including the tail (1 entry), that was not yet known to be committed.
+  Writes that only m2 had are lost; their number is unknown.
+  They may only be unreachable from this machine. If so, there will be two clusters, each with its own writes.
+  Removed from the cluster: m2, m3. They can join again, with empty data directories.
+  The cluster then has one member, and no fault tolerance until others have joined.
   Its directory is copied first, which takes up to 102 MB; 159 MB are free on that disk.
 `);
   });
@@ -137,7 +137,7 @@ Going on with m1 alone:
     expect((await rescue(['/m1', '--dry-run'])).stdout).toBe(`Cluster c, 1 members:
   m1: log up to index 2 of term 1 (/m1)
 
-Going on with m1 alone:
+Forcing a new cluster from m1:
   Everything on its log is kept.
   Its directory is copied first, which takes up to 102 MB; 159 MB are free on that disk.
 `);
@@ -154,7 +154,7 @@ describe('after the report', () => {
     const { code, stdout } = await rescue(['/m2', '/m1', '--yes']);
     expect([code, made]).toEqual([0, [sole]]);
     expect(stdout.slice(stdout.indexOf('\n/m1 is'))).toBe(`
-/m1 is ready, and as it was in /m1.before-rescue. Start its member with the flags that it always had.
+/m1 is ready; its previous state is saved in /m1.before-rescue. Start its member with the flags that it always had.
 When it serves, bring up each of the others with an empty data directory; never start them with their old ones:
 
   tsetcd server --name NAME --data-dir DIR --join ${served.join()} --listen-peer-urls http://ADDRESS:2380 --listen-client-urls http://ADDRESS:2379
@@ -180,10 +180,10 @@ ${otherSettingsHint}
   it('nothing happens without a yes', async () => {
     expect(await rescue(['/m1', '/m2'])).toMatchObject({
       code: 1,
-      stderr: 'Error: nothing was done, and nobody is there to ask: --yes says that it is meant\n',
+      stderr: 'Error: nothing was done: there is no terminal to ask for confirmation; pass --yes to confirm\n',
     });
     const no = await rescue(['/m1', '/m2'], { terminal: true, stdin: 'n\n' });
-    expect([no.code, no.stderr, made]).toEqual([0, 'Go on with m1 alone? [y/N] ', []]);
+    expect([no.code, no.stderr, made]).toEqual([0, 'Force a new cluster with m1 as its only member? [y/N] ', []]);
     expect((await rescue(['/m1', '/m2'], { terminal: true, stdin: 'y\n' })).code).toBe(0);
     expect(made).toEqual([sole]);
   });
@@ -196,7 +196,7 @@ ${otherSettingsHint}
     const late = await rescue(['/m1'], { terminal: true, stdin: 'y\n' });
     expect([late.code, made]).toEqual([1, []]);
     expect(late.stderr).toContain(
-      'Error: nothing was done: m1 (/m1) has run while you were asked. Stop it, and give the command again\n',
+      'Error: nothing was done: m1 (/m1) was started while this prompt was open. Stop it, and run the command again\n',
     );
   });
 });
@@ -205,8 +205,8 @@ describe('it is refused', () => {
   it.each<readonly [readonly string[], number, string]>([
     [[], 128, 'cluster rescue needs the data directories of the members that are left'],
     [['/m1', '/m2', '--wal-dir=/wal'], 128, '--wal-dir is for one data directory'],
-    [['/m1', '/other'], 128, '/other is of cluster d, and /m1 of c'],
-    [['/m1', '/copy'], 128, '/copy and /m1 are of the same member: give the newer copy alone'],
+    [['/m1', '/other'], 128, '/other belongs to cluster d, and /m1 of c'],
+    [['/m1', '/copy'], 128, '/copy and /m1 belong to the same member: pass only the newer copy'],
     [['/none'], 1, 'no /none'],
   ])('for %j', async (words, code, why) => {
     logs = [
@@ -227,7 +227,7 @@ describe('it is refused', () => {
     ]) {
       const { code, stdout, stderr } = await rescue([...dirs, '--yes']);
       expect([code, stdout, made]).toEqual([1, '', []]);
-      expect(stderr).toContain('for m1 (/m1), m2 (/m2) is no member any more');
+      expect(stderr).toContain('for m1 (/m1), m2 (/m2) is no longer a member');
     }
     expect((await rescue(['/m1', '--yes'])).code).toBe(0);
   });
@@ -237,7 +237,7 @@ describe('it is refused', () => {
     for (const dirs of [['/m2'], ['/m1', '/m2']]) {
       const { code, stdout, stderr } = await rescue([...dirs, '--yes']);
       expect([code, stdout, made]).toEqual([1, '', []]);
-      expect(stderr).toContain('2 (/m2) was removed from its cluster, and cannot go on');
+      expect(stderr).toContain('2 (/m2) was removed from its cluster, and cannot be used');
       expect(stderr).toContain('tsetcd util snapshot restore /m2/member/snap/db --skip-hash-check --data-dir NEW');
     }
   });
@@ -251,12 +251,12 @@ describe('it is refused', () => {
       expect(await rescue(['/m1', '--yes'])).toMatchObject({
         code: 1,
         stdout: '',
-        stderr: `Error: the cluster has a leader, says m3 at ${running.url}: nothing is to be rescued. Start this member again with its data, or replace it: tsetcd cluster replace\n`,
+        stderr: `Error: the cluster has a leader, according to m3 at ${running.url}: there is nothing to rescue. Start this member again with its data, or replace it: tsetcd cluster replace\n`,
       });
       // After a rescue of m3 the old data could still make up a second cluster.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
       expect((await rescue(['/m1', '--yes'])).stderr).toContain(
-        'It goes on without m1: never start that with its old data',
+        'It is running without m1: never start that with its old data',
       );
       // A gRPC proxy lists itself: that does not mean that m1 was removed.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy' }] }));
@@ -264,7 +264,7 @@ describe('it is refused', () => {
       running.on(Maintenance.status, () => ({ leader: 0n }));
       expect(await rescue(['/m1', '--yes'])).toMatchObject({
         code: 1,
-        stderr: `Error: m3 at ${running.url} still runs, and its log may be the newest: stop it, and look at its data directory too\n`,
+        stderr: `Error: m3 at ${running.url} still runs, and its log may be the newest: stop it, and include its data directory\n`,
       });
       expect(made).toEqual([]);
       // A refusal is an answer, and so is an open port.
@@ -296,7 +296,7 @@ describe('it is refused', () => {
       running.pages['/metrics'] = () =>
         'etcd_server_id{server_id="3"} 1\netcd_server_has_leader 1\netcd_network_active_peers{Local="3",Remote="2"} 1\n';
       expect((await rescue(['/m1', '--yes'])).stderr).toContain(
-        `the cluster has a leader, says m3 at ${running.url}: nothing is`,
+        `the cluster has a leader, according to m3 at ${running.url}: nothing is`,
       );
     } finally {
       await running.close();
@@ -321,13 +321,13 @@ describe('it is refused', () => {
         ],
       }));
       expect(await said()).toMatch(
-        /but it was founded again without the data in \/m1, which may be the only copy.* replace m1: tsetcd cluster replace\n$/,
+        /but it was bootstrapped again without the data in \/m1, which may be the only copy.* replace m1: tsetcd cluster replace\n$/,
       );
       // m1 was removed there meanwhile, on the advice of a member that knows no better.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
-      expect(await said()).toContain('It goes on without m1');
+      expect(await said()).toContain('It is running without m1');
       leads(2);
-      expect(await said()).toContain('but it was founded again without the data in /m1');
+      expect(await said()).toContain('but it was bootstrapped again without the data in /m1');
       expect(made).toEqual([]);
     } finally {
       await running.close();
@@ -343,15 +343,15 @@ describe('it is refused', () => {
       running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex: 90 }));
       running.on(Cluster.memberList, () => ({ members: [{ ID: 9n, name: 'm1' }, third] }));
       logs = [log(1n, [1, 1, 1], { removed: new Set([9n]) })];
-      expect(await said()).toContain('but it was founded again without the data in /m1');
+      expect(await said()).toContain('but it was bootstrapped again without the data in /m1');
       // Nothing tells whether a cluster that does not list m1 has its data.
       running.on(Cluster.memberList, () => ({ members: [third] }));
       expect(await said()).toMatch(
-        /It goes on without m1: .*, and keep \/m1\. If the others have lost their data .* stop them/,
+        /It is running without m1: .*, and keep \/m1\. If the others have lost their data .* stop them/,
       );
       logs = [log(1n, [1, 1, 1], { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
       expect(await said()).toMatch(
-        /Each side may have writes that the other lacks.* keep \/m1, .*--join\. To go on with this data/,
+        /Each side may have writes that the other lacks.* keep \/m1, .*--join\. To continue with this data/,
       );
       expect(made).toEqual([]);
     } finally {
@@ -361,7 +361,7 @@ describe('it is refused', () => {
 
   it('for an empty argument, as of a variable that is not set', async () => {
     const { code, stderr } = await rescue(['', '--yes']);
-    expect([code, stderr]).toEqual([128, expect.stringContaining('a data directory is empty text')]);
+    expect([code, stderr]).toEqual([128, expect.stringContaining('a data directory is empty')]);
   });
 
   it('while members serve that this one has left: started with its data, it would end them', async () => {
@@ -394,7 +394,9 @@ describe('it is refused', () => {
       logs = [log(1n, [1])];
       const named = `--endpoints=${running.endpoint}`;
       running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 9n }, leader: 9n }));
-      expect((await rescue(['/m1', '--yes', named])).stderr).toContain('the cluster has a leader, says a member at');
+      expect((await rescue(['/m1', '--yes', named])).stderr).toContain(
+        'the cluster has a leader, according to a member at',
+      );
       running.on(Maintenance.status, () => {
         throw new RpcError(errors.userEmpty);
       });
@@ -436,7 +438,7 @@ describe('it is refused', () => {
     expect(real).toEqual(dryRun);
     expect([real.code, made]).toEqual([1, []]);
     expect(real.stdout).toContain(
-      '  m3: may run; it cannot be asked from here: the name m3.invalid has no address here\n',
+      '  m3: may run; it cannot be asked from here: the name m3.invalid does not resolve on this machine\n',
     );
     expect((await rescue(['/m1', '--yes', '--end-other-members'])).code).toBe(0);
   });

@@ -244,16 +244,16 @@ describe('at a terminal', () => {
   it('it draws over itself until q, and p halts it', async () => {
     const listeners = process.stdout.listenerCount('resize');
     const top = desk.start(['top', '--interval=500ms'], { terminal: true });
-    await top.says('\x1b[?1049h\x1b[?25l\x1b[?7l\x1b[Hreading …\x1b[K\r\nevery 0.5 s: p halts, q ends\x1b[K\x1b[J');
+    await top.says('\x1b[?1049h\x1b[?25l\x1b[?7l\x1b[Hreading …\x1b[K\r\nevery 0.5 s: p pauses, q quits\x1b[K\x1b[J');
     await top.says(/\x1b\[Hmembers: 1 {2}revision: \d+ {2}leases: 0\x1b\[K\r\n\x1b\[K\r\nmember +role/);
     Keyboard.last.type('xp');
-    expect(top.stdout).toMatch(/\r\npaused: p goes on, q ends\x1b\[K\x1b\[J$/);
+    expect(top.stdout).toMatch(/\r\npaused: p resumes, q quits\x1b\[K\x1b\[J$/);
     const halted = top.stdout;
     await desk.put({ a: '1' });
     await sleep(700);
     expect(top.stdout).toBe(halted);
     Keyboard.last.type('p');
-    expect(top.stdout).toMatch(/every 0\.5 s: p halts, q ends\x1b\[K\x1b\[J$/);
+    expect(top.stdout).toMatch(/every 0\.5 s: p pauses, q quits\x1b\[K\x1b\[J$/);
     await top.says(/\x1b\[K\r\n +0\.\d {2}a\x1b\[K/);
     // No page has more lines than the terminal.
     for (const page of top.stdout.split('\x1b[H').slice(1)) expect(page.split('\r\n').length).toBeLessThanOrEqual(12);

@@ -58,7 +58,7 @@ it.each([
   await desk.member.client.delete('gone/', { prefix: true });
   expect(await held.done).toMatchObject({
     code: 1,
-    stderr: `Error: ${what}somebody deleted the key, and another may hold it now\n`,
+    stderr: `Error: ${what}the key was deleted, and another client may hold it now\n`,
   });
 });
 

@@ -180,7 +180,7 @@ describe('import', () => {
     expect(refused).toMatchObject({
       code: 1,
       stderr:
-        '  b\nError: 1 key in the way with another value, so nothing was written: --overwrite changes them, --skip-existing leaves them\n',
+        '  b\nError: 1 key with a conflicting value, so nothing was written: --overwrite changes them, --skip-existing leaves them\n',
     });
     expect(await desk.pairs('')).toEqual({ b: 'mine', c: 'same' });
     expect(await desk.ok(['import', '--skip-existing'], { stdin })).toContain('\ncreated 1, changed 0\n');
@@ -266,12 +266,12 @@ describe('import', () => {
     const twice = '{"key":"b","value":"1"}\n{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n';
     expect(await desk.fails(['import'], { stdin: twice })).toEqual({
       code: 3,
-      error: 'standard input:3: key b stands in line 1 already',
+      error: 'standard input:3: key b is already defined in line 1',
     });
     const beside = '{"key":"b","value":"1"}\n{"key":"b","value":"2"}\n';
     expect(await desk.fails(['import'], { stdin: beside })).toEqual({
       code: 3,
-      error: 'standard input:2: key b stands in line 1 already',
+      error: 'standard input:2: key b is already defined in line 1',
     });
     expect(await desk.ok(['import'], { stdin: lines({ b: '1', a: '1' }) })).toContain('created 2');
   });
@@ -299,7 +299,7 @@ describe('import', () => {
     writeFileSync(file, lines({ a: '1' }));
     expect(await desk.run(['import', file, '--confirm'], { terminal: true, stdin: 'n\n' })).toMatchObject({
       code: 0,
-      stderr: 'Go on? [y/N] ',
+      stderr: 'Continue? [y/N] ',
     });
     expect(await desk.pairs('')).toEqual({});
     expect(
@@ -396,7 +396,7 @@ describe('apply', () => {
     const { stderr, code } = await desk.run(['apply', '-f', folder, '--prune=p/'], { terminal: true, stdin: '\n' });
     expect(code).toBe(0);
     expect(stderr).toContain('This will create 1, delete 21:\n  + p/kept\n  - p/0000\n');
-    expect(stderr).toMatch(/ {2}- p\/0018\n {2}… and 2 more\nGo on\? \[y\/N\] $/);
+    expect(stderr).toMatch(/ {2}- p\/0018\n {2}… and 2 more\nContinue\? \[y\/N\] $/);
     expect(Object.keys(await desk.pairs('p/'))).toHaveLength(21);
     expect((await desk.run(['apply', '-f', folder, '--prune=p/', '--yes'], { terminal: true })).stdout).toBe(
       'created 1, deleted 21\n',
@@ -579,7 +579,7 @@ describe('rollback and undelete', () => {
     expect((await client.get('r/c')).kvs[0]?.version).toBe(1);
     expect(await desk.fails(['rollback', 'r/', '--to=0'])).toEqual({
       code: 128,
-      error: 'a revision is a number from 1 on',
+      error: 'a revision must be 1 or greater',
     });
     expect(await desk.fails(['rollback', '--to=1'])).toMatchObject({ code: 128 });
   });
@@ -627,10 +627,10 @@ describe('rollback and undelete', () => {
     await desk.member.client.delete('u');
     expect(await desk.ok(['undelete', 'u'])).toBe('OK\n');
     expect(await desk.pairs('u')).toEqual({ u: '2' });
-    expect(await desk.fails(['undelete', 'u'])).toEqual({ code: 1, error: 'the key is there' });
+    expect(await desk.fails(['undelete', 'u'])).toEqual({ code: 1, error: 'the key exists' });
     expect(await desk.fails(['undelete', 'never'])).toEqual({
       code: 1,
-      error: 'the history has no value of this key any more',
+      error: 'the history no longer contains a value for this key',
     });
     expect(await desk.fails(['undelete', ''])).toMatchObject({ code: 128 });
     expect(await desk.fails(['undelete', 'a', 'b'])).toMatchObject({ code: 128 });
@@ -672,7 +672,7 @@ describe('diff', () => {
     expect(await desk.fails(['diff', 'a', 'b', 'c'])).toMatchObject({ code: 128 });
     expect(await desk.fails(['diff', '--rev=-1'])).toEqual({
       code: 128,
-      error: '--rev is a revision, or 0 for the newest',
+      error: '--rev must be a revision, or 0 for the newest',
     });
     expect(await desk.fails(['diff', 'a', 'b', '-w', 'table'])).toMatchObject({ code: 4 });
   });
@@ -729,7 +729,7 @@ describe('history, du and find', () => {
     await desk.member.client.compact(last);
     expect(await history('h')).toBe(`${last - 1}  put  version 1  T  1\n`);
     expect(await desk.ok(['history', 'h', `--to-rev=${last - 2}`])).toBe('');
-    expect(await desk.fails(['undelete', 'h'])).toEqual({ code: 1, error: 'the key is there' });
+    expect(await desk.fails(['undelete', 'h'])).toEqual({ code: 1, error: 'the key exists' });
   });
 
   it('du counts names and values by folder, now and with what was before', async () => {
@@ -773,7 +773,7 @@ describe('history, du and find', () => {
       folders: [{ name: 'd/a/', historyBytes: 20 }, {}, {}],
     });
     expect((await desk.ok(['du', '--now'])).split('\n')[0]?.trim()).toMatch(/^now +keys$/);
-    expect(await desk.fails(['du', '--depth=0'])).toEqual({ code: 128, error: '--depth is at least 1' });
+    expect(await desk.fails(['du', '--depth=0'])).toEqual({ code: 128, error: '--depth must be at least 1' });
     expect(await desk.fails(['du', 'a', 'b'])).toMatchObject({ code: 128 });
   });
 
@@ -862,11 +862,11 @@ describe('edit', () => {
     await desk.put({ e: 'old' });
     expect(await edit('exit 3', 'e')).toMatchObject({
       code: 1,
-      stderr: 'Error: nothing was written: the editor ended with exit code 3\n',
+      stderr: 'Error: nothing was written: the editor exited with exit code 3\n',
     });
     const { code, stderr } = await edit('printf new > "$1"; kill -9 $$', 'e');
     const [, kept = ''] =
-      /^Your text is in (.*)\nError: nothing was written: the editor ended with /.exec(stderr) ?? [];
+      /^Your text is in (.*)\nError: nothing was written: the editor exited with /.exec(stderr) ?? [];
     expect(code).toBe(1);
     expect(readFileSync(kept, 'utf8')).toBe('new');
     rmSync(join(kept, '..'), { recursive: true });

@@ -20,7 +20,7 @@ describe('put', () => {
     expect(await desk.ok(['put', 'a', '1', '--if-absent'])).toBe('OK\n');
     expect(await desk.fails(['put', 'a', '2', '--if-absent'])).toEqual({
       code: 1,
-      error: 'nothing was written: the key is there',
+      error: 'nothing was written: the key exists',
     });
     expect(await desk.pairs('')).toEqual({ a: '1' });
   });
@@ -43,7 +43,7 @@ describe('put', () => {
     expect(await desk.ok(['del', 'a', `--if-rev=${then + 1}`])).toBe('1\n');
     expect(await desk.fails(['del', 'a', '--prefix', '--if-rev=1'])).toEqual({
       code: 128,
-      error: '--if-rev is about one key',
+      error: '--if-rev applies to a single key',
     });
     expect(await desk.fails(['put', 'a', '3', '--if-absent', '--if-rev=1'])).toMatchObject({ code: 128 });
     expect(await desk.pairs('')).toEqual({});
@@ -120,7 +120,7 @@ describe('get', () => {
     expect(await desk.ok(['get', 'j', '--decode=json', '-w', 'fields'])).toContain('"Value" : "{\\"a\\":[1,2]}"');
     const shown = await desk.run(['get', 't', '--decode=json']);
     expect(shown).toMatchObject({ code: 0, stdout: 't\nplain\n' });
-    expect(shown.stderr).toMatch(/^hint: what cannot be decoded is shown as it is: /);
+    expect(shown.stderr).toMatch(/^hint: values that cannot be decoded are shown unchanged: /);
     for (const words of [['--hex'], ['-w', 'protobuf']])
       expect(await desk.fails(['get', 'j', '--decode=json', ...words])).toMatchObject({ code: 4 });
     expect(await desk.fails(['get', 'j', '--decode=xml'])).toMatchObject({ code: 4 });
@@ -137,7 +137,7 @@ describe('get', () => {
     expect(await desk.fails(['get', 'a', '--at=2026-02-31'])).toMatchObject({ code: 128 });
     const toCome = {
       code: 128,
-      error: expect.stringContaining('"2999-01-01" is still to come: the clock here shows 2') as string,
+      error: expect.stringContaining('"2999-01-01" is in the future: this machine\'s clock shows 2') as string,
     };
     expect(await desk.fails(['get', 'a', '--at=2999-01-01'])).toMatchObject(toCome);
     expect(await desk.fails(['get', 'a', '--at=1m', '--rev=2'])).toMatchObject({ code: 128 });
@@ -259,11 +259,11 @@ describe('wait', () => {
     await desk.put({ k: 'v' });
     expect(await desk.fails(['wait', 'k', '--deleted', '--for=50ms'])).toEqual({
       code: 1,
-      error: '"k" did not come to it within 0.05 s',
+      error: '"k" did not reach the expected state within 0.05 s',
     });
     expect(await desk.fails(['wait', 'k', '--deleted', '--for=0s'])).toEqual({
       code: 1,
-      error: '"k" did not come to it within 0 s',
+      error: '"k" did not reach the expected state within 0 s',
     });
     const waiting = desk.start(['wait', 'k', '--deleted']);
     await desk.put({ k: 'w' });
@@ -343,7 +343,7 @@ describe('leases', () => {
     const id = ID.toString(16).padStart(16, '0');
     const said = await desk.ok(['lease', 'revoke', id, '--dry-run']);
     expect(said).toMatch(
-      new RegExp(`^would end lease ${id} and delete its 21 keys\\n( {2}k\\d\\d\\n){20} {2}… and 1 more\\n$`),
+      new RegExp(`^would revoke lease ${id} and delete its 21 keys\\n( {2}k\\d\\d\\n){20} {2}… and 1 more\\n$`),
     );
     expect(await desk.ok(['lease', 'revoke', id])).toBe(`lease ${id} revoked\n`);
     expect(await desk.pairs('k')).toEqual({});

@@ -221,10 +221,10 @@ describe('a revision by its time', () => {
     expect(await get('--at=10m')).toMatchObject({
       code: 1,
       stderr:
-        'Error: no member remembers times, which only those of tsetcd do, and which no gRPC proxy, Unix socket or port without HTTP (--listen-client-http-urls) tells: give a revision, or the members themselves as --endpoints\n',
+        'Error: no endpoint reports revision times; only tsetcd members do, and not through a gRPC proxy, a Unix socket or a port without HTTP (--listen-client-http-urls): give a revision, or the members themselves as --endpoints\n',
     });
     a.pages['/revision?ago=600'] = () => '{"revision":"5","since":"x"}';
-    expect((await get('--at=10m')).stderr).toContain('no member remembers times');
+    expect((await get('--at=10m')).stderr).toContain('no endpoint reports revision times');
     expect(read).toEqual([]);
   });
 });

@@ -27,7 +27,7 @@ it('a lease is made, has keys, is renewed and ends with them', async () => {
   );
   expect(await desk.ok(['lease', 'keep-alive', '--once', id])).toBe(`lease ${id} keepalived with TTL(600)\n`);
   expect(await desk.ok(['lease', 'revoke', id, '--dry-run'])).toBe(
-    `would end lease ${id} and delete its 2 keys\n  a\n  b\n`,
+    `would revoke lease ${id} and delete its 2 keys\n  a\n  b\n`,
   );
   expect(await desk.ok(['lease', 'revoke', id])).toBe(`lease ${id} revoked\n`);
   expect(await desk.pairs('')).toEqual({});

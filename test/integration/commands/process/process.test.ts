@@ -248,7 +248,7 @@ describe('a process that serves', () => {
       'listen unix /run/x: bind: permission denied',
     );
     expect(addressInUseMessage(failed('EADDRINUSE'))).toBe(
-      'port 1 of 127.0.0.1 is taken by another program: a member that runs already?',
+      'port 1 of 127.0.0.1 is in use by another program: is a member already running?',
     );
     expect(addressInUseMessage(failed('EACCES'))).toBeUndefined();
   });

@@ -156,7 +156,7 @@ it('the level of the log can be changed: by a request, and to and fro by a signa
 });
 
 describe('who sits before it is told what to do next', () => {
-  const hint = 'Ctrl-C ends it. Try in another terminal:';
+  const hint = 'Ctrl-C stops it. Try in another terminal:';
   it.each([
     ['/far/away/tsetcd', 'http://localhost:2379', `${hint} tsetcd put greeting hello`],
     [join(process.cwd(), 'tsetcd'), 'http://127.0.0.1:2379', `${hint} tsetcd put greeting hello`],
@@ -165,7 +165,7 @@ describe('who sits before it is told what to do next', () => {
       'http://127.0.0.1:2380',
       `${hint} ./bin/tsetcd --endpoints http://127.0.0.1:2380 put greeting hello`,
     ],
-    ['/far/away/tsetcd', 'https://localhost:2379', 'Ctrl-C ends it.'],
+    ['/far/away/tsetcd', 'https://localhost:2379', 'Ctrl-C stops it.'],
   ])('by %s at %s', async (program, url, next) => {
     process.argv = ['node', program];
     await ran([`--advertise-client-urls=${url}`, '--listen-client-urls=http://localhost:2379']);
@@ -190,7 +190,7 @@ describe('a member that does not start', () => {
     address: '127.0.0.1',
     port: 2379,
   });
-  const reason = 'port 2379 of 127.0.0.1 is taken by another program: a member that runs already?';
+  const reason = 'port 2379 of 127.0.0.1 is in use by another program: is a member already running?';
   const listen = 'listen tcp 127.0.0.1:2379: bind: address already in use';
   it.each<readonly [string, Error, number, readonly unknown[], string]>([
     ['tsetcd', new JoinError('no room'), 1, ['cannot join the cluster', {}], '\nCannot join the cluster: no room\n'],

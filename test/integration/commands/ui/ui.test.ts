@@ -48,7 +48,7 @@ describe('the command', () => {
     const line = desk.start(['ui'], { terminal: true });
     await line.says('\n');
     line.interrupt();
-    expect((await line.done).stderr).toBe('Open this address in a browser. Ctrl-C ends it.\n');
+    expect((await line.done).stderr).toBe('Open this address in a browser. Ctrl-C stops it.\n');
   });
 
   it('prints the address that browsers use behind a proxy, where everybody logs in', async () => {
@@ -140,10 +140,10 @@ describe('the page', () => {
   it('needs a certificate that can be used, and a port that is free', async () => {
     const none = join(place.dir, 'none');
     expect(await addressOf({ cert: none, key: none })).toMatch(
-      /^the certificate of the page cannot be used: open .*: no such file/,
+      /^the console's certificate cannot be used: open .*: no such file/,
     );
     writeFileSync(none, 'text');
-    expect(await addressOf({ cert: none, key: pair.key })).toMatch(/^the certificate of the page cannot be used: /);
+    expect(await addressOf({ cert: none, key: pair.key })).toMatch(/^the console's certificate cannot be used: /);
     const port = Number(new URL(desk.member.endpoints[0] ?? '').port);
     expect(await addressOf({ address: { host: '127.0.0.1', port } })).toMatch(
       new RegExp(`^cannot listen on 127\\.0\\.0\\.1:${port}: .*EADDRINUSE`),

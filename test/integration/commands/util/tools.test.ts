@@ -140,7 +140,7 @@ describe('flags', () => {
     const stderrOf = async (to: string): Promise<string> =>
       (await util(['migrate-from-etcd', '--data-dir=/a/', `--to=${to}`])).stderr;
     expect([await stderrOf('/a/.new'), await stderrOf('/a.new')]).toEqual([
-      expect.stringContaining('lies inside the old data directory'),
+      expect.stringContaining('is inside the old data directory'),
       '',
     ]);
     expect((await util(['migrate-to-etcd', ...words, '--whole-cluster'])).stderr).toContain(
@@ -158,7 +158,7 @@ it('what is damaged is left out when that is wanted, and told', async () => {
     code: 0,
     stdout: '7, 8, 5\n',
     stderr:
-      'left out: x.db: page 1: oh\nleft out: x.db: page 2: oh\ndamaged places left out: 2; everything else is there\n',
+      'left out: x.db: page 1: oh\nleft out: x.db: page 2: oh\ncorrupt regions skipped: 2; everything else is there\n',
   });
   expect((await util(['hashkv', 'x.db'])).stderr).toBe('');
   vi.spyOn(offline, 'computeOfflineHashKv').mockRejectedValue(

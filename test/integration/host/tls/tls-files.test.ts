@@ -51,7 +51,7 @@ describe('files of a listener', () => {
     [{ keyFile: locked }, /locked.key is encrypted, and a member cannot ask for its passphrase/],
     [{ keyFile: torn }, /torn.key is damaged/],
     [{ clientCertFile: b.cert, clientKeyFile: b.cert }, /found a certificate rather than a key in .*b.pem/],
-    [{ trustedCaFile: a.key }, /no certificate of an authority/],
+    [{ trustedCaFile: a.key }, /it contains no CA certificate/],
     [{ clientCertFile: b.cert }, /^ClientKeyFile and ClientCertFile must both be present or both absent/],
     [{ clientCertFile: b.cert, clientKeyFile: a.key }, 'tls: private key does not match public key'],
     [

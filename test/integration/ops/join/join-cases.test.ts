@@ -16,12 +16,12 @@ import type { MemberParticipation } from '../../../../src/ops/join/voter-connect
 import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
 import type { PeerReachability } from '../../../../src/server/consensus/peer-transport.ts';
-import type { RunningServer } from '../../../../src/server/server.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { nobody } from '../../../support/nobody.ts';
 import { sleep } from '../../../support/wait.mjs';
 import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
+import type { RunningServer } from '../../../../src/server/server-types.ts';
 
 const open: { close(): unknown }[] = [];
 afterEach(async () => {
@@ -194,7 +194,9 @@ describe('the vote of a learner', () => {
 
   it('is asked for until it is given, and each reason told once', async () => {
     const { told, times } = asked(true, errors.learnerNotReady, errors.learnerNotReady, undefined);
-    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toBe('this member has caught up and has its vote');
+    await expect
+      .poll(() => told.at(-1), { timeout: 15_000 })
+      .toBe('this member has caught up and was promoted to a voter');
     expect([times(), told.length]).toEqual([3, 3]);
   });
 
@@ -204,16 +206,16 @@ describe('the vote of a learner', () => {
     await expect.poll(() => told.at(-1), { timeout: 15_000 }).toMatch(/^from now on the cluster needs both/);
     expect([performance.now() - began > 1200, told.at(-2)]).toEqual([
       true,
-      'this member has caught up and has its vote',
+      'this member has caught up and was promoted to a voter',
     ]);
     const third = askedIn([voter(1n), learner(5n), learner(6n)], true, undefined);
-    await expect.poll(() => third.told.at(-1)).toBe('this member has caught up and has its vote');
+    await expect.poll(() => third.told.at(-1)).toBe('this member has caught up and was promoted to a voter');
     // One that never started, or has failed since, is no third member.
     expect(askedIn([voter(1n), learner(5n), learner(absent)], true, undefined).times()).toBe(0);
   });
 
   it('is not asked for while a voter that runs is not connected with it in both directions', async () => {
-    const without = ": with this member's vote, the cluster could lose fewer members than now";
+    const without = ": promoting this member would lower the cluster's fault tolerance";
     const [there, back] = [
       'this member does not reach m2 at http://h2:2380',
       'm2 does not reach this member at http://late:2380',
@@ -228,7 +230,7 @@ describe('the vote of a learner', () => {
     await expect.poll(() => told.at(-1)).toBe(`${back}${without}`);
     expect(times()).toBe(0);
     links.clear();
-    await expect.poll(() => told.at(-1)).toBe('this member has caught up and has its vote');
+    await expect.poll(() => told.at(-1)).toBe('this member has caught up and was promoted to a voter');
   });
 
   it('is missing after a wrong peer URL was corrected in the flags alone, and the log says what else to do', async () => {
@@ -239,14 +241,14 @@ describe('the vote of a learner', () => {
       .poll(() => told.at(-1), { timeout: 15_000 })
       .toMatch(/: tsetcd member update 5 --peer-urls=http:\/\/right:2380$/);
     links.clear();
-    await expect.poll(() => told.at(-1)).toBe('this member has caught up and has its vote');
+    await expect.poll(() => told.at(-1)).toBe('this member has caught up and was promoted to a voter');
   });
 
   it('is asked for at once when that voter is down, or nobody knows', async () => {
     links.set(2n, { reaches: false, isReached: false });
     for (present of [[{ id: 2n, takesPart: false }], [], undefined]) {
       const { told } = asked(true, undefined);
-      await expect.poll(() => told.at(-1)).toBe('this member has caught up and has its vote');
+      await expect.poll(() => told.at(-1)).toBe('this member has caught up and was promoted to a voter');
     }
   });
 
@@ -256,7 +258,7 @@ describe('the vote of a learner', () => {
     for (const takesPart of [false, undefined]) {
       present = [{ id: 2n, takesPart }];
       const { told } = asked(true, undefined);
-      await expect.poll(() => told.at(-1)).toBe('this member has caught up and has its vote');
+      await expect.poll(() => told.at(-1)).toBe('this member has caught up and was promoted to a voter');
     }
   });
 

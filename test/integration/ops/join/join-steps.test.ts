@@ -106,10 +106,10 @@ describe('a new member', () => {
     refusals = [errors.tooManyLearners, errors.tooManyLearners, errors.memberNotEnoughStarted, errors.notLeader];
     expect(await join()).toEqual(cluster());
     expect(told).toEqual([
-      'another learner is catching up, and there may be only so many (--max-learners)',
-      'one more failure could stop it (re-configuration failed due to not enough started members). All its members answer; they may have met only now.',
+      'another learner is catching up, and the number of learners is limited (--max-learners)',
+      'one more failure could stop it (re-configuration failed due to not enough started members). All its members answer; they may have connected only just now.',
       `no answer from a cluster with a leader at ${member.url} (not leader)`,
-      'its members do not know of this one yet',
+      'its members do not know about this one yet',
     ]);
   });
 
@@ -130,19 +130,19 @@ describe('a new member', () => {
     });
     expect(await join()).toEqual(cluster());
     expect(told.slice(0, 2)).toEqual([
-      `m2 is a learner, and gives no answer at http://${nobody}: start it again, or take it out with tsetcd member remove ab`,
-      'm2 is a learner, and there may be only 1 (--max-learners): tsetcd member promote ab gives it its vote',
+      `m2 is a learner, and gives no answer at http://${nobody}: start it again, or remove it with tsetcd member remove ab`,
+      'm2 is a learner, and there may be only 1 (--max-learners): tsetcd member promote ab promotes it',
     ]);
   });
 
   it.each([
     [
       errors.userEmpty,
-      'the cluster has users, and adding a member takes one with the root role (user name is empty): --join-user NAME',
+      'authentication is enabled, and adding a member requires a user with the root role (user name is empty): --join-user NAME',
     ],
     [
       errors.permissionDenied,
-      'the cluster has users, and adding a member takes one with the root role (permission denied): ',
+      'authentication is enabled, and adding a member requires a user with the root role (permission denied): ',
     ],
     [errors.peerURLExist, 'some of http://127.0.0.1:'],
     [errors.memberBadURLs, 'given member URLs are invalid'],

@@ -4,9 +4,9 @@ import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
-import type { RunningServer } from '../../../../src/server/server.ts';
 import { TestCluster } from '../../../unit/server/consensus/cluster.ts';
 import { until } from '../../../support/wait.mjs';
+import type { RunningServer } from '../../../../src/server/server-types.ts';
 
 const bytes = (s: string): Uint8Array => Buffer.from(s);
 const put = (s: RunningServer, key: string, value: string): Promise<unknown> =>

@@ -256,7 +256,7 @@ describe('one that goes on alone', () => {
   it('is alone already when its disk is too full for the notes about that, and says so', async () => {
     await member('m1', [1, 2], 3);
     disk.mkdir('/m1/member/sole-by-choice.tmp', 0o700);
-    await expect(forceSingleMemberCluster(tool, options)).rejects.toThrow('give the command again');
+    await expect(forceSingleMemberCluster(tool, options)).rejects.toThrow('run the command again');
     expect((await readSurvivingMember(tool, '/m1', '')).removed.size).toBe(2);
   });
 

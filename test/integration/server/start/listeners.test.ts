@@ -4,7 +4,6 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import type { ProcessMetricsSource } from '../../../../src/server/observe/server-metrics.ts';
-import type { ServerOptions } from '../../../../src/server/server.ts';
 import type { ReservedPort } from '../../../../src/server/http/addresses.ts';
 import { fdsPerExtraMember } from '../../../../src/server/start/file-descriptors.ts';
 import {
@@ -19,6 +18,7 @@ import { defaultWireLimits } from '../../../../src/wire/limits.ts';
 import { until } from '../../../support/wait.mjs';
 import { configOf as parsedConfig } from '../../../unit/server/bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
+import type { ServerOptions } from '../../../../src/server/server-types.ts';
 
 const undo: CleanupStack = [];
 const others: Server[] = [];

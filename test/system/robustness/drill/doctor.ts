@@ -43,7 +43,7 @@ export const doctor: Deed = async (scene) => {
   const isTold = report.findings.some((f) => f.id === 'certificate-ends');
   // Without an answer, or a way to any peer port, nobody can see them; the report says so.
   const isHidden =
-    report.members === 0 || report.unseen.some((what) => /shows other members: the handshake failed/.test(what));
+    report.members === 0 || report.unseen.some((what) => /presents to its peers: the handshake failed/.test(what));
   if (stage.options.tls === 'peers end soon' && !isTold && !isHidden)
     return { fault: 'doctor does not tell that the certificates which members show each other end tomorrow' };
   const badAdvice = await pasted(scene, report.findings);

@@ -24,7 +24,7 @@ export const faults = [
       ],
       [
         'src/commands/cluster/rescue.ts',
-        'endpoints: isNamed ? options.endpoints.filter((e) => e !== nowhere) : []',
+        'endpoints: isNamed ? options.endpoints.filter((e) => e !== unresolvableEndpoint) : []',
         'endpoints: []',
       ],
     ],
@@ -74,7 +74,7 @@ export const faults = [
     commands: 'backup',
     shows: /a backup ends with revision/,
     changes: [
-      ['src/backup/snapshot-source.ts', 'Number(leader === 0n) * 4 + ', ''],
+      ['src/backup/snapshot-source.ts', 'Number(leader === 0n) * 4 +', ''],
       ['src/backup/snapshot-source.ts', '|| revision(b.m) - revision(a.m)', ''],
       ['src/backup/snapshot-source.ts', 'if (status.leader === 0n) return false;', 'if (timeoutMs > 0) return true;'],
     ],
@@ -100,8 +100,8 @@ export const faults = [
     changes: [
       [
         'src/client/health/presence.ts',
-        "if (seen === true) return as('unreachable', true,",
-        "if (seen === true) return as('gone', false,",
+        "return as('unreachable', true, 'it cannot be reached from here, but its peers",
+        "return as('gone', false, 'it cannot be reached from here, but its peers",
       ],
     ],
   },
@@ -123,7 +123,7 @@ export const faults = [
     about: 'a second member that is only tried for a moment ends all writes',
     commands: 'joinForAMoment',
     shows: /could fail before|takes no writes/,
-    changes: [['src/ops/join/join.ts', 'const provenMs = 30_000;', 'const provenMs = 0;']],
+    changes: [['src/ops/join/join.ts', 'const secondVoterUptimeMs = 30_000;', 'const secondVoterUptimeMs = 0;']],
   },
   {
     name: 'protected-cluster-takes-a-voter',
@@ -133,8 +133,8 @@ export const faults = [
     changes: [
       [
         'src/commands/cluster/member.ts',
-        'if (!(await mayProceed(inv, look, {',
-        "if (inv.args[0] !== 'new' && !(await mayProceed(inv, look, {",
+        '!(await confirmWithPreview(inv, look, {',
+        "inv.args[0] !== 'new' && !(await confirmWithPreview(inv, look, {",
       ],
     ],
   },
@@ -146,8 +146,8 @@ export const faults = [
     changes: [
       [
         'src/ops/doctor/collect-facts.ts',
-        'await signIn(options.client, options.lookMs)',
-        "await signIn(typeof password === 'function' ? { ...options.client, password: 'function' } : options.client, options.lookMs)",
+        'await loginToAnyMember(options.client, options.lookMs)',
+        "await loginToAnyMember(typeof password === 'function' ? { ...options.client, password: 'function' } : options.client, options.lookMs)",
       ],
     ],
   },
@@ -166,7 +166,7 @@ export const faults = [
     changes: [
       [
         'src/server/offline/rescue-copy.ts',
-        'const kept = copyBefore(tool, paths.dataDir, { wanted, logIsElsewhere }, readRaftState(tool, paths));',
+        'const kept = findMatchingCopy(tool, paths.dataDir, { wanted, logIsElsewhere }, readRaftState(tool, paths));',
         'const kept = disk.stat(wanted) === undefined ? undefined : { copy: wanted };',
       ],
     ],

@@ -32,7 +32,7 @@ async function rescued(
   if (scene.stage.health.spare >= 0) return { fault: 'a rescue goes on while the cluster serves' };
   const kept = dirs.find((s) => stdout.includes(`${s.dir} is ready`));
   if (kept === undefined) return { fault: 'a rescue has ended well and names no directory to go on with' };
-  const copy = /as it was in (\S+)\. /.exec(stdout)?.[1] ?? '';
+  const copy = /its previous state is saved in (\S+)\. /.exec(stdout)?.[1] ?? '';
   if (!isInterrupted && logOf(copy) !== logs.get(kept))
     return { fault: `a rescue says that ${copy} shows ${kept.name} as it was, and it does not` };
   scene.note(`${kept.name} is started again with its flags`);
@@ -101,7 +101,7 @@ const protectedAdd: Deed = async (scene) => {
   const before = count();
   const words = ['member', 'add', 'new', `--peer-urls=${url}`];
   const { code, stderr } = await type(scene, words, { isProtected: true, ...(answer === undefined ? {} : { answer }) });
-  const isAsked = answer !== undefined && /Go on/.test(stderr);
+  const isAsked = answer !== undefined && /\[y\/N\]/.test(stderr);
   // Without a majority it may end before it has anything to ask.
   if (!isAsked)
     return {

@@ -13,7 +13,7 @@ import { parseAuthTokenOptions } from '../../../../src/server/auth/token-options
 import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
-import { type RunningServer, type ServerOptions, startServer } from '../../../../src/server/server.ts';
+import { startServer } from '../../../../src/server/server.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { loadTlsFromFiles } from '../../../../src/wire/tls-from-files.ts';
 import { freePorts } from '../../../support/member.ts';
@@ -27,6 +27,7 @@ import { LastWords } from './last-words.ts';
 import { LightDisk, lightHasher } from './light.ts';
 import { TooLate, within } from './within.ts';
 import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
+import type { RunningServer, ServerOptions } from '../../../../src/server/server-types.ts';
 
 /** Elections and a new member's first steps are over by then. */
 const settleMs = 10_000;

@@ -133,7 +133,7 @@ it('leaves a silent member within seconds, if it gives no sign of life and there
     return leftMs;
   };
   expect(await msUntilLeft(['one', 'other'], false)).toBeLessThanOrEqual(5000);
-  expect([script.hangs, follower.loss?.message]).toEqual([1, expect.stringContaining('no sign of life')]);
+  expect([script.hangs, follower.loss?.message]).toEqual([1, expect.stringContaining('is not responding')]);
   expect(await msUntilLeft(['one', 'other'], true)).toBe(Infinity);
   // The sign of life may wait behind a large message.
   expect(await msUntilLeft(['one', 'other'], false, 1)).toBe(Infinity);

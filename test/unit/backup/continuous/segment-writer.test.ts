@@ -225,7 +225,7 @@ it('says at the end which changes the place has not stored', async () => {
     Promise.reject(Object.assign(new Error('full'), { code: 'ENOSPC', syscall: 'write', path: 'x.changes' }));
   tail.add(rowsOf(11));
   writer.add(11, rowsOf(11));
-  const why = 'changes behind revision 10 are missing in the backup: write x.changes: no space left on device';
+  const why = 'changes after revision 10 are missing in the backup: write x.changes: no space left on device';
   await expect(writer.end(AbortSignal.abort())).rejects.toThrow(why);
 });
 

@@ -90,7 +90,7 @@ it('any number of recipients leaves an entry that can be read', async () => {
 
 it('the text form is told from what is not encrypted', () => {
   const text = armor.encode(Buffer.from('age-encryption.org/v1\n'));
-  expect(() => isAgeFile(fileOf(Buffer.from(text)))).toThrow('is in the text form of age (--armor)');
+  expect(() => isAgeFile(fileOf(Buffer.from(text)))).toThrow("is in age's ASCII format (--armor)");
 });
 
 it('what was changed, cut off or exchanged is refused', async () => {
@@ -102,7 +102,7 @@ it('what was changed, cut off or exchanged is refused', async () => {
     return copy;
   };
   const wrong = {
-    'cut short': bytes.subarray(0, -1),
+    truncated: bytes.subarray(0, -1),
     'without its last chunk': bytes.subarray(0, -(chunk + 16)),
     longer: Buffer.concat([bytes, bytes.subarray(-(chunk + 16))]),
     'without chunks': bytes.subarray(0, from),
@@ -115,7 +115,7 @@ it('what was changed, cut off or exchanged is refused', async () => {
     await expect(
       openAgeFile(fileOf(b), { identities: [identity], passphrase: undefined }).then(whole),
       what,
-    ).rejects.toThrow(/altered, damaged or cut short|cannot be opened|header has no end/);
+    ).rejects.toThrow(/altered, or is corrupt or truncated|cannot be opened|header is incomplete/);
 });
 
 describe('keys', () => {
@@ -137,7 +137,7 @@ describe('keys', () => {
     const age = { keyId: 'age', recipients };
     expect(await why(age, { identities: [other, identity] })).toBe('fits');
     expect(await why(age, { identities: [other] })).toMatch(
-      `x.db is encrypted for ${recipients[0]}; give the secret key that belongs to it by --identity-file`,
+      `x.db is encrypted for ${recipients[0]}; pass the matching secret key with --identity-file`,
     );
     expect(await why(age, { key })).toMatch('--identity-file');
     expect(await why({ keyId: 'age', recipients: [] }, { identities: [identity] })).toMatch('--passphrase-file');
@@ -153,17 +153,17 @@ describe('keys', () => {
   });
 
   it('that are none are refused', async () => {
-    expect(() => new AgeEncryption({ recipients: ['age1x'] })).toThrow('"age1x" is no public key of age');
-    expect(() => new AgeEncryption({ recipients: ['ssh-ed25519 AAAA'] })).toThrow('is no public key of age');
-    await expect(DecryptionKeyRing.of({ ...none, identities: ['x'] })).rejects.toThrow('this is no identity of age');
+    expect(() => new AgeEncryption({ recipients: ['age1x'] })).toThrow('"age1x" is not an age public key');
+    expect(() => new AgeEncryption({ recipients: ['ssh-ed25519 AAAA'] })).toThrow('is not an age public key');
+    await expect(DecryptionKeyRing.of({ ...none, identities: ['x'] })).rejects.toThrow('this is not an age identity');
     for (const one of ['AGE-PLUGIN-YUBIKEY-1', '-----BEGIN OPENSSH PRIVATE KEY-----'])
-      await expect(DecryptionKeyRing.of({ ...none, identities: [one] })).rejects.toThrow('keys of SSH and of plugins');
+      await expect(DecryptionKeyRing.of({ ...none, identities: [one] })).rejects.toThrow('SSH and plugin keys');
   });
 
   it('that are secret are not told to anybody', () => {
     for (const secret of [identity, 'correct horse']) {
       const use = (): unknown => new AgeEncryption({ recipients: [secret] });
-      expect(use).toThrow(/a secret key of age was given|one of the recipients is no public key/);
+      expect(use).toThrow(/an age secret key was given|one of the recipients is not an age public key/);
       expect(use).not.toThrow(secret);
     }
   });

@@ -91,7 +91,7 @@ describe('an encrypted file', () => {
       'changed tag': flipped(sealed.length - 1),
     };
     for (const [what, bytes] of Object.entries(wrong))
-      expect(() => all(bytes), what).toThrow('altered, damaged or cut short');
+      expect(() => all(bytes), what).toThrow('altered, or is corrupt or truncated');
   });
 
   it('names the key that it wants', () => {

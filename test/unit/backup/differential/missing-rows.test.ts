@@ -31,7 +31,7 @@ it.each([
   ['lacks revision 3.0', rows([2, 0], [5, 1])],
   ['lacks revision 5.1', rows([3, 0], [5, 0], [5, 2])],
   ['lacks revision 5.1', rows([3, 0])],
-  ['goes further than revision 20', rows([3, 0], [5, 1], [21, 0])],
+  ['extends beyond revision 20', rows([3, 0], [5, 1], [21, 0])],
 ])('the whole backup %s', (why, all) => {
   expect(() => difference?.checkRows(all.pack())).toThrow(`${since.name} ${why}`);
 });
@@ -66,9 +66,9 @@ describe('a file', () => {
 
   it.each([
     ['of a later format', changed(8, 2), 'x was written by a newer version; use a newer tsetcd'],
-    ['that was cut short', head.subarray(0, 100), 'x was altered, damaged or cut short'],
-    ['with another description', changed(16, 0), 'x was altered, damaged or cut short'],
-    ['with a very long one', changed(15, 1), 'x was altered, damaged or cut short'],
+    ['that was cut short', head.subarray(0, 100), 'x was altered, or is corrupt or truncated'],
+    ['with another description', changed(16, 0), 'x was altered, or is corrupt or truncated'],
+    ['with a very long one', changed(15, 1), 'x was altered, or is corrupt or truncated'],
   ])('%s is refused', (_what, bytes, why) => {
     expect(() => DifferentialBackup.in(fileOf(bytes))).toThrow(why);
   });

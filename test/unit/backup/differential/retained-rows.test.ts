@@ -62,6 +62,6 @@ describe('only a whole backup is possible', () => {
 });
 
 it('a list that was cut short is no list', () => {
-  expect(() => new RetainedRowSet().add(Buffer.from([5]))).toThrow('cut short');
-  expect(() => read(Buffer.from('no list'))).toThrow('x cannot be unpacked');
+  expect(() => new RetainedRowSet().add(Buffer.from([5]))).toThrow('truncated');
+  expect(() => read(Buffer.from('no list'))).toThrow('x cannot be decompressed');
 });

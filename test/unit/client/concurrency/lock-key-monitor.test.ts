@@ -54,10 +54,7 @@ it('a deletion is told, and ends the watch', async () => {
   expect(lost.aborted).toBe(false);
   answer({ header: { revision: 12 }, watchId: 0, events: [{ type: 1, kv: { key, modRevision: 12 } }] });
   await settled();
-  expect([String(lost.reason), script.last.cancelled]).toEqual([
-    'LeaseExpiredError: the key of the lock was deleted',
-    true,
-  ]);
+  expect([String(lost.reason), script.last.cancelled]).toEqual(["LeaseExpiredError: the lock's key was deleted", true]);
   expect(getEventListeners(session.signal, 'abort')).toEqual([]);
 });
 
@@ -75,7 +72,7 @@ it('a lock that is given up leaves nothing behind', async () => {
   held.end();
   await settled();
   expect([String(lost.reason), script.last.cancelled, vi.getTimerCount()]).toEqual([
-    'LeaseExpiredError: the lock was given up',
+    'LeaseExpiredError: the lock was released',
     true,
     0,
   ]);
@@ -100,7 +97,7 @@ it('after a compaction the key is looked up, and watched from there on', async (
   // Another key of the same name is not ours.
   script.answers.push({ header: { revision: 40 }, kvs: [{ key, createRevision: 33 }] });
   await compacted();
-  expect(String(lost.reason)).toBe('LeaseExpiredError: the key of the lock was deleted');
+  expect(String(lost.reason)).toBe("LeaseExpiredError: the lock's key was deleted");
 });
 
 it('a key that may not be watched is as good as lost', async () => {
@@ -108,7 +105,7 @@ it('a key that may not be watched is as good as lost', async () => {
   answer({ watchId: 0, canceled: true, cancelReason: 'no' });
   await settled();
   expect([String(lost.reason), script.called]).toEqual([
-    'LeaseExpiredError: the key of the lock can no longer be watched',
+    "LeaseExpiredError: the lock's key can no longer be watched",
     [],
   ]);
 });

@@ -22,16 +22,16 @@ const told = (code: Code, ...causes: string[]): string | undefined => {
 };
 
 it.each([
-  ['connect ECONNREFUSED 127.0.0.1:1', 'nobody listens at h:1'],
-  ['getaddrinfo ENOTFOUND h', 'the name in h:1 is not known to DNS'],
-  ['getaddrinfo EAI_AGAIN h', 'the name in h:1 is not known to DNS'],
+  ['connect ECONNREFUSED 127.0.0.1:1', 'nothing is listening at h:1'],
+  ['getaddrinfo ENOTFOUND h', 'the name in h:1 cannot be resolved'],
+  ['getaddrinfo EAI_AGAIN h', 'the name in h:1 cannot be resolved'],
   ['connect EHOSTUNREACH', 'no route to h:1'],
   ['certificate has expired', 'the certificate of h:1 has expired'],
   ['x509: certificate is valid for a, not b', 'is for another name'],
   ['self-signed certificate', 'is not signed by a known CA: give --cacert'],
   ['unable to verify the first certificate', 'is not signed by a known CA'],
   ['wrong version number', 'h:1 does not speak TLS'],
-  ['tls: certificate required', 'h:1 wants a client certificate'],
+  ['tls: certificate required', 'h:1 requires a client certificate'],
   ['read ECONNRESET', 'closed the connection before speaking HTTP/2'],
   ['Protocol error', 'does not speak HTTP/2'],
   ['connection timed out', 'no answer from h:1 within 3 s'],
@@ -52,7 +52,7 @@ it('of several endpoints, only those are named that refused', () => {
     new CommandError(1, 'x', { cause }),
     new CommandInvocation(inv.program, { spec: clientRootCommand, parents: [] }, several),
   );
-  expect(hint).toBe('nobody listens at 127.0.0.1:2: is the member running, and is this its client port?');
+  expect(hint).toBe('nothing is listening at 127.0.0.1:2: is the member running, and is this its client port?');
 });
 
 it('a learner refuses most calls', () => {
@@ -62,7 +62,7 @@ it('a learner refuses most calls', () => {
 
 it('by the code alone', () => {
   expect(told(Code.DeadlineExceeded)).toContain('no answer from h:1 within 3 s');
-  expect(told(Code.Unimplemented)).toContain('an older version, or not an etcd');
+  expect(told(Code.Unimplemented)).toContain('an older version, or not etcd');
   expect(told(Code.Internal)).toBeUndefined();
 });
 

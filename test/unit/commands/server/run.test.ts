@@ -101,5 +101,5 @@ describe('the exit code', () => {
 it('a member that stops because its disk is full says so', () => {
   const stopped = (code: string): string => fatalStopMessage(new DiskError({ code, op: 'write', path: '/data/wal' }));
   expect(stopped('ENOSPC')).toMatch(/its disk is full. Free some space there/);
-  expect(stopped('EIO')).toMatch(/it cannot go on/);
+  expect(stopped('EIO')).toMatch(/it cannot continue/);
 });

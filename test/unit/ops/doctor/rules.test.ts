@@ -262,11 +262,11 @@ describe('members', () => {
     const one = report({ visits: [visitOf(1), visitOf(2), away(3)], knocks });
     expect([one.verdict, one.spare]).toEqual(['critical', 0]);
     expect(one.findings.map((f) => f.what)).toEqual([
-      '2 of 3 voters are here: with one less nothing can be written',
-      'm3 is away, at 10.0.0.3:2379: nothing listens there',
+      '2 of 3 voters are up: if one more fails, writes stop',
+      'm3 is down, at 10.0.0.3:2379: nothing listens there',
     ]);
     const two = findings({ visits: [visitOf(1), away(2), away(3)], knocks }).map((f) => f.what);
-    expect(two).toContain('1 of 3 voters are here: too few to write');
+    expect(two).toContain('1 of 3 voters are up: too few to write');
     const five = {
       knocks,
       members: membersOf({}, {}, {}, {}, {}),
@@ -333,7 +333,7 @@ describe('members', () => {
     expect([five.verdict, five.spare, five.findings.map((f) => f.what)]).toEqual([
       'critical',
       1,
-      ['m2 is away: no answer'],
+      ['m2 is down: no answer'],
     ]);
   });
 
@@ -360,7 +360,7 @@ describe('members', () => {
   it('without a leader write nothing', () => {
     const visits = [1, 2, 3].map((id) => visitOf(id, {}, { leader: 0n }));
     expect(said({ visits })).toContain(
-      'critical no-leader: no member leads: 3 of 3 voters are here, and nothing can be written',
+      'critical no-leader: no member leads: 3 of 3 voters are up, and nothing can be written',
     );
   });
 
@@ -436,7 +436,7 @@ describe('members', () => {
       visits: [visitOf(1, {}, { leader: 0n }), visitOf(4, {}, { isLearner: true, leader: 1n })],
     });
     expect(leaderless.map((f) => f.id)).toContain('no-leader');
-    expect(leaderless.find((f) => f.id === 'learner')?.remedy).toMatch(/^first see that a member leads/);
+    expect(leaderless.find((f) => f.id === 'learner')?.remedy).toMatch(/^first make sure that there is a leader/);
     const fragmented = { isLearner: true, dbSize: 1e8, dbSizeInUse: 1 };
     const full = findings({
       members: membersOf({}, {}, {}, { isLearner: true }),
@@ -474,7 +474,7 @@ describe('members', () => {
   it('of an even number, or of one name', () => {
     const visits = [1, 2, 3, 4].map((id) => visitOf(id));
     expect(said({ members: membersOf({}, {}, {}, {}), visits })).toEqual([
-      'warning even-voters: 4 voters bear the loss of no more members than 3 would',
+      'warning even-voters: 4 voters tolerate no more failures than 3 would',
     ]);
     expect(said({ members: membersOf({}, {}, { name: 'm1' }) })).toEqual([
       'warning same-name: 2 members have the name m1: 1, 3',
@@ -524,7 +524,7 @@ describe('members', () => {
   it('of a member that was removed while it was cut off', () => {
     const visits = [visitOf(1), visitOf(2, {}, { leader: 0n })];
     expect(said({ members: membersOf({}), visits })).toEqual([
-      'warning cut-off: 10.0.0.2:2379 is no member of the cluster that 10.0.0.1:2379 belongs to, and knows no leader: clients may read old data there',
+      'warning cut-off: 10.0.0.2:2379 is not a member of the cluster that 10.0.0.1:2379 belongs to, and knows no leader: clients may read stale data there',
     ]);
   });
 
@@ -567,7 +567,7 @@ describe('members', () => {
     const [found] = findings({ alarms: [{ memberID: 0n, alarm: 2 }] });
     expect([found?.id, found?.what]).toEqual([
       'corrupt',
-      'the members do not hold the same data, and could not tell whose is wrong',
+      'the members do not hold the same data, and it is unknown which one is wrong',
     ]);
     expect(found?.remedy).not.toContain('remove');
   });
@@ -607,7 +607,7 @@ describe('members', () => {
       { memberID: 0x7bn, alarm: 2 },
     ]) {
       const [first] = findings({ alarms: [other, corrupt] });
-      expect(first?.remedy).toMatch(/^first mend the data/);
+      expect(first?.remedy).toMatch(/^first fix the inconsistent data/);
     }
   });
 
@@ -630,16 +630,16 @@ describe('members', () => {
     expect([found?.id, found?.severity, found?.what, others]).toEqual([
       'corrupt',
       'critical',
-      expect.stringMatching(/^a row is damaged/),
+      expect.stringMatching(/^a record is corrupt/),
       [],
     ]);
     expect(found?.remedy).toMatch(/write it again, or delete it; .*damaged-data.*; then tsetcd alarm disarm/);
     expect(said({ ...alone, alarms: [], isDamaged: true })).toEqual([
-      expect.stringMatching(/^warning damaged-row: a row is damaged/),
+      expect.stringMatching(/^warning damaged-row: a record is corrupt/),
     ]);
     // Too much data to read all of it.
     expect(findings(alone)[0]).toMatchObject({
-      what: expect.stringMatching(/a row is damaged on the disk, or the data differed/) as string,
+      what: expect.stringMatching(/a record is corrupt on the disk, or the data differed/) as string,
     });
   });
 
@@ -652,14 +652,14 @@ describe('members', () => {
 
   it('with the alarm of a member that is gone, as after a restore', () => {
     const [found] = findings({ alarms: [{ memberID: 0x7bn, alarm: 2 }] });
-    expect(found?.what).toContain('the alarm of a member that is not there any more, 7b, is still on');
+    expect(found?.what).toContain('the alarm of a member that has been removed, 7b, is still on');
     expect(found?.remedy).toMatch(/^tsetcd alarm disarm/);
   });
 
   it('where users were defined and nobody is asked', () => {
     expect(said({ authEnabled: false, users: 2 })).toEqual([
-      'warning auth-forgotten: 2 users are defined, but nobody is asked who they are',
-      'warning open-to-all: everybody who reaches the members can read and change all keys: they ask neither for a user nor for a certificate',
+      'warning auth-forgotten: 2 users are defined, but authentication is disabled',
+      'warning open-to-all: everybody who reaches the members can read and change all keys: they require neither a login nor a client certificate',
     ]);
     expect(said({ authEnabled: undefined, users: 2 })).toEqual([]);
     const ownCertificate = { fromMs: nowMs, untilMs: nowMs + 9000 * hourMs };
@@ -683,7 +683,7 @@ it('without a leader nobody can log in, and the metrics still tell', () => {
     });
   const facts = { members: undefined, authEnabled: undefined };
   expect(said({ ...facts, visits: [closed(1, 0), closed(2, 0)] })).toEqual([
-    'critical no-leader: 10.0.0.1:2379, 10.0.0.2:2379: no leader is known there, say the metrics, so that nobody can log in. Either no member leads, and nothing can be written, or the others lead without it',
+    'critical no-leader: 10.0.0.1:2379, 10.0.0.2:2379: the metrics show no leader there, so nobody can log in. Either no member leads, and nothing can be written, or the others lead without it',
   ]);
   expect(report({ ...facts, visits: [closed(1, 0), closed(2, 1)] })).toMatchObject({
     verdict: 'unknown',
@@ -696,15 +696,19 @@ describe('the way there', () => {
     findings({ visits: [...well.visits, visitOf(9, { status: undefined, trouble, ...more })] }).slice();
 
   it.each<readonly [ProbeFailure['kind'], string, string]>([
-    ['unknown-name', 'x', 'mend the name'],
+    ['unknown-name', 'x', 'fix the name'],
     ['refused', 'x', 'start the member there'],
     ['silent', 'x', 'whether the machine is up'],
-    ['needs-tls', 'x', 'call it --endpoints=https://10.0.0.9:2379,'],
-    ['speaks-plain', 'x', 'call it --endpoints=http://10.0.0.9:2379,'],
+    ['needs-tls', 'x', 'use --endpoints=https://10.0.0.9:2379,'],
+    ['speaks-plain', 'x', 'use --endpoints=http://10.0.0.9:2379,'],
     ['certificate', 'x509: signed by unknown authority', '--cacert=FILE'],
     ['certificate', 'certificate has expired', 'a new certificate'],
     ['certificate', 'certificate is not yet valid', 'a new certificate'],
-    ['certificate', 'is valid for a, not b', 'call it by a name that its certificate has, or give it one for 10.0.0.9'],
+    [
+      'certificate',
+      'is valid for a, not b',
+      'use a name that is in its certificate, or give it a certificate for 10.0.0.9',
+    ],
     ['client-certificate', 'x', '--cert=FILE --key=FILE'],
     ['peer-port', 'x', '--listen-client-urls'],
     ['not-etcd', 'x', '--listen-client-urls'],
@@ -738,7 +742,7 @@ describe('the way there', () => {
 
   it('names the port for clients where it is known, and is silent of logins', () => {
     expect(strange({ kind: 'peer-port', text: 'x', instead: 'http://h:2379' })[0]?.remedy).toBe(
-      'call it --endpoints=http://h:2379',
+      'use --endpoints=http://h:2379',
     );
     expect(strange({ kind: 'login', text: 'x' })).toEqual([]);
     const nobody = [visitOf(9, { status: undefined, trouble: { kind: 'refused', text: 'x' } })];
@@ -753,7 +757,9 @@ describe('the way there', () => {
       visitOf(3),
       visitOf(1, { status: undefined, trouble }),
     ];
-    expect(said({ visits })).toEqual(['warning refused: m1 serves, but not where it says, at 10.0.0.1:2379: x']);
+    expect(said({ visits })).toEqual([
+      'warning refused: m1 is running, but not at its advertised URL, 10.0.0.1:2379: x',
+    ]);
   });
 
   it('several members at one URL that leads nowhere are all named', () => {
@@ -766,10 +772,10 @@ describe('the way there', () => {
     }));
     const visits = [visitOf(1), visitOf(9, { status: undefined, trouble, given: false })];
     expect(
-      said({ members: membersOf({}, shared, shared), visits, knocks }).filter((text) => text.includes('is away')),
+      said({ members: membersOf({}, shared, shared), visits, knocks }).filter((text) => text.includes('is down')),
     ).toEqual([
-      'critical refused: m2 is away, at 10.0.0.9:2379: x',
-      'critical refused: m3 is away, at 10.0.0.9:2379: x',
+      'critical refused: m2 is down, at 10.0.0.9:2379: x',
+      'critical refused: m3 is down, at 10.0.0.9:2379: x',
     ]);
   });
 
@@ -798,7 +804,7 @@ describe('the way there', () => {
   it('a refused login, and a peer without an address', () => {
     expect(said({ loginRefused: 'no' })).toEqual(['critical login: the login is refused: no']);
     expect(said({ unknownPeers: [{ member: 2n, url: 'http://gone:2380' }] })).toEqual([
-      'warning unknown-peer: m2 is known to the others as http://gone:2380, a name that has no address here',
+      'warning unknown-peer: m2 is known to the others as http://gone:2380, a name that does not resolve on this machine',
     ]);
   });
 
@@ -817,7 +823,9 @@ describe('the way there', () => {
         visits: [...well.visits, visitOf(1, { ...at, trouble: { kind, text: 'x' } })],
       });
     expect([from('unknown-name'), from('silent')]).toEqual([[], []]);
-    expect(from('refused')).toEqual(['warning refused: m1 serves, but not where it says, at http://inside:2379: x']);
+    expect(from('refused')).toEqual([
+      'warning refused: m1 is running, but not at its advertised URL, http://inside:2379: x',
+    ]);
   });
 
   it('behind a load balancer, a remedy for one member goes to that member', () => {

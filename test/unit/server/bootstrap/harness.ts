@@ -9,8 +9,9 @@ import { parseAuthTokenOptions } from '../../../../src/server/auth/token-options
 import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
-import { type RunningServer, type ServerOptions, startServer } from '../../../../src/server/server.ts';
+import { startServer } from '../../../../src/server/server.ts';
 import { createTokenProvider } from '../../../../src/server/auth/create-token-provider.ts';
+import type { RunningServer, ServerOptions } from '../../../../src/server/server-types.ts';
 
 export const clock = new RealClock();
 

@@ -4,10 +4,11 @@ import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { Client } from '../../../../src/client/index.ts';
 import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';
-import { type RunningServer, startServer } from '../../../../src/server/server.ts';
+import { startServer } from '../../../../src/server/server.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
 import { FakeClock, whileAlive } from '../../../support/fake-clock.ts';
 import { configOf } from './harness.ts';
+import type { RunningServer } from '../../../../src/server/server-types.ts';
 
 /** A disk as overlayfs shows it: directories that came with the image cannot be renamed. */
 export class ImageDisk extends SimDisk {

@@ -8,10 +8,11 @@ import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.t
 import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
 import type { PeerTransport } from '../../../../src/server/consensus/peer-transport.ts';
-import { type RunningServer, startServer } from '../../../../src/server/server.ts';
+import { startServer } from '../../../../src/server/server.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
 import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { hex16 } from '../../../../src/server/wal/format.ts';
+import type { RunningServer } from '../../../../src/server/server-types.ts';
 
 const clock = new RealClock();
 

@@ -349,12 +349,12 @@ describe('a request of the former API', () => {
     ['PUT', '/0/versions'],
   ])('that changed what is gone ends the member, with the reason: %s %s', (method, path) => {
     expect(() => applier.apply(former(method, path), Infinity)).toThrow(
-      `a request of the former API (${method} "${path}")`,
+      `a request of the v2 API (${method} "${path}")`,
     );
     expect(effects).toEqual([]);
   });
 
   it('that is damaged ends it too', () => {
-    expect(() => applier.apply(entryOf(Buffer.of(0x08, 7, 0x12, 9, 0x50)), Infinity)).toThrow('former API');
+    expect(() => applier.apply(entryOf(Buffer.of(0x08, 7, 0x12, 9, 0x50)), Infinity)).toThrow('v2 API');
   });
 });

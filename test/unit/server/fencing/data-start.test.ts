@@ -155,7 +155,7 @@ describe('a member that went on alone, and is started to join its former cluster
     for (const members of [[one], [one, two]]) {
       const warned: string[] = [];
       await start({ members, now: [two, memberOf(3n, 'http://10.0.0.1:2380')], removed: [3n], args, warned });
-      expect(warned).toEqual([expect.stringContaining('have founded the cluster again')]);
+      expect(warned).toEqual([expect.stringContaining('have bootstrapped the cluster again')]);
     }
   });
 

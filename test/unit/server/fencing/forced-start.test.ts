@@ -87,7 +87,7 @@ const rescued: Case = { flags: [], left: all.slice(1) };
 
 it('is refused after a rescue, too, and names the directory that joins them again', async () => {
   await expect(start(rescued)).rejects.toThrow(
-    /^the other members serve, says \S+: this one, which was forced to go on alone .* would end them.* the copy of its data directory that the rescue kept: \/data\.before-rescue,/,
+    /^the other members serve, says \S+: this one, which was forced into a new cluster .* would end them.* the copy of its data directory that the rescue kept: \/data\.before-rescue,/,
   );
   await expect(start({ ...rescued, serving: 'nobody', running: [3n] })).rejects.toThrow(
     'with this one the cluster has a majority',
@@ -106,7 +106,7 @@ it('is refused when the store does not know them any more, or nobody tells their
 it('is refused after a rescue when the others have founded the cluster again, without its data', async () => {
   const now = all.map((m) => ({ ...m, clientUrls: [] }));
   await expect(start({ ...rescued, now })).rejects.toThrow(
-    /have founded the cluster again without this data: .* stop the others first/,
+    /have bootstrapped the cluster again without this data: .* stop the others first/,
   );
 });
 

@@ -40,8 +40,8 @@ it('asks once, however often the row is met, until a copy fits', () => {
   expect(asked.map((a) => a.revision)).toEqual([{ main: 7, sub: 0 }]);
   for (const answer of [undefined, copy, copy, copy, copy]) asked[0]?.each(answer);
   expect(lines).toEqual([
-    'a row is damaged; fetching it from another member',
-    'repaired a damaged row with the copy of another member',
+    'a record is corrupt; fetching it from another member',
+    'repaired a corrupt record with the copy of another member',
   ]);
   while (clock.step());
   expect(asked).toHaveLength(1);
@@ -59,7 +59,7 @@ it('waits as long as nobody answers, and gives up when nobody has the row; a min
   expect([asked.length, rows.fetch(damage(5))]).toEqual([119, false]);
   // Too late: the member may be stopping for it.
   asked[1]?.each(copy);
-  expect(lines.at(-1)).toContain('no other member has the damaged row');
+  expect(lines.at(-1)).toContain('no other member has the corrupt record');
   clock.step();
   expect(rows.fetch(damage(5))).toBe(true);
 });

@@ -37,7 +37,7 @@ function leaveStore(): void {
 
 describe('a file that cannot be read', () => {
   it.each([
-    ['is damaged', () => store(disk, db, Buffer.alloc(16_384, 1))],
+    ['is corrupt', () => store(disk, db, Buffer.alloc(16_384, 1))],
     [
       'is closed to this process',
       () => (disk.fault = (op, path) => (op === 'open' && path === db ? 'EACCES' : undefined)),
@@ -78,7 +78,7 @@ it('a file that does not fit the log is refused, with what can be done where the
   leaveStore();
   await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
     code: 'data-refused',
-    message: `${refused}; to go on with ${db}.store, remove the file`,
+    message: `${refused}; to continue with ${db}.store, remove the file`,
   });
 });
 

@@ -20,7 +20,7 @@ describe('a snapshot that is looked at before it is needed', () => {
 
   it('is refused when it was cut short or altered', async () => {
     const whole = await snapshotOf(sample);
-    await expect(check(whole.subarray(0, -32))).rejects.toThrow('cut short');
+    await expect(check(whole.subarray(0, -32))).rejects.toThrow('truncated');
     await expect(check(whole.subarray(0, -512))).rejects.toThrow('expected sha256');
     const altered = Buffer.from(whole);
     altered[9000] = (altered[9000] as number) ^ 1;

@@ -381,7 +381,7 @@ describe('the log', () => {
     ]);
   });
 
-  it.each(['is missing', 'is damaged'])(
+  it.each(['is missing', 'is corrupt'])(
     'serves, and moves, when an old segment that no start needs %s',
     async (how) => {
       const disk = newDisk();

@@ -266,7 +266,7 @@ describe('restore', () => {
     expect(disk.stat('/out/member/snap/db')).toBeDefined();
     const message = 'data-dir "/out" not empty or could not be read';
     const hint = async (): Promise<unknown> => restoreSnapshot(tool, restoreDefaults).catch((e: unknown) => e);
-    expect(await hint()).toMatchObject({ message, hint: expect.stringContaining('did not come to its end') as string });
+    expect(await hint()).toMatchObject({ message, hint: expect.stringContaining('did not finish') as string });
     disk.unlink('/out/member/incomplete');
     expect(await hint()).toMatchObject({ message, hint: expect.stringContaining('the data of a member') as string });
     disk.rename('/out/member', '/out/lost+found');

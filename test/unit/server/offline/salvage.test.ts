@@ -280,7 +280,7 @@ describe('a salvage', () => {
     damage(disk, (file, rowAt) => file.fill(0, rowAt(201) + 128));
     const { lost, lines } = await salvaged(disk);
     expect(lost[0]).toBe(182);
-    expect(lines).toEqual([expect.stringContaining('the last commit is damaged; the store ends at revision 181')]);
+    expect(lines).toEqual([expect.stringContaining('the last commit is corrupt; the store ends at revision 181')]);
   });
 
   it.each([

@@ -54,8 +54,7 @@ describe('a saved snapshot', () => {
   it.each(['tsetcdDI', 'tsetcdBK'])('beginning with %s: a backup that is no snapshot', async (begin) => {
     const bytes = Buffer.alloc(4096 + 32);
     bytes.write(begin);
-    const why =
-      '/f is a backup that is encrypted or needs the whole one before it; `tsetcd backup fetch` writes it as a snapshot file';
+    const why = '/f is a backup that is encrypted or differential; `tsetcd backup fetch` writes it as a snapshot file';
     expect(() => readSnapshotFileLayout(fileOf(bytes))).toThrow(why);
     await expect(readSnapshotStatus(toolOn(disk), '/f')).rejects.toThrow(why);
   });

@@ -55,7 +55,7 @@ describe('a directory of etcd', () => {
     const before = tree(disk, '/');
     disk.fault = (op, path) => (op === 'write' && path.startsWith('/copy') ? 'ENOSPC' : undefined);
     await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toThrow(
-      /^nothing was changed, since there is no place for a copy of \/e \(write \/copy.*: no space left on device\)\. Free some space/,
+      /^nothing was changed, since there is no space for a copy of \/e \(write \/copy.*: no space left on device\)\. Free some space/,
     );
     disk.fault = () => undefined;
     expect(tree(disk, '/')).toEqual(before);

@@ -66,7 +66,7 @@ it('buckets that no etcd has are not thrown away', async () => {
   file.write('alarn', file.lastIndexOf('alarm'));
   store(disk, db, file);
   await expect(defragDataDir(toolOn(disk), '/e')).rejects.toThrow(
-    'Failed to defragment etcd data[/e] (buckets that no etcd has: alarn)',
+    'Failed to defragment etcd data[/e] (buckets unknown to etcd: alarn)',
   );
   expect(load(disk, db).equals(file)).toBe(true);
 });

@@ -6,7 +6,6 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import type { Snapshot, SnapshotMetadata } from '../../../../src/raft/types.ts';
 import type { DataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
 import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts';
-import type { ServerOptions } from '../../../../src/server/server.ts';
 import { CurrentStore, type StoreConsumers } from '../../../../src/server/start/current-store.ts';
 import type { Backend, BucketName } from '../../../../src/store/backend.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';
@@ -14,6 +13,7 @@ import { clock, configOf } from '../bootstrap/harness.ts';
 import { sample, store as write, load } from '../offline/harness.ts';
 import { fileOf } from '../../store/bbolt/harness.ts';
 import { until } from '../../../support/wait.mjs';
+import type { ServerOptions } from '../../../../src/server/server-types.ts';
 
 const snapDir = 'data/member/snap';
 const paths: DataDirPaths = {

@@ -4,10 +4,10 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { isPlaceholderPath } from '../../../../src/server/bootstrap/database-placeholder.ts';
 import { PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
-import type { ServerOptions } from '../../../../src/server/server.ts';
 import { prepareDataDir } from '../../../../src/server/start/open-data-dir.ts';
 import type { CleanupStack } from '../../../../src/server/start/cleanup-stack.ts';
 import { clock, configOf, startOn } from '../bootstrap/harness.ts';
+import type { ServerOptions } from '../../../../src/server/server-types.ts';
 
 const urls = new PeerUrlComparer(clock, () => Promise.resolve(undefined));
 const runtime = { name: 'node', os: 'linux', arch: 'amd64', cpus: 1, argv: [] };

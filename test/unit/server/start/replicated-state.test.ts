@@ -11,7 +11,6 @@ import { parseAuthTokenOptions } from '../../../../src/server/auth/token-options
 import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
 import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
 import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts';
-import type { ServerOptions } from '../../../../src/server/server.ts';
 import { CurrentStore } from '../../../../src/server/start/current-store.ts';
 import { openReplicatedState, type ReplicatedState } from '../../../../src/server/start/replicated-state.ts';
 import type { CleanupStack } from '../../../../src/server/start/cleanup-stack.ts';
@@ -20,6 +19,7 @@ import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { configOf } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { RowRepairPendingError } from '../../../../src/server/mvcc/errors.ts';
+import type { ServerOptions } from '../../../../src/server/server-types.ts';
 
 const undo: CleanupStack = [];
 afterEach(async () => {

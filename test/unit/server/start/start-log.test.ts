@@ -1,9 +1,9 @@
 // What a member says of itself when it starts. Tools read these fields, and none may have a secret.
 import { describe, expect, it } from 'vitest';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
-import type { ServerOptions } from '../../../../src/server/server.ts';
 import { logBackendQuota, logMemberServing, logServerStart } from '../../../../src/server/start/start-log.ts';
 import { configOf, keptLog } from '../bootstrap/harness.ts';
+import type { ServerOptions } from '../../../../src/server/server-types.ts';
 
 const runtime = { name: 'node', os: 'linux', arch: 'amd64', cpus: 4, argv: [] };
 

@@ -279,7 +279,7 @@ describe('a walk over records', () => {
       expect(() => offsetsOf(other, 0, other.end + 60, false)).toThrow(`offset ${other.end}`);
     }
     const last = rows.at(-1)!.offset;
-    expect(() => offsetsOf(file, last, last + 11, false)).toThrow('record cut short');
+    expect(() => offsetsOf(file, last, last + 11, false)).toThrow('record truncated');
     const shortest = Buffer.alloc(12);
     writeRecordHeader(shortest, 0, 12, 9);
     file.file.write(shortest, file.end);

@@ -78,12 +78,12 @@ describe('a segment whose last record is damaged', () => {
     expect([segments().length > 2, warnings]).toEqual([true, []]);
     patch(segments()[1] as string, (b) => void (b[b.length - 5] = 0x77));
     expect(reopened()).toEqual(expected);
-    expect(warnings).toEqual(['a log segment had no readable trailer; its rows were counted anew']);
+    expect(warnings).toEqual(['a log segment had no readable trailer; its rows were recounted']);
   });
 
   it('is refused when rows are missing as well', () => {
     patch(segments()[1] as string, (b) => b.subarray(0, 5000));
-    expect(() => open(disk, clock)).toThrow('segment cut short');
+    expect(() => open(disk, clock)).toThrow('segment truncated');
   });
 
   it('and whose successor says that it ends elsewhere, is refused', () => {

@@ -148,7 +148,7 @@ describe('nothing is left open', () => {
       }
       const names = disk.list(dir);
       for (let i = 0; i < 2; i++)
-        expect(() => open(disk, clock)).toThrow(/missing|cut short|without a trailer|no revision log/);
+        expect(() => open(disk, clock)).toThrow(/missing|truncated|without a trailer|no revision log/);
       expect([disk.held, disk.list(dir)]).toEqual([[], names]);
     },
   );

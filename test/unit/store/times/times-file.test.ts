@@ -94,7 +94,7 @@ it('of a damaged file the times before the damage are known, and none is wrong',
     // A later version is another test.
     if (at !== 12) check(flipped);
   }
-  expect(new Set(place.warnings)).toEqual(new Set(['the times of revisions are damaged; some are unknown']));
+  expect(new Set(place.warnings)).toEqual(new Set(['the times of revisions are corrupt; some are unknown']));
 });
 
 it('reads the file that a member left in format 1', () => {

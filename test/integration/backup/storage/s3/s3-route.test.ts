@@ -107,7 +107,7 @@ describe('a proxy', () => {
     for (const own of ['https://localhost:9', 'https://127.0.0.2', 'https://[::1]:9'])
       expect(of(own, env), own).toBeUndefined();
     expect(() => of('https://x.example', { HTTPS_PROXY: 'socks5://s:1' })).toThrow(
-      'https_proxy is no URL of an HTTP proxy',
+      'https_proxy is not a valid HTTP proxy URL',
     );
   });
 

@@ -28,8 +28,8 @@ describe('where a bucket is', () => {
     expect(urlOf('s3://bkt', '', env)).toBe('http://b:2/bkt');
     expect(urlOf('s3://bkt', '', { AWS_ENDPOINT_URL: 'http://a:1/' })).toBe('http://a:1/bkt');
     expect(urlOf('s3://my_backups', 'http://c')).toBe('http://c/my_backups');
-    expect(() => urlOf('s3://bkt', 'c:9000')).toThrow('is no URL');
-    expect(() => urlOf('s3://bkt', 'https://id:secret@c')).toThrow(/^the S3 endpoint https:\/\/c is no URL/);
+    expect(() => urlOf('s3://bkt', 'c:9000')).toThrow('is not a valid');
+    expect(() => urlOf('s3://bkt', 'https://id:secret@c')).toThrow(/^the S3 endpoint https:\/\/c is not a valid/);
   });
 
   it('at the one that the profile names, in the order of other programs', () => {
@@ -66,7 +66,7 @@ describe('where a bucket is', () => {
       ['endpoint_url = http://a:1\n', {}, 'line 1 of'],
       ['[default]\nregion = r\n  endpoint_url = http://a:1\n', {}, 'indented further than region'],
       ['', { AWS_CONFIG_FILE: tmp.dir }, 'cannot be read'],
-      ['', { AWS_REGION: 'a.example/' }, 'is no region'],
+      ['', { AWS_REGION: 'a.example/' }, 'is not a valid region'],
     ];
     for (const [config, env, text] of wrong) {
       writeFileSync(files.AWS_CONFIG_FILE, config);

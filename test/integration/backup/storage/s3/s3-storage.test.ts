@@ -97,7 +97,7 @@ describe('small files', () => {
     await b.write('etcd-1', Buffer.alloc(64 * 1024));
     expect(await b.read('etcd-1')).toHaveLength(64 * 1024);
     await b.write('etcd-1', Buffer.alloc(64 * 1024 + 1));
-    expect(await failure(b.read('etcd-1'))).toBe('etcd-1 is too large for an entry of the catalogue');
+    expect(await failure(b.read('etcd-1'))).toBe('etcd-1 is too large to be a backup manifest');
   });
 });
 
@@ -187,12 +187,12 @@ describe('what the service says', () => {
     [
       'another address',
       { status: 301, headers: { location: 'https://s3.example.com/bkt/a' } },
-      `${place}, a: status 301; it sends to https://s3.example.com: is that the endpoint?`,
+      `${place}, a: status 301; it redirects to https://s3.example.com: is that the endpoint?`,
     ],
     [
       'a limit before the service',
       { status: 413 },
-      `${place}, a: status 413; the service, or a proxy before it, has to take requests of 16 MiB`,
+      `${place}, a: status 413; the service, or a proxy in front of it, must accept requests of 16 MiB`,
     ],
     [
       'the same region',
@@ -284,7 +284,7 @@ describe('names', () => {
     const page = { status: 200, body: '<!DOCTYPE html><html><body>Console</body></html>' };
     for (const answer of [page, { status: 200 }, { status: 200, body: '{}' }]) {
       service.instead = () => answer;
-      expect(await failure(bucket().list())).toContain(`what answers for ${place} does not speak S3`);
+      expect(await failure(bucket().list())).toContain(`the service of ${place} does not speak S3`);
     }
   });
 
@@ -296,7 +296,7 @@ describe('names', () => {
             body: '<ListBucketResult><Contents><Key>deep er/etcd-1.run</Key><Size>1</Size></Contents></ListBucketResult>',
           }
         : undefined;
-    expect(await failure(bucket().list())).toContain('does not say when a file was written');
+    expect(await failure(bucket().list())).toContain('does not report modification times');
   });
 });
 
@@ -387,7 +387,7 @@ describe('errors that pass', () => {
 
   it('a file in an archive is none of them, and the way out is told', async () => {
     service.instead = () => ({ status: 403, body: errorOf('InvalidObjectState') });
-    expect(await failure(bucket().read('a'))).toMatch(/InvalidObjectState; it lies in an archive: .*restore-object/);
+    expect(await failure(bucket().read('a'))).toMatch(/InvalidObjectState; it is in archive storage: .*restore-object/);
     expect(service.asked).toHaveLength(1);
   });
 });

@@ -124,7 +124,7 @@ describe('the member goes on', () => {
     [
       'no new segment',
       'ENOSPC',
-      'the last log segment goes on: the next one cannot be made',
+      'continuing in the last log segment: the next one cannot be created',
       (op, path, isNew) => op === 'open' && path.endsWith('-0000.seg') && isNew(),
     ],
     ['nothing is removed', 'EIO', 'a log segment that was replaced is still there', (op) => op === 'unlink'],

@@ -1,0 +1,135 @@
+/** What `startServer` takes and returns. The steps in `start/` need these types, too. */
+import type { FencingTransport } from './fencing/evidence.ts';
+import type { LoneMemberGuard } from './fencing/lone-member-guard.ts';
+import type { PeerFence } from './fencing/peer-fence.ts';
+import type { RemoteClusterSource } from './membership/remote-cluster.ts';
+import type { Clock } from '../base/clock.ts';
+import type { Disk } from '../base/disk.ts';
+import type { Log } from '../base/log.ts';
+import type { Random } from '../base/random.ts';
+import type { RaftMachine } from '../raft/machine.ts';
+import type { GrpcHandlerTable } from '../wire/call.ts';
+import type { InProcessChannel } from '../wire/in-process.ts';
+import type { JsRuntimeMetrics } from '../base/runtime-metrics.ts';
+import type { PasswordHasher } from './auth/password-hasher.ts';
+import type { TokenProvider } from './auth/token-provider.ts';
+import type { HostResolver } from './bootstrap/url-comparer.ts';
+import type { ServerConfig } from './config/config.ts';
+import type { Member } from './consensus/member.ts';
+import type { PeerTransport } from './consensus/peer-transport.ts';
+import type { ProcessMetricsSource, ServerMetrics } from './observe/server-metrics.ts';
+import type { RevisionTimes } from './times/revision-times.ts';
+import type { BackendOptions } from '../store/backend.ts';
+
+export interface ServerOptions {
+  readonly config: ServerConfig;
+  readonly disk: Disk;
+  readonly clock: Clock;
+  /** The time by which leases expire, if tests move it; default: `clock`. */
+  readonly leaseClock?: Pick<Clock, 'mono'> | undefined;
+  readonly random: Random;
+  readonly log: Log;
+  readonly hasher: PasswordHasher;
+  /** Created from `config.authToken`. */
+  readonly tokens: TokenProvider;
+  readonly runtime: {
+    readonly name: string;
+    readonly os: string;
+    readonly arch: string;
+    readonly cpus: number;
+    readonly argv: readonly string[];
+  };
+  readonly figures?: ProcessMetricsSource | undefined;
+  readonly runtimeFigures?: JsRuntimeMetrics | undefined;
+  /** Additional values for `/debug/vars`. */
+  readonly debugVars?: (() => Readonly<Record<string, unknown>>) | undefined;
+  /** Reads and changes the log level at run time. */
+  readonly logLevel?: { level(): string; setLevel(level: string): boolean } | undefined;
+  /** Receives the lines of the audit log, if `config.audit` is set. */
+  readonly auditSink?: { write(line: string): void } | undefined;
+  /** False for a member that is only called inside the process. */
+  readonly listen: boolean;
+  /** The connection to other members, instead of the peer ports. A single member that does not listen needs none. */
+  readonly transport?: PeerTransport | undefined;
+  /** With `transport`: how fencing queries the peers. Their messages must then go through `RunningServer.fence`. */
+  readonly fencingTransport?: FencingTransport | undefined;
+  /** With `transport`: how a joining member queries the cluster. */
+  readonly remote?: RemoteClusterSource | undefined;
+  /** Looks up hosts in peer URLs; default: the hosts file and DNS. */
+  readonly resolveHost?: HostResolver | undefined;
+  /** Smaller sizes for simulations, so that a little data already has the effects of much. */
+  readonly sizes?: StorageSizes | undefined;
+  /**
+   * Builds a store's directory from a bbolt file outside the event loop. Without it, this is done
+   * on the event loop, in slices.
+   */
+  readonly buildStore?: ((from: string, to: string) => Promise<void>) | undefined;
+  /**
+   * Builds the missing index of a store outside the event loop. Without it, the store is opened
+   * first, which blocks the event loop for as long as the index takes.
+   */
+  readonly buildIndex?: ((dir: string, log: Log) => Promise<void>) | undefined;
+  /** Called at intervals during a long start, to show that the member is not stuck. */
+  readonly onLongStart?: (() => void) | undefined;
+  /**
+   * After a normal stop, leaves `member/snap/db` as a bbolt file, so that etcd and its tools can
+   * continue with it.
+   */
+  readonly databaseFile?: boolean | undefined;
+  /**
+   * Whether to convert a directory that etcd has created, as a newer etcd does with an older one's:
+   * set when the program was called as `etcd`. Otherwise such a directory is refused.
+   */
+  readonly upgradesEtcd?: boolean | undefined;
+  /**
+   * Called when the member is assembled and begins to talk to others. It serves clients only when
+   * `startServer` resolves.
+   */
+  readonly onBuilt?: ((server: RunningServer) => void) | undefined;
+  /**
+   * Called when the member cannot continue: its disk failed, or it was removed from the cluster. It
+   * acknowledges nothing afterwards; the caller must end the process or the embedded member.
+   */
+  readonly onFatal: (error: Error) => void;
+}
+
+export interface StorageSizes {
+  readonly walSegmentBytes: number;
+  readonly store: Pick<BackendOptions, 'segmentBytes' | 'cacheBytes' | 'checkpointBytes' | 'indexRunBytes'>;
+  /** Number of applied entries after which raft's log in memory is shortened. */
+  readonly logCutEntries: number;
+  /**
+   * Maximum number of bytes of entries in one raft message; a larger entry gets a message of its
+   * own.
+   */
+  readonly raftMessageBytes: number;
+  /** See `ReadyLoopOptions.prefersLog`. */
+  readonly prefersLog?: boolean | undefined;
+  /** See `mvccStoreDefaults.hashedKeysMax`; overrides the feature gate. */
+  readonly hashedKeysMax?: number | undefined;
+}
+
+export interface RunningServer {
+  readonly member: Member;
+  /** For observers, and for test clusters, which speed up elections. */
+  readonly raft: RaftMachine;
+  /** For a transport that was passed in. */
+  readonly fence: (PeerFence & Pick<LoneMemberGuard, 'refuses'>) | undefined;
+  readonly table: GrpcHandlerTable;
+  readonly metrics: ServerMetrics;
+  readonly times: RevisionTimes;
+  /** URLs with the actual ports. */
+  readonly clientUrls: readonly string[];
+  readonly peerUrls: readonly string[];
+  readonly metricsUrls: readonly string[];
+  /** Opens a channel to this member inside the process. `address`: where its caller comes from. */
+  channel(address?: string): InProcessChannel;
+  /** Breaks the connections of the clients on its ports. */
+  dropConnections(): void;
+  /**
+   * Empties caches; call this while the member is idle.
+   * @returns the number of bytes that a collection will free
+   */
+  releaseMemory(): Promise<number>;
+  stop(): Promise<void>;
+}
