@@ -1,11 +1,10 @@
 /**
- * The interface of the revision log and its index, through which mvcc and the other replicated
- * state use the disk.
+ * The interface of the revision log and its index, through which mvcc and the other replicated state access the disk. A
+ * "row" is one stored revision of a key: a record of etcd's `key` bucket.
  *
- * Only one event loop writes. All changes of a raft entry happen in one turn, or in several turns
- * that `openEntry` joins, followed by `setConsistentIndex`. A commit (every 100 ms or 10,000 rows,
- * outside the event loop) makes everything up to the end of an entry durable in one record (rule
- * D-4). Reads see uncommitted changes at once.
+ * Only one event loop writes. All changes of a raft entry happen in one event loop turn, or in several turns joined by
+ * `openEntry`, followed by `setConsistentIndex`. A commit (every 100 ms or 10,000 rows, off the event loop) makes
+ * everything up to the end of an entry durable in one record (rule D-4). Reads see uncommitted changes immediately.
  */
 import type { RangeRowCollector } from './range-row-collector.ts';
 import type { VersionList } from './version-list.ts';
@@ -38,8 +37,8 @@ export interface Revision {
 export interface StoredVersion extends Revision {
   readonly tombstone: boolean;
   /**
-   * Where the row is stored; only the backend can interpret it. Valid in the turn in which it was
-   * looked up, and longer only if no compaction can remove the row.
+   * The row's storage location; opaque outside the backend. Valid in the event loop turn in which it was looked up, and
+   * afterwards only if no compaction can remove the row.
    */
   readonly position: number;
 }
@@ -75,35 +74,31 @@ export interface KeyRange {
 }
 
 /**
- * Iterates over the versions visible at one revision, in the order of keys. If the index changes
- * between two calls, the cursor searches its place again.
+ * Iterates in key order over the versions visible at one revision. If the index changes between two calls, the cursor
+ * seeks to its position again.
  */
 export interface VersionCursor {
   /** Returns false at the end, or when it pauses. */
   next(): boolean;
-  /**
-   * Whether the last call ended because it paused, not because of the end. See
-   * `VersionCursorOptions.pauses`.
-   */
+  /** Whether the last call paused instead of reaching the end. See `VersionCursorOptions.pauses`. */
   readonly isPaused?: boolean;
-  /** The key with which `next` continues after it has paused. */
+  /** The key at which `next` resumes after a pause. */
   readonly pausedAt?: Uint8Array | undefined;
-  /** A view that is valid until the next call. */
+  /** A buffer view that is valid until the next call. */
   readonly key: Uint8Array;
   readonly version: StoredVersion;
   /**
-   * Replaces the list's content by the next versions: as many as fit, but at most `max`. Fewer only
-   * at the end, or when it pauses. Afterwards, `key` is that of the last version, except at the end;
-   * `version` is not set.
+   * Replaces the list's content with the next versions: as many as fit, up to `max`. Yields fewer only at the end or on
+   * a pause. Afterwards `key` is the last version's key, except at the end; `version` is not set.
    */
   fill(list: VersionList, max: number): void;
 }
 
 export interface VersionCursorOptions {
   /**
-   * Allows a call to pause. Millions of keys in sequence may be deleted, or younger than the
-   * revision, and passing over them takes seconds. With this option, a call that has passed over a
-   * thousand ends and sets `isPaused`; the caller continues later.
+   * Allows a call to pause. Millions of consecutive keys may be deleted or newer than the revision, and skipping them
+   * takes seconds. With this option, a call that has skipped a thousand keys returns and sets `isPaused`; the caller
+   * resumes later.
    */
   readonly pauses?: boolean;
 }
@@ -125,10 +120,7 @@ export interface RowSize {
   bytes: number;
 }
 
-/**
- * Reads rows in the order of revisions; the caller decides when to pause. Segment files in use are
- * kept until `close`.
- */
+/** Reads rows in revision order; the caller decides when to pause. Segment files in use are kept until `close`. */
 export interface RowScan {
   /**
    * Returns the next row; undefined at the end. Reads ahead in blocks. A corrupt row throws
@@ -141,8 +133,7 @@ export interface RowScan {
    */
   measure?(into: RowSize): boolean;
   /**
-   * Whether the last call returned no row because it paused, not because of the end. See
-   * `RowScanOptions.pauses`.
+   * Whether the last call returned no row because it paused instead of reaching the end. See `RowScanOptions.pauses`.
    */
   readonly isPaused?: boolean;
   close(): void;
@@ -150,27 +141,25 @@ export interface RowScan {
 
 export interface RowScanOptions {
   /**
-   * Allows `next` to pause. A compaction may leave millions of dead rows in sequence, and skipping
-   * them takes seconds. With this option, a call that has skipped some thousands, or a megabyte,
-   * returns undefined and sets `isPaused`; the caller continues later.
+   * Allows `next` to pause. A compaction may leave millions of consecutive dead rows, and skipping them takes seconds.
+   * With this option, a call that has skipped a few thousand rows, or a megabyte, returns undefined and sets
+   * `isPaused`; the caller resumes later.
    */
   readonly pauses?: boolean;
   /**
-   * Called for each damaged record, in order; the scan then continues with the next intact one.
-   * Without this option, `next` throws `StoreCorruptError` at a damaged row, even when it is called
-   * again.
+   * Called for each corrupt record, in order; the scan then continues with the next intact one. Without this option,
+   * `next` throws `StoreCorruptError` at a corrupt row, and again on every later call.
    */
   readonly onCorrupt?: (error: StoreCorruptError) => void;
 }
 
 export type RevisionVisitor = (main: number, sub: number) => void;
 
-/** Lists revisions of rows, in no order, without reading the rows. */
+/** Lists the revisions of rows, unordered, without reading the rows. */
 export interface OldRevisionScan {
   /**
-   * Passes the next ones to `take`: about a millisecond of work. The list is of no use after
-   * `expired`: it was held for too long; or `failed`: the index cannot be read, or has a row that the
-   * compaction should have removed.
+   * Passes the next revisions to `take`: about a millisecond of work. The scan is unusable after `expired` (it was held
+   * for too long) or `failed` (the index is unreadable, or has a row that the compaction should have removed).
    */
   next(take: RevisionVisitor): Promise<'more' | 'end' | 'expired' | 'failed'>;
   release(): void;
@@ -189,7 +178,7 @@ export interface RowToAppend extends Revision {
 }
 
 export interface Backend {
-  /** The position in the raft log up to which entries are applied to this content. */
+  /** The index of the last raft entry applied to this store. */
   readonly consistentIndex: number;
   readonly consistentTerm: number;
   readonly confState: ConfState | undefined;
@@ -211,8 +200,9 @@ export interface Backend {
    */
   visible(key: Uint8Array, rev: number): StoredVersion | undefined;
   /**
-   * Adds the versions with `main` ≤ `rev` to `found`, tombstones too. Looks at `max` versions from a
-   * place on; undefined = the first. @returns the place at which to continue; undefined at the end
+   * Adds the versions with `main` ≤ `rev` to `found`, including tombstones. Examines `max` versions, starting at the
+   * given position (undefined = the beginning).
+   * @returns the position at which to continue; undefined at the end
    */
   versionsUpTo(
     rev: number,
@@ -224,19 +214,17 @@ export interface Backend {
   /** The number of keys that are visible at the newest revision. O(log n). */
   countLatest(range: KeyRange): number;
   /**
-   * The row of a version: `mvccpb.KeyValue` bytes, not to be changed. @throws StoreCorruptError when its
-   * checksum is wrong (rule F-8).
+   * The row of a version: `mvccpb.KeyValue` bytes, which must not be modified.
+   * @throws StoreCorruptError on a checksum mismatch (rule F-8)
    */
   read(version: StoredVersion): Uint8Array;
   /**
-   * Appends the rows of a list's versions to an answer, beginning with number `from`. Stops when
-   * `bytesMax` are exceeded.
-   * @returns the number of the first version that was not read
+   * Appends the rows of the listed versions to a response, starting at list index `from`. Stops once `bytesMax` is
+   * exceeded.
+   * @returns the index of the first version that was not read
    */
   gather(list: VersionList, from: number, into: RangeRowCollector, bytesMax: number): number;
-  /**
-   * The size in an answer of the rows in a list, beginning with number `from`. Does not read them.
-   */
+  /** The encoded response size of the listed rows, starting at list index `from`. Does not read the rows. */
   measure(list: VersionList, from: number): number;
   /**
    * Appends a row; revisions must increase. `kv` is kept, not copied. `lease` (0n = none) is the
@@ -252,11 +240,8 @@ export interface Backend {
   leaseKeys(lease: bigint, max?: number, from?: Uint8Array): Uint8Array[];
   leaseOf(key: Uint8Array): bigint;
 
-  // Rows in the order of revisions, without dead ones.
-  /**
-   * Reads the rows with `from` ≤ main < `to` as they are now; later calls of `kill` do not affect
-   * this scan.
-   */
+  // Live rows in revision order.
+  /** Reads the rows with `from` ≤ main < `to` as of now; later calls to `kill` do not affect this scan. */
   scan(from: number, to: number, options?: RowScanOptions): RowScan;
   /**
    * Removes an old version from the index, and marks its row as dead. Not allowed for a key's
@@ -264,8 +249,8 @@ export interface Backend {
    */
   kill(key: Uint8Array, revision: Revision): void;
   /**
-   * The rows below the revision of a finished compaction, as of the turn in which this resolves or a
-   * little earlier. Undefined if they cannot be listed this way now.
+   * Lists the rows below the revision of a finished compaction, as of the event loop turn in which the promise resolves
+   * or slightly earlier. Undefined if this way of listing them is currently unavailable.
    */
   oldRows?(below: number): Promise<OldRevisionScan | undefined>;
 
@@ -274,9 +259,8 @@ export interface Backend {
   put(bucket: BucketName, key: Uint8Array, value: Uint8Array): void;
   delete(bucket: BucketName, key: Uint8Array): void;
   /**
-   * Passes up to `max` values of a bucket to `show`, in the order of keys, beginning with `from`.
-   * Some may be passed twice.
-   * @returns the key with which to continue; undefined at the end
+   * Passes up to `max` values of a bucket to `show`, in key order, starting at `from`. Some may be passed twice.
+   * @returns the key at which to continue; undefined at the end
    */
   eachValue(
     bucket: Exclude<BucketName, 'meta'>,
@@ -288,8 +272,8 @@ export interface Backend {
 
   // Durability.
   /**
-   * Call this at the end of each turn that leaves an entry unfinished. Until `setConsistentIndex`,
-   * there is no commit (rule D-4), and new views do not contain the entry's rows.
+   * Call this at the end of each event loop turn that leaves a raft entry partly applied. Until `setConsistentIndex`,
+   * there is no commit (rule D-4), and new views exclude the entry's rows.
    */
   openEntry(): void;
   /**
@@ -301,19 +285,18 @@ export interface Backend {
   /** Commits all changes made so far, and calls `done` when they are durable. */
   commit(done: () => void): void;
   /**
-   * Whether too many bytes wait for the disk. Then apply no further entry until `onCaughtUp` calls
-   * back. Never true within an entry, nor because the disk is full, so that a compaction can still
-   * be applied.
+   * Backpressure: whether too many bytes are waiting to be written. If so, apply no further entry until `onCaughtUp`
+   * calls back. Never true within an entry, nor because the disk is full, so that a compaction can still be applied.
    */
   readonly isBehind: boolean;
   /**
-   * Whether much waits for the disk. Then background work that changes the store should pause, so
-   * that apply never has to wait.
+   * Whether the write backlog is large. If so, background work that changes the store should pause, so that apply never
+   * has to wait.
    */
   readonly isBusy: boolean;
   /**
-   * Calls `callback` once, in a later turn, when the store has caught up. Also when it was closed
-   * or has failed, so that no caller waits forever.
+   * Calls `callback` once, asynchronously, when the store has caught up. Also calls it if the store is closed or fails,
+   * so that no caller waits forever.
    */
   onCaughtUp(callback: () => void): void;
 
@@ -323,20 +306,19 @@ export interface Backend {
    */
   view(): BackendView;
   /**
-   * The files of the store as of the next commit. Calls `fixed` in the turn that decides what this
-   * commit contains, with its position in the raft log, so that the caller can read what else
-   * belongs to it.
+   * The store's files as of the next commit. Calls `fixed` with that commit's raft index and term in the event loop
+   * turn that fixes its content, so that the caller can capture other state of the same moment.
    * @throws StoreClosedError, DiskError
    */
   files?(fixed: (index: number, term: number) => void): Promise<StoreFiles>;
   /**
-   * Rewrites every segment file that has dead rows, in slices, while the store is in use. Resolves
-   * when the space is free.
+   * Rewrites every segment file that has dead rows, incrementally, while the store is in use. Resolves when the space
+   * has been freed.
    */
   defragment(): Promise<void>;
   /**
-   * The size that etcd's Status would report for this content: ten buckets in bbolt pages, at the
-   * highest level since the last defragmentation.
+   * The size that etcd's Status would report for this content: ten buckets in bbolt pages, at the high-water mark since
+   * the last defragmentation.
    */
   readonly sizeBytes: number;
   /** Number of open scans and views. */
@@ -354,8 +336,8 @@ export interface BackendView {
   readonly consistentTerm: number;
   readonly confState: ConfState | undefined;
   /**
-   * Reads the rows of the view, those of revision `from` and later. With `lent`, a row's value is
-   * valid only until the next call, which avoids an allocation for each row.
+   * Reads the view's rows, starting at revision `from`. With `lent`, a row's value is valid only until the next call,
+   * which avoids an allocation per row.
    */
   rows(options?: RowScanOptions & { readonly lent?: boolean; readonly from?: number }): RowScan;
   readonly rowCount: number;
@@ -365,9 +347,9 @@ export interface BackendView {
    */
   entries(bucket: BucketName): [Uint8Array, Uint8Array][];
   /**
-   * Like `entries`, in slices, for buckets that may be large: entries from the key `from` on, until
-   * their size reaches `bytesMax`. `next` is the key with which to continue; undefined at the end.
-   * A slice may be empty before the end.
+   * Paginated `entries`, for buckets that may be large: returns entries starting at the key `from` until their size
+   * reaches `bytesMax`. `next` is the key at which to continue; undefined at the end. A page may be empty before the
+   * end.
    */
   entriesFrom?(
     bucket: BucketName,
@@ -386,16 +368,16 @@ export interface FileSizeAndCrc {
 /** One of the files that a store consists of. */
 export interface StoreFile {
   readonly name: string;
-  /** Its size, up to one percent less. */
+  /** Approximate file size; up to one percent too low. */
   readonly bytesAbout: number;
   /**
-   * Layout of the index, if the file belongs to it. Those who do not know the layout leave all files
-   * of the index out, and build their own.
+   * The index layout version, if this is an index file. A receiver that does not know the layout skips all index files
+   * and builds its own index.
    */
   readonly indexLayout?: number;
   /**
-   * Set this after reading the whole file, so that it can be recognised later. Ignored for the last
-   * file, which still grows, and for the index.
+   * Set this after reading the whole file, so that the file can be recognised later. Ignored for the last segment file,
+   * which is still growing, and for index files.
    */
   sum: FileSizeAndCrc | undefined;
   /**
@@ -403,7 +385,7 @@ export interface StoreFile {
    * @throws StoreClosedError, DiskError
    */
   open(): { readonly file: DiskFile; readonly bytes: number };
-  /** Call this when the file is no longer needed, if that is before the others. */
+  /** Releases this file early, if it is no longer needed while the others still are. */
   release?(): void;
 }
 
@@ -421,9 +403,7 @@ export interface StoreFiles {
   release(): void;
 }
 
-/**
- * Builds a backend directory from rows and bucket entries: restore, migration, a received snapshot.
- */
+/** Builds a backend directory from rows and bucket entries, for a restore, a migration or a received snapshot. */
 export interface BackendBuilder {
   /** Adds a row; call this in the order of revisions. */
   addRow(row: RevisionRow): void;
@@ -433,14 +413,14 @@ export interface BackendBuilder {
 }
 
 /**
- * An entry in the bucket `meta`, written with the first damaged row. It distinguishes a CORRUPT
- * alarm for damaged rows of a single member from one for members that differ. etcd ignores it.
+ * A key in the `meta` bucket, written when the first corrupt row is found. It distinguishes a CORRUPT alarm for one
+ * member's corrupt rows from an alarm for members that have diverged. etcd ignores it.
  */
 export const corruptRowsMetaKey = 'tsetcdDamagedRows';
 
 /**
- * The store was closed during a read, usually because a snapshot from the leader replaced it. No
- * data is damaged; read from the current store instead.
+ * The store was closed during a read, usually because a snapshot from the leader replaced it. No data is corrupt; read
+ * from the current store instead.
  */
 export class StoreClosedError extends Error {
   readonly code = 'store-closed';
@@ -456,12 +436,12 @@ export class StoreCorruptError extends Error {
   readonly path: string;
   readonly offset: number;
   readonly what: string;
-  /** Revision and key of the damaged row, if they are known or still readable. */
+  /** Revision and key of the corrupt row, if they are known or still readable. */
   readonly revision: Revision | undefined;
   readonly key: Uint8Array | undefined;
-  /** Bytes of the damaged record, if the index knows them. */
+  /** Size of the corrupt record in bytes, if the index has it. */
   readonly size: number | undefined;
-  /** Bytes of the corrupt range, if it may hold other records than the named row; Infinity if its end is lost. */
+  /** Length of the corrupt range, if it may hold records besides the named row; Infinity if its end is lost. */
   readonly lostBytes: number | undefined;
 
   constructor(options: {
@@ -487,7 +467,7 @@ export class StoreCorruptError extends Error {
 export interface BackendOptions {
   /** Time after which changes are committed; etcd's --backend-batch-interval. */
   readonly batchIntervalMs: number;
-  /** Changes after which a commit starts at once; etcd's --backend-batch-limit. */
+  /** Number of changes that triggers an immediate commit; etcd's --backend-batch-limit. */
   readonly batchOps: number;
   /** Size at which a log segment is closed. */
   readonly segmentBytes: number;
@@ -498,7 +478,7 @@ export interface BackendOptions {
   /** Log bytes after which the index is checkpointed, so that a restart reads little. */
   readonly checkpointBytes: number;
   /**
-   * Size at which the youngest key tree of the index becomes a run. For tests: by default the index
+   * Size at which the newest key tree of the index becomes a run (see `index/run.ts`). For tests: by default the index
    * has runs only when it is much larger than its cache.
    */
   readonly indexRunBytes?: number;

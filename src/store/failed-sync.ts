@@ -1,46 +1,41 @@
 /**
  * Handles a failed sync across a restart.
  *
- * When the system cannot write a page, it reports that once, to the sync that waits for it, and
- * then treats the page as clean. A restarted process reads the page from memory, syncs the file
- * without an error, and acknowledges writes that are not on the disk. The next power failure loses
- * them (rule F-1 after a restart).
+ * When the kernel cannot write a page, it reports the error once, to the sync that waits for it, and then marks the
+ * page clean. A restarted process reads the page from the page cache, syncs the file without an error, and acknowledges
+ * writes that are not on disk. The next power failure loses them (rule F-1 after a restart).
  *
- * Therefore the WAL and the store leave a mark in their directory before the member stops. A start
- * that finds the mark copies all files that may not be on the disk, syncs and renames the copies,
- * and only then removes the mark:
+ * The WAL and the store therefore leave a marker file in their directory before the member stops. If startup finds the
+ * marker, it copies all files that may not be on disk, syncs and renames the copies, and only then removes the marker:
  *
- *   sync fails ─▶ markFailedSync ─▶ the process ends ─▶ next start: failedSyncSeen? ─▶ writeAnew … ─▶ clearFailedSync
+ *   sync fails ─▶ writeFailedSyncMarker ─▶ the process exits
+ *   next start: hasFailedSyncMarker? ─▶ rewriteFileDurably … ─▶ clearFailedSyncMarker
  *
- * If the disk has no space for a copy, the same bytes are written over themselves, so that the
- * member can start and free space by a compaction.
+ * If there is no space for a copy, the file is rewritten in place with the same bytes, so that the member can start and
+ * free space by compacting.
  *
- * The mark needs no sync and no name of a machine or boot: a process that sees the failed pages in
- * memory sees the mark there, too. After a power failure, on another machine or in a copy, reads
- * return what is on the disk, and a leftover mark only costs a needless copy. A disk that accepts
- * no new file (read-only after the error) does not let a member start either, until it is mounted
- * again, which drops the failed pages.
+ * The marker needs no sync and no machine or boot id: a process that sees the failed pages in the page cache sees the
+ * marker there, too. After a power failure, on another machine or in a copy, reads return what is on disk, and a stale
+ * marker only costs a needless copy. A disk that accepts no new file (read-only after the error) also prevents the
+ * member from starting until it is remounted, which drops the failed pages.
  */
 import { utf8Bytes } from '../base/bytes.ts';
 import { DiskError, type Disk, type DiskFile } from '../base/disk.ts';
 import type { Log } from '../base/log.ts';
 import { copyFileBytes, parentDirPath, tryUnlink } from './files.ts';
 
-/** File name of the mark. */
+/** Name of the marker file. */
 export const failedSyncMarkerName = 'failed-sync';
 
 /**
- * Whether `error` means that a sync failed or may have failed (a broken disk thread). After other
- * errors memory and disk agree.
+ * Whether `error` means that a sync failed or may have failed (a broken disk thread). After other errors, the page
+ * cache and the disk are consistent.
  */
 export function isFailedSyncError(error: unknown): error is DiskError {
   return error instanceof DiskError && (error.op === 'sync' || error.op === 'syncDir' || error.op === 'thread');
 }
 
-/**
- * Leaves the mark in `dir` if `error` is a failed sync. Call it before the member stops. Never
- * throws.
- */
+/** Creates the marker file in `dir` if `error` is a failed sync. Call it before the member stops. Never throws. */
 export function writeFailedSyncMarker(
   place: { readonly disk: Disk; readonly dir: string; readonly log: Log },
   error: unknown,
@@ -50,7 +45,7 @@ export function writeFailedSyncMarker(
   const path = `${dir}/${failedSyncMarkerName}`;
   let marked = false;
   try {
-    // An empty file is enough, for which a full disk still has space.
+    // An empty file is enough, and can be created even on a full disk.
     const file = disk.open(path, { write: true, create: true });
     marked = true;
     try {
@@ -78,7 +73,7 @@ export function hasFailedSyncMarker(disk: Disk, dir: string): boolean {
   return disk.stat(`${dir}/${failedSyncMarkerName}`) !== undefined;
 }
 
-/** Removes the mark durably, after all files of `dir` were written again. @throws DiskError */
+/** Removes the marker durably. Call it after all files in `dir` were rewritten. @throws DiskError */
 export function clearFailedSyncMarker(disk: Disk, dir: string): void {
   disk.unlink(`${dir}/${failedSyncMarkerName}`);
   disk.syncDir(dir);
@@ -96,15 +91,13 @@ export interface PossiblyUnsyncedFile {
 }
 
 /**
- * Makes a file durable whose pages may not be on the disk. It is replaced by a copy, which occupies
- * other blocks, and is written and synced before it gets the name. If the disk has no space for a
- * copy, the same bytes are written over themselves, so that the system treats the pages as changed.
- * Synchronous, since only the start calls it.
+ * Makes a file durable whose pages may not be on disk. It is replaced by a copy in other disk blocks, which is written
+ * and synced before the rename. If there is no space for a copy, the file is rewritten in place with the same bytes, so
+ * that the kernel marks the pages dirty. Synchronous, since it only runs at startup.
  *
  * @param from  the open file. Closed if another one is returned; possibly closed if this throws
- * @returns the file to use. A new one is open for writing and locked, and its `path` is still the
- * temporary name
- * @throws DiskError when neither can be synced
+ * @returns the file to use. A new one is open for writing and locked, and its `path` is still the temporary name
+ * @throws DiskError when neither the copy nor the original can be synced
  */
 export function rewriteFileDurably(
   place: { readonly disk: Disk; readonly log: Log },
@@ -121,7 +114,7 @@ export function rewriteFileDurably(
     rewriteInPlace(disk, from, to);
     return from;
   }
-  // Windows does not replace an open file.
+  // Windows cannot replace an open file.
   from.close();
   try {
     disk.rename(to.temporary, to.path);
@@ -157,8 +150,8 @@ function rewriteInPlace(disk: Disk, from: DiskFile, to: PossiblyUnsyncedFile): v
   // `from` may be open only for reading, so open the file again.
   const file = disk.open(to.path, { write: true });
   try {
-    // The zeros after the content may also be only in memory. Cut them off and extend the file
-    // again, which takes no space.
+    // The zeros after the content may also exist only in the page cache. Truncate them and extend the file again, which
+    // takes no space.
     file.truncate(to.bytes);
     file.truncate(to.length);
     copyFileBytes(from, file, to.bytes);

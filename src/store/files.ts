@@ -4,8 +4,8 @@ import { utf8Text } from '../base/bytes.ts';
 import { DiskError, type Disk, type DiskFile, type DiskOp } from '../base/disk.ts';
 
 /**
- * Bytes of a large file between two syncs: some 20 ms of work for a disk. During one sync of the whole
- * file, the write-ahead log would wait for 0.1 s or more, and clients with it.
+ * Bytes of a large file written between two syncs: about 20 ms of disk work. A single sync of the whole file would
+ * stall the write-ahead log, and so the clients, for 0.1 s or more.
  */
 export const syncEveryBytes = 8 * 1024 * 1024;
 
@@ -84,15 +84,15 @@ export function lengthWithoutTrailingZeros(file: DiskFile): number {
   }
 }
 
-/** Hands a job to a disk thread; returns false when it is closed. */
+/** Submits a job to a disk thread; returns false if the thread is closed. */
 export type SubmitDiskJob = (ops: readonly DiskOp[], done: (error: DiskError | undefined) => void) => boolean;
 
 export interface BackgroundRemovalOptions {
   readonly disk: Disk;
   readonly dir: string;
   /**
-   * Another name, in the same parent, that the directory gets at once. A failure or a crash may
-   * leave something there.
+   * A name in the same parent directory, to which the directory is renamed immediately. A failure or a crash may leave
+   * files there.
    */
   readonly aside: string;
   readonly submit: SubmitDiskJob;
@@ -100,8 +100,8 @@ export interface BackgroundRemovalOptions {
 }
 
 /**
- * Removes a directory of large files, if it exists. A thread frees their blocks, which takes
- * milliseconds each.
+ * Removes a directory of large files, if it exists. A disk thread frees their blocks, which takes milliseconds per
+ * file.
  */
 export function removeDirInBackground({
   disk,

@@ -37,7 +37,7 @@ export class KeyRangeSet {
     if (start >= end) return;
     const starts = this.#starts;
     const ends = this.#ends;
-    // The ranges from `first` to `last` touch the new one.
+    // The ranges from `first` to `last` overlap or adjoin the new one.
     const first = lowerBound(ends, start);
     let last = first;
     while (last < starts.length && (starts[last] as string) <= end) last++;
@@ -57,10 +57,7 @@ export class KeyRangeSet {
     return this.endAt(key) !== undefined;
   }
 
-  /**
-   * Whether one of the merged ranges contains all of `[start, end)`. A range without keys counts as
-   * its start.
-   */
+  /** Whether one of the merged ranges contains all of `[start, end)`. An empty range is treated as its start key. */
   covers(start: string, end: string): boolean {
     const held = this.endAt(start);
     return held !== undefined && end <= held;

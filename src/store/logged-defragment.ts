@@ -1,11 +1,11 @@
-/** Defragments the store, and logs it like etcd: at a start, or for a request. */
+/** Defragments the store, at startup or on request, and logs it as etcd does. */
 import type { Clock } from '../base/clock.ts';
 import { formatDuration } from '../base/duration.ts';
 import { humanBytes } from '../base/text/human-bytes.ts';
 import type { Log, LogFields } from '../base/log.ts';
 import type { Backend } from './backend.ts';
 
-/** @param path  the store's folder, for the log */
+/** @param path  the store's directory, for log messages */
 export async function defragmentWithLogging(
   backend: Backend,
   { log, clock, path }: { readonly log: Log; readonly clock: Clock; readonly path: string },
@@ -23,8 +23,8 @@ export async function defragmentWithLogging(
 }
 
 /**
- * The size of the store as log fields. @param between  fields to insert between the total size and
- * the size in use
+ * The size of the store as log fields.
+ * @param between  fields to insert between the total size and the size in use
  */
 export function databaseSizeLogFields(
   backend: Pick<Backend, 'sizeBytes' | 'sizeInUseBytes'>,

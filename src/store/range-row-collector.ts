@@ -1,33 +1,33 @@
 /**
- * Collects the rows of an answer in the encoding in which they are sent: each is field 2 of a
- * RangeResponse (tag, length, `mvccpb.KeyValue`).
+ * Collects the rows of a response in their wire encoding: each is field 2 of a RangeResponse (tag, length,
+ * `mvccpb.KeyValue`).
  */
 
 /**
- * Size of the first part. Each further one is four times as large, up to the second number. A
- * larger row gets a part of its own.
+ * Size of the first buffer. Each further one is four times as large, up to `partBytesMax`. A larger row gets a buffer
+ * of its own.
  */
 const firstPartBytes = 8 * 1024;
 const partBytesMax = 128 * 1024;
 /** Largest size of a row's tag and length. */
 const frameBytes = 6;
 
-/** The size of a row with `n` bytes in an answer. */
+/** The encoded size, in a response, of a row of `n` bytes. */
 export function framedRowBytes(n: number): number {
   return n + (n < 128 ? 2 : n < 16384 ? 3 : n < 2097152 ? 4 : n < 268435456 ? 5 : 6);
 }
 
 export class RangeRowCollector {
   count = 0;
-  /** Total size of the collected rows in the answer. */
+  /** Total encoded size of the collected rows. */
   bytes = 0;
   #full: Uint8Array[] = [];
   #part: Buffer = Buffer.alloc(0);
-  /** Number of bytes in the current part that `take` has returned, and that were written. */
+  /** Offsets in the current part: the end of the bytes that `take` has returned, and the end of those written. */
   #taken = 0;
   #used = 0;
   #nextPartBytes = firstPartBytes;
-  /** Size of the last row in the answer. */
+  /** Encoded size of the last row. */
   #lastBytes = 0;
 
   /** Copies the row `from[start, end)`. */
@@ -76,7 +76,7 @@ export class RangeRowCollector {
       left -= here;
       const before = left === 0 ? undefined : this.#full.pop();
       if (before === undefined) return;
-      // The part is complete, so reduce it to its content.
+      // The part is complete, so trim it to its content.
       this.#part = Buffer.from(before.buffer, before.byteOffset, before.length);
       this.#taken = 0;
       this.#used = before.length;

@@ -8,10 +8,7 @@ export const versionBatchMax = 256;
 export class VersionList {
   readonly main = new Float64Array(versionBatchMax);
   readonly sub = new Uint32Array(versionBatchMax);
-  /**
-   * The position of the row, which only the backend can interpret. Valid as long as
-   * `Version.position`.
-   */
+  /** The row's storage location; opaque outside the backend. Valid as long as `StoredVersion.position`. */
   readonly segment = new Uint32Array(versionBatchMax);
   readonly position = new Uint32Array(versionBatchMax);
   /** Size of the stored record; the backend knows which part of it is the row. */

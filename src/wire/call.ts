@@ -1,10 +1,10 @@
 /**
- * A gRPC call as its handler uses it, independent of the binding. It uses callbacks on purpose: a
- * put or a get must not create a promise or a closure besides the call object itself.
+ * A gRPC call as its handler sees it, independent of the binding (the transport that carries it). It uses callbacks on
+ * purpose: a put or a get must not create a promise or a closure besides the call object itself.
  *
- * A binding guarantees: `onCancel` runs at most once, and never after the call was answered. After
- * `reply`, `fail` or `end`, nothing else is sent; later calls are ignored. The binding enforces the
- * `deadline`: it cancels the call and answers DeadlineExceeded.
+ * A binding guarantees: `onCancel` runs at most once, and never after the response was sent. After `reply`, `fail` or
+ * `end`, nothing else is sent; later calls are ignored. The binding enforces the `deadline`: it cancels the call and
+ * responds with DeadlineExceeded.
  */
 import type { MethodDef } from '../api/gen/methods.ts';
 import type { Status } from '../api/status.ts';
@@ -25,15 +25,13 @@ export interface CallPeerInfo {
   readonly commonName: string | undefined;
   /** True for calls from the JSON gateway: there, a certificate's name does not identify a user. */
   readonly viaGateway: boolean;
-  /** The name that `commonName` would have, for a call from the JSON gateway: only for logs. */
+  /** The client certificate's common name on a call from the JSON gateway; for logging only. */
   readonly holder?: string | undefined;
-  /**
-   * The server's own end of the connection, in the form of `address`; absent where there is none.
-   */
+  /** The server's end of the connection, in the same format as `address`; absent without a connection. */
   readonly local?: string;
   /** Distinguishes the clients of a unix socket, which have no address. */
   readonly connection?: number | undefined;
-  /** Set when a service of this member makes the call itself: the method that its client called. */
+  /** Set on an internal call made by one of this member's services: the method that the service's client called. */
   readonly within?: MethodDef | undefined;
   /** With `within`: the user who made the client's call, whose token may have expired since. */
   readonly user?: string | undefined;
@@ -50,20 +48,20 @@ interface CallBase {
   readonly span?: CallSpan | undefined;
   /** The user, once the caller is authenticated. */
   user?: string | undefined;
-  /** Set by the handler. Called when the call ends without its answer: the client went away, the deadline passed, or the handler threw. */
+  /**
+   * Set by the handler. Called when the call ends without a response: the client cancelled or disconnected, the
+   * deadline passed, or the handler threw.
+   */
   onCancel: (() => void) | undefined;
   /** Ends the call with a status that is not OK. */
   fail(status: Status): void;
 }
 
-/** The load that the client of one connection causes. */
+/** The load caused by one client connection. */
 export interface ConnectionLoad {
-  /** Large reads of its calls: handlers limit them. */
+  /** Number of large reads in progress on this connection; handlers limit it. */
   largeReads: number;
-  /**
-   * The answers of this connection have reached their memory limit, so no further large read
-   * begins.
-   */
+  /** True if this connection's responses have reached their memory limit, so no further large read starts. */
   readonly isFull?: boolean;
 }
 
@@ -75,8 +73,8 @@ export interface UnaryCall<Req = unknown, Res = unknown> extends CallBase {
   readonly requestBytes: Uint8Array;
   readonly request: Req;
   /**
-   * True while so much output waits on the client's connection that a large answer should wait,
-   * too. Never true without a connection.
+   * True while so much output is queued on the client's connection that a large response should wait. Never true
+   * without a connection.
    */
   readonly congested?: boolean;
   /**
@@ -91,21 +89,21 @@ export interface UnaryCall<Req = unknown, Res = unknown> extends CallBase {
    */
   replyEncoded(parts: readonly Uint8Array[]): void;
   /**
-   * Begins an answer that is too large to hold in memory: announces its size in bytes. `replyPart`
-   * then sends it, and the call ends with the last byte; before that, `fail` aborts it. Returns
-   * false when the answer is too large, which ends the call.
+   * Starts a response that is too large to hold in memory by announcing its size in bytes. `replyPart` then sends it,
+   * and the call ends with the last byte; until then, `fail` aborts it. Returns false if the response is too large to
+   * send, which ends the call.
    */
   replyBegin(bytes: number): boolean;
   /**
-   * Sends some of the announced bytes. Returns false when the caller should wait for `onDrain`;
-   * these parts are sent all the same.
+   * Sends some of the announced bytes. Returns false when the caller should wait for `onDrain`; these parts are still
+   * sent.
    */
   replyPart(parts: readonly Uint8Array[]): boolean;
   /** Called when the output has drained, after `replyPart` returned false. */
   onDrain?: (() => void) | undefined;
-  /** A place for the handler's own state, so that it needs no closure. */
+  /** Holds the handler's own state, so that it needs no closure. */
   state: unknown;
-  /** Number of rows, for the log of slow calls. */
+  /** Number of rows, for the slow request log. */
   rows?: number;
   rowsInAll?: number;
   agreedMs?: number | undefined;
@@ -124,15 +122,12 @@ export interface StreamCall<Req = unknown, Res = unknown> extends CallBase {
    * returned false.
    */
   onDrain: (() => void) | undefined;
-  /**
-   * Sends one message. Returns false when the caller should wait for `onDrain`; this message is
-   * sent all the same.
-   */
+  /** Sends one message. Returns false when the caller should wait for `onDrain`; this message is still sent. */
   send(response: Res): boolean;
   sendEncoded(parts: readonly Uint8Array[]): boolean;
   /** Bytes that wait to be handed to the socket. */
   readonly bufferedBytes: number;
-  /** Whether these bytes wait only for the connection: the client would take more on this stream. */
+  /** Whether the buffered bytes are blocked only by the connection: the client would accept more on this stream. */
   readonly waitsForConnection?: boolean;
   /** Shared by all calls of one connection; undefined without a connection. */
   readonly connectionLoad?: ConnectionLoad | undefined;
@@ -146,7 +141,7 @@ export interface StreamCall<Req = unknown, Res = unknown> extends CallBase {
 export type UnaryHandler<Req = never, Res = never> = (call: UnaryCall<Req, Res>) => void;
 export type StreamHandler<Req = never, Res = never> = (call: StreamCall<Req, Res>) => void;
 
-/** Whether the answers of a method are short: always, never, or for some requests. */
+/** Whether a method's responses are short: always, never, or depending on the request. */
 export type ShortResponseRule<Req = never> = boolean | ((request: Req) => boolean);
 
 /** The handlers of a server, by gRPC path. Calls to other paths are answered with Unimplemented. */
@@ -158,8 +153,8 @@ export class GrpcHandlerTable {
   readonly streams = new Map<string, { method: MethodDef; handler: StreamHandler<unknown, unknown> }>();
 
   /**
-   * `short`: the answers are never much larger than the requests, so they need not wait while much
-   * output is pending; or tells this of a request.
+   * `short`: the responses are never much larger than the requests, so they need not wait while the connection is
+   * congested. A function decides this per request.
    */
   addUnary<Req, Res>(
     method: MethodDef<Req, Res>,
@@ -182,7 +177,7 @@ export class GrpcHandlerTable {
   }
 }
 
-/** Methods without a stream of requests that may wait for other clients. */
+/** Methods without a request stream that may block waiting for other clients. */
 const longLivedPaths: ReadonlySet<string> = new Set([
   '/v3lockpb.Lock/Lock',
   '/v3electionpb.Election/Campaign',

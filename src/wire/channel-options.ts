@@ -11,9 +11,9 @@ export interface ChannelTarget {
   readonly unix: boolean;
 }
 
-/** Certificates as PEM: the trusted authorities, and the client's own certificate. */
+/** Certificates as PEM: the trusted CAs, and the client's own certificate. */
 export interface TlsMaterial {
-  /** Default: the system's authorities. */
+  /** Default: the system CAs. */
   readonly ca?: Uint8Array | undefined;
   /** Certificate and key; give both or neither. */
   readonly cert?: Uint8Array | undefined;
@@ -31,7 +31,7 @@ export interface ChannelTls extends TlsMaterial {
   readonly serverName?: string | undefined;
 }
 
-/** Replaces the certificates by the current ones. If these cannot be read, keeps the first ones. */
+/** Reloads the certificates. If they cannot be read, keeps the initial ones. */
 export function reloadChannelTls(tls: ChannelTls | undefined): ChannelTls | undefined {
   try {
     return tls?.renew === undefined ? tls : { ...tls, ...tls.renew() };
@@ -55,9 +55,9 @@ export interface ChannelOptions {
    */
   readonly failFast?: boolean | undefined;
   /**
-   * Processes what arrives at intervals of up to this many ms. A stream of many small messages then
-   * costs much less CPU time, and each answer may arrive this much later. Default: at once. Only
-   * `connectHttp2` knows it.
+   * Batches incoming data, processing it at intervals of up to this many ms. A stream of many small messages then costs
+   * much less CPU time, but each response may be delayed by this much. Default: no batching. Only `connectHttp2`
+   * supports it.
    */
   readonly gatherMs?: number | undefined;
   readonly sendBytesMax: number;
@@ -65,10 +65,9 @@ export interface ChannelOptions {
 }
 
 /**
- * Shortest interval between pings, whatever the caller asks for; grpc-go has the same limit, and so
- * has etcdctl with `--keepalive-time=2s`. Servers close the connection of a client that pings too
- * often (etcd: more than every 5 s) during a quiet call, such as a watch, a lock or a long
- * defragmentation.
+ * Minimum ping interval, whatever the caller asks for; grpc-go has the same limit, and so does etcdctl with
+ * `--keepalive-time=2s`. Servers close the connection of a client that pings too often (etcd: more than every 5 s)
+ * during a quiet call, such as a watch, a lock or a long defragmentation.
  */
 const keepaliveMinMs = 10_000;
 /** The longest time that Node's timers accept. */
@@ -127,7 +126,7 @@ export function sendTooLargeStatus(bytes: number, bytesMax: number): Status {
   return { code: Code.ResourceExhausted, message: `trying to send message larger than max (${bytes} vs. ${bytesMax})` };
 }
 
-/** An answer without the message that a unary call needs. */
+/** A unary call's response contained no message. */
 export const missingResponseStatus: Status = {
   code: Code.Internal,
   message: 'cardinality violation: received no response message',

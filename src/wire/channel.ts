@@ -1,4 +1,4 @@
-/** A connection to one endpoint as the client library uses it, independent of the binding. */
+/** A connection to one endpoint as the client library sees it, independent of the transport. */
 import type { MethodDef } from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import type { Status } from '../api/status.ts';
@@ -10,8 +10,8 @@ export interface CallOptions {
   /** Timeout in milliseconds; without it, the call has none. */
   readonly timeoutMs?: number | undefined;
   /**
-   * Aborts the call: it rejects with an error whose cause is the signal's reason. A write may
-   * already have been done.
+   * Aborts the call: it rejects with an error whose cause is the signal's reason. A write may already have been
+   * applied.
    */
   readonly signal?: AbortSignal | undefined;
 }
@@ -22,8 +22,8 @@ export interface Channel {
   /** Whether a call would find an open connection. */
   readonly ready: boolean;
   /**
-   * Bytes that have come from the server over the open connection. While they increase, the server
-   * is there: answers to other calls and to pings may only wait behind a large one.
+   * Bytes received from the server on the open connection. While this increases, the server is alive: responses to
+   * other calls and to pings may just be queued behind a large response.
    */
   readonly bytesRead?: number | undefined;
   /**
@@ -32,9 +32,8 @@ export interface Channel {
    */
   connect(): Promise<void>;
   /**
-   * Resolves with the answer; rejects with an `RpcError` (api/status.ts). Waits for a connection
-   * until the call's timeout. If none can be opened within the channel's `connectTimeoutMs`, the
-   * error is Unavailable with `unsent` set.
+   * Resolves with the response; rejects with an `RpcError` (api/status.ts). Waits for a connection until the call's
+   * timeout. If none can be opened within the channel's `connectTimeoutMs`, the error is Unavailable with `unsent` set.
    */
   unary<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res>;
   /** Opens a stream. For server streaming, send one message and call `halfClose`. */

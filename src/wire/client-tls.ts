@@ -1,7 +1,6 @@
 /**
- * Verifies a server's certificate as Go programs do: signed by the given or the system's
- * authorities, any of which may be an intermediate one, and valid for the name by its alternative
- * names.
+ * Verifies a server's certificate as Go programs do: it must be signed by one of the given CAs or the system CAs, any
+ * of which may be an intermediate CA, and one of its subject alternative names must match.
  */
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -37,14 +36,14 @@ export class ReloadingClientTls {
   }
 
   /**
-   * The current certificates. If they cannot be used, the previous ones.
+   * The current certificates, or the previous ones if the current ones are unusable.
    * @throws Node's error when there are no previous ones
    */
   current(): ClientTlsContext {
     try {
       return this.#contextFor({ ...this.#tls, ...this.#tls?.renew?.() });
     } catch (error) {
-      // Another program may be writing the files: the new certificate is there, its key not yet.
+      // Another program may be rotating the files, and have written the new certificate but not yet its key.
       if (this.#tls?.renew === undefined) throw error;
       return this.#last ?? this.#contextFor(this.#tls);
     }
@@ -66,8 +65,8 @@ function isSamePem(a: Uint8Array | undefined, b: Uint8Array | undefined): boolea
 }
 
 /**
- * The last context without a client certificate. To parse the system's authorities takes 40 ms, and
- * `doctor` opens a dozen connections: on a busy machine their timeouts would pass meanwhile.
+ * The last context without a client certificate. Parsing the system CAs takes 40 ms, and `doctor` opens a dozen
+ * connections, which would time out meanwhile on a busy machine.
  */
 let cachedAnonymousContext:
   (Pick<SecureContextOptions, 'ca' | 'ciphers'> & { readonly context: SecureContext }) | undefined;
@@ -94,7 +93,7 @@ export class ClientTlsContext {
    */
   constructor(tls: ChannelTls | undefined, more: Pick<SecureContextOptions, 'ciphers'> = {}) {
     const pem = (b: Uint8Array | undefined): Buffer | undefined => (b === undefined ? undefined : asBuffer(b));
-    // Without verification, the system's authorities need not be read.
+    // Without verification, the system CAs need not be loaded.
     const unverified = tls?.insecureSkipVerify === true;
     this.#ca = tls?.ca !== undefined ? asBuffer(tls.ca).toString('latin1') : unverified ? undefined : loadSystemCAs();
     const options: SecureContextOptions & { allowPartialTrustChain: boolean } = {
@@ -111,8 +110,8 @@ export class ClientTlsContext {
   }
 
   /**
-   * Checks the certificate after the handshake, for which Node was told to accept any. Returns the
-   * reason for a refusal in Go's words, or undefined when the server is trusted.
+   * Verifies the certificate after the handshake, in which Node was configured to accept any. Returns the reason for
+   * rejection in Go's wording, or undefined if the server is trusted.
    */
   fault(socket: TLSSocket, name: string): string | undefined {
     const certificate = socket.getPeerX509Certificate();

@@ -4,7 +4,7 @@ import { get as httpsGet } from 'node:https';
 import { asBuffer } from '../base/bytes.ts';
 import { reloadChannelTls, type ChannelTls } from './channel-options.ts';
 
-/** Longest wait for an answer, ms. */
+/** Response timeout, ms. */
 const timeoutMs = 10_000;
 
 export function httpGetText(url: string, tls: ChannelTls | undefined): Promise<string> {

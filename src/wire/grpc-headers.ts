@@ -58,9 +58,7 @@ export function formatGrpcTimeout(ms: number): string {
   return seconds < 1e8 ? `${seconds}S` : `${Math.min(Math.ceil(seconds / 3600), 99_999_999)}H`;
 }
 
-/**
- * The gRPC status for an HTTP answer that is not gRPC. Source: gRPC's http-grpc-status-mapping.md.
- */
+/** The gRPC status for a non-gRPC HTTP response. Source: gRPC's http-grpc-status-mapping.md. */
 export function httpStatusToGrpcCode(status: number): Code {
   switch (status) {
     case 400:

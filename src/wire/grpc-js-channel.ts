@@ -54,12 +54,12 @@ export function connectGrpcJs(target: ChannelTarget, options: ChannelOptions): C
 }
 
 /**
- * Bytes that a server may send in advance, per call and in all. With Node's default of 64 KiB, a
- * distant server would wait for the client after each 64 KiB. With much more, the answer to a ping
- * would wait behind them for too long over a slow link, and grpc-js would close the connection.
+ * The flow-control window, per call and per connection. With Node's default of 64 KiB, a distant server would stall
+ * after each 64 KiB. With a much larger window, a ping ack could queue behind data for too long on a slow link, and
+ * grpc-js would close the connection.
  */
 const windowBytes = 1_048_576;
-/** First and longest pause before a lost connection is tried again, ms. */
+/** Initial and maximum reconnect backoff, ms. */
 const backoffMinMs = 50;
 const backoffMaxMs = 3_000;
 /**
@@ -96,7 +96,7 @@ class GrpcJsChannel implements Channel {
         'grpc.initial_reconnect_backoff_ms': backoffMinMs,
         'grpc.min_reconnect_backoff_ms': backoffMinMs,
         'grpc.max_reconnect_backoff_ms': backoffMaxMs,
-        // The client library decides on retries; it never repeats a write that may have been done.
+        // The client library decides on retries; it never repeats a write that may have been applied.
         'grpc.enable_retries': 0,
         'grpc.use_local_subchannel_pool': 1,
         'grpc.service_config_disable_resolution': 1,
@@ -354,7 +354,7 @@ class GrpcJsStream<Req, Res> implements ClientStream<Req, Res> {
     if (this.#halfClosed) call.end();
   }
 
-  /** Ends the stream in a later turn, so that its owner can set `onEnd` first. */
+  /** Ends the stream asynchronously, so that its owner can set `onEnd` first. */
   failSoon(status: Status): void {
     queueMicrotask(() => this.#finish(status));
   }
@@ -383,7 +383,7 @@ class GrpcJsStream<Req, Res> implements ClientStream<Req, Res> {
     else cancelCall(this.#call);
   }
 
-  /** The channel closes. */
+  /** Called when the channel closes. */
   closed(): void {
     this.cancel();
   }
@@ -417,8 +417,8 @@ function cancelCall(call: { cancel(): void }): void {
 }
 
 /**
- * Uses proxies as etcd's client does: by `https_proxy` and `no_proxy`, not by `http_proxy`, and
- * never for this machine. grpc-js would fall back to `http_proxy`.
+ * Selects a proxy as etcd's client does: by `https_proxy` and `no_proxy`, not by `http_proxy`, and never for localhost.
+ * grpc-js would fall back to `http_proxy`.
  */
 function mayUseProxy(target: ChannelTarget): boolean {
   if (target.unix || (process.env['grpc_proxy'] ?? process.env['https_proxy'] ?? '') === '') return false;
@@ -426,8 +426,8 @@ function mayUseProxy(target: ChannelTarget): boolean {
 }
 
 /**
- * The server name to send, when grpc-js would choose a wrong one: an IP address is not allowed
- * there, and Node prints a warning.
+ * The TLS server name (SNI) to send when grpc-js would choose an invalid one: SNI does not allow an IP address, and
+ * Node prints a warning.
  */
 function chooseServerName(target: ChannelTarget, tls: ChannelTls | undefined): string | undefined {
   if (!target.secure) return undefined;
@@ -435,9 +435,7 @@ function chooseServerName(target: ChannelTarget, tls: ChannelTls | undefined): s
   return !target.unix && isIP(splitTcpAddress(target.address).host) !== 0 ? 'localhost' : undefined;
 }
 
-/**
- * The sockets of a channel. grpc-js forgets sockets that connect just while its client is closed.
- */
+/** Tracks a channel's sockets, because grpc-js leaks sockets that connect while its client is closing. */
 class Connections {
   readonly #sockets = new Set<Socket>();
   #closed = false;
@@ -536,7 +534,7 @@ function createChannelCredentials(
   );
 }
 
-/** @throws RpcError for a name or value that no header can hold */
+/** @throws RpcError for a name or value that is not valid in a header */
 function toGrpcJsMetadata(options: CallOptions): Metadata {
   const metadata = new Metadata();
   for (const [name, value] of Object.entries(options.metadata ?? {})) {
@@ -582,7 +580,7 @@ const resetMessages: Readonly<Record<string, Http2ErrorCode>> = {
   'Protocol not secure enough': Http2ErrorCode.inadequateSecurity,
 };
 
-/** The system's or TLS's own error text inside grpc-js's. */
+/** Extracts the underlying OS or TLS error text from a grpc-js error. */
 function extractErrorReason(details: string): string {
   if (details.startsWith('Name resolution failed')) return 'no such host';
   return /Last error: (?:Error: )?(.*?)(?: \(\d{4}-.*)?(?:\. Resolution note|$)/m.exec(details)?.[1] ?? '';
@@ -594,7 +592,7 @@ const brokenText = 'triggered by internal client error';
 
 const lostStatus: Status = { code: Code.Unavailable, message: 'error reading from server: EOF' };
 
-/** Replaces the texts of errors from this side by grpc-go's. */
+/** Replaces the messages of client-side errors with grpc-go's. */
 function localStatus(
   status: Pick<StatusObject, 'code' | 'details'>,
   { canceled, closed, deadline }: { readonly canceled: boolean; readonly closed: boolean; readonly deadline: number },
@@ -612,8 +610,7 @@ function localStatus(
   // fail over.
   if (code === Code.Internal && (status.details.startsWith(abandonedText) || status.details.includes(brokenText)))
     return lostStatus;
-  // The member died during the call. Give the same error as etcd's client, whichever binding
-  // carried the call.
+  // The member died during the call. Return the same error as etcd's client, whichever transport carried the call.
   if (
     code === Code.Unavailable &&
     (status.details === 'Connection dropped' || /^(read|write) E[A-Z]+$/.test(status.details))
@@ -622,10 +619,7 @@ function localStatus(
   return toGrpcGoStatus(status);
 }
 
-/**
- * Replaces grpc-js's own texts about an answer by those of grpc-go, which the other channel gives
- * as well.
- */
+/** Replaces grpc-js's messages about an invalid response with grpc-go's, which `http2-channel.ts` also uses. */
 function toGrpcGoStatus({ code, details }: Partial<Pick<StatusObject, 'code' | 'details'>>): Status {
   // grpc-js gives an error without a status here.
   if (code === undefined || details === undefined) return unexpectedCompressionStatus;

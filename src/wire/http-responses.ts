@@ -1,4 +1,4 @@
-/** Whole answers to HTTP requests. */
+/** Helpers that send a complete HTTP response. */
 import type { HttpHeaders, HttpRequest, HttpResponse } from './http.ts';
 
 export const plainTextContentType = 'text/plain; charset=utf-8';
@@ -16,7 +16,7 @@ export function sendHttpResponse(
   response.end(body);
 }
 
-/** Answers with a line of text, like Go's http.Error. */
+/** Responds with a line of text, like Go's http.Error. */
 export function sendTextResponse(
   response: HttpResponse,
   status: number,
@@ -29,7 +29,7 @@ export function sendTextResponse(
   });
 }
 
-/** Answers 405 to every method except the allowed one, and returns whether it did. */
+/** Responds with 405 to every method except the allowed one, and returns whether it did. */
 export function rejectDisallowedMethod(request: HttpRequest, response: HttpResponse, allowed = 'GET'): boolean {
   if (request.method === allowed) return false;
   sendTextResponse(response, 405, 'Method Not Allowed', { allow: allowed });

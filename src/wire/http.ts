@@ -1,6 +1,6 @@
 /**
- * HTTP requests that are not gRPC, independent of protocol (HTTP/1.1 or HTTP/2) and binding. A
- * handler gets a request whose body is not read yet, and a response that it can complete later.
+ * Non-gRPC HTTP requests, independent of protocol (HTTP/1.1 or HTTP/2) and transport. A handler gets a request whose
+ * body is not read yet, and a response that it can complete later.
  */
 import type { Duplex } from 'node:stream';
 import type { CallPeerInfo } from './call.ts';
@@ -47,8 +47,8 @@ export interface HttpResponse {
   /** Sends status and headers; only the first call counts. */
   head(status: number, headers: HttpHeaders): void;
   /**
-   * Sends a piece of the body; without an earlier `head`, first sends status 200. Returns false
-   * when the caller should wait for `onDrain`.
+   * Sends a chunk of the body; without an earlier `head`, first sends status 200. Returns false when the caller should
+   * wait for `onDrain`.
    */
   write(chunk: Uint8Array | string): boolean;
   end(chunk?: Uint8Array | string): void;
@@ -73,8 +73,8 @@ export type HttpHandler = (request: HttpRequest, response: HttpResponse) => void
 export type UpgradeHandler = (request: HttpRequest, socket: Duplex, head: Uint8Array) => void;
 
 /**
- * Reads the whole body, then calls `done` once: with the bytes; or with undefined when the body
- * exceeds `bytesMax` (the rest is discarded; answer 413) or the client disconnected (`aborted`).
+ * Reads the whole body, then calls `done` once: with the bytes; or with undefined when the body exceeds `bytesMax` (the
+ * rest is discarded; respond with 413) or the client disconnected (`aborted`).
  */
 export function readRequestBody(
   request: HttpRequest,

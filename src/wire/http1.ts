@@ -1,7 +1,4 @@
-/**
- * HTTP/1.1 with `node:http`, passed on as the requests of `http.ts`. Sockets come from the
- * listener.
- */
+/** Serves HTTP/1.1 with `node:http`, adapted to the interfaces of `http.ts`. Sockets come from the listener. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Clock, Timer } from '../base/clock.ts';
@@ -21,20 +18,17 @@ export interface Http1Options {
   readonly idleMs?: number | undefined;
 }
 
-/**
- * Requests of one connection that may wait for earlier answers. Above this, the connection is not
- * read.
- */
+/** Maximum pipelined requests queued per connection. Above this, the connection is not read. */
 const pipelinedMax = 16;
 /**
- * A client that has closed its sending side may still read its answer for this long, in ms; then it
- * counts as disconnected.
+ * A client that has closed its sending side may still read its response for this long, in ms; then it counts as
+ * disconnected.
  */
 const halfClosedMs = 10_000;
 
 /**
- * After a WebSocket was closed here, its client has this long, in ms, to close its side; then the
- * connection is cut.
+ * After the server closes a WebSocket, the client has this long, in ms, to close its side; then the socket is
+ * destroyed.
  */
 const closingMs = 10_000;
 
@@ -43,14 +37,14 @@ const closingMs = 10_000;
  * after a write sees its result.
  */
 interface ConnectionState {
-  /** The answer to the current request. */
+  /** The response to the current request. */
   response: Http1Response | undefined;
   readonly waiting: (() => void)[];
   /** The client has closed its sending side. */
   ended: boolean;
   /** Reading will stop after the bytes that are already read. */
   stopping: boolean;
-  /** Closes the connection; runs while it has no request. */
+  /** Idle timer that closes the connection; runs while there is no request. */
   idle?: Timer | undefined;
 }
 
@@ -75,7 +69,7 @@ export class Http1Binding {
     });
     // Node would silently drop headers beyond its limit; our own check refuses the request.
     this.#server.maxHeadersCount = 0;
-    // Missing in Node's types: lets answers continue after the client has closed its sending side.
+    // Missing in Node's types: lets responses continue after the client has closed its sending side.
     (this.#server as Server & { httpAllowHalfOpen: boolean }).httpAllowHalfOpen = true;
     this.#server.on('request', (req: IncomingMessage, res: ServerResponse) => this.#request(req, res));
     this.#server.on('upgrade', (req: IncomingMessage, socket: Duplex, head: Buffer) =>
@@ -85,8 +79,7 @@ export class Http1Binding {
       this.#declineUpgrade(req, socket, head),
     );
     this.#server.on('clientError', (error: NodeJS.ErrnoException, socket: Duplex) => {
-      // Send no HTTP answer to something that does not look like HTTP, such as a broken HTTP/2
-      // preface.
+      // Send no HTTP response to something that does not look like HTTP, such as a broken HTTP/2 preface.
       if (error.code === 'HPE_INVALID_METHOD' || !socket.writable) {
         socket.destroy();
         return;
@@ -112,8 +105,7 @@ export class Http1Binding {
     let timer: Timer | undefined;
     socket.on('end', () => {
       line.ended = true;
-      // An answer without an end: a client that closed its side cannot be told from one that is
-      // gone, so disconnect it.
+      // During a long-lived response, a half-closed client cannot be distinguished from a dead one, so disconnect it.
       if (line.response?.lasting === true) socket.destroy();
       else timer = this.#options.clock.after(halfClosedMs, () => socket.destroy());
     });
@@ -136,7 +128,7 @@ export class Http1Binding {
     this.#server.closeIdleConnections();
   }
 
-  /** Whether answers are pending, except those without an end. */
+  /** Whether any responses are pending, except long-lived ones. */
   get busy(): boolean {
     for (const { response, waiting } of this.#connections.values()) {
       if (response !== undefined && (!response.lasting || waiting.length > 0)) return true;
@@ -254,7 +246,7 @@ export class Http1Binding {
     const anew = (): void => {
       if (socket.destroyed) return;
       if (req.method === 'CONNECT') {
-        // CONNECT is not supported: answer like etcd, which treats it as an unknown path.
+        // CONNECT is not supported: respond like etcd, which treats it as an unknown path.
         socket.on('error', () => {});
         socket.end(
           `HTTP/1.1 404 Not Found\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n404 page not found\n`,
@@ -265,7 +257,7 @@ export class Http1Binding {
       this.accept(socket);
       socket.resume();
     };
-    // Answers to earlier requests on the connection must be sent first.
+    // Responses to earlier requests on the connection must be sent first.
     const line = this.#connections.get(socket);
     if (line?.response === undefined) anew();
     else line.waiting.push(anew);
@@ -329,10 +321,7 @@ class Http1Request implements HttpRequest {
   }
 }
 
-/**
- * Pieces up to this size are written at once; far less than a socket accepts before its writer
- * should wait.
- */
+/** Chunks up to this size are written directly to the socket; far below the size that causes backpressure. */
 const directWriteBytesMax = 8 * 1024;
 const lineEnd = Buffer.from('\r\n');
 
@@ -353,19 +342,19 @@ class Http1Response implements HttpResponse {
     return this.#res.writableEnded;
   }
 
-  /** Whether the answer depends on what other clients do, so that it may never end. */
+  /** Whether the response is long-lived: it depends on other clients, so it may never end. */
   get lasting(): boolean {
     return (this.headSent || this.#request.waits) && !this.ended;
   }
 
-  /** Makes this the last answer on the connection. */
+  /** Makes this the last response on the connection. */
   last(): void {
     if (this.#res.headersSent) return;
     this.#isLast = true;
     this.#res.setHeader('connection', 'close');
   }
 
-  /** Whether the connection closes after this answer. */
+  /** Whether the connection closes after this response. */
   get isLast(): boolean {
     return this.#isLast || !this.#res.shouldKeepAlive;
   }
@@ -392,11 +381,10 @@ class Http1Response implements HttpResponse {
   }
 
   /**
-   * Writes a short piece at once, in one buffer. Node would send four, and later, which cost a
-   * tenth of a new cluster's puts between members.
+   * Writes a short chunk immediately, as one buffer. Node would send four buffers, and defer them, which cost a newly
+   * started cluster a tenth of its put throughput in peer traffic.
    *
-   * @returns false when Node has to send it: with the headers, after other pieces, or in another
-   * encoding
+   * @returns false if Node has to send the chunk: with the headers, after other chunks, or in another encoding
    */
   #writeDirect(chunk: Uint8Array | string): boolean {
     const res = this.#res;
@@ -429,7 +417,7 @@ class Http1Response implements HttpResponse {
     this.headSent = true;
     if (chunk === undefined) this.#res.end();
     else {
-      // With a single piece the length is known, so no chunked encoding is needed.
+      // With a single chunk the length is known, so no chunked encoding is needed.
       if (!this.#res.headersSent) this.#res.setHeader('content-length', Buffer.byteLength(chunk as string));
       this.#res.end(chunk);
     }

@@ -44,7 +44,7 @@ export function connectHttp2(target: ChannelTarget, options: ChannelOptions): Ch
   return new Http2Channel(target, options);
 }
 
-/** First and longest pause before a refused connection is tried again, ms. */
+/** Initial and maximum backoff after a refused connection, ms. */
 const backoffMinMs = 50;
 const backoffMaxMs = 1_000;
 /**
@@ -52,7 +52,7 @@ const backoffMaxMs = 1_000;
  * too short for a distant member. We allow half of the connect timeout, but at least this, in ms.
  */
 const familyMsMin = 250;
-/** Receive windows: bytes that a server may send in advance, per stream and in all. */
+/** Receive windows in bytes, per stream and per connection. */
 const streamWindowBytes = 1_048_576;
 const connectionWindowBytes = 4_194_304;
 
@@ -131,7 +131,7 @@ class Http2Channel implements Channel {
     const session = this.#session;
     this.#session = undefined;
     if (session === undefined || session.destroyed) return;
-    // The resets of the calls above are still sent.
+    // Close gracefully first, so that the stream resets for the calls above are still sent.
     session.close();
     setImmediate(() => session.destroy());
   }
@@ -203,12 +203,11 @@ class Http2Channel implements Channel {
         this.#lastConnectError = undefined;
         return session;
       } catch (error) {
-        // An aborted attempt explains less than the one before it.
+        // An aborted attempt is less informative than the error before it.
         const fault = error instanceof ConnectAbortedError ? (this.#lastConnectError ?? error) : error;
         this.#lastConnectError = fault;
         const left = giveUp - performance.now();
-        // A certificate that does not fit will not improve soon, but the server may be about to
-        // load another one: retry, as gRPC does.
+        // Retry even after a certificate error, as gRPC does: the server may be about to load a new certificate.
         if (this.#options.failFast === true || left <= backoff || (this.#open.size === 0 && !this.#wanted))
           throw new RpcError(dialErrorStatus((fault as Error).message), { cause: fault, unsent: true });
         await new Promise<void>((resolve) => {
@@ -320,8 +319,8 @@ class Http2Channel implements Channel {
 }
 
 /**
- * Pings while calls are open, and closes a connection over which nothing comes for `timeoutMs` after
- * that. The answer to a ping waits behind a large one, which may take long over a slow link.
+ * Pings while calls are open, and closes the connection if nothing at all is received within `timeoutMs` after a ping.
+ * Any data counts, since the ping ack may be queued behind a large response on a slow link.
  */
 function keepAlive(
   session: Http2ClientConnection,

@@ -60,8 +60,8 @@ export class Http2Binding implements Http2ConnectionHost {
   }
 
   /**
-   * Whether a call that will end is still open, an answer is not fully sent, or a client has not
-   * received the final GOAWAY.
+   * Whether a call that is not long-lived is still open, a response is not fully sent, or a client has not received the
+   * final GOAWAY.
    */
   get busy(): boolean {
     for (const connection of this.#connections) if (connection.busy) return true;

@@ -110,7 +110,7 @@ export class InProcessChannel implements Channel {
   }
 }
 
-/** The client's end of a call, which takes the handler's answer. */
+/** The client's end of a call, which receives the handler's response. */
 abstract class ClientEnd implements CallTransport {
   /** Undefined when the call was refused. */
   call: ServerCall | undefined = undefined;
@@ -208,7 +208,7 @@ class UnaryEnd<Res> extends ClientEnd {
   }
 }
 
-/** Each side hears of the other's actions in a microtask, never inside its own call. */
+/** Each side is notified of the other's actions in a microtask, never re-entrantly. */
 class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
   onMessage: ((message: Res) => void) | undefined = undefined;
   readonly #method: MethodDef<Req, Res>;

@@ -56,10 +56,7 @@ export class KeepalivePolicy {
     return this.#strikes <= strikesMax;
   }
 
-  /**
-   * Decides what to do at a regular check. After `ping`, the caller sends one, and reports the
-   * answer as activity.
-   */
+  /** Decides what to do at a periodic check. After `ping`, the caller sends one, and reports the ack as activity. */
   tick(nowMs: number): 'nothing' | 'ping' | 'dead' {
     if (this.#pingSentMs !== Infinity)
       return nowMs - this.#pingSentMs >= this.#limits.keepaliveTimeoutMs ? 'dead' : 'nothing';

@@ -1,7 +1,4 @@
-/**
- * All limits of the server's connections, with unit and reason. Nothing that is stored for a client
- * may grow without limit.
- */
+/** All limits of the server's connections, with unit and reason. No per-client state may grow without a limit. */
 
 export interface WireLimits {
   /** Bytes of one decoded request message. etcd: max-request-bytes + 512 KiB. */
@@ -14,17 +11,15 @@ export interface WireLimits {
    */
   readonly concurrentStreamsMax: number;
   /**
-   * Open streams of all connections together. Above it, a connection may open no more than the
-   * second number, so that a few clients with many streams do not exclude the others. A stream
-   * takes about 0.3 KiB, a watch on it another 1 KiB.
+   * Open streams of all connections together. Above this, a connection may have at most `concurrentStreamsWhenFull`, so
+   * that a few clients with many streams do not lock out the others. A stream takes about 0.3 KiB, a watch on it
+   * another 1 KiB.
    */
   readonly streamsMax: number;
   readonly concurrentStreamsWhenFull: number;
   /** Connections of all kinds, on all ports that share a count; further ones are closed at once. */
   readonly connectionsMax: number;
-  /**
-   * Unfinished TLS handshakes, in all and per address: they use memory before the client is known.
-   */
+  /** Unfinished TLS handshakes, in total and per address: they use memory before the client is authenticated. */
   readonly handshakesMax: number;
   readonly handshakesPerAddressMax: number;
   /**
@@ -65,10 +60,7 @@ export interface WireLimits {
   readonly heldBytesMax: number;
   /** Bytes of output queued on a stream above which `send` returns false. */
   readonly streamHighWaterBytes: number;
-  /**
-   * Bytes of queued output per connection above which its new calls and large reads wait: about one
-   * large answer.
-   */
+  /** Bytes of queued output per connection above which its new calls and large reads wait: about one large response. */
   readonly connectionHighWaterBytes: number;
   /**
    * Bytes of queued output on all connections together. Above it, each connection's limit drops to
@@ -82,7 +74,7 @@ export interface WireLimits {
    */
   readonly socketHighWaterBytes: number;
   /**
-   * A client that accepts no byte for this long, ms, while more than the high-water mark waits, is
+   * A client that accepts no data for this long, ms, while its queued output exceeds the high-water mark, is
    * disconnected.
    */
   readonly stalledMs: number;
@@ -93,8 +85,7 @@ export interface WireLimits {
   readonly controlFramesBurst: number;
   readonly controlFramesPerSecond: number;
   /**
-   * Streams that the client resets or breaks before they are answered: allowed burst and rate
-   * ("rapid reset").
+   * Streams that the client resets or breaks before their response: allowed burst and rate (the "rapid reset" attack).
    */
   readonly resetsBurst: number;
   readonly resetsPerSecond: number;
@@ -109,7 +100,7 @@ export interface WireLimits {
    * violations are tolerated.
    */
   readonly keepaliveMinMs: number;
-  /** Time without any frame after which we ping, and time to wait for the answer, ms. */
+  /** Idle time after which we ping, and time to wait for the ack, ms. */
   readonly keepaliveIntervalMs: number;
   readonly keepaliveTimeoutMs: number;
 }
@@ -158,8 +149,8 @@ export interface WireLimitFlags {
 }
 
 /**
- * The limits set by the flags of a member or gRPC proxy. 0 disables a limit. For streams, 0 is also
- * etcd's default; here the limited number above applies unless the flag is given.
+ * The limits set by the flags of a member or gRPC proxy. 0 disables a limit. For streams, 0 is also etcd's default;
+ * here the finite default above applies unless the flag is given.
  */
 export function wireLimitsFromFlags(asked: WireLimitFlags): WireLimits {
   const unbounded = asked.concurrentStreams === 0 || asked.concurrentStreams === 4294967295;

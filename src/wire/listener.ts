@@ -36,8 +36,8 @@ export interface ListenerTls {
    */
   readonly refresh?: (() => SecureContextOptions | undefined) | undefined;
   /**
-   * Checks a client after the handshake (revocation, allowed names). A returned text refuses the
-   * connection, and is logged. Nothing is read from the client before.
+   * Checks a client after the handshake (revocation, allowed names). Returning a string rejects the connection, and
+   * logs the string. Nothing is read from the client before this check.
    */
   readonly verify?: ((socket: TLSSocket) => string | undefined | Promise<string | undefined>) | undefined;
 }
@@ -61,15 +61,15 @@ export interface ClientListenerOptions {
   readonly grpcOnly?: boolean | undefined;
   /** Listeners that get the same object share `connectionsMax`, since they share the process's descriptors. */
   readonly shared?: SharedConnectionCount | undefined;
-  /** Connections that this port takes although other ports have used up the limit. */
+  /** Connections reserved for this port, which it accepts even if other ports have used up the shared limit. */
   readonly ownConnections?: number | undefined;
   /** See `Http1Options.idleMs`. */
   readonly idleMs?: number | undefined;
-  /** The largest share of the limit that this port may use; default: 1. */
+  /** The largest fraction of the shared limit that this port may use; default: 1. */
   readonly shareMax?: number | undefined;
 }
 
-/** Enough for probes and metrics to be answered while clients use up the limit. */
+/** Enough to serve probes and metrics while clients use up the limit. */
 const ownConnectionsDefault = 8;
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
@@ -132,9 +132,9 @@ export class ClientListener {
   }
 
   /**
-   * The first step of a normal stop: accepts no more connections, sends clients to other members
-   * (GOAWAY), and resolves when all accepted calls are answered, or after `graceMs`. Does not wait
-   * for calls without an end, such as watches.
+   * The first step of a graceful shutdown: stops accepting connections, sends clients to other members (GOAWAY), and
+   * resolves when all accepted calls have finished, or after `graceMs`. Does not wait for long-lived calls, such as
+   * watches.
    */
   async finishCalls(graceMs: number): Promise<void> {
     this.#drain();
@@ -152,7 +152,7 @@ export class ClientListener {
     this.#http1.close();
     this.#http2.close();
     this.dropConnections();
-    // Sockets report their end in a later turn.
+    // Sockets emit `close` in a later event loop turn.
     while (this.#sockets.size > 0) await new Promise((resolve) => setImmediate(resolve));
     this.#tls?.close();
   }
@@ -268,8 +268,7 @@ export class ClientListener {
   }
 
   #tlsServer(tls: ListenerTls): TlsServer {
-    // Check the certificates now, so that invalid ones prevent the start rather than fail with the
-    // first client.
+    // Validate the certificates now, so that invalid ones fail at startup rather than with the first client.
     createSecureContext(tls.options);
     const server = createTlsServer({
       ...tls.options,
@@ -292,8 +291,8 @@ export class ClientListener {
 
   #secured(socket: TLSSocket, tls: ListenerTls): void {
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      // With TLS 1.3, a client that refuses our certificate reports that after the handshake has
-      // ended here.
+      // With TLS 1.3, a client that rejects our certificate reports that only after the handshake has completed on our
+      // side.
       if (error.code?.includes('_ALERT_') === true) this.#rejected(socket, formatTlsHandshakeError(error), {});
       socket.destroy();
     });
@@ -323,7 +322,7 @@ export class ClientListener {
   }
 
   /**
-   * Tells a client that its certificate is refused, gives it time to read that, and closes the
+   * Sends a TLS alert to a client whose certificate is rejected, gives it time to read the alert, and closes the
    * connection.
    */
   #alert(socket: TLSSocket, raw: Socket | undefined): void {
@@ -366,8 +365,8 @@ export class ClientListener {
   }
 
   /**
-   * Reads until it is clear whether the connection begins with HTTP/2's preface. A handwritten
-   * HTTP/1 request is read up to the end of its headers.
+   * Reads until it is clear whether the connection begins with HTTP/2's preface. An HTTP/1 request with bare line feeds
+   * is read up to the end of its headers.
    */
   #sniff(socket: Socket, settled: () => void): void {
     const { http1Only, grpc } = this.#options;
@@ -406,8 +405,7 @@ function hasBareLineFeeds(seen: Buffer): boolean {
 }
 
 /**
- * Replaces the line ends up to the body by those of HTTP. Headers with both kinds stay unchanged,
- * and are refused.
+ * Converts the line endings before the body to CRLF. Headers with mixed line endings stay unchanged, and are rejected.
  */
 function normalizeLineEndings(seen: Buffer): Buffer {
   const end = seen.indexOf('\n\n');
@@ -419,10 +417,10 @@ function normalizeLineEndings(seen: Buffer): Buffer {
 const lineFeed = 10;
 const carriageReturn = 13;
 
-/** Idle time after which TCP checks the connection, ms, as in etcd. */
+/** Idle time before TCP keepalive probes start, ms, as in etcd. */
 const tcpKeepAliveMs = 30_000;
 
-/** Interval at which a stop checks whether it is complete, ms. */
+/** Interval at which shutdown polls for completion, ms. */
 const drainPollMs = 10;
 
 /** Time for a refused client to read the reason, ms. */
@@ -503,7 +501,7 @@ function parseAltNames(text: string | undefined): Readonly<Record<string, readon
   return { 'ip-addresses': of('IP Address:'), 'dns-names': of('DNS:') };
 }
 
-/** Makes an error in a handler fail only its own request, and reports it. */
+/** Wraps a handler so that an exception fails only its own request, and is reported. */
 function withErrorGuard(handler: HttpHandler, grpc: GrpcServer): HttpHandler {
   return (request, response) => {
     try {

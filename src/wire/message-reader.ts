@@ -1,32 +1,32 @@
-/** Splits a gRPC body into its length-prefixed messages, in whatever pieces it arrives. */
+/** Splits a gRPC body into its length-prefixed messages, however it is chunked. */
 
 import { readUint32 } from './h2/frames.ts';
 
 const emptyBody = new Uint8Array(0);
 
 /**
- * Initial buffer size for a message that arrives in pieces. The buffer doubles as data arrives, so
- * that a large announced length alone costs no memory.
+ * Initial buffer size for a message that arrives in several chunks. The buffer doubles as data arrives, so that a large
+ * announced length alone costs no memory.
  */
 const assemblyBytesMin = 4_096;
 /**
- * Pieces below the first size are copied into common buffers of the second size while they wait for
- * the rest of their message.
+ * Chunks smaller than `smallChunkBytesMax` are coalesced into buffers of `tailBytes` while they wait for the rest of
+ * their message.
  */
 const smallChunkBytesMax = 1_024;
 const tailBytes = 8_192;
 
 /**
- * Splits a body into messages: flag (1 byte), length (4 bytes, big endian), content. The pieces of
- * a message are copied together, so that a million fragments take no more memory than their bytes.
+ * Splits a body into messages: flag (1 byte), length (4 bytes, big endian), content. The chunks of a message are
+ * coalesced, so that a million fragments take no more memory than their bytes.
  */
 export class GrpcMessageReader {
   flag = 0;
   length = 0;
-  /** The message found by `next`: a view of a received piece, or a separate buffer. */
+  /** The message found by `next`: a view of a received chunk, or a separate buffer. */
   body: Uint8Array = emptyBody;
   tooLarge = false;
-  /** Received pieces that are not fully used; `#pos` is the position in the first one. */
+  /** Received chunks that are not fully consumed; `#pos` is the position in the first one. */
   readonly #chunks: Uint8Array[] = [];
   #tail: Buffer | undefined = undefined;
   #tailUsed = 0;
@@ -37,7 +37,7 @@ export class GrpcMessageReader {
   #gathered = 0;
   #prefixDone = false;
 
-  /** Bytes in memory, of the incomplete message and of unused pieces. */
+  /** Buffered bytes: the incomplete message and unconsumed chunks. */
   get heldBytes(): number {
     return this.#available + this.#gathered + (this.#prefixDone ? 5 : 0);
   }
@@ -45,7 +45,7 @@ export class GrpcMessageReader {
   push(chunk: Uint8Array): void {
     if (chunk.length === 0) return;
     this.#available += chunk.length;
-    // Copy small pieces together while they wait, since each would need its own view.
+    // Coalesce small chunks while they wait, since each would need its own view.
     if (this.#chunks.length === 0 || chunk.length >= smallChunkBytesMax) {
       this.#chunks.push(chunk);
       this.#tail = undefined;
@@ -123,7 +123,7 @@ export class GrpcMessageReader {
     }
   }
 
-  /** The prefix is incomplete: keep its few bytes rather than the pieces that contain them. */
+  /** The prefix is incomplete: keep its few bytes rather than the chunks that contain them. */
   #compactPrefix(): void {
     if (this.#chunks.length === 0 || (this.#chunks.length === 1 && this.#pos === 0)) return;
     const bytes = Buffer.allocUnsafeSlow(this.#available);

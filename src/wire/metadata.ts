@@ -47,8 +47,8 @@ export function decodeBinaryMetadata(name: string, value: string): Uint8Array {
 }
 
 /**
- * Maximum number of characters of the list of forwarded addresses that are kept, from its end,
- * where the nearest proxy adds its client.
+ * Maximum characters kept of the list of forwarded addresses. The end is kept, since the nearest proxy appends its
+ * client there.
  */
 const forwardedMax = 512;
 export const forwardedForHeader = 'x-forwarded-for';

@@ -1,6 +1,6 @@
 /**
- * The interface through which metrics, traces and the log learn of calls. Each method gets its
- * `MethodObserver` when the server starts, so that a call costs only its method calls.
+ * The interface through which metrics, tracing and logging observe calls. Each gRPC method gets its `MethodObserver` at
+ * server startup, so that observing a call costs only a few function calls.
  */
 import type { MethodDef } from '../api/gen/methods.ts';
 import type { Code, Status } from '../api/status.ts';
@@ -14,9 +14,9 @@ export interface CompletedCallInfo {
   /** The decoded request of a unary call. */
   readonly request: unknown;
   readonly requestBytes: Uint8Array;
-  /** The answer or the status that was sent; available while `handled` runs. */
+  /** The encoded response or the status that was sent; available while `handled` runs. */
   readonly answer?: readonly Uint8Array[] | undefined;
-  /** The answer as an object, if the handler gave one rather than bytes. */
+  /** The response as an object, if the handler gave one rather than bytes. */
   readonly response?: unknown;
   readonly failure?: Status | undefined;
   /** The caller's user name, if known. */

@@ -1,7 +1,4 @@
-/**
- * The open calls of a client channel. While it drains, refuses new ones, and reports the end of the
- * last.
- */
+/** The open calls of a client channel. While draining, it refuses new calls and reports when the last one has ended. */
 import { HandleList } from '../base/handle-list.ts';
 import type { Status } from '../api/status.ts';
 import { channelClosedStatus, channelDrainingStatus } from './channel-options.ts';

@@ -1,6 +1,6 @@
 /**
- * A port of the process. It is bound before anything is served on it, so that a conflict is found
- * before any work is done.
+ * A listening port. It is bound before anything is served on it, so that an address conflict is detected before any
+ * work is done.
  */
 import { unlinkSync } from 'node:fs';
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
@@ -20,9 +20,9 @@ export interface ListenAddress {
  * Connections that may wait until the port is served; about as many as in the kernel's own queue.
  */
 const waitingMax = 1024;
-/** Bytes that are read from a waiting connection, to see whether it has ended: more than a request of a probe. */
+/** Maximum bytes read from a waiting connection to detect that it has closed; more than a health probe's request. */
 const waitingBytesMax = 16 * 1024;
-/** Length of the kernel's queue while the process is busy. */
+/** Length of the kernel's accept queue, which fills while the process is busy. */
 const backlog = 4096;
 
 /** The connections that count against one limit. */
@@ -43,7 +43,7 @@ export class BoundPort {
   readonly #server: Server;
   /** Set this before the first connection arrives. */
   room: PendingConnectionLimits = { shared: { open: 0 }, sharedMax: waitingMax, own: 0 };
-  /** With the function that ends the wait of each, and puts back what was read. */
+  /** Waiting sockets, each with a function that ends its wait and pushes back the bytes that were read. */
   readonly #waiting = new Map<Socket, () => void>();
   #serve: ((socket: Socket) => void) | undefined;
 
@@ -65,7 +65,9 @@ export class BoundPort {
     });
   }
 
-  /** Keeps a connection until the port is served, or its client gives up. Only reading it shows that. */
+  /**
+   * Holds a connection until the port is served or its client disconnects, which only reading the socket can detect.
+   */
   #wait(socket: Socket): void {
     const { shared } = this.room;
     const chunks: Buffer[] = [];
@@ -114,9 +116,7 @@ export class BoundPort {
     return typeof address === 'object' && address !== null ? address.port : 0;
   }
 
-  /**
-   * Passes all waiting and later connections to `accept`; they are paused, and send without delay.
-   */
+  /** Passes all waiting and future connections to `accept`. They are paused, and have `noDelay` set. */
   serve(accept: (socket: Socket) => void): void {
     this.#serve = accept;
     for (const socket of this.#takeWaiting()) if (!socket.destroyed) accept(socket);
@@ -153,7 +153,7 @@ export function bindServer(address: ListenAddress, failed: (error: Error) => voi
   });
 }
 
-/** Deletes a socket file on which nobody listens, left by an earlier process. */
+/** Deletes a stale socket file left by an earlier process. */
 function removeSocketFile(path: string): void {
   try {
     unlinkSync(path);

@@ -1,7 +1,7 @@
 /**
- * The gRPC part of a server, independent of the HTTP/2 binding: finds the handler for a request,
- * and handles messages, deadlines, cancellation and statuses. A binding passes in headers and body
- * bytes, and a `CallTransport` for the answer.
+ * The gRPC part of a server, independent of the HTTP/2 binding: finds the handler for a request, and handles messages,
+ * deadlines, cancellation and statuses. A binding passes in headers and body bytes, and a `CallTransport` for the
+ * response.
  *
  * Error texts are grpc-go's, as in etcd.
  */
@@ -30,10 +30,7 @@ import { GrpcMessageReader } from './message-reader.ts';
 import { BinaryMetadataError, parseRequestMetadata, type HeaderField } from './metadata.ts';
 import { noopCallObserver, type CompletedCallInfo, type MethodObserver, type GrpcCallObserver } from './observer.ts';
 
-/**
- * Sends a call's answer on its stream. After `last`, `sendStatus` or `reset`, nothing else is
- * called.
- */
+/** Sends a call's response on its stream. After `last`, `sendStatus` or `abortMidMessage`, nothing else is called. */
 export interface CallTransport {
   /**
    * Sends the response headers if necessary, a message, and with `last` the trailers for OK.
@@ -56,7 +53,7 @@ export interface CallTransport {
   /** Sends the trailers; together with the headers if nothing was sent before. */
   sendStatus(status: Status): void;
   readonly bufferedBytes: number;
-  /** Whether buffered bytes could be sent if the connection had room. */
+  /** Whether the stream itself could send its buffered bytes, if the connection allowed it. */
   readonly sendable?: boolean;
   /** Whether too much output waits on the connection. */
   readonly congested?: boolean;
@@ -71,13 +68,13 @@ export interface GrpcMethodEntry {
   readonly stream: StreamHandler<unknown, unknown> | undefined;
   readonly observer: MethodObserver;
   /**
-   * Whether the call must wait while too much output is pending on its connection, because its
-   * answer may be large. Streams check their own output.
+   * Whether the call must wait while its connection is congested, because its response may be large. Streaming calls
+   * check their own output.
    */
   readonly waits: boolean;
-  /** Tells requests that need not wait, since their answers are short. */
+  /** Identifies requests that need not wait, since their responses are short. */
   readonly isShort?: ((request: unknown) => boolean) | undefined;
-  /** Whether the call may last until its client ends it, so that a stop does not wait for it. */
+  /** Whether the call is long-lived: it may last until its client ends it, so shutdown does not wait for it. */
   readonly lasting: boolean;
 }
 
@@ -93,7 +90,7 @@ export class GrpcRequestHead {
   readonly metadata: CallMetadata;
   /** Infinity without a timeout. */
   readonly timeoutMs: number;
-  /** Whether the client uses gzip; answers may then be compressed, too, as in grpc-go. */
+  /** Whether the client uses gzip; responses may then be compressed, too, as in grpc-go. */
   readonly gzip: boolean;
   readonly contentType: string;
 
@@ -126,11 +123,11 @@ export interface GrpcServerOptions {
   readonly observer?: GrpcCallObserver | undefined;
   /** Called for each call, if given. */
   readonly tracer?: CallTracer | undefined;
-  /** Reports how long the handling of what one connection sent took without a pause. */
+  /** Reports how long handling one connection's input blocked the event loop. */
   readonly onWorked?: ((ms: number) => void) | undefined;
   /**
-   * Called with errors that handlers threw, and with violated invariants. By default, they are
-   * thrown again outside the connection, which ends the process.
+   * Called with errors that handlers threw, and with violated invariants. By default, they are rethrown outside the
+   * connection, which terminates the process.
    */
   readonly onHandlerError?: ((error: unknown) => void) | undefined;
 }
@@ -274,8 +271,8 @@ function rethrowOutside(error: unknown): void {
 }
 
 /**
- * Answers between these sizes are compressed for clients that use gzip. Compressing smaller ones is
- * not worthwhile, and larger ones would block the event loop.
+ * Responses between these sizes are compressed for clients that use gzip. Compressing smaller ones is not worthwhile,
+ * and larger ones would block the event loop.
  */
 const gzipResponseBytesMin = 1_024;
 const gzipResponseBytesMax = 65_536;
@@ -339,7 +336,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
   #halfClosed = false;
   #wantsDrain = false;
   #draining = false;
-  /** For an answer in parts: its announced size, the remaining bytes, and its first part. */
+  /** For a response sent in parts: its announced size, the remaining bytes, and its first part. */
   #announced = 0;
   #remainingBytes = 0;
   #firstParts: readonly Uint8Array[] | undefined = undefined;
@@ -397,18 +394,12 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
     return this.#reader?.heldBytes ?? 0;
   }
 
-  /**
-   * Whether all messages of a request have arrived, so that only the end of the client's side is
-   * missing.
-   */
+  /** Whether all request messages have arrived, so that only the client's half-close is missing. */
   get inputComplete(): boolean {
     return this.#messages > 0 && !this.#entry.method.requestStream;
   }
 
-  /**
-   * Starts the deadline and the streaming handler. Called once by the binding, when the call may
-   * answer.
-   */
+  /** Starts the deadline and the streaming handler. Called once by the binding, when the call may respond. */
   start(): void {
     if (this.deadline !== Infinity) {
       if (this.deadline <= this.#startedMs) {
@@ -439,7 +430,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
   data(chunk: Uint8Array): void {
     if (this.done) return;
     if (this.#reader === undefined) {
-      // The usual case: a whole message in a single piece.
+      // The usual case: a whole message in a single chunk.
       if (!this.#paused && chunk.length >= 5 && chunk[0] === 0) {
         const length =
           (((chunk[1] as number) << 24) |
@@ -477,7 +468,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
     this.#notifyCancel();
   }
 
-  /** Called when the carrier's queue has fallen below the low-water mark. */
+  /** Called when the transport's queue has fallen below the low-water mark. */
   drained(): void {
     if (!this.#wantsDrain || this.done || this.#draining) return;
     this.#wantsDrain = false;
@@ -517,7 +508,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
       this.#sendBody([this.#entry.method.response.encode(response as never)], true);
       return;
     }
-    // Set before using the carrier, which may report that the stream has ended.
+    // Set before using the transport, which may report that the stream has ended.
     this.done = true;
     const bytes = this.#transport.sendMessage(this.#entry.method.response as ProtoCodec<unknown>, response, true);
     this.#entry.observer.sent(bytes);
@@ -538,7 +529,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
 
   replyPart(parts: readonly Uint8Array[]): boolean {
     if (this.done) return false;
-    // The log only needs the beginning of the answer.
+    // The log only needs the beginning of the response.
     this.#firstParts ??= parts.slice(0, 1);
     for (const part of parts) this.#remainingBytes -= part.length;
     invariant(this.#remainingBytes >= 0, 'an answer is as long as announced', { method: this.#entry.method.path });
@@ -622,7 +613,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
     this.answer = undefined;
   }
 
-  /** Fails the call when an answer of this size exceeds the limit. */
+  /** Fails the call when a response of this size exceeds the limit. */
   #isTooLarge(bytes: number): boolean {
     const limit = this.#server.limits.sendMessageBytesMax;
     if (bytes <= limit) return false;
@@ -633,7 +624,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
     return true;
   }
 
-  /** Sends a status and ends the call. In the middle of an answer, only the stream can be ended. */
+  /** Sends a status and ends the call. In the middle of a response message, the stream can only be aborted. */
   #finish(status: Status): void {
     this.done = true;
     this.failure = status;

@@ -1,27 +1,26 @@
 /**
- * Gathers what a socket receives, so that many small messages are processed together: to wake up
- * for each one takes more CPU time than to process it.
+ * Batches a socket's incoming data, so that many small messages are processed together: waking up for each one takes
+ * more CPU time than processing it.
  *
- * The socket must be created with `onread`. Node then hands over each read at once, and between two
- * reads the bytes wait in the kernel. With `data` events, a paused socket would go on reading into
- * a buffer of its own.
+ * The socket must be created with `onread`. Node then delivers each read immediately, and between two reads the bytes
+ * wait in the kernel. With `data` events, a paused socket would keep reading into a buffer of its own.
  */
 import type { OnReadOpts, Socket } from 'node:net';
 
 /**
- * The socket is read when about this many bytes should have arrived. The lower limit is less than
- * any receive window, so that a pause does not slow down a server that sends much. Windows grow, and
- * nothing tells their size. So each pause that brought what it should makes the next one longer, and
- * one that did not makes it half as long as the window was.
+ * The socket is read when about this many bytes are expected to have arrived. The minimum is below any receive window,
+ * so that a pause does not slow down a fast sender. Windows grow, and their size cannot be queried. So a pause that
+ * yields the expected bytes lengthens the next one, and one that falls short cuts the next to half of the observed
+ * window.
  */
 const pauseBytesMin = 32 * 1024;
 const pauseBytesMax = 192 * 1024;
 const pauseGrowth = 1.125;
-/** Share of the expected bytes below which the window may have been full. */
+/** Fraction of the expected bytes below which the receive window may have been full. */
 const enoughShare = 0.8;
-/** Gathered bytes that are processed at once. The event loop gets its turn after them. */
+/** Once this many bytes are batched, they are processed immediately, and the event loop then gets a turn. */
 const gatheredBytesMax = 256 * 1024;
-/** The bytes are read into buffers of this size, one behind the other. */
+/** Reads are appended to buffers of this size. */
 const bufferBytes = 512 * 1024;
 const readBytesMin = 64 * 1024;
 
@@ -38,15 +37,15 @@ export class SocketReadBatcher {
     },
   };
   readonly #gatherMs: number;
-  /** Bytes from `#from` to `#used` are gathered, behind those of `#full`. */
+  /** The batch consists of `#full`, followed by this buffer's bytes from `#from` to `#used`. */
   #buffer = Buffer.allocUnsafeSlow(bufferBytes);
   #from = 0;
   #used = 0;
   #full: Buffer[] = [];
-  /** Read since the last look. */
+  /** Bytes read since the last check. */
   #newBytes = 0;
   #pauseBytes = pauseBytesMin;
-  /** What the current pause should bring. */
+  /** Bytes expected to arrive during the current pause. */
   #expectedBytes = 0;
   #isCheckScheduled = false;
   #checkedAt = performance.now();
@@ -54,7 +53,7 @@ export class SocketReadBatcher {
   #socket: Socket | undefined;
   #take: (bytes: Buffer) => void = () => undefined;
 
-  /** @param gatherMs  bytes are processed after this time at the latest */
+  /** @param gatherMs  maximum delay before received bytes are processed */
   constructor(gatherMs: number) {
     this.#gatherMs = gatherMs;
   }
@@ -78,7 +77,7 @@ export class SocketReadBatcher {
     return this.#buffer.subarray(this.#used);
   }
 
-  /** Looks after everything that can be read in this turn of the event loop. */
+  /** Schedules a check for after all reads of this event loop turn. */
   #scheduleCheck(): void {
     if (this.#isCheckScheduled || this.#socket === undefined) return;
     this.#isCheckScheduled = true;

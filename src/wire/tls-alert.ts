@@ -1,8 +1,8 @@
 /**
- * Tells the other side why its certificate is refused. Node checks certificates only after the
- * handshake, and can then only close the connection, so that the other side sees an unexplained
- * end. Go programs send an alert, and so does this module. In TLS 1.3, either side may send one at
- * any time, as a record encrypted with its application key (RFC 8446 §5.2, §6.2, §7.3).
+ * Tells the other side why its certificate is rejected. Node checks certificates only after the handshake, and can then
+ * only close the connection, so that the other side sees an unexplained EOF. Go programs send an alert, and so does
+ * this module. In TLS 1.3, either side may send one at any time, as a record encrypted with its application key (RFC
+ * 8446 §5.2, §6.2, §7.3).
  */
 import { createCipheriv, createHmac } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
@@ -78,7 +78,7 @@ function alertAfterHandshake(
   const suite = suites.get(socket.getCipher().standardName);
   if (suite === undefined) return undefined;
   const key = expandLabel(suite.hash, secret, 'key', suite.keyBytes);
-  // The nonce is the record's sequence number, xor the connection's initial value.
+  // The nonce is the record's sequence number XOR the connection's IV.
   const nonce = expandLabel(suite.hash, secret, 'iv', nonceBytes);
   nonce[nonceBytes - 1] = (nonce[nonceBytes - 1] as number) ^ sequence;
   const inner = Buffer.from([fatal, alert, alertRecord]);

@@ -3,7 +3,7 @@
 /// <reference path="./ws.d.ts" />
 import { Receiver, Sender } from 'ws';
 
-/** Frames of one message, and chunks of one frame. Each takes memory, even an empty one. */
+/** Maximum frames per message, and chunks per frame. Each takes memory, even an empty one. */
 const framesMax = 16_384;
 const chunksMax = 262_144;
 const tooBigCodes = new Set([

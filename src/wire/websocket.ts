@@ -1,8 +1,8 @@
 /**
- * HTTP calls over WebSocket (RFC 6455), for browsers, which cannot read a streamed answer, or open
- * only six connections to a server. Each message from the client is one JSON request, each message
- * to the client one line of the answer. The token is sent as an `Authorization` header or, from
- * browsers, as the second of two subprotocols: `Bearer, TOKEN`.
+ * HTTP calls over WebSocket (RFC 6455), for browsers, which cannot read a streamed response, or open only six
+ * connections to a server. Each message from the client is one JSON request, each message to the client one line of the
+ * response. The token is sent as an `Authorization` header or, from browsers, as the second of two subprotocols:
+ * `Bearer, TOKEN`.
  */
 import { createHash } from 'node:crypto';
 import type { Duplex } from 'node:stream';
@@ -17,7 +17,7 @@ const closeCode = { normal: 1000, protocol: 1002, tooBig: 1009 } as const;
 let frameCodec: Promise<typeof Frames> | undefined;
 
 export interface WebSocketOptions {
-  /** Answers the call, which it gets as a POST. */
+  /** Handles the call, which it receives as a POST. */
   readonly handler: HttpHandler;
   /** Largest message, in bytes; a larger one ends the connection. */
   readonly bytesMax: number;
@@ -50,7 +50,7 @@ export function acceptWebSocket(
       `${protocols.startsWith('Bearer') ? 'Sec-WebSocket-Protocol: Bearer\r\n' : ''}\r\n`,
   );
   const first = Buffer.from(head);
-  // Until the call listens, what arrives waits in the socket.
+  // Until the call is set up, incoming data stays buffered in the socket.
   void (frameCodec ??= import('./websocket-frames.ts')).then(
     (frames) => {
       if (!socket.destroyed) new WebSocketCall(request, socket, protocols, { ...options, frames }).feed(first);
@@ -62,7 +62,7 @@ export function acceptWebSocket(
   );
 }
 
-/** Answers an upgrade request with an error. */
+/** Rejects an upgrade request with an HTTP error. */
 export function refuseUpgrade(socket: Duplex, status: string): void {
   socket.end(`HTTP/1.1 ${status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n`);
 }
@@ -74,10 +74,7 @@ class WebSocketCall {
   readonly #single: boolean;
   readonly #frames: typeof Frames;
   readonly #read: (chunk: Buffer) => void;
-  /**
-   * The newest ping that came while the client did not read; earlier ones need no answer (RFC 6455
-   * §5.5.3).
-   */
+  /** The latest ping received while the client was not reading; earlier ones need no pong (RFC 6455 §5.5.3). */
   #ping: Uint8Array | undefined;
   #open = true;
 
@@ -197,7 +194,7 @@ class SocketRequest implements HttpRequest {
   }
 }
 
-/** Sends each line of the answer as a message; drops status and headers. */
+/** Sends each line of the response as a message; drops status and headers. */
 class SocketResponse implements HttpResponse {
   onDrain: (() => void) | undefined = undefined;
   headSent = false;

@@ -1,9 +1,8 @@
 /**
- * Converts a bbolt file to a store's directory in a separate thread, so that raft can continue to
- * write its log (D-8). If it is interrupted, the next start deletes the incomplete directory. For a
- * member that starts, the thread can also build a store's missing index; for one that has received a
- * store, it completes the index. It ends after one job. Other threads with the same code help it to
- * read a long log.
+ * Converts a bbolt file to a store directory in a worker thread, so that raft can continue to write its log (D-8). If
+ * it is interrupted, the next start deletes the incomplete directory. The worker can also rebuild a store's missing
+ * index at startup, or complete the index of a store received from another member. It exits after one job. Helper
+ * threads running this same file help it read a long log.
  */
 import { buildStoreFromBolt } from '../store/bbolt/build-store.ts';
 import { tryUnlink } from '../store/files.ts';
@@ -20,7 +19,7 @@ import { HelperThread, type HelperThreadChannel, serveHelperJobs } from '../host
 import type { StoreBuildMessage, StoreBuildJob } from '../host/store-builder.ts';
 import { type SegmentScanWorker, SegmentScanner } from '../store/revlog/segment-rows.ts';
 
-/** While a file is converted, a lower priority than the event loop and the disk threads. */
+/** File conversion runs at a lower priority than the event loop and the disk threads. */
 const niceness = 10;
 /** Length of one slice of work, ms. It may be long, since the thread does nothing else. */
 const sliceMs = 50;
@@ -55,15 +54,14 @@ async function build({ from, to, unsafeNoFsync, memory }: StoreBuildJob): Promis
     opensDamaged: true,
     ...(memory ?? { startSegmentHelper }),
   });
-  // Do not write this index: the member would open the store without reading every row, and not
-  // notice the damage.
+  // Do not checkpoint this index: the member would open the store without reading every row, and miss the corruption.
   if (store.damagedAtOpen.length > 0) {
     store.abandon();
     tryUnlink(disk, `${to}/${checkpointFileName}`);
   } else await store.close();
 }
 
-/** Reads segments for another thread with this code. */
+/** Runs as a helper: reads segments for another thread that runs this file. */
 function serveSegmentScans(seat: HelperThreadChannel, dir: string): void {
   const reading = new SegmentScanner({ disk: new RealDisk(), dir });
   serveHelperJobs(seat, (job: Parameters<SegmentScanner['answer']>[0]) => reading.answer(job));
@@ -71,7 +69,7 @@ function serveSegmentScans(seat: HelperThreadChannel, dir: string): void {
 
 const job = workerData as StoreBuildJob;
 conserveAddressSpace();
-// A member that only lacks the index has nothing else to do meanwhile.
+// Lower the priority only for a conversion: a member that is rebuilding its index has nothing else to do meanwhile.
 if (job.from !== undefined) lowerThreadPriority(niceness);
 if (job.helper !== undefined) serveSegmentScans(job.helper, job.to);
 else

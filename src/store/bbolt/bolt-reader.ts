@@ -19,25 +19,22 @@ import {
   type BoltMetaProblem,
 } from './format.ts';
 
-/** The possible page sizes: bbolt uses that of the operating system. */
+/** The possible page sizes: bbolt uses the operating system's page size. */
 const pageBytesMin = 1024;
 const pageBytesMax = 64 * 1024;
-/**
- * Largest element that is read: far larger than any request limit in use, but small enough for the
- * memory.
- */
+/** Largest element that is read: far above any request limit in use, but small enough to fit in memory. */
 const runBytesMax = 256 * 1024 * 1024;
-/** Bytes that are read ahead while the pages are in order in the file. */
+/** Maximum read-ahead in bytes while pages are sequential in the file. */
 const readAheadBytesMax = 256 * 1024;
 /** Maximum depth of a tree: with at least two children per page, no file can have more levels. */
 const depthMax = 64;
 
-/** The file is damaged, or not a bbolt file. */
+/** The file is corrupt, or not a bbolt file. */
 export class BoltFormatError extends Error {
   readonly code = 'bolt-file';
   readonly path: string;
   readonly page: number | undefined;
-  /** The file is no bbolt file at all, as opposed to a corrupt one. */
+  /** The file is not a bbolt file at all, as opposed to a corrupt one. */
   readonly isOtherFormat: boolean;
 
   constructor(options: { readonly path: string; readonly page?: number; readonly what: string }) {
@@ -71,8 +68,8 @@ export interface BoltReaderOptions {
   /** Length of the database, if something else follows it in the file, such as a digest. */
   readonly bytes?: number | undefined;
   /**
-   * Called for damaged pages and entries, which are then skipped. Without it, they end the walk
-   * with an error.
+   * Called for corrupt pages and entries, which are then skipped. Without this callback, they abort the traversal with
+   * an error.
    */
   readonly onDamage?: ((error: BoltFormatError) => void) | undefined;
 }
@@ -116,7 +113,7 @@ export class BoltReader {
     return [...this.#buckets.keys()];
   }
 
-  /** The size that etcd reports: that of the pages in use. */
+  /** The size that etcd reports: the total size of the pages in use. */
   get sizeBytes(): number {
     return this.meta.pages * this.meta.pageBytes;
   }
@@ -151,8 +148,7 @@ export class BoltReader {
   #read(at: number, bytes: number): Buffer {
     const from = at - this.#windowAt;
     if (from >= 0 && from + bytes <= this.#window.length) return this.#window.subarray(from, from + bytes);
-    // While pages follow one another in the file, read more of them at a time; otherwise read
-    // single pages.
+    // Increase the read-ahead while pages are sequential in the file; otherwise read single pages.
     const follows = from >= 0 && from <= this.#window.length + 4 * this.meta.pageBytes;
     this.#ahead = follows ? Math.min(Math.max(2 * this.#ahead, 4 * this.meta.pageBytes), readAheadBytesMax) : 0;
     const end = Math.min(at + Math.max(bytes, this.#ahead), this.sizeBytes);
@@ -188,8 +184,8 @@ function readMeta(file: DiskFile, bytes: number): BoltMeta {
   };
   const first = look(0);
   if (first !== undefined) look(first.pageBytes);
-  // The second meta page is at the end of the first page, so its position depends on the page size.
-  // If the first meta page is damaged, try all sizes.
+  // The second meta page follows the first page, so its offset depends on the page size. If the first meta page is
+  // corrupt, try all sizes.
   else for (let size = pageBytesMin; size <= pageBytesMax && found.length === 0; size *= 2) look(size);
   const meta = found.sort((a, b) => (a.txid < b.txid ? 1 : a.txid > b.txid ? -1 : 0))[0];
   if (meta === undefined) throw new BoltFormatError({ path, what: problem });
@@ -218,8 +214,8 @@ class TreeCursor implements BoltCursor {
   /** Whether the values are buckets. */
   readonly #ofBuckets: boolean;
   /**
-   * One bit for each page that was visited. A page belongs to only one place in a tree; one that
-   * appears again could make the walk endless.
+   * One bit per visited page. A page appears only once in a valid tree; a repeated page could make the traversal
+   * endless.
    */
   readonly #seen: Uint8Array;
   bytes: Buffer = Buffer.alloc(0);
@@ -279,7 +275,7 @@ class TreeCursor implements BoltCursor {
     }
   }
 
-  /** Reports the error, or throws it if damage should end the walk. */
+  /** Reports the error, or throws it if corruption should abort the traversal. */
   #reportOrThrow(error: unknown): void {
     const { onDamage, path } = this.#reader;
     if (onDamage === undefined) throw error;
@@ -312,9 +308,8 @@ class TreeCursor implements BoltCursor {
   }
 
   /**
-   * Whether this key is wrong rather than the next one. That is so if the next key is lower than
-   * this one, but still follows the previous one. Without this check, one key that is too high
-   * would exclude all keys after it.
+   * Whether this key, rather than the next one, is out of order: the next key is lower than this one but still greater
+   * than the previous one. Without this check, one key that is too high would exclude all keys after it.
    */
   #isOutOfOrder({ run, index, count }: Frame, start: number, keyBytes: number): boolean {
     if (index >= count) return false;

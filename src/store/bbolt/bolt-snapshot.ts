@@ -1,7 +1,7 @@
 /**
- * Streams the store's content at one moment as a bbolt file. It reads the rows twice: first to
- * count the pages, then to fill them. Only the current page, and the pieces that wait for the
- * reader, are in memory. The same content always gives the same bytes.
+ * Streams a point-in-time view of the store as a bbolt file. It reads the rows twice: first to count the pages, then to
+ * fill them. Only the current page and the chunks not yet consumed are in memory. The same content always gives the
+ * same bytes.
  */
 import { emptyBytes, utf8Bytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -19,30 +19,27 @@ import { revisionKeyBytes, tombstoneKeyBytes, writeRevisionKey } from './revisio
 import { BoltTreeWriter, type BoltBucketRoot, type BoltPageSink } from './tree-writer.ts';
 
 /**
- * Length of one slice on the event loop: this share of the time that other work took since the last
- * slice, within these limits. So requests take at most half as long again.
+ * A time slice on the event loop lasts this fraction of the time that other work took since the last slice, within the
+ * limits below. Requests therefore take at most 50% longer.
  */
 const sliceShare = 0.5;
 const sliceMinMs = 0.25;
 const sliceMaxMs = 2;
-/** Number of bytes between two looks at the clock: about 0.05 ms of work. */
+/** Bytes processed between two clock checks: about 0.05 ms of work. */
 const bytesPerClockCheck = 16 * 1024;
-/**
- * Number of rows that are counted between two looks at the clock: about the same time, or one block
- * read from the disk.
- */
+/** Rows counted between two clock checks: about the same time, or one block read from disk. */
 const rowsPerClockCheck = 128;
 /** Bytes of a small bucket's entries that are read at a time. */
 const entriesBytesMax = 8 * 1024;
-/** Cost of an entry in addition to its bytes, so that many small ones end a slice, too. */
+/** Fixed cost per entry, added to its size, so that many small entries also end a time slice. */
 const entryCostBytes = 512;
-/** Size of the pieces in which pages are returned. */
+/** Size of the chunks in which pages are returned. */
 const chunkBytes = 64 * 1024;
-/** A slice ends early when this many bytes wait for the reader. */
+/** A time slice ends early when this many bytes are waiting to be consumed. */
 const readyBytesMax = 512 * 1024;
 /**
- * Number of returned pieces that are kept for reuse. Freeing memory outside the heap again and
- * again would trigger the garbage collector each time.
+ * Number of returned chunks kept for reuse. Repeatedly freeing off-heap memory would trigger the garbage collector each
+ * time.
  */
 const pooledChunksMax = 8;
 /**
@@ -60,7 +57,7 @@ export class SnapshotClosedError extends Error {
   }
 }
 
-/** The store gave other rows than it counts, so the snapshot would restore a wrong state. */
+/** The rows read do not match the store's row count, so the snapshot would restore a wrong state. */
 export class RowCountMismatchError extends Error {
   readonly code = 'row-count';
 
@@ -71,7 +68,7 @@ export class RowCountMismatchError extends Error {
   }
 }
 
-/** The part of a store's view that a snapshot reads. With `rowCount`, it must get that many rows. */
+/** The part of a store view that a snapshot reads. If `rowCount` is set, exactly that many rows must be read. */
 export type BoltSnapshotView = Pick<BackendView, 'rows' | 'entries' | 'entriesFrom' | 'release'> & {
   readonly rowCount?: number;
 };
@@ -105,8 +102,9 @@ export class BoltSnapshot {
   #closed = false;
 
   /**
-   * Takes over the view. @param options  `transaction`: the last transaction id that the file
-   * should have; 0 by default. `damaged`: reports an unreadable row, which ends the snapshot.
+   * Takes ownership of the view.
+   * @param options  `transaction`: the last transaction id that the file should have; 0 by default. `damaged`: reports
+   * an unreadable row, which aborts the snapshot.
    */
   constructor(options: {
     readonly view: BoltSnapshotView;
@@ -121,8 +119,8 @@ export class BoltSnapshot {
   }
 
   /**
-   * Length of the file. The first call reads all rows, in slices. @throws SnapshotClosedError,
-   * StoreCorruptError
+   * Length of the file. The first call reads all rows, in time slices.
+   * @throws SnapshotClosedError, StoreCorruptError
    */
   async totalBytes(): Promise<number> {
     this.#layout ??= this.#plan();
@@ -130,8 +128,9 @@ export class BoltSnapshot {
   }
 
   /**
-   * The next piece, which consists of whole pages; undefined at the end. The caller owns it, and
-   * may give it back. @throws SnapshotClosedError, StoreCorruptError, RowCountMismatchError
+   * The next chunk, which consists of whole pages; undefined at the end. The caller owns it, and may return it with
+   * `giveBack`.
+   * @throws SnapshotClosedError, StoreCorruptError, RowCountMismatchError
    */
   async next(): Promise<Uint8Array | undefined> {
     this.#layout ??= this.#plan();
@@ -173,7 +172,7 @@ export class BoltSnapshot {
     return piece;
   }
 
-  /** Takes back a piece that is no longer used. */
+  /** Returns a chunk that is no longer in use to the pool. */
   giveBack(piece: Uint8Array): void {
     this.#out?.giveBack(piece);
   }
@@ -196,7 +195,7 @@ export class BoltSnapshot {
     }
   }
 
-  /** Runs one slice. @returns the result when the work is done */
+  /** Runs one time slice. @returns the result when the work is done */
   #step(work: Generator<void, Layout>, enough: () => boolean): Layout | undefined {
     const start = this.#clock.mono();
     const until = start + Math.min(sliceMaxMs, Math.max(sliceMinMs, (start - this.#lastSliceEnd) * sliceShare));
@@ -225,7 +224,7 @@ export class BoltSnapshot {
     if (this.#closed) throw new SnapshotClosedError();
   }
 
-  /** Yields where a slice may end. */
+  /** Yields wherever a time slice may end. */
   *#write(out: BoltPageSink, copying: boolean): Generator<void, Layout> {
     const roots: [string, BoltBucketRoot][] = [];
     for (const bucket of [...bucketNames, 'key' as const].sort()) {
@@ -346,7 +345,7 @@ class PageCounter implements BoltPageSink {
   }
 }
 
-/** The second pass fills pages, and gathers them in pieces. */
+/** The second pass fills pages and groups them into chunks. */
 class ChunkedPageSink implements BoltPageSink {
   readonly ready: Buffer[] = [];
   readyBytes = 0;
@@ -373,7 +372,7 @@ class ChunkedPageSink implements BoltPageSink {
     return this.#chunk.subarray(at, this.#used);
   }
 
-  /** Makes the last piece available. */
+  /** Makes the last chunk available. */
   end(): void {
     if (this.#used === 0) return;
     this.ready.push(this.#chunk.subarray(0, this.#used));

@@ -4,10 +4,7 @@ import { bucketNames } from '../backend.ts';
 import { type BoltCursor, BoltFormatError, type BoltReader } from './bolt-reader.ts';
 import { isRevisionKey, readRevisionKeyMain, readRevisionKeySub, tombstoneKeyBytes } from './revision-key.ts';
 
-/**
- * The highest revision, and the highest number within a transaction, that the revision log can
- * store.
- */
+/** The highest main and sub revision that the revision log can store. */
 const mainMax = 2 ** 48 - 1;
 const subMax = 2 ** 32 - 2;
 

@@ -1,6 +1,6 @@
 /**
- * Creates a store's directory from a bbolt file. Used for a received snapshot, either in slices on
- * the event loop or in a separate thread.
+ * Creates a store directory from a bbolt file. Used for a received snapshot, either in time slices on the event loop or
+ * in a separate thread.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Disk } from '../../base/disk.ts';
@@ -19,9 +19,7 @@ export interface BuildStoreFromBoltOptions {
   /** The bbolt file, and the directory to create. */
   readonly from: string;
   readonly to: string;
-  /**
-   * Length of one slice, ms, for a thread that has nothing else to do. Omitted on the event loop.
-   */
+  /** Length of a time slice in ms, for a dedicated thread. Omitted on the event loop. */
   readonly sliceMs?: number;
   readonly memory?: Pick<BackendOptions, 'cacheBytes' | 'bufferBytes'> | undefined;
 }

@@ -72,8 +72,7 @@ export function encodeBoltMetaPage(id: number, meta: BoltMeta): Buffer {
 export type BoltMetaProblem = 'not a bbolt file' | 'unknown version' | 'wrong checksum';
 
 /**
- * Reads the meta data at `at`, which follow the page header. Values beyond 2^53 are inexact, and
- * fail later checks.
+ * Reads the meta fields at `at`, which follow the page header. Values beyond 2^53 are inexact, and fail later checks.
  */
 export function decodeBoltMeta(b: Buffer, at: number): BoltMeta | BoltMetaProblem {
   if (at + boltMetaBytes > b.length || b.readUInt32LE(at) !== magic) return 'not a bbolt file';
@@ -97,7 +96,7 @@ export function readU64(b: Buffer, at: number): number {
   return b.readUInt32LE(at) + b.readUInt32LE(at + 4) * 0x100000000;
 }
 
-/** FNV-1a with 64 bits. Slow, so only for some dozens of bytes. */
+/** 64-bit FNV-1a. Slow, so use it only for a few dozen bytes. */
 export function fnv1a64(b: Uint8Array, from: number, to: number): bigint {
   let hash = 0xcbf29ce484222325n;
   for (let i = from; i < to; i++) hash = BigInt.asUintN(64, (hash ^ BigInt(b[i] as number)) * 0x100000001b3n);

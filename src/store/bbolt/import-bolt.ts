@@ -1,7 +1,7 @@
 /**
- * Copies a store's content, usually from a bbolt file, to a backend that is being built: for a
- * restore, a migration or a received snapshot. Works in slices, so that it can share the event
- * loop. After a crash, the build starts again from the beginning.
+ * Copies a store's content, usually from a bbolt file, to a backend that is being built, for a restore, a migration or
+ * a received snapshot. Works in time slices, so that it can share the event loop. After a crash, the build restarts
+ * from the beginning.
  */
 import type { Clock } from '../../base/clock.ts';
 import { bucketNames, type BackendBuilder, type BucketName, type RevisionRow } from '../backend.ts';
@@ -12,14 +12,14 @@ import type { StoreContent } from './bolt-store.ts';
 const sliceMs = 2;
 /** Rows between two checks of the clock: about 0.2 ms. */
 const rowsPerClockCheck = 32;
-/** A large row counts as one row for each this many bytes. */
+/** A large row counts as one row per this many bytes. */
 const bytesPerRow = 2048;
 
 export interface BoltImportOptions {
   readonly clock: Pick<Clock, 'mono' | 'defer'>;
-  /** Length of one slice, ms. A tool with nothing else to do uses longer ones. */
+  /** Length of a time slice in ms. Offline tools use longer slices. */
   readonly sliceMs?: number;
-  /** Returns another value for an entry of a small bucket, or undefined to omit the entry. */
+  /** Returns a replacement value for an entry of a small bucket, or undefined to omit the entry. */
   readonly entry?: (bucket: BucketName, key: Uint8Array, value: Uint8Array) => Uint8Array | undefined;
   /** Called between slices; returning true ends the import with `ImportCancelledError`. */
   readonly cancelled?: () => boolean;
@@ -40,8 +40,8 @@ export class ImportCancelledError extends Error {
 }
 
 /**
- * Copies everything, but does not call the builder's `finish`: the caller may add more. @throws
- * BoltFormatError, ImportCancelled, DiskError
+ * Copies everything, but does not call the builder's `finish`: the caller may add more.
+ * @throws BoltFormatError, ImportCancelledError, DiskError
  */
 export async function importBolt(
   store: StoreContent,
@@ -61,7 +61,7 @@ export async function importBolt(
   }
 }
 
-/** Yields where a slice may end. */
+/** Yields wherever a time slice may end. */
 function* copyStoreContent(
   store: StoreContent,
   builder: BackendBuilder,

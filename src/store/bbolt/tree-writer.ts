@@ -30,8 +30,8 @@ export interface BoltPageSink {
   /** Assigns the next page ids to `pages` consecutive pages. */
   take(pages: number): number;
   /**
-   * The memory of the last pages that were taken, which the caller fills completely; undefined if
-   * pages are only counted.
+   * The buffer for the most recently allocated pages, which the caller must fill completely; undefined if pages are
+   * only counted.
    */
   memory(pages: number): Buffer | undefined;
 }
@@ -124,7 +124,7 @@ export class BoltTreeWriter {
         invariant(i === this.#levels.length - 1, 'a single page is the root');
         return { page: level.pages[0] as number };
       }
-      // One child would remain alone: leave another one for the last page.
+      // The last page would have a single child: leave it a second one.
       if (level.fit < level.pages.length) this.#endBranch(i, level.fit - 1);
       this.#endBranch(i, level.pages.length);
     }
@@ -166,8 +166,7 @@ export class BoltTreeWriter {
     level.keys.push(key);
     level.pages.push(page);
     countFittingChildren(level);
-    // There are two more children than fit in a page, which is enough for another page, whatever
-    // follows.
+    // Two more children are pending than fit in a page, so the next page has its minimum of two, whatever follows.
     if (level.pages.length - level.fit >= 2) this.#endBranch(depth, level.fit);
   }
 

@@ -11,7 +11,7 @@ import {
 
 const emptyMemory = Buffer.alloc(0);
 
-/** A position at a cell in some memory. */
+/** Points at a leaf cell in a buffer. */
 export abstract class LeafCellView {
   /** The buffer with the current cell, and the cell's offset. */
   bytes: Buffer = emptyMemory;

@@ -14,10 +14,7 @@ import { type IndexVersion, readCellVersion } from './version-cell.ts';
  */
 const stepsMax = 10;
 
-/**
- * Number of keys that a cursor looks at in one call if it may pause: some 0.2 ms, or 2 ms if their
- * pages have to be read.
- */
+/** Keys that a pausable cursor examines per call: about 0.2 ms, or 2 ms if their pages have to be read from disk. */
 const keysPerCallMax = 1024;
 
 const noVersion: IndexVersion = { main: 0, sub: 0, tombstone: false, segment: 0, position: 0, size: 0 };
@@ -81,7 +78,7 @@ export class KeyRangeCursor implements VersionCursor {
   readonly #scanBudgetMax: number;
   readonly #scanBudget: KeyScanBudget = { left: 0 };
   isPaused = false;
-  /** The key with which a paused cursor continues; undefined = after the last version. */
+  /** The key at which a paused cursor resumes; undefined = after the last returned version. */
   pausedAt: Buffer | undefined;
   /** A leaf page whose keys are all within the range; −1 = none known. */
   #leafInside = -1;
@@ -114,7 +111,7 @@ export class KeyRangeCursor implements VersionCursor {
     return true;
   }
 
-  /** After an error this can be called again, since the cursor changes only in the last step. */
+  /** Can be retried after an error, since the cursor's state changes only in the last step. */
   fill(list: VersionList, max: number): void {
     list.count = 0;
     this.#begin();
@@ -157,12 +154,12 @@ export class KeyRangeCursor implements VersionCursor {
       this.#endOrPause(at);
       return;
     }
-    // `key` must be that of the last version, which the cursor has left: find the same ones again.
+    // `key` must be the last version's key, but the cursor has moved past it, so fetch the same versions again.
     this.fill(list, list.count);
     this.isPaused = true;
   }
 
-  // The same for several key trees.
+  // Variants for an index with several key trees.
 
   #enterMerged(): MergedCellCursor {
     const at = this.pausedAt;
@@ -220,10 +217,7 @@ export class KeyRangeCursor implements VersionCursor {
       : t.seek(this.pausedAt, mainRevisionSentinel, subRevisionSentinel);
   }
 
-  /**
-   * Goes from the current position to the next visible version. `there`: whether the position is at
-   * a cell.
-   */
+  /** Advances from the current position to the next visible version. `there`: whether the position is at a cell. */
   #visible(there: boolean): boolean {
     const t = this.#tree;
     for (;;) {

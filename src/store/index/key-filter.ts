@@ -1,38 +1,36 @@
 /**
- * Tells which keys are certainly not in a tree, so that a search for a new key reads no page of a
- * large tree: a Bloom filter in bitmap pages. All bits of a key are in one block of 64 bytes, which the
- * processor reads at once.
+ * A Bloom filter, stored in bitmap pages, that rules out keys that are not in a tree, so that looking up a new key
+ * reads no page of a large tree. All bits of a key are in one 64-byte block (one cache line).
  *
- * The filter of a large tree has parts, each for a range of keys. A merge adds keys in their order, so
- * it changes one part at a time, and checkpoints do not write the whole filter again and again.
+ * The filter of a large tree is partitioned by key range. A merge adds keys in order, so it changes one partition at a
+ * time, and checkpoints do not write the whole filter repeatedly.
  *
- * The hash and the choice of bits belong to the format of the index: a change needs another
- * `indexPageLayout`.
+ * The hash and the choice of bits are part of the index format: changing them requires a new `indexPageLayout`.
  */
 import { compareBytes } from '../../base/bytes.ts';
 import { inlineKeyBytesMax, indexPageBytes, indexPageType } from './page-format.ts';
 import { cacheFrameOffset, cacheFrameChunk, type IndexPageStore } from './page-store.ts';
 
 /**
- * With 12 bits a key and 7 of them set, one search in 240 finds a key that is not there, and reads the
- * tree in vain. With 20 it is one in 3,000, so a filter gets these if it is small beside the cache.
+ * With 12 bits per key and 7 set for each, the false positive rate is 1 in 240. With 20 bits it is 1 in 3,000, so a
+ * filter gets 20 if it is small compared with the cache.
  */
 const bitsPerKeyMin = 12;
 const bitsPerKeyMax = 20;
 const smallShare = 1 / 8;
 const bitsSet = 7;
 const blockBytes = 64;
-/** The first block of a page has its header, and is not used. */
+/** The first block of a page holds the page header and no filter bits. */
 const blocksPerPage = indexPageBytes / blockBytes - 1;
 const bitsPerPage = blocksPerPage * blockBytes * 8;
 
 /** The state of a filter in a checkpoint. */
 export interface BloomFilterState {
-  /** Bitmap pages, equally many for each part; 0 for those without any bits. */
+  /** Bitmap pages, the same number for each partition; 0 for a page with no bits set. */
   readonly pages: readonly number[];
-  /** Where each part but the first begins, in base64. */
+  /** The lower bound of each partition except the first, in base64. */
   readonly bounds: readonly string[];
-  /** Number of keys that a part is made for. */
+  /** Number of keys that a partition is sized for. */
   readonly partKeys: number;
   /** Number of keys that were added. */
   readonly keys: number;
@@ -62,9 +60,9 @@ export class KeyBloomFilter {
   }
 
   /**
-   * Creates an empty filter. With more keys than `keysMax` it remains right, but says less.
+   * Creates an empty filter. With more than `keysMax` keys it stays correct, but has more false positives.
    *
-   * @param partKeysMax  less than `keysMax` only if the keys will come in their order
+   * @param partKeysMax  less than `keysMax` only if the keys will be added in order
    */
   static create(store: IndexPageStore, keysMax: number, partKeysMax = keysMax): KeyBloomFilter {
     const partKeys = keysMax <= partKeysMax ? keysMax : Math.ceil(keysMax / Math.ceil(keysMax / partKeysMax));
@@ -77,14 +75,14 @@ export class KeyBloomFilter {
     return { pages: [...this.#pages], bounds: [...this.#bounds], partKeys: this.#partKeys, keys: this.keys };
   }
 
-  /** Whether it has as many keys as its parts were made for. */
+  /** Whether the filter holds as many keys as its partitions were sized for. */
   get isFull(): boolean {
     return this.keys >= (this.#bounds.length + 1) * this.#partKeys;
   }
 
   /**
-   * Begins a new part for `next` and greater keys. `last` is the greatest key of the tree. Nothing
-   * happens if the two keys differ too late for a short bound.
+   * Starts a new partition for `next` and greater keys. `last` is the greatest key of the tree. Does nothing if the two
+   * keys share too long a prefix for a short bound.
    */
   divide(last: Uint8Array, next: Buffer): void {
     const bound = next.subarray(0, inlineKeyBytesMax);
@@ -94,7 +92,7 @@ export class KeyBloomFilter {
     for (let i = 0; i < this.#partPages; i++) this.#pages.push(0);
   }
 
-  /** Adds a key to the last part. */
+  /** Adds a key to the last partition. */
   add(hash: number): void {
     this.keys++;
     const store = this.#store;
@@ -123,7 +121,7 @@ export class KeyBloomFilter {
     return this.#pages[this.#placeOf(this.#findPartition(key), hash)] as number;
   }
 
-  /** Called when the tree has no keys before this one any more. */
+  /** Called when the tree no longer has keys below this one. */
   freeBefore(key: Uint8Array): void {
     this.#freePages(this.#findPartition(key) * this.#partPages);
   }
@@ -173,14 +171,14 @@ export class KeyBloomFilter {
 }
 
 /**
- * Asks the filters of several trees about a key. Waiting for memory takes most of that time, so each
- * step is done for all filters before the next, and the processor waits for them together.
+ * Looks up a key in the filters of several trees. Memory latency dominates, so each step is done for all filters before
+ * the next step, which lets the CPU overlap the cache misses.
  */
 export class BloomFilterBatchLookup {
   readonly #store: IndexPageStore;
-  /** For each tree the page of its filter, then its frame, and at last 1 if it may have the key. */
+  /** Per tree, reused by each step: first its filter page, then that page's frame, finally 1 if it may have the key. */
   readonly #places: number[] = [];
-  /** Keeps the compiler from dropping the reads that only load blocks. */
+  /** Keeps the compiler from optimising away the reads that only prefetch blocks. */
   loaded = 0;
 
   constructor(store: IndexPageStore) {
@@ -225,7 +223,7 @@ function blockOffset(hash: number): number {
   return (1 + (((hash & 0xffff) * blocksPerPage) >>> 16)) * blockBytes;
 }
 
-/** The highest nine bits of each roll choose a bit of the block. */
+/** The top nine bits of each successive hash select a bit in the block. */
 function nextBitHash(dice: number): number {
   return (Math.imul(dice, 0x2c9277b5) + 0x3c6ef35f) | 0;
 }
@@ -251,7 +249,7 @@ function scramble(word: number): number {
   return Math.imul((k << 15) | (k >>> 17), 0x1b873593);
 }
 
-/** Spreads each bit over all others. */
+/** Avalanche step: makes each input bit affect all output bits. */
 function mix(word: number): number {
   let h = word;
   h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);

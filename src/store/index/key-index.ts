@@ -65,7 +65,7 @@ export const firstKeyIndexPosition: KeyIndexPosition = {
 
 /** Root pages of the trees; 0 to create an empty tree. */
 export interface IndexRoots {
-  /** The youngest key tree. */
+  /** The newest key tree. */
   readonly keys: number;
   readonly leases: number;
   readonly buckets: number;
@@ -75,19 +75,17 @@ export interface IndexRoots {
 
 export class KeyIndex {
   readonly #levels: KeyIndexLevels;
-  /** The youngest key tree. It has all new versions. */
+  /** The newest key tree. It receives all new versions. */
   #keys: IndexBTree;
   readonly #leases: IndexBTree;
   readonly #buckets: IndexBTree;
   readonly #payload = Buffer.alloc(versionPayloadBytesMax);
   readonly #payloadView = new DataView(this.#payload.buffer, this.#payload.byteOffset, this.#payload.length);
 
-  /**
-   * Incremented by each change of the key trees, which makes positions in several trees invalid.
-   */
+  /** Incremented on each change to the key trees, which invalidates positions that span several trees. */
   #changes = 0;
   readonly #merged = new MergedCellCursor();
-  /** The cursor that has left `#merged` at its last key, and `#changes` at that time. */
+  /** The cursor that left `#merged` positioned at its last key, and the value of `#changes` at that time. */
   #mergedFor: VersionCursor | undefined;
   #mergedAt = -1;
 
@@ -104,13 +102,13 @@ export class KeyIndex {
   }
 
   /**
-   * For cursors over several key trees: goes to the cell at or after a key and a revision of it; −1
-   * = after the key. Continues from the cursor's last version if possible.
+   * For cursors over several key trees: seeks to the first cell at or after (`key`, revision `from`); `from` = −1 means
+   * after the key. Continues from the cursor's last version if possible.
    */
   enterMerged(cursor: VersionCursor, key: Uint8Array, from: number): MergedCellCursor {
     const cells = this.#merged;
     const isThere = this.#mergedFor === cursor && this.#mergedAt === this.#changes;
-    // Only valid again when the cursor has left it, in case an error ends the work before that.
+    // Cleared until the cursor is done with `#merged`, in case an error interrupts it.
     this.#mergedFor = undefined;
     if (isThere) cells.nextKey();
     else cells.seek(this.#levels.trees, key, from, subRevisionSentinel);
@@ -128,14 +126,14 @@ export class KeyIndex {
     return states === undefined ? roots : { ...roots, runs: states };
   }
 
-  /** Whether there are several key trees, which are then read side by side. */
+  /** Whether there are several key trees, which are then merged on reading. */
   get hasRuns(): boolean {
     return !this.#levels.isSingle;
   }
 
   /**
-   * Finds the newest version of a key at or before a revision. @returns the tree that has it, which
-   * is at that version
+   * Finds the newest version of a key at or before a revision.
+   * @returns the tree that contains it, positioned at that version
    */
   #search(key: Uint8Array, main: number, sub: number): IndexBTree | undefined {
     if (this.hasRuns) return this.#levels.search(key, main, sub, 0);
@@ -171,8 +169,9 @@ export class KeyIndex {
   }
 
   /**
-   * Finds the versions with main revisions in [from, to]. Looks at no more than `max` versions of
-   * all keys, beginning at a place. @returns the place at which to continue; undefined at the end
+   * Finds the versions with main revisions in [from, to]. Examines at most `max` versions in total, starting at the
+   * given position.
+   * @returns the position at which to continue; undefined at the end
    */
   versionsOf(
     mains: { readonly from: number; readonly to: number },
@@ -217,8 +216,9 @@ export class KeyIndex {
   /**
    * Adds the newest version of a key. Revisions of a key must increase.
    *
-   * @param segment, offset  position of the row;  @param size  size of its record;  @param lease
-   * 0n = none
+   * @param segment, offset  position of the row
+   * @param size  size of its record
+   * @param lease  0n = none
    * @param version, createRevision  as in the row; 0 = unknown
    */
   append(
@@ -235,7 +235,7 @@ export class KeyIndex {
   ): void {
     this.#beforeAdding(key);
     const t = this.#keys;
-    /** What the superseded cell counted, if its page does not know yet that it no longer does. */
+    /** The superseded cell's contribution to the live key count, if not yet subtracted for its page. */
     let counted = 0;
     let formerLease = 0n;
     let olderLive = 0;
@@ -294,7 +294,7 @@ export class KeyIndex {
     }
   }
 
-  /** Called before a version is added, since the youngest tree may have to be replaced. */
+  /** Called before a version is added, since the newest tree may have to be replaced. */
   #beforeAdding(key: Uint8Array): void {
     this.#changes++;
     this.#levels.maintainLevels(key.length);
@@ -361,9 +361,10 @@ export class KeyIndex {
   }
 
   /**
-   * Like `load`, for many versions of short keys at a time.
+   * Like `load`, for a batch of versions with short keys.
    *
-   * @param cells  encoded, one behind the other;  @param sizes  of the first `count` ones
+   * @param cells  encoded cells, concatenated
+   * @param sizes  sizes of the first `count` cells
    */
   loadCells(cells: Buffer, sizes: ArrayLike<number>, count: number): void {
     this.#changes++;
@@ -431,7 +432,7 @@ export class KeyIndex {
     return version;
   }
 
-  /** Finds a version in order to remove it: its tree is at the version. */
+  /** Finds a version for removal, and leaves its tree positioned at that version. */
   #locate(key: Uint8Array, revision: Revision): VersionCell | undefined {
     const tree = this.#searchExactly(key, revision);
     if (tree === undefined) return undefined;
@@ -594,10 +595,7 @@ export class KeyIndex {
     for (const [key, value] of missing) t.insert(key, 0, 0, indexCellFlag.newest, value);
   }
 
-  /**
-   * Checks order, counts and the links between the trees, which takes long. Calls `each` for every
-   * version.
-   */
+  /** Checks order, counts and the links between the trees. Slow. Calls `each` for every version. */
   verify(each?: (key: Uint8Array, version: IndexVersion) => void): void {
     let leased = 0;
     const leases: [bigint, Uint8Array][] = [];

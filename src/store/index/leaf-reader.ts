@@ -1,7 +1,6 @@
 /**
- * Reads the cells of a key tree in order, from copies of its leaves. So the position outlasts other
- * operations of the page store, and several trees can be read side by side. It is invalid once the
- * tree has changed.
+ * Reads the cells of a key tree in order, from copies of its leaves. The position therefore survives other page store
+ * operations, and several trees can be read at once. It is invalid once the tree has changed.
  */
 import { LeafCellView } from './cell.ts';
 import {
@@ -23,25 +22,25 @@ import type { IndexBTree } from './tree.ts';
  * as ten steps.
  */
 const stepsMax = 10;
-/** Common bytes of keys are counted up to this number, which all cells of longer keys contain. */
+/** Common prefixes are counted only up to this length, which every cell of a longer key stores inline. */
 const commonMax = sharedKeyInlineBytes;
 
 export class IndexLeafReader extends LeafCellView {
-  /** Position of the tree among those that are read side by side; the youngest is 0. */
+  /** Index of this tree among the trees being merged; the newest is 0. */
   readonly age: number;
   #tree: IndexBTree | undefined;
   #index = 0;
   #count = 0;
-  /** The way to the leaf, from which the next one is found. */
+  /** The path to the current leaf, used to find the next leaf. */
   readonly #path = new Int32Array(32);
   #depth = 0;
   #prefix = 0;
   /**
-   * Number of leading bytes that the key has in common with the previous one of this tree; −1 = not
-   * known. `compareTo` sets it to those in common with the other key.
+   * Length of the prefix that the key shares with the previous key of this tree; −1 = unknown. `compareTo` sets it to
+   * the length shared with the compared key.
    */
   common = -1;
-  /** The same with the key of the previous reader in the order of keys. */
+  /** Length of the prefix shared with the key of the previous reader in key order. */
   shared = 0;
   /** Whether the previous reader in that order has the same key. */
   isTied = false;

@@ -1,8 +1,8 @@
 /**
- * The key trees of an index. There is one as long as it fits the cache. In a larger one, random
- * writes change another page each, so it becomes a run, and a new tree takes what comes. That one
- * becomes a run when it has an eighth of the size of the cache, and so on. Runs are merged a little
- * with each write, so that the bytes written for a key hardly grow with the store.
+ * The key trees of an index, organised like an LSM tree. There is a single tree as long as it fits in the cache. In a
+ * larger tree each random write dirties a different page, so the tree becomes a run and a new tree receives the writes.
+ * That tree becomes a run in turn when it reaches an eighth of the cache size, and so on. Each write does a little
+ * merging of runs, so that write amplification hardly grows with the store.
  */
 import { PreviousVersionCache } from './previous-version-cache.ts';
 import { BloomFilterBatchLookup, murmurHashKey, KeyBloomFilter } from './key-filter.ts';
@@ -19,51 +19,48 @@ import { IndexRunMerger } from './run-merge.ts';
 import { planRunMerge } from './run-plan.ts';
 import { IndexBTree } from './tree.ts';
 
-/**
- * The only tree is given up when the index has this many times the size of the cache, and …
- */
+/** The single tree becomes a run when the index reaches this multiple of the cache size, and … */
 const singleTreeCacheRatio = 1.5;
 /**
- * … one write in four has to write another page. With keys in order, that is one in forty at any
- * size, and one tree is best.
+ * … one write in four dirties another page. With sequential keys the rate is one in forty at any size, and a single
+ * tree is best.
  */
 const writesPerPage = 4;
-/** Number of writes for which the pages are counted, so that a few checkpoints are among them. */
+/** Number of writes over which dirtied pages are counted; large enough to span a few checkpoints. */
 const writeSampleSize = 64 * 1024;
-/** Smallest size at which the youngest tree becomes a run, in bytes. */
+/** Smallest size at which the newest tree becomes a run, in bytes. */
 const runBytesMin = 256 * 1024;
-/** A version without its key, in bytes. */
+/** Size of a version's cell without its key, in bytes. */
 const versionBytes = cellSlotBytes + leafCellHeaderBytes + 12;
 /**
- * Number of bytes that are moved for each byte written and each run. A faster pace leaves fewer runs to
- * read, but slows writes while the largest ones are merged. Cells are moved equally often at any pace.
+ * Bytes merged per byte written, per run. A faster pace leaves fewer runs to read, but slows writes while the largest
+ * runs are merged. Cells are moved equally often at any pace.
  */
 const mergePace = 0.6;
-/** Largest size of the cells that are moved at a time, which takes some 0.1 ms. */
+/** Maximum bytes of cells moved in one merge step, which takes about 0.1 ms. */
 const sliceBytesMax = 16 * 1024;
 
 export class KeyIndexLevels {
   readonly #store: IndexPageStore;
-  /** The youngest first, which takes all new versions. */
+  /** Newest first. The first run receives all new versions. */
   readonly runs: IndexRun[];
-  /** What older runs have of the key that was looked up last. */
+  /** The newest version in older runs of the key that was looked up last. */
   readonly former = new PreviousVersionCache();
   readonly #filters: BloomFilterBatchLookup;
   readonly #runBytes: number;
   readonly #sliceBytes: number;
-  /** Whether to give up the only tree as soon as it has the size of a run. */
+  /** Whether the single tree becomes a run as soon as it reaches the run size. */
   readonly #isEager: boolean;
   #merge: IndexRunMerger | undefined;
-  /** Bytes that may be moved between runs. */
+  /** Merge budget: bytes that may currently be moved between runs. */
   #credit = 0;
   /** Number of writes since the changed pages were last counted, and their number at that time. */
   #writes = 0;
   #changedPages = 0;
 
   /**
-   * @param root  of the only tree; 0 to create an empty one
-   * @param runBytes  size at which the youngest tree becomes a run, even if the index fits the
-   * cache; for tests
+   * @param root  root page of the single tree; 0 to create an empty tree
+   * @param runBytes  size at which the newest tree becomes a run, even if the index fits in the cache; for tests
    */
   constructor(
     store: IndexPageStore,
@@ -108,8 +105,8 @@ export class KeyIndexLevels {
   }
 
   /**
-   * Searches several trees for the newest version of a key at or before a revision, beginning with
-   * the tree number `from`. @returns the tree, which is at that version
+   * Searches the trees, starting at index `from`, for the newest version of a key at or before a revision.
+   * @returns the tree that contains it, positioned at that version
    */
   search(key: Uint8Array, main: number, sub: number, from: number): IndexBTree | undefined {
     const mayHave = this.#filters.ask(this.runs, key);
@@ -121,9 +118,7 @@ export class KeyIndexLevels {
     return undefined;
   }
 
-  /**
-   * Called before a version is added: keeps the trees in shape, which may replace the youngest one.
-   */
+  /** Called before a version is added: starts new runs and advances merges. May replace the newest tree. */
   maintainLevels(keyBytes: number): void {
     const top = this.#top;
     const bytes = versionBytes + Math.min(keyBytes, inlineKeyBytesMax);
@@ -138,7 +133,7 @@ export class KeyIndexLevels {
     for (; this.#credit >= this.#sliceBytes; this.#credit -= this.#sliceBytes) this.#mergeSlice();
   }
 
-  /** Called when a key was added to the youngest tree that had no version of it. */
+  /** Called when the newest tree receives its first version of a key. */
   keyAdded(key: Uint8Array): void {
     this.#top.filter?.add(murmurHashKey(key));
   }
@@ -155,7 +150,7 @@ export class KeyIndexLevels {
     return this.runs[0] as IndexRun;
   }
 
-  /** Most keys in the youngest tree, and so in a part of a filter. */
+  /** Maximum number of keys in the newest tree, and therefore in a filter partition. */
   get #runKeys(): number {
     return Math.ceil(this.#runBytes / versionBytes);
   }
@@ -171,11 +166,11 @@ export class KeyIndexLevels {
     );
   }
 
-  /** Makes the youngest tree a run, and begins a new one. */
+  /** Turns the newest tree into a run, and starts a new tree. */
   #addTop(): void {
     const store = this.#store;
     store.layout = Math.max(store.layout, indexPageLayout.runs);
-    // What was added before the store was opened is not counted.
+    // `bytes` does not include versions added before the store was opened.
     if (this.isSingle && !this.#isEager) this.#top.bytes = store.livePages * indexPageBytes;
     this.former.forget();
     this.runs.unshift({
@@ -188,7 +183,7 @@ export class KeyIndexLevels {
     this.#beginMerge();
   }
 
-  /** Moves a slice of the youngest merge, so that few small runs collect before the large ones. */
+  /** Advances the newest merge by one step, so that small runs do not pile up in front of the large ones. */
   #mergeSlice(): void {
     const at = this.runs.findIndex((run) => run.inputs > 0);
     const output = this.runs[at];
@@ -199,7 +194,7 @@ export class KeyIndexLevels {
     this.#beginMerge();
   }
 
-  /** The runs that are being merged into the one with this number. */
+  /** The runs that are being merged into the run at this index. */
   #mergeInputs(at: number): IndexRun[] {
     return this.runs.slice(at + 1, at + 1 + (this.runs[at]?.inputs ?? 0));
   }
@@ -238,7 +233,7 @@ export class KeyIndexLevels {
   }
 }
 
-/** Most keys in a run. A tree counts only its live keys, but a filter has the deleted ones too. */
+/** Upper bound on the keys in a run. A tree counts only live keys, but a filter includes deleted ones too. */
 function estimateKeysMax({ filter, bytes }: IndexRun): number {
   return filter?.keys ?? Math.ceil(bytes / versionBytes);
 }

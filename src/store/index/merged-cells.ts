@@ -1,11 +1,10 @@
 /**
- * The cells of several key trees as one sequence: keys ascending, and the newest version of each
- * key first. The trees come youngest first: for each key, the versions in a tree are newer than
- * those in the trees after it.
+ * Merges the cells of several key trees into one sequence: keys ascending, and the newest version of each key first.
+ * The trees are ordered newest first: for each key, the versions in a tree are newer than those in the trees after it.
  *
  * Worked example, three trees:
  *
- *   youngest  (a, 9) (c, 8)          (a, 9) ─ (a, 5) ─ (b, 4) ─ (b, 2) ─ (c, 8) ─ (c, 1)
+ *   newest    (a, 9) (c, 8)          (a, 9) ─ (a, 5) ─ (b, 4) ─ (b, 2) ─ (c, 8) ─ (c, 1)
  *             (a, 5) (b, 4)
  *   oldest    (b, 2) (c, 1)
  */
@@ -13,7 +12,7 @@ import { indexCellFlag } from './page-format.ts';
 import { IndexLeafReader } from './leaf-reader.ts';
 import type { IndexBTree } from './tree.ts';
 
-/** Number of keys that a cursor may still look at; −1 after it had to stop. */
+/** Number of keys that a cursor may still examine; −1 once it had to stop. */
 export interface KeyScanBudget {
   left: number;
 }
@@ -21,7 +20,7 @@ export interface KeyScanBudget {
 export class MergedCellCursor {
   /** One reader for each tree; kept for the next search. */
   readonly #readers: IndexLeafReader[] = [];
-  /** The readers that are not at their end, by key; those with the same key youngest first. */
+  /** The readers that are not exhausted, sorted by key; for equal keys, newest tree first. */
   readonly #order: IndexLeafReader[] = [];
   /** Number of trees with the current key. Their readers come first in the order. */
   #ties = 0;
@@ -70,12 +69,13 @@ export class MergedCellCursor {
   }
 
   /**
-   * Goes to the version that was visible at a revision, of the current key or the next one that has
-   * such a version. Only valid at the first cell of a key. @returns false if there is none before
-   * `end`, which stays the same until the next `seek`; empty = no end
+   * Advances to the version visible at a revision, of the current key or of the next key that has one. Only valid at
+   * the first cell of a key.
    *
-   * @param looks  limits the keys that are looked at. When none is left, the result is false, and the
-   * position is at the next key
+   * @param looks  limits the number of keys examined. When it is used up, the result is false and the position is at
+   * the next key
+   * @returns false if there is no such version before `end` (empty = unbounded), which must stay the same until the
+   * next `seek`
    */
   toVisible(rev: number, end: Uint8Array, looks: KeyScanBudget): boolean {
     for (let reader = this.#order[0]; reader !== undefined; reader = this.#order[0]) {
@@ -106,14 +106,14 @@ export class MergedCellCursor {
   }
 
   /**
-   * Moves the first reader to its place behind those that are at the current key.
+   * Moves the first reader to its sorted position, after the readers that are at the current key.
    *
-   * Most comparisons need no bytes of the keys. Let `a` be less than `b` and `c`. If `b` has more
-   * bytes in common with `a` than `c` has, `b` is less than `c`; with fewer, it is greater.
+   * Most comparisons need not read the keys. Let `a` be less than `b` and `c`. If `b` shares a longer prefix with `a`
+   * than `c` does, `b` is less than `c`; if a shorter one, it is greater.
    */
   #sink(reader: IndexLeafReader): void {
     const order = this.#order;
-    /** Number of bytes in common with the reader before; −1 = not known. */
+    /** Length of the prefix shared with the previous reader's key; −1 = unknown. */
     let { common } = reader;
     let isTied = false;
     let at = 0;

@@ -81,12 +81,12 @@ export const cellCountOffset = 6;
 export const cellAreaOffset = 8;
 export const deadBytesOffset = 10;
 export const prefixLengthOffset = 12;
-// Overflow pages: bytes used, further cells that refer to the chain, number of the next page.
+// Overflow pages: bytes used, number of additional cells that refer to the chain, next page number.
 export const overflowUsedOffset = 6;
 export const overflowRefCountOffset = 8;
 export const overflowNextOffset = 12;
 
-/** Fields of a cell; the last three of a leaf's or a branch's alone. */
+/** Field offsets in a cell; the last three apply only to leaf cells or only to branch cells. */
 export const inlineKeyLengthOffset = 1;
 export const mainRevHighOffset = 3;
 export const mainRevLowOffset = 5;
@@ -120,10 +120,9 @@ export const sharedPrefixMax = sharedKeyInlineBytes - 4;
 export const inlinePayloadBytesMax = 512;
 
 /**
- * The layouts of the pages; the number is the last digit of the checkpoint's magic. Each layout
- * contains everything that the previous one does. A program that does not know a layout rebuilds
- * the index, so a store uses the first one until it has long keys that versions share, or several
- * key trees. Layout 5 had other filters; such an index is built again.
+ * The page layout versions; the number is the last digit of the checkpoint's magic. Each layout is a superset of the
+ * previous one. A release that does not know a layout rebuilds the index, so a store uses the first layout until it has
+ * long keys shared between versions, or several key trees. Layout 5 had different filters; such an index is rebuilt.
  */
 export const indexPageLayout = { plain: 3, sharedKeys: 4, runs: 6 } as const;
 

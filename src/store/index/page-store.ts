@@ -24,19 +24,16 @@ const chunkShift = 8;
 /** Number of pages per staging buffer, and so the longest single write of a checkpoint: 512 KiB. */
 const stagingPages = 128;
 /**
- * Number of staging buffers that are kept for reuse: 2 MiB, enough for a fast disk. A slow disk
- * needs more, which are freed afterwards.
+ * Number of staging buffers kept for reuse: 2 MiB, enough for a fast disk. A slow disk needs more, which are freed
+ * afterwards.
  */
 const pooledStagingMax = 4;
 /**
- * Number of frames that are checked to evict one. If nearly all are dirty, the cache grows instead
- * of searching all of them each time.
+ * Maximum frames examined per eviction. If nearly all are dirty, the cache grows instead of scanning all frames each
+ * time.
  */
 const sweepMax = 512;
-/**
- * Number of pages that one checkpoint moves from the end of a mostly empty file to its beginning:
- * some 2 ms.
- */
+/** Number of pages that one checkpoint moves from the end of a mostly empty file to its beginning: about 2 ms. */
 const movedPagesMax = 256;
 /** The file is truncated only if it has more free slots than this (1 MiB). */
 const freeSlotsKept = 256;
@@ -46,8 +43,8 @@ const orderedNewPagesMax = 64 * 1024;
 const framesMin = 64;
 
 /**
- * An index of up to 2 MiB is read completely when the store opens, and stays in memory. So later
- * damage to its file has no effect.
+ * An index of up to 2 MiB is read completely when the store opens, and stays in memory, so later corruption of its file
+ * has no effect.
  */
 const smallPages = 512;
 
@@ -92,16 +89,13 @@ export class IndexPageStore {
    */
   spill: boolean;
   /**
-   * Converts the error of a damaged page to the one for the caller that needs it; undefined while
-   * the store opens.
+   * Maps the error for a corrupt page to the error thrown to the caller that needed the page; undefined while the store
+   * is opening.
    */
   onDamage: ((error: IndexPageError) => Error) | undefined;
   /** See `IndexPageTable`. Never decreases. */
   layout: number = indexPageLayout.plain;
-  /**
-   * Incremented for each page that has to be written because it has changed; the same page counts
-   * once for each checkpoint.
-   */
+  /** Incremented whenever a page becomes dirty; a page counts once per checkpoint. */
   changedPages = 0;
   /** Whether the file contains a checkpoint that is durable. */
   isCheckpointed = false;
@@ -212,7 +206,7 @@ export class IndexPageStore {
   get fileBytes(): number {
     return this.#slotCount * indexPageBytes;
   }
-  /** Memory for pages, without those that wait for the disk. */
+  /** Memory limit for pages, excluding those waiting to be written. */
   get cacheBytes(): number {
     return this.#framesMax * indexPageBytes;
   }
@@ -238,9 +232,7 @@ export class IndexPageStore {
   get frames(): number {
     return this.#frames;
   }
-  /**
-   * Memory above the cache's limit that cannot be freed yet, because its changes wait for the disk.
-   */
+  /** Memory above the cache limit that cannot be freed until its changes are written. */
   get excessBytes(): number {
     const c = this.#checkpoint;
     const bound = this.#dirtyCount + (c === undefined ? 0 : c.frames.length - c.written);
@@ -265,7 +257,7 @@ export class IndexPageStore {
     return this.#load(id);
   }
 
-  /** Reads all pages, to find damage. @throws IndexPageError */
+  /** Reads all pages to detect corruption. @throws IndexPageError */
   readAll(): void {
     for (let id = 1; id < this.#pageCount; id++) {
       if (this.#slotOf[id] === 0) continue;
@@ -361,9 +353,8 @@ export class IndexPageStore {
   }
 
   /**
-   * Lists the dirty frames in the order in which to write them. New pages come first, in the order of
-   * their allocation. So the leaves of a merged tree are neighbours in the file, and the system reads
-   * them ahead.
+   * Lists the dirty frames in write order. New pages come first, in allocation order, so that the leaves of a merged
+   * tree are adjacent in the file and benefit from the kernel's read-ahead.
    */
   #dirtyFrames(): Int32Array {
     const frames = new Int32Array(this.#dirtyCount);
@@ -480,7 +471,7 @@ export class IndexPageStore {
       try {
         this.touch(id);
       } catch (error) {
-        // The member stops, and its next start builds the index again.
+        // The member stops, and rebuilds the index at its next start.
         if (!(error instanceof IndexRebuildNeededError)) throw error;
         return;
       }
@@ -516,7 +507,7 @@ export class IndexPageStore {
     this.#staging = undefined;
     this.#stagingFull = [];
     this.#runSlot = -1;
-    // Buffers that are given back later then no longer affect any frames.
+    // Buffers returned after this point no longer affect any frames.
     this.#stagedFrames.clear();
     this.#checkpoint = undefined;
     this.giveBack(unused);
@@ -584,7 +575,7 @@ export class IndexPageStore {
     this.#dropFrames();
   }
 
-  /** Checks that the tables of frames, pages and slots are consistent, which takes long. */
+  /** Checks that the tables of frames, pages and slots are consistent. Slow. */
   verify(): void {
     let dirtyCount = 0;
     for (let f = 0; f < this.#frames; f++) {
@@ -696,7 +687,7 @@ export class IndexPageStore {
     this.#frameOf[id] = f;
     this.#pageOf[f] = id;
     this.#stamp[f] = this.#op;
-    // Most leaves of a large index are read for one operation. They go before filters and branches, which
+    // Most leaves of a large index are read for a single operation. Evict them before filter and branch pages, which
     // many operations read.
     this.#recent[f] = 0;
   }

@@ -1,13 +1,13 @@
 /**
- * Remembers what older runs have of the key that was last searched for its newest version. A write
- * searches its key before it adds a version, and so does not search the runs twice.
+ * Caches the newest version, in the older runs, of the key that was looked up last. A write looks up its key before it
+ * adds a version, so this saves a second search of the runs.
  */
 import type { Revision } from '../backend.ts';
 import type { LeafCellView } from './cell.ts';
 import { indexCellFlag } from './page-format.ts';
 import { readCellLease } from './version-cell.ts';
 
-/** Longer keys are searched again. */
+/** Longer keys are not cached. */
 const keyBytesMax = 1024;
 const none: Revision = { main: -1, sub: 0 };
 

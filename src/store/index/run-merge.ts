@@ -1,10 +1,10 @@
 /**
- * Moves the cells of adjacent runs into a new run before them, a slice at a time and in the order of
- * keys. Cells leave their run in the same step. So each version is in one run at any time, and
- * searches, compactions and checkpoints need not know that runs are being merged.
+ * Merges adjacent runs into a new run in front of them, incrementally and in key order. Each step also removes the
+ * moved cells from their old run. So each version is in exactly one run at any time, and searches, compactions and
+ * checkpoints need not know about merges.
  *
- * A slice may end within a key. The new run then has the newest versions of that key, as the rule
- * for runs demands.
+ * A step may end within a key's versions. The new run then has the newest versions of that key, as the ordering
+ * invariant of runs requires.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import {
@@ -26,7 +26,7 @@ import { versionFieldBytes, basePayloadBytes } from './version-cell.ts';
 const cellBytesMax = leafCellHeaderBytes + inlineKeyBytesMax + 8 + 20 + versionFieldBytes;
 const cellBytesMin = leafCellHeaderBytes + 12;
 
-/** A key with versions on both sides of the border between two slices. */
+/** A key whose versions are split across two merge steps. */
 interface SplitKey {
   readonly key: Uint8Array;
   /** Whether the key exists in runs that are older than the merged ones. */
@@ -40,7 +40,7 @@ export class IndexRunMerger {
   readonly #stagedView: DataView;
   readonly #sizes: Uint16Array;
 
-  /** @param sliceBytes  size of the cells that are moved at a time */
+  /** @param sliceBytes  bytes of cells moved per step */
   constructor(sliceBytes: number) {
     this.#sliceBytes = sliceBytes;
     this.#staged = Buffer.allocUnsafeSlow(sliceBytes + cellBytesMax);
@@ -48,7 +48,7 @@ export class IndexRunMerger {
     this.#sizes = new Uint16Array(Math.ceil(sliceBytes / cellBytesMin) + 1);
   }
 
-  /** Moves one slice. @returns false when the inputs are empty */
+  /** Runs one merge step. @returns false when the inputs are empty */
   move(output: IndexRun, inputs: readonly IndexRun[]): boolean {
     const cells = this.#cells;
     const trees = inputs.map((run) => run.tree);
@@ -132,7 +132,7 @@ export class IndexRunMerger {
     const from = cell.view;
     const to = this.#stagedView;
     const c = cell.cell;
-    // By words, of which the last one may overlap the one before.
+    // Copy 32-bit words; the last one may overlap the previous one.
     for (let i = 0; i < size - 4; i += 4) to.setInt32(at + i, from.getInt32(c + i, true), true);
     to.setInt32(at + size - 4, from.getInt32(c + size - 4, true), true);
     return size;

@@ -1,12 +1,11 @@
 /**
- * Decides which runs are merged: three neighbours or more, each not much larger than the younger ones
- * together. So the number of runs, and how often a cell is moved, grow with the logarithm of the size.
- * With 100 times the youngest tree, there are 8 runs on average, and a cell is moved 3 times; with
- * 500 times, 10 runs and 4 times.
+ * Decides which runs to merge: three or more adjacent runs, each not much larger than the newer ones combined. So the
+ * number of runs, and how often a cell is moved, grow logarithmically with the index size. At 100 times the size of the
+ * newest tree, there are 8 runs on average and a cell is moved 3 times; at 500 times, 10 runs and 4 moves.
  */
 import type { IndexRun } from './run.ts';
 
-/** Fewest runs to merge. With more, there are more runs to read; with two, cells are moved more often. */
+/** Minimum runs per merge. A higher value leaves more runs to read; with two, cells are moved more often. */
 const runsMin = 3;
 /**
  * How much larger the next run may be. With 1, runs of nearly the same size would not be merged.
@@ -14,15 +13,15 @@ const runsMin = 3;
 const sizeRatioMax = 1.5;
 
 export interface RunMergePlan {
-  /** Number of the youngest run to merge. */
+  /** Index of the newest run to merge. */
   readonly from: number;
   readonly count: number;
 }
 
 /**
- * Plans the next merge, of the youngest runs that are worth it. Merges of other runs may be under way.
+ * Plans the next merge, of the newest runs that are worth merging. Merges of other runs may be in progress.
  *
- * @param runs  the youngest one first; it takes new versions and is never merged
+ * @param runs  newest first; the first run receives new versions and is never merged
  */
 export function planRunMerge(runs: readonly Pick<IndexRun, 'bytes' | 'filter' | 'inputs'>[]): RunMergePlan | undefined {
   for (let from = 1; from < runs.length; from++) {
@@ -32,13 +31,13 @@ export function planRunMerge(runs: readonly Pick<IndexRun, 'bytes' | 'filter' | 
       continue;
     }
     const count = countSimilarRuns(runs, from + 1, bytes) + 1;
-    // The tree that was the only one gets its filter as soon as possible.
+    // The original single tree has no filter, so merge it as soon as possible.
     if (count >= runsMin || filter === undefined) return { from, count };
   }
   return undefined;
 }
 
-/** Counts the runs from `from` on that are merged with younger ones of this size. */
+/** Counts the runs, starting at `from`, that should be merged with newer runs of this total size. */
 function countSimilarRuns(runs: readonly Pick<IndexRun, 'bytes' | 'inputs'>[], from: number, bytes: number): number {
   let sum = bytes;
   let to = from;

@@ -1,10 +1,10 @@
 /**
- * A run: one of the key trees of a large index. For each key, the versions in a run are newer than
- * those in the runs after it.
+ * A run: one of the key trees of a large index. For each key, the versions in a run are newer than those in the runs
+ * after it.
  *
- * In each tree the first cell of a key has the flag `newest`, and `olderLive` if the key would
- * exist without this run and the younger ones. So the counts of all trees add up to the number of
- * live keys: the key `a`, live in three runs, counts 1 in the oldest one and 0 in the others.
+ * In each tree the first cell of a key has the flag `newest`, and `olderLive` if the key would exist without this run
+ * and the newer ones. So the counts of all trees add up to the number of live keys: the key `a`, live in three runs,
+ * counts 1 in the oldest one and 0 in the others.
  */
 import { indexCellFlag, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
 import { type BloomFilterState, murmurHashKey, type KeyBloomFilter } from './key-filter.ts';
@@ -12,9 +12,9 @@ import { type IndexBTree, liveKeyDelta } from './tree.ts';
 
 export interface IndexRun {
   readonly tree: IndexBTree;
-  /** Undefined in the tree that was the only one, until it is merged. */
+  /** Undefined for the original single tree, until it is merged. */
   readonly filter: KeyBloomFilter | undefined;
-  /** Size of its cells, which is not exact. */
+  /** Approximate size of the run's cells. */
   bytes: number;
   /** Number of the following runs whose cells are being moved to this one; 0 = none. */
   inputs: number;
@@ -28,7 +28,7 @@ export interface IndexRunState {
   readonly inputs: number;
 }
 
-/** Whether a run has versions of a key; its tree is then at the newest one. */
+/** Whether a run has versions of a key; if so, its tree is left positioned at the newest one. */
 export function seekKeyInRun({ tree, filter }: IndexRun, key: Uint8Array, hash: number): boolean {
   return (
     filter?.has(key, hash) !== false &&
@@ -38,8 +38,8 @@ export function seekKeyInRun({ tree, filter }: IndexRun, key: Uint8Array, hash: 
 }
 
 /**
- * Sets the flags of a key anew after versions were removed or moved. `live`: whether the key exists
- * in still older runs.
+ * Recomputes the flags of a key after versions were removed or moved. `live`: whether the key exists in runs older than
+ * these.
  */
 export function updateVersionFlags(runs: readonly IndexRun[], key: Uint8Array, live: boolean): void {
   const hash = murmurHashKey(key);

@@ -84,9 +84,8 @@ export class IndexBTree extends LeafCellView {
   /** Value of `mutations` at the last descent. */
   #positionMutations = -1;
   /**
-   * True if the last descent searched for a key's newest version. Otherwise a newer version must
-   * not be inserted before the first cell of a page, since it may belong behind the last cell of
-   * the previous page.
+   * True if the last descent searched for a key's newest version. Otherwise a newer version must not be inserted before
+   * the first cell of a page, since it may belong after the last cell of the previous page.
    */
   #fromNewest = false;
 
@@ -112,8 +111,8 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Goes to the first cell at or after (key, main, sub) in cell order. False when there is none;
-   * the place is then behind the last cell.
+   * Seeks to the first cell at or after (key, main, sub) in cell order. Returns false if there is none; the position is
+   * then after the last cell.
    */
   seek(key: Uint8Array, main: number, sub: number): boolean {
     this.#descend(key, main, sub);
@@ -388,10 +387,11 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Adds encoded cells after all others. Their keys must be the greatest. This tree takes over their
-   * overflow pages.
+   * Appends encoded cells, whose keys must be the greatest in the tree. This tree takes ownership of their overflow
+   * pages.
    *
-   * @param cells  one behind the other;  @param sizes  of the first `count` ones
+   * @param cells  encoded cells, concatenated
+   * @param sizes  sizes of the first `count` cells
    */
   appendCells(cells: Buffer, sizes: ArrayLike<number>, count: number): void {
     this.mutations++;
@@ -412,11 +412,12 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Copies cells into the current leaf, after all others, as long as they fit.
+   * Appends cells to the current leaf as long as they fit.
    *
-   * @param at  where the first one is;  @param from  its number;  @param to  the number after the last
-   * one
-   * @returns how many were copied
+   * @param at  offset of the first cell
+   * @param from  index of the first cell
+   * @param to  index after the last cell
+   * @returns the number of cells copied
    */
   #fillLeaf(cells: Buffer, at: number, sizes: ArrayLike<number>, from: number, to: number): number {
     this.#touchLeaf();
@@ -473,8 +474,8 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Called when a cell refers to other overflow pages with the same key than before, so that all
-   * versions of the key share them.
+   * Called when a cell has switched to another overflow chain with the same key, so that all versions of the key share
+   * one chain.
    */
   exchangeKeyPages({ former, shared }: { readonly former: number; readonly shared: number }): void {
     this.#store.beginOp();
@@ -524,11 +525,10 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Checks the whole tree, which takes long: order, counts, and the pages' structure. Calls `each`
-   * at every cell, in order.
+   * Checks the whole tree: order, counts and page structure. Slow. Calls `each` at every cell, in order.
    *
-   * @param owners  counts the cells that refer to the overflow pages of a long key, for trees that
-   * share them; `verifyOwners` then checks them
+   * @param owners  counts the cells that refer to the overflow pages of a long key, for trees that share them;
+   * `verifyOwners` then checks the counts
    * @returns the number of visited pages
    */
   verify(each?: () => void, owners?: Map<number, number>): number {
@@ -635,7 +635,7 @@ export class IndexBTree extends LeafCellView {
     return pages;
   }
 
-  /** Checks the counters of overflow pages with long keys. */
+  /** Checks the reference counts of the overflow pages of long keys. */
   verifyOwners(owners: ReadonlyMap<number, number>): void {
     for (const [chain, cells] of owners) {
       this.#store.beginOp();
@@ -1432,7 +1432,7 @@ export class IndexBTree extends LeafCellView {
   }
 }
 
-/** The four bytes of a key after the first `prefix` ones, as a number in the same order. */
+/** The four bytes of a key after the first `prefix` bytes, as a number that sorts the same way. */
 function keyHead(key: Uint8Array, prefix: number, n: number): number {
   if (prefix + 4 <= n)
     return (
@@ -1492,14 +1492,14 @@ function compareCellPositions(a: CellPosition, b: CellPosition): number {
   return compareBytes(a.key, b.key) || b.main - a.main || b.sub - a.sub;
 }
 
-/** Where the cell with number `i` of a page begins. */
+/** Offset of a page's cell at index `i`. */
 function cellAt(v: DataView, base: number, i: number): number {
   return base + v.getUint16(base + indexPageHeaderBytes + cellSlotBytes * i, true);
 }
 
 /**
- * What a cell adds to the number of live keys: 1 for the newest version of a key, unless it is a
- * tombstone, and 1 less if an older tree counts the key. 0 for all other versions.
+ * A cell's contribution to the live key count: 1 for the newest version of a key unless it is a tombstone, minus 1 if
+ * an older tree already counts the key. 0 for all other versions.
  */
 export function liveKeyDelta(flags: number): number {
   if ((flags & indexCellFlag.newest) === 0) return 0;

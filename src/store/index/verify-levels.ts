@@ -1,4 +1,4 @@
-/** Checks the key trees of an index and what connects them, which takes long. */
+/** Checks the key trees of an index and their consistency with each other. Slow. */
 import { compareBytes, emptyBytes } from '../../base/bytes.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { LeafCellView } from './cell.ts';
@@ -7,7 +7,7 @@ import { MergedCellCursor } from './merged-cells.ts';
 import { indexCellFlag, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
 import type { IndexRun } from './run.ts';
 
-/** Called for every version, in the order of keys and then the newest first. */
+/** Called for every version, in key order, newest version first. */
 export type IndexVersionVisitor = (key: Buffer, cell: LeafCellView, isNewest: boolean) => void;
 
 export function verifyIndexLevels(runs: readonly IndexRun[], each: IndexVersionVisitor): void {
@@ -47,7 +47,7 @@ function verifyRun(
 function verifyLinks(runs: readonly IndexRun[], each: IndexVersionVisitor): number {
   let live = 0;
   let previous: { readonly key: Buffer; readonly main: number; readonly sub: number } | undefined;
-  /** Whether the last tree with the current key says that older ones have it. */
+  /** Whether the last tree with the current key has flagged it as live in older trees. */
   let isExpected = false;
   const cells = new MergedCellCursor();
   const trees = runs.map((run) => run.tree);

@@ -1,6 +1,6 @@
 /**
- * Checks that each page of the index belongs to exactly one tree, filter or mark, which takes long.
- * A page without an owner is never freed; a page with two is overwritten by one of them.
+ * Checks that each index page belongs to exactly one tree, filter or dead-row bitmap. Slow. A page without an owner is
+ * never freed; a page with two is overwritten by one of them.
  */
 import { invariant } from '../../base/invariant.ts';
 import type { IndexRoots } from './key-index.ts';
@@ -20,7 +20,7 @@ import {
 } from './page-format.ts';
 import { cacheFrameOffset, cacheFrameChunk, type IndexPageStore } from './page-store.ts';
 
-/** @param marks  bitmap pages that belong to the log */
+/** @param marks  the log's dead-row bitmap pages */
 export function verifyIndexPageOwnership(store: IndexPageStore, roots: IndexRoots, marks: Iterable<number>): void {
   const owned = new Set<number>();
   const own = (id: number): void => {

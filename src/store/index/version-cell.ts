@@ -1,4 +1,4 @@
-/** What the cells of the key tree contain: the payload that `page-format.ts` describes. */
+/** The payload of key tree cells, as described in `page-format.ts`. */
 import type { NewestVersion, StoredVersion } from '../backend.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { LeafCellView } from './cell.ts';
@@ -29,7 +29,7 @@ export function basePayloadBytes(flags: number): number {
 /** Size of the largest payload, in bytes. */
 export const versionPayloadBytesMax = 20 + versionFieldBytes;
 
-/** A larger version count counts as unknown. */
+/** A larger version count is treated as unknown. */
 const versionCountMax = 0xffffffff;
 
 /** Writes a payload. `lease`: 0n = none; `version`: 0 = unknown. @returns its size */
@@ -44,7 +44,7 @@ export function writeVersionPayload(
   version: number,
   createRevision: number,
 ): number {
-  // Larger numbers would be truncated, and the row would be searched in the wrong place.
+  // Larger numbers would be truncated, and the row would be read from the wrong position.
   invariant(segment <= 0xffffffff && offset <= 0xffffffff, 'the place of a row fits into its index entry', {
     segment,
     offset,

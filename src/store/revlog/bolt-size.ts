@@ -25,9 +25,7 @@ const longRun = 16;
 /** Pages that every commit writes: those from the root to the leaf, and the freelist. */
 const commitPages = 2;
 
-/**
- * The bytes of filled pages that a row takes: its share of the whole elements that fit in a page.
- */
+/** The page space that a row uses: a filled page divided by the number of whole elements that fit in it. */
 export function boltRowPageBytes(elementBytes: number): number {
   if (elementBytes <= pairedElementBytesMin) return filledPageBytes / Math.floor((filledPageBytes - 20) / elementBytes);
   return (Math.ceil((2 * elementBytes + 16) / pageSize) * filledPageBytes) / 2;
@@ -55,7 +53,7 @@ export class BoltSizeEstimator {
   #tailCount = 0;
   #last = 0;
   #secondLast = 0;
-  /** Pages that this commit writes for runs longer than a page, without the last leaf. */
+  /** Pages that this commit writes for multi-page runs, excluding the last leaf. */
   #freshRuns = 0;
   #fresh = false;
   #inUseBefore: number;

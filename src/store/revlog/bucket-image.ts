@@ -1,6 +1,6 @@
 /**
- * Writes an image of the small buckets to each new segment, one slice with each commit. Earlier
- * segments can then drop their images.
+ * Writes an image (a full copy) of the small buckets to each new segment, one slice per commit. Earlier segments can
+ * then drop their images.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { KeyIndex } from '../index/key-index.ts';

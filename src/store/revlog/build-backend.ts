@@ -1,4 +1,4 @@
-/** Builds a backend directory from rows and entries: restore, migration, a received snapshot. */
+/** Builds a backend directory from rows and entries, for a restore, a migration or a received snapshot. */
 import type { BackendBuilder, BucketName, RevisionRow } from '../backend.ts';
 import { readKeyValueFields } from './format.ts';
 import { LogBackend } from './log-backend.ts';

@@ -1,15 +1,12 @@
 /**
- * Writes a store that is being built, on the calling thread. Segments are synced late, when the
- * system has written most of them by itself.
+ * Writes a store that is being built, on the calling thread. Segments are synced late, after the kernel has already
+ * written most of their data back.
  */
 import { commitBatchBytesMax } from './log-committer.ts';
 import type { LogSegmentFile } from './log-file.ts';
 import type { StoreComponents } from './store-components.ts';
 
-/**
- * The newest finished segments are not synced yet, so that the system can write them in the
- * background.
- */
+/** This many of the newest finished segments stay unsynced, so that the kernel can write them in the background. */
 const unsyncedSegmentsMax = 4;
 
 export class StoreBuildWriter {
@@ -63,8 +60,8 @@ export class StoreBuildWriter {
     this.#write();
     this.#sync(0);
     log.tail.file.sync();
-    // Only a later commit proves that this one was durable. Without it, a damaged store would look
-    // like an unfinished one.
+    // Only a later commit proves that this one was durable. Without it, a corrupt store would look like an unfinished
+    // one.
     const commit = commits.encode();
     // No record may follow the commit that the checkpoint contains.
     this.#write();

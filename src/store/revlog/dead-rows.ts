@@ -1,4 +1,4 @@
-/** Knows which rows of the log are dead, and which segments are damaged. */
+/** Tracks which rows of the log are dead, and which segments are corrupt. */
 import { invariant } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
 import { StoreCorruptError } from '../backend.ts';
@@ -12,8 +12,8 @@ export class DeadRowTracker {
   readonly #log: SegmentStore;
   readonly #report: Log;
   /**
-   * Segments in which a rewrite or a kill found damage, with its offset. They stay as they are, so
-   * that their intact rows can still be read. The offset is undefined if no row is known to begin there.
+   * Segments in which a rewrite or a `kill` found corruption, with its offset. They are left unchanged, so that their
+   * intact rows stay readable. The offset is undefined if no row is known to begin there.
    */
   readonly #corrupt = new Map<string, number | undefined>();
 
@@ -26,26 +26,24 @@ export class DeadRowTracker {
     return this.#corrupt.has(file.path);
   }
 
-  /** The segment is not rewritten until the damaged row is repaired or dead. */
+  /** The segment is not rewritten until the corrupt row is repaired or dead. */
   markCorrupt({ path, offset }: StoreCorruptError): void {
     this.#corrupt.set(path, offset);
   }
 
-  /**
-   * The segment may be rewritten again. If there is more damage in it, the next rewrite finds that.
-   */
+  /** Allows the segment to be rewritten again. The next rewrite finds any further corruption in it. */
   markRepaired(path: string): void {
     this.#corrupt.delete(path);
   }
 
-  /** Lets rewrites try all damaged segments again, since a read error may have gone away. @returns their paths */
+  /** Lets rewrites retry all corrupt segments, since a read error may have been transient. @returns their paths */
   clearCorruptMarks(): Set<string> {
     const paths = new Set(this.#corrupt.keys());
     this.#corrupt.clear();
     return paths;
   }
 
-  /** Marks the row of a version that was just removed from the index. */
+  /** Marks as dead the row of a version that was just removed from the index. */
   mark(v: IndexVersion): void {
     const file = this.#log.fileOf(v.segment);
     invariant(file !== undefined, 'the segment of a row is there', { segment: v.segment });
@@ -55,7 +53,7 @@ export class DeadRowTracker {
         offset = this.#log.findIn(file, v.main, v.sub)?.offset;
       } catch (error) {
         const damaged = this.skipCorruptRow(error).offset;
-        // A mark on another row would hide that one if it can be read again.
+        // Marking the wrong row as dead would hide that row if it becomes readable again.
         offset = corruptRecordMatchesRow((from, to) => this.#log.readByteRange(file, from, to), damaged, file.end, v)
           ? damaged
           : undefined;
@@ -69,9 +67,9 @@ export class DeadRowTracker {
   }
 
   /**
-   * Handles a damaged row that should be marked as dead. The row is no longer needed, so the work
-   * continues. If the row cannot be recognised, its segment is not rewritten for now.
-   * @returns the error, which has the row's key if that can still be read
+   * Handles a corrupt row that should be marked as dead. The row is no longer needed, so processing continues. If the
+   * row cannot be identified, its segment is not rewritten for now.
+   * @returns the error, which has the row's key if that is still readable
    */
   skipCorruptRow(error: unknown): StoreCorruptError {
     if (!(error instanceof StoreCorruptError)) throw error;

@@ -231,8 +231,8 @@ export function encodeCommitRecord(state: CommitRecord): Buffer {
 }
 
 /**
- * @returns undefined if the body is not a commit. A right checksum does not prove that it is one,
- * since a value may contain bytes that look like a record
+ * @returns undefined if the body is not a commit. A valid checksum does not prove that it is one, since a value may
+ * contain bytes that look like a record
  */
 export function decodeCommitRecord(b: Buffer, at: number): CommitRecord | undefined {
   const length = b.readUInt32LE(at + 4);
@@ -298,9 +298,9 @@ export function encodeSegmentHeader(h: SegmentHeader): Buffer {
 }
 
 /**
- * The version in a segment's first record, if it is later than this program knows. Checksums do not
- * matter here, since a later format may use others. But if the checksum is right with one of the
- * known version numbers instead, the record is a damaged one of a known format.
+ * The format version in a segment's first record, if it is newer than this release supports. The checksum is not
+ * required to match, since a later format may use another algorithm. But if it matches with a known version number
+ * substituted, the record is a corrupt record of a known format.
  */
 export function newerFormatVersion(b: Buffer): number | undefined {
   if (b.length !== headerRecordBytes || b.latin1Slice(recordHeaderBytes, recordHeaderBytes + 8) !== headerMagic)

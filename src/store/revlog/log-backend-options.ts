@@ -11,10 +11,7 @@ export interface LogBackendOptions extends BackendOptions {
   readonly dir: string;
   readonly clock: Clock;
   readonly log: Log;
-  /**
-   * Checks the whole index when the store is opened, at checkpoints, and when it is closed, which
-   * takes long.
-   */
+  /** Verifies the whole index on open, at checkpoints and on close. Slow. */
   readonly verify?: boolean;
   /**
    * Called after the disk has failed (rule F-1) and the error was logged. Nothing is durable any
@@ -22,26 +19,25 @@ export interface LogBackendOptions extends BackendOptions {
    */
   readonly onError?: (error: DiskError) => void;
   /**
-   * Called when the index is damaged while the store is in use: the member must stop, and its next
-   * start rebuilds the index.
+   * Called when the index is found corrupt while the store is in use. The member must stop, and rebuilds the index at
+   * its next start.
    */
   readonly onIndexLost?: (error: IndexRebuildNeededError) => void;
   /**
-   * Opens the store although the log is damaged. If the revision and key of a damaged row are still
-   * readable, the row is in the index, and reading it throws `StoreCorruptError`. Rows that cannot be
-   * recognised are missing. `damagedAtOpen` lists all of them. Without this option, opening a
-   * damaged log throws an error.
+   * Opens the store even if the log is corrupt. If the revision and key of a corrupt row are still readable, the row is
+   * in the index, and reading it throws `StoreCorruptError`. Rows that cannot be identified are missing.
+   * `damagedAtOpen` lists all of them. Without this option, opening a corrupt log throws an error.
    */
   readonly opensDamaged?: boolean;
   /**
-   * With `opensDamaged`: also opens the store if a rewritten segment has lost its end, and reports
-   * that here. Nothing tells which rows were lost with it.
+   * With `opensDamaged`: also opens the store if a rewritten segment is truncated, and reports that here. There is no
+   * way to tell which rows were lost.
    */
   readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;
-  /** Starts a thread that helps to read the whole log when the index has to be built anew. */
+  /** Starts a helper thread for scanning the whole log when the index has to be rebuilt. */
   readonly startSegmentHelper?: () => SegmentScanWorker;
   /** Maximum number of finished segments with an open descriptor; default: `openSegmentsMin`. */
   readonly openSegmentsMax?: number;
-  /** Replaces the constant of this name. */
+  /** Overrides the constant of the same name. */
   readonly uncachedBytesMin?: number;
 }

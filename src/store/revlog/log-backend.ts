@@ -76,17 +76,12 @@ export const defaultBackendOptions: BackendOptions = {
   checkpointBytes: 24 * 1024 * 1024,
 };
 
-/**
- * This many changed pages (1 MiB) may stay in memory: writing the index only to free them is not
- * worthwhile.
- */
+/** This many dirty pages (1 MiB) may stay in memory: a checkpoint only to free them is not worthwhile. */
 const dirtyPagesKept = 256;
-/** Interval of checks whether a store that will be replaced has finished its background work. */
+/** Polling interval while waiting for the background work of a store that is being replaced. */
 const idlePollMs = 5;
 
-/**
- * Opens, or creates, the store in a directory. @throws StoreCorruptError, DiskError, BackendFormatError
- */
+/** Opens or creates the store in a directory. @throws StoreCorruptError, DiskError, BackendFormatError */
 export function openBackend(options: LogBackendOptions): LogBackend {
   try {
     return new LogBackend(options);
@@ -98,7 +93,7 @@ export function openBackend(options: LogBackendOptions): LogBackend {
 
 export class LogBackend implements Backend {
   readonly #parts: StoreComponents;
-  // Stored here, since they are used often.
+  // Cached here, since they are used often.
   readonly #index: KeyIndex;
   readonly #log: SegmentStore;
   readonly #state: LogCommitState;
@@ -109,13 +104,13 @@ export class LogBackend implements Backend {
   readonly #lost: LostRowFinder;
   readonly #views = new Set<LogBackendView>();
   readonly #build: StoreBuildWriter | undefined;
-  /** While the store is being built: enters many rows into the index at a time. */
+  /** Bulk-loads rows into the index while the store is being built. */
   readonly #load: IndexBulkLoader | undefined;
 
   /**
    * @param how.build  the store is being built: see `buildBackend`
-   * @param how.lostIndex  why the index is built anew although there is one
-   * @throws IndexPageError when the index is damaged, and everything that `openBackend` throws
+   * @param how.lostIndex  the reason for rebuilding an existing index
+   * @throws IndexPageError when the index is corrupt, and everything that `openBackend` throws
    */
   constructor(
     options: LogBackendOptions,
@@ -144,17 +139,20 @@ export class LogBackend implements Backend {
       });
   }
 
-  /** Rows that were damaged when the store was opened; only with `opensDamaged`. */
+  /** Rows that were corrupt when the store was opened; only with `opensDamaged`. */
   get damagedAtOpen(): readonly StoreCorruptError[] {
     return this.#parts.replayed.damaged;
   }
 
-  /** Buckets that lost entries to such damage. */
+  /** Buckets that lost entries to corruption found when the store was opened. */
   get incompleteAtOpen(): readonly BucketName[] {
     return this.#parts.replayed.incomplete;
   }
 
-  /** What was cut off the log as a torn write. Damage to the last commit before a crash looks the same. */
+  /**
+   * The part of the log that was truncated as a torn write. Corruption of the last commit before a crash looks the
+   * same.
+   */
   get tornAtOpen(): TornTail | undefined {
     return this.#parts.replayed.torn;
   }
@@ -325,14 +323,14 @@ export class LogBackend implements Backend {
   }
 
   /**
-   * A row's record as it is on the disk, for a member whose own copy is damaged; undefined if it
-   * does not exist here. @throws StoreCorruptError if it is damaged here, too
+   * A row's on-disk record, for a member whose own copy is corrupt; undefined if this member does not have the row.
+   * @throws StoreCorruptError if it is corrupt here, too
    */
   rowCopy(revision: Revision): Uint8Array | undefined {
     return this.#repairs.copyOf(revision);
   }
 
-  /** Replaces a damaged row by the copy of another member. */
+  /** Replaces a corrupt row with another member's copy. */
   repairRow(error: StoreCorruptError, copy: Uint8Array, done: (result: RowRepairResult) => void): void {
     if (this.#parts.isDisposed || this.#parts.isRetired) return done('gone');
     this.#repairs.repair(error, asBuffer(copy), (result) => {
@@ -433,10 +431,7 @@ export class LogBackend implements Backend {
     for (const f of this.#log.files) sum += f.end;
     return sum;
   }
-  /**
-   * Number of bytes that are not durable yet, and of index pages that exceed the cache because they
-   * wait for the disk.
-   */
+  /** Bytes that are not durable yet, plus index pages above the cache limit that are waiting to be written. */
   get unwrittenBytes(): number {
     return this.#commits.unwrittenBytes;
   }
@@ -454,7 +449,7 @@ export class LogBackend implements Backend {
   get rowCount(): number {
     return this.#state.liveRows;
   }
-  /** Figures for metrics and tests. */
+  /** Statistics for metrics and tests. */
   get stats(): {
     segments: number;
     indexPages: number;
@@ -480,8 +475,8 @@ export class LogBackend implements Backend {
   }
 
   /**
-   * Frees memory while the member is idle: discards everything that can be read from the disk
-   * again. Writes the index first, so that its pages can be discarded.
+   * Frees memory while the member is idle: discards everything that can be reread from disk. Checkpoints the index
+   * first, so that its pages can be discarded.
    *
    * @returns the number of freed bytes
    */
@@ -509,10 +504,9 @@ export class LogBackend implements Backend {
   }
 
   /**
-   * Prepares for the replacement of this store: ends a defragmentation, and begins no further
-   * checkpoint or rewrite. Commits and reads continue. Resolves in a turn in which no file of the
-   * directory is being created, renamed or removed, since the names belong to the new store
-   * afterwards.
+   * Prepares this store for replacement: ends any defragmentation, and starts no further checkpoint or rewrite. Commits
+   * and reads continue. Resolves in an event loop turn in which no file in the directory is being created, renamed or
+   * removed, since the file names belong to the new store afterwards.
    */
   retire(): Promise<void> {
     this.#parts.isRetired = true;

@@ -1,7 +1,7 @@
 /**
- * Commits the log: writes what was appended and ends it with a commit record, after a time, after a
- * number of changes, or on request. There is one commit at a time. After a commit, the log may
- * continue in a new segment.
+ * Commits the log: writes the appended records followed by a commit record. A commit is triggered by a timer, by the
+ * number of changes, or on request. Only one commit runs at a time. After a commit, the log may roll over to a new
+ * segment.
  */
 import type { Timer } from '../../base/clock.ts';
 import { DiskError, type DiskOp } from '../../base/disk.ts';
@@ -20,13 +20,13 @@ import type { StoreContext } from './store-context.ts';
  */
 export const commitBatchBytesMax = 4 * 1024 * 1024;
 /**
- * Records are passed to the disk thread in portions of this size, before their commit record. Each
- * is copied, which must not take long.
+ * Records are passed to the disk thread in batches of this size, ahead of their commit record. Each batch is copied, so
+ * it must be small enough to copy quickly.
  */
 const earlyWriteBytes = 1024 * 1024;
 /**
- * When more jobs than this are waiting, the disk thread is behind. Then nothing is written early,
- * since waiting records are in memory twice.
+ * With more queued jobs than this, the disk thread is behind. Nothing is then written ahead of the commit, since queued
+ * records are held in memory twice.
  */
 const earlyJobsMax = 4;
 /**
@@ -34,10 +34,7 @@ const earlyJobsMax = 4;
  * most an eighth of the cache.
  */
 const recentBytesMax = 4 * 1024 * 1024;
-/**
- * Unwritten bytes in memory from which on apply waits for the disk: a second or two of the fastest
- * writes.
- */
+/** Unwritten bytes at which apply starts to wait for the disk: a second or two at the highest write rate. */
 const unwrittenBytesDefault = 64 * 1024 * 1024;
 /** Share of that limit from which on background work pauses, well before apply has to. */
 const busyShare = 0.25;
@@ -79,7 +76,7 @@ export class LogCommitter {
   #sealingWrites: DiskOp[] = [];
   #sealing: LogSegmentFile | undefined;
   #syncDir = false;
-  /** Whether the next commit begins a new segment, however small the last one is. */
+  /** Forces the next commit to start a new segment, however small the current one is. */
   leaveTail = false;
   /** The error that prevented a new segment. */
   leaveError: DiskError | undefined;
@@ -145,7 +142,7 @@ export class LogCommitter {
     this.#bytesSince += record.length;
   }
 
-  /** Registers that there is something to commit, and starts the timer. */
+  /** Records that there is something to commit, and starts the commit timer. */
   touch(): void {
     this.#changed = true;
     this.#wrote = true;
@@ -183,7 +180,7 @@ export class LogCommitter {
   }
 
   /**
-   * Writes many records before their commit record. They count only when that record is durable.
+   * Writes a large backlog of records ahead of their commit record. They take effect only once that record is durable.
    */
   maybeWriteEarly(): void {
     const { thread, isBuild, failure, isDisposed, fail } = this.#parts;
@@ -224,15 +221,13 @@ export class LogCommitter {
     });
   }
 
-  /** Rejects what waits in `committed`. */
+  /** Rejects the pending promises returned by `committed`. */
   refuse(error: unknown): void {
     for (const reject of this.#rejecters) reject(error);
     this.#rejecters.clear();
   }
 
-  /**
-   * Bytes that are not durable yet, plus index pages that wait for the disk and exceed the cache.
-   */
+  /** Bytes that are not durable yet, plus index pages above the cache limit that are waiting to be written. */
   get unwrittenBytes(): number {
     const { checkpoints, pages } = this.#parts;
     return this.#bytesSince + this.#bytesInFlight + (checkpoints.isInProgress ? pages.excessBytes : 0);
@@ -293,8 +288,8 @@ export class LogCommitter {
       return;
     }
     this.cancel();
-    // Do not begin another segment immediately if the last one contains only an image: the next one
-    // would begin with an image of the same size, and so on without end.
+    // Do not roll over immediately if the last segment contains only an image: the next segment would begin with an
+    // image of the same size, and so on forever.
     const onlyImage = !this.#changed;
     failpoint('commitBeforePreCommitHook');
     const commit = this.encode();
@@ -399,7 +394,7 @@ export class LogCommitter {
     return { ops, chunks: this.#takeWrites(ops), sealing };
   }
 
-  /** @returns the chunks that `ops` write; they must be notified when that is done */
+  /** @returns the chunks that `ops` write, which must be updated when the writes complete */
   #takeWrites(ops: DiskOp[]): LogChunk[] {
     this.#bytesUnsubmitted = 0;
     const chunks: LogChunk[] = [];
@@ -425,7 +420,7 @@ export class LogCommitter {
 
   // Segments.
 
-  /** Ends the last segment and begins the next one, at the end of a commit. */
+  /** Seals the last segment and starts the next one, at the end of a commit. */
   roll(): void {
     const { disk, dir, log, state, housekeeping, isBuild } = this.#parts;
     this.leaveTail = false;
@@ -459,8 +454,8 @@ export class LogCommitter {
     log.addTail(tail);
     log.appendRecord(encodeSegmentHeader(header));
     this.#syncDir = true;
-    // An image that is larger than a segment continues in the next one. If it began again with each
-    // segment, it would never be complete.
+    // An image larger than a segment continues in the next one. If it restarted with each segment, it would never
+    // complete.
     if (!this.#image.isInProgress) this.beginImage();
   }
 

@@ -27,14 +27,11 @@ import type { UnmarkedDeadRows } from './repair/unmarked-dead-rows.ts';
 const directoryStep = 4096;
 /** Size of an entry of the directory in the footer. */
 const directoryEntryBytes = 16;
-/** An outline has one entry of the directory in this many. */
+/** An outline (see `#outline`) keeps every n-th entry of the row directory. */
 const outlineStep = 64;
 /** Number of bytes that a walk over a file reads at a time. */
 const walkBlockBytes = 256 * 1024;
-/**
- * Unit in which the system reads from a disk, so that a bad sector makes this many bytes
- * unreadable.
- */
+/** The unit in which the kernel reads from disk; a bad sector makes this many bytes unreadable. */
 const diskPageBytes = 4096;
 
 /**
@@ -84,7 +81,7 @@ export class RowDirectory {
     return Math.min(this.offset(this.behind(offset), end), end);
   }
 
-  /** The first entry behind an offset; `count` when there is none. */
+  /** Index of the first entry after an offset; `count` if there is none. */
   behind(offset: number): number {
     let lo = 0;
     let hi = this.count;
@@ -104,8 +101,7 @@ export class RowDirectory {
     if (hi === 0) return -1;
     const first = mains[0] as number;
     const last = mains[hi - 1] as number;
-    // Revisions are distributed almost evenly, so estimate the position, and search from there in
-    // growing steps.
+    // Revisions are distributed almost evenly, so interpolate the position, then search from there in growing steps.
     let guess = last > first ? Math.floor(((main - first) / (last - first)) * (hi - 1)) : 0;
     guess = guess < 0 ? 0 : guess >= hi ? hi - 1 : guess;
     if ((mains[guess] as number) < main) {
@@ -178,17 +174,14 @@ export class LogSegmentFile {
   lastSub = 0;
   /** Size of the dead rows that are still in the file. */
   deadBytes = 0;
-  /**
-   * Index pages with the marks of dead rows, one for each stretch of the file; 0 = no dead rows
-   * there.
-   */
+  /** Index pages with the dead-row bitmaps, one per region of the file; 0 = no dead rows in that region. */
   bitmaps: number[] = [];
-  /** Dead rows without a mark; undefined if there are none. */
+  /** Dead rows that are not in the bitmaps; undefined if there are none. */
   unplacedDead: UnmarkedDeadRows | undefined;
   #directory: RowDirectory | undefined;
   /**
-   * What stays in memory of a directory that was dropped: some revisions, each with the number of its
-   * entry.
+   * A sample of the row directory that stays in memory after the directory is dropped: some revisions, each with the
+   * index of its entry.
    */
   #outline: RowDirectory | undefined;
   #entries = 0;
@@ -196,7 +189,7 @@ export class LogSegmentFile {
   pins = 0;
   /** Size and checksum of the finished file, once it was read as a whole. */
   sum: FileSizeAndCrc | undefined;
-  /** Whether a rewrite has replaced it. The file is removed when no snapshot reads it any more. */
+  /** Whether a rewrite has replaced this file. It is removed once no snapshot reads it. */
   retired = false;
   /** Replaces the file's `read` during `uncached`. */
   #pass: DiskFile['read'] | undefined;
@@ -214,7 +207,7 @@ export class LogSegmentFile {
     return f;
   }
 
-  /** Call this when the file gets no more writes and none is pending. */
+  /** Call this when the file will receive no more writes and none is pending. */
   finished(readers: SegmentReaderPool): void {
     this.sealed = true;
     this.file.close();
@@ -222,8 +215,8 @@ export class LogSegmentFile {
   }
 
   /**
-   * Reads from the disk; a bad sector reads as zeros. So only the rows in that sector count as
-   * damaged, and their neighbours stay readable.
+   * Reads from disk; a bad sector reads as zeros. So only the rows in that sector count as corrupt, and their
+   * neighbours stay readable.
    */
   read(into: Uint8Array, position: number): number {
     try {
@@ -249,7 +242,7 @@ export class LogSegmentFile {
   /** The last bad sector that was found. */
   badSector: DiskError | undefined;
 
-  /** Runs a walk over a finished file past the system's page cache. */
+  /** Runs a walk over a finished file, bypassing the kernel's page cache. */
   uncached(walk: () => void): void {
     if (this.file.onePass === undefined) return walk();
     this.file.onePass((read) => {
@@ -269,8 +262,8 @@ export class LogSegmentFile {
     return this.header.last;
   }
   /**
-   * Whether rows are at the offsets in the index. In a rewritten file, they are found by their
-   * revision.
+   * Whether the file was never rewritten, so that rows are at the offsets stored in the index. In a rewritten file,
+   * rows are looked up by revision.
    */
   get original(): boolean {
     return this.header.generation === 0;
@@ -305,8 +298,8 @@ export class LogSegmentFile {
   }
 
   /**
-   * The part of the file where a row should be, if the directory was dropped. Reads a few of its
-   * entries, whose checksum is not checked again.
+   * The byte range in which a row should be, if the row directory was dropped. Reads a few directory entries from the
+   * footer, without verifying its checksum again.
    */
   partOf(main: number, sub: number): { readonly from: number; readonly to: number } | undefined {
     const outline = this.#directory === undefined ? this.#outline : undefined;
@@ -403,7 +396,7 @@ export class LogSegmentFile {
   #loadDirectory(): RowDirectory {
     const footer = this.sealed ? this.#readFooter() : undefined;
     if (footer !== undefined) return RowDirectory.decode(footer, recordHeaderBytes);
-    // If the footer is damaged, rebuild the directory from the rows, which only takes time.
+    // If the footer is corrupt, rebuild the row directory from the rows, which costs only time.
     const d = new RowDirectory();
     walkSegmentRecords(this, 0, this.end, false, (b, at, offset) => {
       if (isRowRecordType(b[at + 8] as number)) d.add(rowMainRevision(b, at), rowSubRevision(b, at), offset);
@@ -423,13 +416,13 @@ function isBadSector(error: unknown): error is DiskError {
 export type CorruptRecordHandler = (b: Buffer, at: number, offset: number) => number | undefined;
 
 /**
- * Calls `each` for the records in [from, to) of a file, in order. The buffers are views of blocks
- * that are read for this walk and never reused.
+ * Calls `each` for the records in [from, to) of a file, in order. The buffers are views of blocks that are read for
+ * this walk and never reused.
  *
- * @param copier  checks several times as fast, in its own memory. What `each` and `takeDamaged` get
- * is then valid only during the call
- * @throws StoreCorruptError if a checksum is wrong (with `check`) or a length is invalid, unless
- * `takeDamaged` handles it
+ * @param copier  verifies checksums several times faster, in its own memory. The buffers passed to `each` and
+ * `takeDamaged` are then valid only during the call
+ * @throws StoreCorruptError if a checksum is wrong (with `check`) or a length is invalid, unless `takeDamaged` handles
+ * it
  */
 export function walkSegmentRecords(
   f: LogSegmentFile,

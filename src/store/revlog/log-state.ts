@@ -39,7 +39,10 @@ export class LogCommitState {
   durableIndex = 0;
   imageDurable = 0;
 
-  /** Call this for each new row. @param version  of the key; 0 if it is not known */
+  /**
+   * Call this for each new row.
+   * @param version  the key's version; 0 if unknown
+   */
   noteVersion(main: number, tombstone: boolean, version: number): void {
     if (this.firstReplacing === 0 && replacesOlderVersion(tombstone, version)) this.firstReplacing = main;
   }

@@ -1,6 +1,6 @@
 /**
- * The rows on disk and in memory: segment files, chunks with the newest records, the marks of dead
- * rows, and the snapshots that still read files.
+ * The rows on disk and in memory: segment files, chunks with the newest records, the dead-row bitmaps, and the
+ * snapshots that still read files.
  */
 import { invariant } from '../../base/invariant.ts';
 import { crc32c } from '../../base/crc32c.ts';
@@ -31,11 +31,10 @@ import type { SegmentReaderPool } from './segment-readers.ts';
 /** Records are collected in chunks of this size; each chunk is one write. */
 const chunkBytes = 256 * 1024;
 /**
- * Maximum number of directories of finished segments in memory. Each has up to 0.4 % of a segment's
- * size.
+ * Maximum number of row directories of finished segments kept in memory. Each takes up to 0.4 % of a segment's size.
  */
 export const cachedRowDirectoriesMax = 48;
-/** Sufficient for the bytes between two entries of a directory, unless a row is larger. */
+/** Large enough for the bytes between two row directory entries, unless a row is larger. */
 const scratchBytes = 16 * 1024;
 /**
  * Number of bytes that are read ahead when rows are read in the order of the log, for example by a
@@ -47,7 +46,7 @@ const readAheadBytes = rowCopierInputBytes;
  * other records.
  */
 const readAheadGapBytes = 4 * 1024;
-/** Each bit of a mark covers 2^5 bytes of the file. */
+/** Each bit of a dead-row bitmap covers 2^5 bytes of the file. */
 const bitShift = 5;
 
 /**
@@ -264,9 +263,9 @@ export class SegmentStore {
   }
 
   /**
-   * Appends the rows of a list to an answer, beginning with number `from`. Stops when `bytesMax`
-   * are exceeded.
-   * @returns the number of the first row that was not read. @throws StoreCorruptError
+   * Appends the listed rows to a response, starting at list index `from`. Stops once `bytesMax` is exceeded.
+   * @returns the index of the first row that was not read
+   * @throws StoreCorruptError
    */
   gatherRows(list: VersionList, from: number, into: RangeRowCollector, bytesMax: number): number {
     const copier = this.#useCopier();
@@ -325,8 +324,9 @@ export class SegmentStore {
   }
 
   /**
-   * Reads the record of a row. @returns a buffer that contains it; the two fields below tell where
-   * it begins, and whether the buffer will be reused
+   * Reads the record of a row.
+   * @returns a buffer that contains it; `#recordAt` is its offset, and `#recordLent` says whether the buffer will be
+   * reused
    */
   #record(segment: number, offset: number, size: number, main: number, sub: number): Buffer {
     this.#recordLent = false;
@@ -354,7 +354,7 @@ export class SegmentStore {
         this.#recordAt = 0;
         if (file.read(b, offset) === size && matchesRevision(b, 0, size, main, sub)) return b;
       }
-      // The next read may succeed.
+      // Drop the cached bytes, since the next read may succeed.
       this.#aheadFile = undefined;
       throw new StoreCorruptError({
         path: file.path,
@@ -438,7 +438,7 @@ export class SegmentStore {
     return row === undefined ? undefined : { file, row };
   }
 
-  /** @throws StoreCorruptError if the part of the file that should contain the row is damaged */
+  /** @throws StoreCorruptError if the part of the file that should contain the row is corrupt */
   findIn(file: LogSegmentFile, main: number, sub: number): RowLookupResult | undefined {
     if (file.rows === 0 || main < file.firstMain || main > file.lastMain) return undefined;
     const part = file.partOf(main, sub);
@@ -447,7 +447,7 @@ export class SegmentStore {
         const row = this.#findBetween(file, part.from, part.to, main, sub);
         if (row !== undefined || this.#isAbsent) return row;
       } catch (error) {
-        // The directory decides, since it has a checksum.
+        // Fall back to the full row directory, which is protected by a checksum.
         if (!(error instanceof StoreCorruptError)) throw error;
       }
     }
@@ -458,7 +458,7 @@ export class SegmentStore {
       : this.#findBetween(file, directory.offset(i, file.end), directory.offset(i + 1, file.end), main, sub);
   }
 
-  /** Whether the last search has found an earlier row, and a later one directly after it. */
+  /** Whether the last search proved the row absent: it found an earlier row directly followed by a later one. */
   #isAbsent = false;
 
   #findBetween(file: LogSegmentFile, from: number, to: number, main: number, sub: number): RowLookupResult | undefined {
@@ -496,16 +496,16 @@ export class SegmentStore {
       at += size;
     }
     if (isBehind || at === b.length) {
-      // The walk has believed records without checking them. One of them may be the row, or hide it.
+      // The walk skipped records without verifying them. A corrupt one may be the wanted row, or hide it.
       at = findCorruptionAtRevision(b, at, { main, sub });
       this.#isAbsent = at < 0 && isBehind && isPassed;
       if (at < 0) return undefined;
     }
-    // A damaged length has ended the walk, but the row may still follow: search for it.
+    // A corrupt length ended the walk, but the row may still follow: search for it.
     const sound = findIntactRow(b, main, sub);
     if (sound >= 0) return { bytes: b, at: sound, offset: from + sound, size: b.readUInt32LE(sound + 4) };
     const { key } = identifyCorruptRow(b, at, { from: main, to: main });
-    // The next read may succeed.
+    // Drop the cached bytes, since the next read may succeed.
     this.#searched = undefined;
     throw new StoreCorruptError({
       path: file.path,
@@ -517,9 +517,8 @@ export class SegmentStore {
   }
 
   /**
-   * Offset of the first damaged record in the part of the file where a revision should be. That may
-   * be the wanted row, even if its damaged bytes name another revision. 0 if all records are
-   * intact.
+   * Offset of the first corrupt record in the part of the file where a revision should be. That record may be the
+   * wanted row, even if its corrupt bytes name another revision. 0 if all records are intact.
    */
   #firstCorruptOffset(file: LogSegmentFile, main: number, sub: number): number {
     const directory = this.#loadDirectory(file);
@@ -532,7 +531,7 @@ export class SegmentStore {
     return at === b.length ? 0 : from + at;
   }
 
-  /** Discards all bytes that were read from a file, because it has changed. */
+  /** Discards all cached bytes of a file, because it has changed. */
   forgetRead(file: LogSegmentFile): void {
     if (this.#searched?.file === file) this.#searched = undefined;
     if (this.#aheadFile === file) this.#aheadFile = undefined;
@@ -596,7 +595,7 @@ export class SegmentStore {
     if (this.#loaded.length > cachedRowDirectoriesMax) this.#loaded.shift()?.dropDirectory();
   }
 
-  /** See `LogSegmentFile.finished`. The file has its directory in the footer now, so that it need not stay in memory. */
+  /** See `LogSegmentFile.finished`. The row directory is in the file's footer now, so it need not stay in memory. */
   finished(file: LogSegmentFile, readers: SegmentReaderPool): void {
     file.finished(readers);
     this.#countDirectory(file);
@@ -648,7 +647,7 @@ export class SegmentStore {
     );
   }
 
-  /** A copy of the marks for one stretch of a file; undefined if no row there is dead. */
+  /** A copy of the dead-row bitmap for one region of a file; undefined if no row there is dead. */
   copyBits(file: LogSegmentFile, stretch: number): Uint8Array | undefined {
     const page = file.bitmaps[stretch] ?? 0;
     if (page === 0) return undefined;
@@ -687,7 +686,7 @@ export class SegmentStore {
     for (const { file } of s.files) this.#unpin(file);
   }
 
-  /** Keeps all files of this moment on the disk until `unpin`. */
+  /** Keeps all current files on disk until `unpin`. */
   pin(): readonly LogSegmentFile[] {
     for (const file of this.files) file.pins++;
     return [...this.files];

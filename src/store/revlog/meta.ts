@@ -1,4 +1,4 @@
-/** Encodes the meta keys that a commit record stores as etcd does. */
+/** Encodes, in etcd's format, the meta keys whose values are stored in commit records. */
 import type { ConfState, MemberId } from '../../raft/types.ts';
 
 /** u64 big-endian. */

@@ -1,7 +1,7 @@
 /**
- * Lists the rows that a finished compaction left below its revision. A thread reads a checkpoint of the
- * index in the order of its file. That is several times as fast as a cursor, which reads page by page
- * on the event loop, merges the key trees, and pushes other pages out of the cache.
+ * Lists the rows that a finished compaction left below its revision. A disk thread reads an index checkpoint in file
+ * order. That is several times faster than a cursor, which reads page by page on the event loop, merges the key trees,
+ * and evicts other pages from the cache.
  */
 import type { Timer } from '../../base/clock.ts';
 import type { DiskThread } from '../../base/disk.ts';
@@ -25,7 +25,7 @@ import {
 } from './checkpoint/pinned-checkpoint.ts';
 import type { StoreComponents } from './store-components.ts';
 
-/** Longest time for which a reader keeps the index from using its old pages again, ms. */
+/** Maximum time for which a reader may keep the index from reusing its old pages, ms. */
 export const pinnedMsMax = 10 * 60_000;
 
 type OldRowsDependencies = Pick<StoreComponents, 'disk' | 'dir' | 'clock' | 'pages' | 'checkpoints' | 'isDisposed'>;

@@ -1,6 +1,6 @@
 /**
- * Shares the finished segments with other threads when the whole log is read: they get them in turn.
- * If one ends before its work, the first thread does that too.
+ * Distributes the finished segments round-robin between the calling thread and worker threads when the whole log is
+ * read. If a worker exits early, the calling thread does its share.
  */
 import type { LogSegmentFile } from './log-file.ts';
 import type { SortedRunFile } from './recovery/row-sort.ts';
@@ -8,11 +8,11 @@ import type { SegmentScanWorker, SegmentScanResult } from './segment-rows.ts';
 
 /** With fewer finished segments, starting a thread takes longer than it saves. */
 const segmentsMin = 4;
-/** Number of its own segments by which a thread may be ahead. What it has read of them is in memory. */
+/** Number of its own segments that a worker may read ahead. The results are held in memory. */
 const aheadMax = 3;
 /**
- * Number of threads, the first one included. The system does not read ahead past its page cache, so
- * some threads wait for the disk then, while others work.
+ * Number of threads, including the calling one. Uncached reads get no kernel read-ahead, so more threads are used: some
+ * work while others wait for the disk.
  */
 const threadCount = { cached: 2, uncached: 4 };
 
@@ -35,8 +35,9 @@ export class ParallelSegmentScan {
   #posted = 0;
 
   /**
-   * @param files  the finished ones, in the order in which they are then asked for
-   * @param start  starts a thread. @returns undefined without one
+   * @param files  the finished segments, in the order in which their results will be requested
+   * @param start  starts a worker thread
+   * @returns undefined if no worker is used
    */
   static begin(
     files: readonly LogSegmentFile[],
@@ -55,7 +56,7 @@ export class ParallelSegmentScan {
     this.#shares = Array.from({ length: threads - 1 }, () => ({ helper: start(), read: [], hasEnded: false }));
   }
 
-  /** Waits for what another thread has read of a file. @returns undefined if the caller has to read it */
+  /** Waits for a worker's result for a file. @returns undefined if the caller has to read the file itself */
   takeScanResult(number: number): SegmentScanResult | undefined {
     const postTo = Math.min(this.#files.length, number + aheadMax * (this.#shares.length + 1));
     for (; this.#posted < postTo; this.#posted++) {
@@ -71,8 +72,9 @@ export class ParallelSegmentScan {
   }
 
   /**
-   * Call this after the last file. @returns the files with the rows that other threads have read;
-   * `lost`: what the caller has to read again, because its thread has ended
+   * Call this after the last file.
+   * @returns `sorted`: the files with the rows that the workers read; `lost`: the ranges that the caller has to read
+   * again, because their worker exited
    */
   finish(): { readonly sorted: readonly SortedRunFile[]; readonly lost: readonly ScannedSegmentRange[] } {
     for (const { helper } of this.#shares) helper.post(undefined);
@@ -90,7 +92,7 @@ export class ParallelSegmentScan {
     for (const { helper } of this.#shares) helper.close();
   }
 
-  /** Undefined for a file of the first thread. */
+  /** Undefined for a file assigned to the calling thread. */
   #shareOf(number: number): WorkerShare | undefined {
     return this.#shares[(number % (this.#shares.length + 1)) - 1];
   }

@@ -1,7 +1,7 @@
-/** Versions that died since the last commit, collected so that many share a record. */
+/** Buffers the versions removed since the last commit, so that many share one kill record. */
 import { encodeKillRecord, killEntryBytes, writeKillEntry } from './format.ts';
 
-/** Bytes of one record. */
+/** Maximum bytes of entries in one record. */
 const bytesMax = 4000 * killEntryBytes;
 
 export class KillRecordBuffer {

@@ -1,15 +1,15 @@
 /**
- * A set of revisions, with 8 bytes for each, and one bit for each revision between them. Looking one up
- * after others were added sorts them again.
+ * A set of revisions that takes 8 bytes per element, plus one bit per main revision in the covered range. A lookup
+ * after insertions sorts the elements again.
  */
 
-/** Main revisions of one group differ in their last 16 bits. */
+/** The main revisions of one group differ only in their low 16 bits. */
 const groupMains = 0x10000;
 const two32 = 4294967296;
 const countMin = 64;
 
 interface Group {
-  /** A bit for each main revision that has a member. */
+  /** One bit per main revision, set if the set has an element with it. */
   readonly mains: Uint8Array;
   /** The low bits of the main revision, and the sub revision. */
   values: Float64Array;

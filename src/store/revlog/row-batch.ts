@@ -1,9 +1,8 @@
 /**
- * Index entries in memory, which can be sorted by key. All versions of a key follow each other, the
- * newest first.
+ * In-memory index entries that can be sorted by key. All versions of a key are adjacent, newest first.
  *
- * An entry: u32 size of the key, then a cell of the key tree (`page-format.ts`), without the flag
- * `newest`. A long key is there as a whole.
+ * Entry format: u32 key size, then a cell of the key tree (`page-format.ts`), without the `newest` flag. A long key is
+ * stored in full.
  */
 import {
   indexCellFlag,
@@ -30,12 +29,12 @@ const two32 = 4294967296;
 
 /** Entries that are read one after the other, in the order of keys. */
 export interface SortedEntryRun {
-  /** The current entry is here. It stays valid until the next one is read. */
+  /** The buffer with the current entry. Valid until the next entry is read. */
   readonly bytes: Buffer;
   /** View of the same bytes. */
   readonly view: DataView;
   readonly at: number;
-  /** The first bytes that all its keys have in common. */
+  /** Length of the prefix shared by all keys of the run. */
   readonly commonBytes: number;
   /** Goes to the next entry. @returns false at the end */
   next(): boolean;
@@ -55,24 +54,24 @@ export interface KeyIndexEntry {
   readonly createRevision: number;
 }
 
-/** Largest number of entries in a batch: their numbers have 24 bits when they are sorted. */
+/** Maximum entries in a batch: the sort stores their indexes in 24 bits. */
 const rowsMax = 0xffffff;
 const two24 = 0x1000000;
-/** Number of bytes of a key by which it is sorted at a time. */
+/** Number of key bytes used in each sorting step. */
 const sortStepBytes = 3;
 /** Fewer keys than this are compared one by one. */
 const fewKeys = 24;
 /**
- * Keys that are still together after this many steps are compared as a whole. Keys that begin with
- * each other, such as deep paths, would need a step for every few bytes.
+ * Keys that are still tied after this many steps are compared in full. Keys that are prefixes of each other, such as
+ * deep paths, would otherwise need a step for every few bytes.
  */
 const stepsMax = 16;
 const bytesMin = 64 * 1024;
 const fetchedRows = 32;
 const cacheLineBytes = 64;
-/** A loop copies fewer bytes faster than a native call. */
+/** Below this size, a loop copies faster than a native call. */
 const shortCopy = 96;
-/** The same for a loop that copies four bytes at a time. */
+/** The same threshold for a loop that copies four bytes at a time. */
 const wordCopy = 256;
 
 export class IndexEntryBatch implements SortedEntryRun {
@@ -82,13 +81,13 @@ export class IndexEntryBatch implements SortedEntryRun {
   #used = 0;
   #starts = new Uint32Array(1024);
   #count = 0;
-  /** The numbers of the entries, sorted. */
+  /** Entry indexes in sorted order. */
   #order = new Uint32Array(0);
-  /** What is sorted: some bytes of each key, and the number of its entry. */
+  /** The sort words: a few bytes of each key, packed with its entry's index. */
   #words = new Float64Array(0);
   #next = 0;
   commonBytes = 0;
-  /** Keeps the compiler from dropping the reads of `#prefetch`. */
+  /** Keeps the compiler from optimising away the reads in `#prefetch`. */
   fetched = 0;
 
   constructor(bytesMax: number) {
@@ -114,7 +113,7 @@ export class IndexEntryBatch implements SortedEntryRun {
     this.#add(key, 0, key.length, main, sub, tombstone, segment, offset, size, lease, version, createRevision);
   }
 
-  /** The same for a row. */
+  /** Like `add`, for a row record. */
   addRow(row: RowRecordReader): void {
     const { bytes, keyAt, keyEnd, main, sub, tombstone, segment, offset, size, lease, version, createRevision } = row;
     this.#add(bytes, keyAt, keyEnd, main, sub, tombstone, segment, offset, size, lease, version, createRevision);
@@ -153,7 +152,7 @@ export class IndexEntryBatch implements SortedEntryRun {
     );
     view.setUint32(at, keyBytes, true);
     view.setUint8(cell, versionCellFlags(tombstone, now, version));
-    // Only the key's size above counts for a long key.
+    // For a long key, only the key size written above is used.
     view.setUint16(cell + inlineKeyLengthOffset, keyBytes, true);
     view.setUint16(cell + mainRevHighOffset, Math.floor(main / two32), true);
     view.setUint32(cell + mainRevLowOffset, main % two32, true);
@@ -164,7 +163,7 @@ export class IndexEntryBatch implements SortedEntryRun {
     this.#used = at + payload + payloadBytes;
   }
 
-  /** @returns where there is space for an entry of this size */
+  /** @returns the offset of the space reserved for an entry of this size */
   #reserve(size: number): number {
     const at = this.#used;
     if (at + size > this.bytes.length) {
@@ -204,10 +203,7 @@ export class IndexEntryBatch implements SortedEntryRun {
     return this.#next++ < this.#count;
   }
 
-  /**
-   * Touches the next entries, which are spread over the memory. The processor then waits for all of
-   * them at once, and not for one after the other.
-   */
+  /** Prefetches the next entries, which are scattered in memory, so that the CPU overlaps their cache misses. */
   #prefetch(): void {
     const { bytes } = this;
     const last = bytes.length - 1;
@@ -247,14 +243,14 @@ export class IndexEntryBatch implements SortedEntryRun {
       const word = Math.floor((words[i] as number) / two24);
       let end = i + 1;
       while (end < to && Math.floor((words[end] as number) / two24) === word) end++;
-      // Keys that have ended are equal, and the numbers of their entries have put them in order.
+      // Keys that ended in this step are equal, and already ordered by their entry indexes.
       if (end - i > 1 && word % (sortStepBytes + 1) === sortStepBytes)
         this.#sortPart(i, end, common + sortStepBytes, steps - 1);
       i = end;
     }
   }
 
-  /** The next bytes of a key, how many there are, and the entry's number, the newest first. */
+  /** Builds a sort word from the next bytes of a key, their count, and the entry's index (newest first). */
   #wordAt(row: number, depth: number): number {
     const bytes = this.bytes;
     const start = this.#starts[row] as number;
@@ -267,7 +263,7 @@ export class IndexEntryBatch implements SortedEntryRun {
     return (((a << 16) | (b << 8) | c) * (sortStepBytes + 1) + left) * two24 + rowsMax - row;
   }
 
-  /** Up to where all keys in [from, to) are equal. */
+  /** Length of the prefix shared by all keys in [from, to). */
   #commonBytes(from: number, to: number, depth: number): number {
     const { view } = this;
     const first = this.#starts[this.#order[from] as number] as number;
@@ -321,7 +317,7 @@ export function compareEntryKeys(
     : aLength - bLength;
 }
 
-/** The first place in [from, to) at which two keys differ; `to` if there is none. */
+/** The first offset in [from, to) at which two keys differ; `to` if there is none. */
 function firstDifference(a: DataView, aAt: number, b: DataView, bAt: number, from: number, to: number): number {
   let i = from;
   while (i + 4 <= to && a.getInt32(aAt + i, true) === b.getInt32(bAt + i, true)) i += 4;
@@ -329,9 +325,7 @@ function firstDifference(a: DataView, aAt: number, b: DataView, bAt: number, fro
   return i;
 }
 
-/**
- * The first six bytes of a run's current key after the `common` ones, as a number in the same order.
- */
+/** The six bytes of a run's current key after the `common` prefix, as a number that sorts the same way. */
 export function entryKeySortPrefix({ bytes, view, at }: SortedEntryRun, common: number): number {
   const from = at + entryKeyOffset + common;
   const left = view.getUint32(at, true) - common;

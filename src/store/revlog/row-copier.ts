@@ -15,10 +15,7 @@ const tableCount = 16;
 const inputAt = tableCount * 1024;
 const outputAt = inputAt + rowCopierInputBytes;
 const memoryBytes = 256 * 1024;
-/**
- * When the output reaches this offset, it is passed on. After it, there is space for the largest
- * row.
- */
+/** The output is flushed when it reaches this offset, which leaves space for the largest row. */
 const outputMark = memoryBytes - outputAt - rowCopierInputBytes - 16;
 
 interface RowCopyExports {
@@ -35,7 +32,7 @@ interface WebAssemblyApi {
 
 const two32 = 4294967296;
 
-/** Made once for all copiers of a thread. */
+/** Created once for all copiers of a thread. */
 let compiled: { readonly module: object; readonly tables: Int32Array } | undefined;
 
 export class WasmRowCopier {
@@ -74,8 +71,8 @@ export class WasmRowCopier {
   }
 
   /**
-   * Copies the row whose record has `size` bytes at offset `at` of the input. Returns false if it
-   * is damaged or has another revision.
+   * Copies the row whose record has `size` bytes at offset `at` of the input. Returns false if the record is corrupt or
+   * has a different revision.
    */
   copy(at: number, size: number, main: number, sub: number, into: RangeRowCollector): boolean {
     if (this.#to - outputAt > outputMark) this.flush(into);
@@ -87,12 +84,12 @@ export class WasmRowCopier {
     return true;
   }
 
-  /** Like `crc32c` of the base room for bytes of the input, and three times as fast. */
+  /** Like `crc32c` in `src/base`, for bytes of the input buffer, and three times as fast. */
   inputCrc(from: number, to: number, seed = 0): number {
     return this.#crc(inputAt + from, inputAt + to, seed) >>> 0;
   }
 
-  /** Like `crc32c` of the base room. Overwrites the input. */
+  /** Like `crc32c` in `src/base`. Overwrites the input buffer. */
   computeCrc(seed: number, bytes: Uint8Array, from: number, to: number): number {
     let crc = seed;
     for (let at = from; at < to; at += rowCopierInputBytes) {
@@ -103,12 +100,12 @@ export class WasmRowCopier {
     return crc;
   }
 
-  /** Number of bytes in the output that were not passed on yet. */
+  /** Number of output bytes not yet flushed. */
   get pending(): number {
     return this.#to - outputAt;
   }
 
-  /** Passes the output on. */
+  /** Moves the output into the collector. */
   flush(into: RangeRowCollector): void {
     if (this.#rows === 0) return;
     into.addFramed(this.#memory.subarray(outputAt, this.#to), this.#rows, this.#to - this.#lastAt);
@@ -119,7 +116,10 @@ export class WasmRowCopier {
 
 let shared: { readonly copier: WasmRowCopier | undefined } | undefined;
 
-/** One copier for all who only compute checksums, and leave nothing in its input. Undefined like `WasmRowCopier.make`. */
+/**
+ * A copier shared by all callers that only compute checksums and keep nothing in its input buffer. Undefined in the
+ * same cases as `WasmRowCopier.make`.
+ */
 export function sharedChecksumCopier(): WasmRowCopier | undefined {
   return (shared ??= { copier: WasmRowCopier.make() }).copier;
 }

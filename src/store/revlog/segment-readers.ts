@@ -27,8 +27,8 @@ export class SegmentReaderPool {
   }
 
   /**
-   * A file that is opened when it is read, and may be closed in between. It must keep its name
-   * until it is closed for good.
+   * A file that is opened on demand, and may be closed between reads. It must not be renamed until it is finally
+   * closed.
    */
   reader(path: string): DiskFile {
     return new SegmentReader(this, path);

@@ -1,6 +1,6 @@
 /**
- * Reads finished segments for a new index in another thread, while the first one reads others. The
- * rows go to sorted files. All other records, and what is damaged, are left to the first thread.
+ * Reads finished segments in a worker thread during an index rebuild, while the calling thread reads others. The rows
+ * go to sorted files. All other records, and anything corrupt, are left to the calling thread.
  */
 import { headerRecordBytes, isRowRecordType, type SegmentHeader } from './format.ts';
 import { LogSegmentFile, walkSegmentRecords } from './log-file.ts';
@@ -9,9 +9,9 @@ import { WasmRowCopier } from './row-copier.ts';
 import { RowRecordReader } from './recovery/row-reader.ts';
 import { IndexEntrySorter, type IndexSorterOptions, type SortedRunFile } from './recovery/row-sort.ts';
 
-/** Largest size of the records of one segment that are passed on. The first thread reads what follows. */
+/** Maximum bytes of non-row records returned per segment. The calling thread reads the rest of the segment itself. */
 const otherRecordsBytesMax = 4 * 1024 * 1024;
-/** Size of the entries in the memory of each thread; see `IndexEntrySorter`. */
+/** Memory for index entries per thread, in bytes; see `IndexEntrySorter`. */
 export const workerSortBatchBytes = 32 * 1024 * 1024;
 
 export interface SegmentScanJob {
@@ -25,7 +25,7 @@ export interface SegmentScanJob {
 
 /** What a segment contains up to an offset. */
 export interface SegmentScanResult {
-  /** The first thread reads on from here; the end of the segment if all is read. */
+  /** The calling thread continues reading here; the end of the segment if everything was read. */
   readonly readTo: number;
   readonly rows: number;
   /** The last row; 0 without rows. */
@@ -33,17 +33,17 @@ export interface SegmentScanResult {
   readonly lastSub: number;
   /** Main revision of the first row that replaces or deletes another one; 0 if there is none. */
   readonly firstReplacing: number;
-  /** Copies of the records that are no rows, one behind the other. */
+  /** Copies of the records that are not rows, concatenated. */
   readonly others: Uint8Array;
   /** Their offsets in the segment. */
   readonly offsets: readonly number[];
 }
 
-/** Such a thread, as the first one sees it. Answers come in the order of the jobs. */
+/** The calling thread's handle to a worker. Results arrive in the order of the jobs. */
 export interface SegmentScanWorker {
   /** `undefined` asks for the sorted files. */
   post(job: SegmentScanJob | undefined): void;
-  /** Waits for the next answer. @returns undefined if the thread has ended: all its rows are lost */
+  /** Waits for the next result. @returns undefined if the worker has exited, in which case all its rows are lost */
   take(): SegmentScanResult | readonly SortedRunFile[] | undefined;
   close(): void;
 }
@@ -57,7 +57,7 @@ export class SegmentScanner {
     this.#options = place;
   }
 
-  /** Answers one job. @throws DiskError */
+  /** Runs one job. @throws DiskError */
   answer(job: SegmentScanJob | undefined): SegmentScanResult | readonly SortedRunFile[] {
     if (job === undefined) return this.#sort === undefined ? [] : this.#sort.toFiles();
     // No other thread reads this segment, so the names of the temporary files are unique.

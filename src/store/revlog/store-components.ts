@@ -1,6 +1,6 @@
 /**
- * The parts of an open store; opens and closes them. The parts refer to each other. So each of them
- * gets this object, and reads the others from it when it needs them.
+ * Opens, holds and closes the components of a store. The components refer to each other, so each receives this object
+ * and looks up the others when it needs them.
  */
 import type { Clock } from '../../base/clock.ts';
 import { type Disk, DiskError, type DiskThread } from '../../base/disk.ts';
@@ -62,15 +62,15 @@ export class StoreComponents {
   isClosing = false;
   /** Another store is about to replace this one: no further checkpoint or rewrite begins. */
   isRetired = false;
-  /** An entry is being applied in several turns. */
+  /** A raft entry is being applied over several event loop turns. */
   isEntryOpen = false;
   #isIndexLost = false;
 
   /**
    * Opens or creates the store.
    *
-   * @param lostIndex  why the index must be built anew; undefined to use the one that is there
-   * @throws IndexPageError when that one is damaged: then open the store again without it
+   * @param lostIndex  the reason why the index must be rebuilt; undefined to use the existing index
+   * @throws IndexPageError if the existing index is corrupt: open the store again without it
    */
   constructor(options: LogBackendOptions, isBuild: boolean, lostIndex: string | undefined) {
     const { disk, dir, clock, log, cacheBytes } = options;
@@ -85,7 +85,7 @@ export class StoreComponents {
     this.readers = new SegmentReaderPool(disk, options.openSegmentsMax);
     const { opensDamaged = false, onTruncated } = options;
     const opened = openLogFiles({ disk, dir, log, readers: this.readers, opensDamaged, onTruncated });
-    // Check this before anything is created, so that the next start finds the same.
+    // Check this before anything is created, so that the next start finds the same state.
     if (opened.fresh && disk.stat(`${dir}/${checkpointFileName}`) !== undefined)
       throw new StoreCorruptError({ path: dir, offset: 0, what: 'there is an index, but no revision log' });
     const files = opened.fresh ? [createFirstSegment(disk, dir)] : opened.files;
@@ -155,7 +155,7 @@ export class StoreComponents {
         f.finished(readers);
         continue;
       }
-      // Open it by its final name, which errors mention.
+      // Reopen the file under its final name, which appears in error messages.
       const file = disk.open(f.path, { write: true });
       f.file.close();
       f.file = file;
@@ -185,11 +185,11 @@ export class StoreComponents {
   }
 
   /**
-   * A page of the index is damaged while the store is in use. Building the index anew would hold
-   * the event loop for seconds, so the member stops, and its next start does that. Nothing more is
-   * committed, since an entry may have been applied in part.
+   * Handles a corrupt index page while the store is in use. Rebuilding the index would block the event loop for
+   * seconds, so the member stops and rebuilds it at the next start. Nothing more is committed, since an entry may have
+   * been partly applied.
    *
-   * @returns the error for whoever needed the page
+   * @returns the error to throw to the caller that needed the page
    */
   #onIndexCorrupt(error: IndexPageError): Error {
     // The directory may already belong to the store that replaced this one.
@@ -213,7 +213,7 @@ export class StoreComponents {
     if (this.options.verify === true) verifyStore(this.index, this.pages, this.log, this.state);
   }
 
-  /** Closes files and threads, and refuses what waits for them. */
+  /** Closes files and threads, and rejects pending waiters. */
   dispose(): void {
     const closed = new StoreClosedError();
     this.commits.notifyCaughtUp();

@@ -1,6 +1,6 @@
 /**
- * The components of an open store as they see each other. They call each other in circles, so each
- * depends on these interfaces and not on the classes; `StoreComponents` puts them together.
+ * The interfaces through which the components of an open store use each other. Their calls are circular, so each
+ * depends on these interfaces and not on the classes; `StoreComponents` wires them together.
  */
 import type { LogPosition, CommitRecord } from './format.ts';
 import type { LogSnapshot } from './recovery/log-scan.ts';

@@ -1,14 +1,13 @@
 /**
- * All files of the store as of one commit: the finished segments, and the last one up to the end of
- * the commit. They are what a crash just after the commit would leave, so another member can open a
- * copy of them as its own store.
+ * All files of the store as of one commit: the finished segments, and the last segment up to the end of the commit.
+ * They are what a crash just after the commit would leave, so another member can open a copy of them as its own store.
  *
- * The index comes first, as of its last checkpoint, so that the other member only has to add what
- * was written since. Its pages are kept for less time then, too.
+ * The index is included as of its last checkpoint, so that the other member only has to replay what was written since.
+ * It is listed first, which also shortens the time for which its pages are pinned.
  *
- * The files stay on the disk until `release`, also when a rewrite replaces them meanwhile. They
- * must all be of one moment: a segment that was rewritten later may have dropped the kills of rows
- * that an earlier version of another segment still has.
+ * The files stay on disk until `release`, even if a rewrite replaces them meanwhile. They must all be from the same
+ * moment: a segment that was rewritten later may have dropped the kill records of rows that an earlier version of
+ * another segment still has.
  */
 import { basename } from 'node:path';
 import type { Disk, DiskFile } from '../../base/disk.ts';
@@ -22,14 +21,14 @@ import type { SegmentStore } from './log-store.ts';
 import type { StoreComponents } from './store-components.ts';
 
 /**
- * Size of the log after the index's last checkpoint from which a new one is made first. That takes
- * a fraction of the time in which a member that has just started would add those rows.
+ * If the log has grown by more than this since the last index checkpoint, a new checkpoint is taken first. That takes a
+ * fraction of the time that a just-started member would need to replay those rows.
  */
 const unindexedBytesMax = 1024 * 1024;
 
 /**
- * Makes a commit, and resolves when its files can be read. Calls `fixed` in the turn that decides
- * what it contains.
+ * Commits, and resolves when the commit's files can be read. Calls `fixed` in the event loop turn that fixes the
+ * commit's content.
  * @throws StoreClosedError, DiskError
  */
 export async function commitAndPinFiles(
@@ -37,7 +36,7 @@ export async function commitAndPinFiles(
   fixed: (index: number, term: number) => void,
 ): Promise<StoreFiles> {
   const { disk, dir, log, pages, commits, checkpoints } = parts;
-  // Without a new checkpoint the files are as good. A closed store makes none.
+  // The files are still valid if the checkpoint fails. A closed store takes no checkpoint.
   if (checkpoints.bytesSince > unindexedBytesMax && !parts.isDisposed)
     await checkpoints.next(false).catch(() => undefined);
   if (parts.isDisposed) throw new StoreClosedError();
@@ -94,7 +93,7 @@ class Segment implements StoreFile {
   readonly #disk: Disk;
   readonly #log: SegmentStore;
   readonly #file: LogSegmentFile;
-  /** End of the commit in the last segment, which goes on; undefined: the whole file. */
+  /** End of the commit in the last segment, which is still growing; undefined = the whole file. */
   readonly #end: number | undefined;
   readonly name: string;
   readonly bytesAbout: number;

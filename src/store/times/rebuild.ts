@@ -1,12 +1,12 @@
 /**
- * Creates a new table of times while revisions are still added to the old one. The generators pause
- * after some microseconds of work, and return the new table in the turn in which it is complete.
+ * Builds a new table of revision times while revisions are still being added to the old one. The generators yield after
+ * a few microseconds of work, and return the new table in the event loop turn in which it is complete.
  */
 import type { Backend, RowScan } from '../backend.ts';
 import { type RevisionTimeRun, TimeRunCursor } from './run-block.ts';
 import { RevisionTimesTable } from './times-table.ts';
 
-/** Adds to the new table what it should contain of a run that lasts until `end`. */
+/** Transforms a run that lasts until `end`, and adds the result to the new table. */
 type RunTransform = (run: RevisionTimeRun, end: number, into: RevisionTimesTable) => Iterable<void>;
 
 function* rebuildTimesTable(from: RevisionTimesTable, enter: RunTransform): Generator<void, RevisionTimesTable, void> {
@@ -50,8 +50,8 @@ function* rebuildTimesTable(from: RevisionTimesTable, enter: RunTransform): Gene
 }
 
 /**
- * Replaces unknown times by those that another table knows. Later times are raised to these, as
- * they were on the members that knew them all along.
+ * Fills in unknown times from another table. The times of later revisions are raised to at least these, as they were on
+ * the members that always had them.
  */
 export function fillUnknownTimes(
   from: RevisionTimesTable,
@@ -74,7 +74,7 @@ export function fillUnknownTimes(
   });
 }
 
-/** Makes the times of the revisions from `first` to `last`, both included, unknown. Their users stay. */
+/** Marks the times of revisions `first` to `last`, inclusive, as unknown. Their users are kept. */
 export function clearTimes(
   from: RevisionTimesTable,
   { first, last }: { readonly first: number; readonly last: number },
@@ -88,8 +88,8 @@ export function clearTimes(
 }
 
 /**
- * Removes runs before a compacted revision of which the store has no more rows. @throws the scan's
- * errors, if the store was replaced
+ * Removes the runs below a compacted revision for which the store no longer has rows.
+ * @throws the scan's errors, if the store was replaced
  */
 export function* trimCompactedTimes(
   from: RevisionTimesTable,

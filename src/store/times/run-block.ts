@@ -13,9 +13,7 @@ import { ProtoDecodeError, ProtoReader } from '../../api/proto-io.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { writeVarint } from '../../base/varint.ts';
 
-/**
- * Size at which a block is closed. A lookup decodes one block, with some hundred runs, in 0.03 ms.
- */
+/** Size at which a block is closed. A lookup decodes one block, with a few hundred runs, in 0.03 ms. */
 export const timeRunBlockBytes = 2048;
 /** Longest user name that is stored, in UTF-16 units. A longer one is truncated. */
 const nameMax = 80;

@@ -32,16 +32,13 @@ const beginsBlock = 0x8000;
  * event loop in 1 ms.
  */
 const stepBytes = 512 * 1024;
-/**
- * How much larger than the table the frames in the file may be before the file is rewritten, in
- * bytes.
- */
+/** The file is rewritten once its frames exceed the table's size by this many bytes. */
 const slackBytes = 64 * 1024;
-/** Larger files are not read: twice the largest table, and the spare bytes. */
+/** Larger files are not read. This is twice the largest table, plus slack. */
 export const timesFileBytesMax = 65 * 1024 * 1024;
 /**
- * Maximum time in request ids that a power failure may lose, ms: the file is synced when they have
- * advanced by this.
+ * The file is synced whenever the timestamp in request ids has advanced by this many ms, which bounds how much of it a
+ * power failure can lose.
  */
 const idStepMs = 1000;
 /** Pause after a failed write, ms. */
@@ -58,10 +55,7 @@ export interface RevisionTimesFileOptions {
 
 export class RevisionTimesFile {
   readonly #options: RevisionTimesFileOptions;
-  /**
-   * Whether nothing is written any more, because the member has stopped or the file has a later
-   * format.
-   */
+  /** Whether writing has ended, because the member has stopped or the file has a newer format. */
   #isClosed = false;
   #retryAtMs = -Infinity;
   /** Whether a write has failed, and none was begun since. */
@@ -84,7 +78,7 @@ export class RevisionTimesFile {
     this.#options = options;
   }
 
-  /** The time in the newest request id of this member, as known to the file; 0 if unknown. */
+  /** The timestamp in this member's newest request id, as recorded in the file; 0 if unknown. */
   get idMs(): number {
     return this.#idMs;
   }
@@ -137,12 +131,12 @@ export class RevisionTimesFile {
     }
   }
 
-  /** Whether the file was written from another table than this one. */
+  /** Whether the file was written from a different table. */
   isFromOtherTable(table: RevisionTimesTable): boolean {
     return this.#table !== undefined && this.#table !== table;
   }
 
-  /** Like `write`, but only after a failure, and without waiting for the end of the pause. */
+  /** Like `write`, but only after a failure, and without waiting for the retry delay. */
   retry(table: RevisionTimesTable, idMs: number, bytesMax?: number): void {
     if (!this.#hasFailed) return;
     this.#retryAtMs = -Infinity;
@@ -299,10 +293,7 @@ function addRuns(bytes: Uint8Array, table: RevisionTimesTable): void {
   while (runs.next()) table.begin(runs);
 }
 
-/**
- * Encodes the table for another member, in pieces: everything from this revision on, and a little
- * more.
- */
+/** Encodes the table for another member, in chunks: all revisions starting at `from`, and a few earlier ones. */
 export function* encodeRevisionTimes(table: RevisionTimesTable, from: number): Generator<Uint8Array, void, void> {
   const contents = table.blocksFrom(from).map((block) => block.bytes);
   const end = contents.reduce((sum, content) => sum + frameHead + content.length, headerBytes);

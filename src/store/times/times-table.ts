@@ -1,6 +1,5 @@
 /**
- * Contains in memory when revisions were written and by which user, as encoded runs of a few bytes
- * each.
+ * An in-memory table of when each revision was written and by which user, stored as encoded runs of a few bytes each.
  */
 import { type RevisionTimeRun, TimeRunBlock, TimeRunCursor } from './run-block.ts';
 

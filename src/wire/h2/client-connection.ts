@@ -39,7 +39,7 @@ const lingerMs = 1_000;
 
 export type Http2HeaderFields = Readonly<Partial<Record<string, string>>>;
 
-/** Receives the answer to a request. */
+/** Receives the response to a request. */
 export interface Http2ResponseHandler {
   /**
    * Called with the headers, and after the body with the trailers; once for both when there is no
@@ -47,18 +47,15 @@ export interface Http2ResponseHandler {
    */
   onFields(fields: Http2HeaderFields): void;
   onData(chunk: Uint8Array): void;
-  /**
-   * Called at the end of the answer. `lost`: the connection broke, so a part of the answer may be
-   * missing.
-   */
+  /** Called at the end of the response. `lost`: the connection broke, so the response may be incomplete. */
   onClose(code: Http2ErrorCode, lost: boolean): void;
 }
 
 export interface Http2ClientOptions {
-  /** Flow-control windows: bytes that the server may send in advance, per answer and in all. */
+  /** Flow-control windows in bytes, per stream and per connection. */
   readonly streamWindowBytes: number;
   readonly connectionWindowBytes: number;
-  /** Passes on what the socket receives. Default: its `data` events. */
+  /** Delivers the socket's incoming data. Default: its `data` events. */
   readonly receive?: ((take: (bytes: Buffer) => void) => void) | undefined;
   /** Called when the server has answered in HTTP/2. */
   onReady(): void;
@@ -138,14 +135,14 @@ export class Http2ClientConnection {
     return stream;
   }
 
-  /** Calls `done` when the server answers the ping. */
+  /** Calls `done` when the server acknowledges the ping. */
   ping(done: () => void): void {
     this.#pings.push(done);
     writePingFrame(this.#out, new Uint8Array(8), false);
     this.#flushSoon();
   }
 
-  /** Refuses new requests, and closes after the last answer. */
+  /** Refuses new requests, and closes after the last response. */
   close(): void {
     this.#closing = true;
     this.#closeIfIdle();
@@ -344,8 +341,8 @@ export class Http2ClientConnection {
   }
 
   #data(id: number, flags: number, payload: Buffer): void {
-    // Confirm received bytes for the whole connection at once, so that a slow reader of one stream
-    // does not block the others.
+    // Replenish the connection window as soon as data arrives, so that a slow reader of one stream does not block the
+    // others.
     this.#unconfirmed += payload.length;
     if (this.#unconfirmed >= this.#options.connectionWindowBytes / 2) {
       this.confirm(0, this.#unconfirmed);
@@ -362,8 +359,7 @@ export class Http2ClientConnection {
     this.#block = undefined;
     const bytes = parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
     const entries: HpackEntry[] = [];
-    // Decode the headers even for a stream that nobody reads, since they change the compression
-    // table.
+    // Decode the headers even for a closed stream, since they update the HPACK table.
     this.#decoder.decode(bytes, 0, bytes.length, entries);
     const stream = this.#streams.get(id);
     if (stream === undefined) return;
@@ -373,13 +369,13 @@ export class Http2ClientConnection {
     }
     const fields: Partial<Record<string, string>> = {};
     for (const { name, value } of entries) fields[name] ??= value;
-    // Ignore interim (1xx) answers.
+    // Ignore interim (1xx) responses.
     if (/^1\d\d$/.test(fields[':status'] ?? '')) return;
     stream.handler.onFields(fields);
     if (endStream) this.#onResponseComplete(stream);
   }
 
-  /** A complete answer ends the call, even if the request is not fully sent. */
+  /** A complete response ends the call, even if the request is not fully sent. */
   #onResponseComplete(stream: Http2ClientStream): void {
     if (!this.#streams.has(stream.id)) return;
     if (!stream.sentAll) writeRstStream(this.#out, stream.id, Http2ErrorCode.cancel);
@@ -424,7 +420,7 @@ export class Http2ClientConnection {
   }
 }
 
-/** A request and its answer. */
+/** A request and its response. */
 export class Http2ClientStream {
   /** 0 until the server allows another stream. */
   id = 0;
@@ -445,7 +441,7 @@ export class Http2ClientStream {
     connection: Http2ClientConnection,
     headers: Readonly<Record<string, string>>,
     handler: Http2ResponseHandler,
-    /** The flow-control window for this answer. */
+    /** The flow-control window for the response. */
     windowBytes: number,
   ) {
     this.#connection = connection;

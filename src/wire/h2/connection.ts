@@ -1,10 +1,10 @@
 /**
  * The server side of one HTTP/2 connection (RFC 9113).
  *
- * Frames are parsed in the socket's data callback. All output of that callback is collected in one
- * buffer and sent in one `write` at its end; output from elsewhere is sent at the end of the turn
- * (`flush`). DATA that exceeds the peer's windows or the socket's buffer waits on its stream, and
- * the streams take turns. Every kind of useless work that a peer can cause is limited (limits.ts).
+ * Frames are parsed in the socket's data callback. All output of that callback is collected in one buffer and sent in
+ * one `write` at its end; other output is sent at the end of the event loop turn (`flush`). DATA that exceeds the
+ * peer's windows or the socket's buffer is queued on its stream, and streams are served round-robin. Every kind of
+ * useless work that a peer can cause is limited (limits.ts).
  */
 import type { Socket } from 'node:net';
 import type { ProtoWriter } from '../../api/proto-io.ts';
@@ -46,7 +46,7 @@ import { inlineCopyBytesMax, Http2Stream } from './stream.ts';
 import { RecentStreamIds } from './recent-stream-ids.ts';
 import { scratchWriter, type OutputBufferPool } from './writer-pool.ts';
 
-/** The binding that a connection belongs to, as the connection uses it. */
+/** What a connection needs from the `Http2Binding` that owns it. */
 export interface Http2ConnectionHost {
   readonly grpc: GrpcServer;
   readonly http: HttpHandler;
@@ -66,29 +66,26 @@ const flushRoundsMax = 8;
  */
 const lingerMs = 1_000;
 /**
- * After a fatal error we read and discard at most this many bytes while our GOAWAY leaves. Then we
- * stop reading, so that a client that floods us costs no more time.
+ * After a fatal error we read and discard at most this many bytes while our GOAWAY is being sent. Then we stop reading,
+ * so that a flooding client costs no more time.
  */
 const lingerBytesMax = 65_536;
 /**
- * If handling the bytes of a connection took longer than this, in ms, the others are read first.
- * Otherwise up to 32 reads of one connection come in a row.
+ * If handling one read of a connection took longer than this, in ms, other connections are read first. Otherwise up to
+ * 32 consecutive reads could come from one connection.
  */
 const chunkMsMax = 1;
 /**
- * gRPC clients send a ping after each answer to measure the connection, and their next request
- * follows soon. The acknowledgement waits up to this long, in ms, to leave together with other
- * data. Sent alone, it would wake up both ends once more during that request.
+ * gRPC clients send a ping after each response to measure the connection, and their next request follows soon. The ping
+ * ack is delayed by up to this long, in ms, so that it is sent with other data. Sent alone, it would wake up both ends
+ * once more during that request.
  */
 const pingHeldMs = 5;
-/**
- * Smaller DATA frames that contain only a part of a message count as useless frames, of which a
- * client may send only some.
- */
+/** A smaller DATA frame that carries only part of a message counts as a useless frame; those are rate-limited. */
 const fragmentBytesMin = 8;
 /**
- * A client's deadline may end this much earlier than ours, in ms, since its clock started with the
- * call and ours with the frame.
+ * A client's deadline may expire this much earlier than ours, in ms: its timer started with the call, ours when the
+ * frame arrived.
  */
 const deadlineEarlyMs = 50;
 /**
@@ -104,14 +101,14 @@ const legitimateCancelMsMin = 1_000;
 /** A header list over the limit counts as this many resets. */
 const oversizedHeadersCost = 20;
 /**
- * Reading stops when the output that the kernel has not taken exceeds this many high-water marks.
- * Only answers to control frames can grow that far.
+ * Reading stops when the output not yet accepted by the kernel exceeds this multiple of the high-water mark. Only
+ * replies to control frames can grow that far.
  */
 const readStopFactor = 4;
 
 /**
- * After our first GOAWAY we send a ping. If the client does not answer it within this time, in ms,
- * we send the final GOAWAY anyway.
+ * After our first GOAWAY we send a ping. If the client does not acknowledge it within this time, in ms, we send the
+ * final GOAWAY anyway.
  */
 const drainPingTimeoutMs = 1_000;
 
@@ -170,7 +167,7 @@ export class Http2ServerConnection implements ConnectionLoad {
   #sendAt = 0;
   #queuedBytes = 0;
   largeReads = 0;
-  /** Calls that wait until the connection's output has room, oldest first. */
+  /** Calls deferred until the connection is no longer congested, oldest first. */
   readonly #deferred = new Set<Http2Stream>();
   #socketProgressMs: number;
   #socketTaken = 0;
@@ -192,9 +189,9 @@ export class Http2ServerConnection implements ConnectionLoad {
   /** Streams with higher ids were opened after our GOAWAY. */
   #goawayLast = Infinity;
   #closingMs = Infinity;
-  /** Closed because of the peer's errors: its pending calls need not be answered. */
+  /** Closed because of the peer's errors: its pending calls need no response. */
   #failed = false;
-  /** Whether reading is suspended until the next turn, so that other connections get theirs. */
+  /** Whether reading is suspended until the next event loop turn, so that other connections are served. */
   #resting = false;
   /** Bytes received after a fatal error. */
   #lateBytes = 0;
@@ -256,7 +253,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     return this.#queuedBytes;
   }
 
-  /** Whether so much output waits that new calls and large answers must wait, too. */
+  /** Whether so much output is queued that new calls and large responses must wait. */
   get congested(): boolean {
     const { limits } = this;
     const free =
@@ -269,8 +266,8 @@ export class Http2ServerConnection implements ConnectionLoad {
   // ---- start, stop and timeouts
 
   /**
-   * Asks the client to use another connection. The first GOAWAY allows calls that are already on
-   * their way; the second one names the last accepted call.
+   * Asks the client to use another connection. The first GOAWAY still allows calls that are in flight; the second one
+   * names the last accepted call.
    */
   drain(): void {
     if (this.#draining || this.#closing) return;
@@ -282,8 +279,8 @@ export class Http2ServerConnection implements ConnectionLoad {
   }
 
   /**
-   * While draining: whether a call that will end is still open, an answer is not fully sent, or the
-   * client has not received the final GOAWAY.
+   * While draining: whether a call that is not long-lived is still open, a response is not fully sent, or the client
+   * has not received the final GOAWAY.
    */
   get busy(): boolean {
     if (this.#isClosed) return false;
@@ -320,7 +317,7 @@ export class Http2ServerConnection implements ConnectionLoad {
       this.#fatal(Http2ErrorCode.enhanceYourCalm, 'headers took too long');
       return;
     }
-    // They may have waited for the output of other connections.
+    // Deferred calls may have been waiting for other connections' output to drain.
     if (this.#deferred.size > 0) this.#markDirty();
     for (const stream of this.#streams.values()) this.#sweepStream(stream, nowMs);
     switch (this.#keepalive.tick(nowMs)) {
@@ -476,7 +473,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (this.#partialFill < partial.length) return p + took;
     const size = http2FrameHeaderBytes + this.#frameLength(partial, 0);
     if (partial.length < size) {
-      // So far there was only room for the frame's header.
+      // So far the buffer only had space for the frame header.
       const whole = Buffer.allocUnsafeSlow(size);
       partial.copy(whole);
       this.#partial = whole;
@@ -666,7 +663,7 @@ export class Http2ServerConnection implements ConnectionLoad {
       this.#request(id, endStream, selfDependent, b, start, end);
       return;
     }
-    // Always decode the headers, to keep the compression table in step.
+    // Always decode the headers, to keep the HPACK table in sync.
     const entries: HpackEntry[] = [];
     this.#decoder.decode(b, start, end, entries);
     if (stream === undefined) {
@@ -690,8 +687,7 @@ export class Http2ServerConnection implements ConnectionLoad {
       const { version } = this.#decoder;
       this.#decoder.decode(b, start, end, entries);
       if (this.#decoder.tooLarge) {
-        // Decoding may take a thousand times the size of the frame, so a client that repeats this
-        // is disconnected soon.
+        // Decoding may expand the frame a thousandfold, so a client that repeats this is soon disconnected.
         this.#chargeReset(oversizedHeadersCost);
         this.headers(id, 431, [], true);
         this.#resetId(id, Http2ErrorCode.noError);
@@ -774,9 +770,9 @@ export class Http2ServerConnection implements ConnectionLoad {
       return;
     }
     this.#peerResets.add(id);
-    // Count only cancellations that cause useless work: not those of answered calls, nor of
-    // watches, which have no other end. Calls that waited are not counted, either: their deadline
-    // passed, or their program ended, perhaps one of many behind a proxy.
+    // Count only cancellations that cause useless work: not those of calls that have their response, nor of watches,
+    // which can only end that way. Calls that ran for a while are not counted either: their deadline passed, or their
+    // client exited, perhaps one of many behind a proxy.
     const ranMs = this.nowMs - stream.startedMs;
     const timely =
       ranMs >= legitimateCancelMsMin ||
@@ -811,7 +807,7 @@ export class Http2ServerConnection implements ConnectionLoad {
         if (value > 1) throw new H2Error(Http2ErrorCode.protocolError, 'bad ENABLE_PUSH');
         return;
       case Http2Setting.maxFrameSize:
-        // We always send frames of the smallest allowed maximum, so the value itself is not needed.
+        // Our frames never exceed the smallest allowed MAX_FRAME_SIZE, so the value itself is not needed.
         if (value < 16_384 || value > 16_777_215) throw new H2Error(Http2ErrorCode.protocolError, 'bad MAX_FRAME_SIZE');
         return;
       case Http2Setting.initialWindowSize: {
@@ -850,7 +846,7 @@ export class Http2ServerConnection implements ConnectionLoad {
 
   readonly #releasePing = (): void => {
     this.#pingTimer = undefined;
-    // Send nothing after the end of the connection.
+    // Send nothing once the connection is closing.
     if (this.#heldPing === undefined || this.#closing) return;
     // One timer serves all pings that arrive while it runs: a timer for each would cost more than
     // the acknowledgement.
@@ -942,7 +938,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (stream.queuedBytes > 0) this.queued(-stream.queuedBytes);
     if (this.#deferred.size === 0) return;
     this.#deferred.delete(stream);
-    // The next flush begins calls that have room now.
+    // The next flush starts the deferred calls that now fit.
     this.#markDirty();
   }
 
@@ -977,7 +973,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     writeWindowUpdate(this.out(), id, increment);
   }
 
-  /** Whether this much DATA may be sent now, by the connection's window and the socket. */
+  /** Whether the connection's window and the socket allow sending this much DATA now. */
   maySend(length: number): boolean {
     return length <= this.#sendWindow && this.#sendAt === this.#sendList.length && this.#socketHasSpace;
   }
@@ -1002,9 +998,8 @@ export class Http2ServerConnection implements ConnectionLoad {
   }
 
   /**
-   * Returns the output buffer for `length` bytes of DATA, which the caller writes next. They join
-   * the stream's last frame if nothing else follows it: a client handles one large frame faster
-   * than many small ones.
+   * Returns the output buffer for `length` bytes of DATA, which the caller writes next. They are appended to the
+   * stream's last frame if nothing else follows it: a client handles one large frame faster than many small ones.
    */
   dataOut(id: number, length: number): ProtoWriter {
     const w = this.out();
@@ -1114,9 +1109,9 @@ export class Http2ServerConnection implements ConnectionLoad {
   }
 
   /**
-   * Writes queued DATA, one frame per stream in turn, as far as the windows and the socket allow.
-   * The loop ends, because each step writes some bytes or removes a stream from the list; a stream
-   * returns to it only after it sent something or its window opened (`#wake`).
+   * Writes queued DATA round-robin, one frame per stream, as far as the windows and the socket allow. The loop
+   * terminates because each step writes some bytes or removes a stream from the list; a stream returns to the list only
+   * after it sent something or its window opened (`#wake`).
    */
   #pump(): void {
     const list = this.#sendList;
@@ -1150,13 +1145,13 @@ export class Http2ServerConnection implements ConnectionLoad {
       if (this.#isClosed) return;
       if (this.#hasSendList) this.#pump();
       this.#write();
-      // Calls that waited begin first, since streams fill the queue again.
+      // Start deferred calls first, since streams would fill the queue again.
       if (this.#deferred.size > 0) this.#beginDeferred();
       if (this.#drained.length > 0) for (const stream of this.#drained.splice(0)) stream.notifyDrained();
       const more = (this.#dirty || this.#hasSendList) && this.#socketHasSpace && (this.#dirty || this.#sendWindow > 0);
       if (!more) break;
       if (round === flushRoundsMax) {
-        // Continue in the next turn, after other connections had theirs.
+        // Continue in the next event loop turn, after other connections have been served.
         this.#dirty = true;
         setImmediate(() => this.flush());
         return;
@@ -1171,7 +1166,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     }
   }
 
-  /** Begins a call that waited. */
+  /** Starts a deferred call. */
   beginNow(stream: Http2Stream): void {
     this.#deferred.delete(stream);
     if (this.#streams.get(stream.id) === stream) stream.beginDeferred();

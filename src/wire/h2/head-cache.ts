@@ -6,8 +6,8 @@ import { parseRequestHeaders, headersEqualExceptTimeout, type RequestHead } from
 /** Number of header blocks that are cached. */
 const blocksMax = 8;
 /**
- * Number of field lists that are cached in addition. They serve blocks that differ in
- * `grpc-timeout`, and so in every byte once the compression tables have changed.
+ * Number of decoded field lists that are also cached. They cover blocks that differ only in `grpc-timeout`, which
+ * changes the HPACK table and so every byte of the block.
  */
 const listsMax = 4;
 /** Longest block that is cached, in bytes. A repeated one consists of a few indexes. */
@@ -36,7 +36,7 @@ export class RequestHeadCache {
     this.#grpc = grpc;
   }
 
-  /** The cached meaning of a block, if the compression table is unchanged since. */
+  /** The cached parse result of a block, if the HPACK table has not changed since. */
   lookupBlock(b: Buffer, start: number, end: number, version: number): RequestHead | undefined {
     const length = end - start;
     const blocks = this.#blocks;
@@ -61,7 +61,7 @@ export class RequestHeadCache {
     }
   }
 
-  /** The meaning of a list of fields; undefined if it is not a valid request. */
+  /** Parses a list of fields, using the cache; undefined if it is not a valid request. */
   of(entries: readonly HpackEntry[]): RequestHead | undefined {
     const lists = this.#lists;
     for (let i = 0; i < lists.length; i++) {

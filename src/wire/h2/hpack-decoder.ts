@@ -81,10 +81,7 @@ const staticEntries: readonly HpackEntry[] = hpackStaticTable.map(([name, value]
 const staticCount = staticEntries.length;
 
 export class HpackDecoder {
-  /**
-   * Grows with each change of the dynamic table: a block decoded before may now have another
-   * meaning.
-   */
+  /** Incremented on each change to the dynamic table, after which the same block may decode differently. */
   version = 0;
   /**
    * Size of the last decoded list, and whether it exceeded the limits; `out` then holds only a part
@@ -120,8 +117,8 @@ export class HpackDecoder {
   }
 
   /**
-   * Appends the fields of the block `b[start, end)` to `out`. @throws H2Error  COMPRESSION_ERROR:
-   * the connection cannot go on.
+   * Appends the fields of the block `b[start, end)` to `out`.
+   * @throws H2Error  COMPRESSION_ERROR, which is fatal for the connection
    */
   decode(b: Uint8Array, start: number, end: number, out: HpackEntry[]): void {
     this.#buf = b;

@@ -1,7 +1,7 @@
 /**
- * HPACK encoding of responses. The first answer on a connection stores two fields in the peer's
- * dynamic table: gRPC's content type, and the status OK. From then on, the header blocks of a
- * successful call take two bytes and one byte. All other fields are sent as plain literals.
+ * HPACK encoding of responses. The first response on a connection stores two fields in the peer's dynamic table: gRPC's
+ * content type, and the status OK. From then on, the header blocks of a successful call take two bytes and one byte.
+ * All other fields are sent as plain literals.
  */
 import type { ProtoWriter } from '../../api/proto-io.ts';
 

@@ -126,8 +126,7 @@ export class HttpExchange implements HttpRequest, HttpResponse {
     if (headers.date === undefined && headers.Date === undefined) {
       fields.push(['date', new Date(this.#stream.connection.host.grpc.clock.wall()).toUTCString()]);
     }
-    // Held back until the first body byte or the next turn, so that an empty answer takes one
-    // frame.
+    // Held back until the first body byte or the next tick, so that an empty response takes one frame.
     this.#head = { status, fields };
     process.nextTick(() => this.#sendHead(false));
   }

@@ -1,4 +1,4 @@
-/** Remembers recently reset streams, since frames for them may still be on their way. */
+/** Remembers recently reset streams, since frames for them may still be in flight. */
 
 /** Number of ids that are remembered; newer ones replace them. */
 const recentIdsMax = 1024;

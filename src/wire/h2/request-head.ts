@@ -82,7 +82,7 @@ export function parseRequestHeaders(entries: readonly HpackEntry[]): ParsedReque
     }
   }
   if (method === undefined || method === '') return undefined;
-  // CONNECT has neither scheme nor path. It is not supported, and answered like an unknown path.
+  // CONNECT has neither scheme nor path. It is not supported, and treated like an unknown path.
   if (method === 'CONNECT') {
     if (scheme !== undefined || path !== undefined || authority === undefined) return undefined;
     scheme = '';

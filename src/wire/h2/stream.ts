@@ -33,12 +33,12 @@ import type { WireLimits } from '../limits.ts';
  */
 export const inlineCopyBytesMax = 4_096;
 const messagePrefixBytes = 5;
-/** While much output waits, requests up to this size are examined: they may begin if their answers are short. */
+/** On a congested connection, requests up to this size are inspected, and may start if their response is short. */
 const shortRequestBytesMax = 65_536;
 /**
- * If an HTTP response is complete before its request, the stream ends when the request does, or
- * after this many ms. The client can then read the answer before it is told to stop, and errors in
- * the rest of the body are still reported.
+ * If an HTTP response is complete before its request, the stream ends when the request does, or after this many ms. The
+ * client can then read the response before it is told to stop sending, and errors in the rest of the body are still
+ * reported.
  */
 const earlyEndMs = 200;
 
@@ -91,16 +91,16 @@ export class Http2Stream implements CallTransport {
   queuedBytes = 0;
   /** Whether the stream is in the connection's list of streams with data to send. */
   inSendList = false;
-  /** When output last advanced. A peer that accepts nothing is disconnected. */
+  /** When output last made progress. A peer that accepts nothing is disconnected. */
   progressMs = 0;
   #end: StreamEnding | undefined = undefined;
   /** Delays the end of an HTTP response that is complete before its request. */
   #heldEnd: Timer | undefined = undefined;
   #paused = false;
-  /** Received bytes that were not yet added to the peer's window again. */
+  /** Received bytes not yet returned to the peer's flow-control window. */
   #uncredited = 0;
   #bodyBytes = 0;
-  /** Data that arrived while the connection postponed new calls. */
+  /** Data that arrived while the call was deferred. */
   #deferred: Uint8Array[] | undefined = undefined;
   #deferredBytes = 0;
 
@@ -124,13 +124,13 @@ export class Http2Stream implements CallTransport {
 
   // ---- called when the peer sends something
 
-  /** Begins the call or exchange. `defer`: waits until the connection's output has room. */
+  /** Starts the call or exchange. `defer`: wait until the connection is no longer congested. */
   open(defer: boolean): void {
     if (defer) this.#deferred = [];
     else this.#begin();
   }
 
-  /** Called when the connection's output has room again. */
+  /** Called when the connection is no longer congested. */
   beginDeferred(): void {
     const chunks = this.#deferred;
     if (chunks === undefined) return;
@@ -160,8 +160,8 @@ export class Http2Stream implements CallTransport {
       this.sendStatus(call.refusal);
       return;
     }
-    // A unary call without a timeout begins with its body. Until then it costs only its stream;
-    // grpc-go does the same.
+    // A unary call without a timeout starts only when its body arrives. Until then it costs only its stream; grpc-go
+    // does the same.
     if (call.entry?.unary === undefined || this.timeoutMs !== Infinity) this.#beginCall(call);
   }
 
@@ -180,8 +180,8 @@ export class Http2Stream implements CallTransport {
   }
 
   /**
-   * The stream's call, which is begun now if only its headers had arrived; undefined for HTTP, and
-   * if the call was refused.
+   * The stream's call, started now if only its headers had arrived; undefined for plain HTTP, or if the call was
+   * refused.
    */
   #ownCall(): ServerCall | undefined {
     if (this.call !== undefined) return this.call;
@@ -199,7 +199,7 @@ export class Http2Stream implements CallTransport {
     const { contentLength } = this.head;
     if (contentLength >= 0 && this.#bodyBytes > contentLength) return false;
     if (endStream && this.#bodyBytes < contentLength && !this.#isResponseComplete) return false;
-    // Set before the message is handled, so that an answer in the same turn can end the stream.
+    // Set before the message is handled, so that a synchronous response can end the stream.
     if (endStream) this.remoteClosed = true;
     if (chunk.length > 0) {
       if (this.#deferred !== undefined) {
@@ -222,7 +222,7 @@ export class Http2Stream implements CallTransport {
     else if (this.#isShort(this.#deferred)) this.connection.beginNow(this);
   }
 
-  /** Whether the request, which is complete, certainly has a short answer. */
+  /** Whether this complete request is certain to have a short response. */
   #isShort(request: readonly Uint8Array[]): boolean {
     const { isShort, method } = this.head.call?.entry ?? {};
     if (isShort === undefined || method === undefined || this.#deferredBytes > shortRequestBytesMax) return false;
@@ -231,7 +231,7 @@ export class Http2Stream implements CallTransport {
     try {
       return isShort(method.request.decode(body.subarray(messagePrefixBytes)));
     } catch {
-      // It is refused when it begins.
+      // The call is refused when it starts.
       return false;
     }
   }
@@ -276,8 +276,7 @@ export class Http2Stream implements CallTransport {
   }
 
   /**
-   * Whether the call may last until its client or the member ends, so that nobody should wait for
-   * it.
+   * Whether the call is long-lived: it may last until the client or the member stops, so shutdown must not wait for it.
    */
   get lasting(): boolean {
     const { exchange } = this;
@@ -305,7 +304,7 @@ export class Http2Stream implements CallTransport {
     this.#uncredited = 0;
   }
 
-  // ---- gRPC answers
+  // ---- gRPC responses
 
   get bufferedBytes(): number {
     return this.queuedBytes;
@@ -427,7 +426,7 @@ export class Http2Stream implements CallTransport {
     }
   }
 
-  /** Writes the end of a gRPC answer; undefined means OK. */
+  /** Writes the trailers of a gRPC response; undefined means OK. */
   #writeTrailers(status: Status | undefined): void {
     this.localClosed = true;
     if (this.headersSent && (status === undefined || status.code === 0)) this.connection.grpcOk(this.id);
@@ -443,7 +442,7 @@ export class Http2Stream implements CallTransport {
     this.#closeLocal();
   }
 
-  // ---- HTTP answers
+  // ---- HTTP responses
 
   /** Sends the response headers of an HTTP exchange. */
   sendHead(status: number, fields: readonly (readonly [string, string])[], end: boolean): void {
@@ -535,7 +534,7 @@ export class Http2Stream implements CallTransport {
     return length;
   }
 
-  /** Whether the stream's own window allows sending. An end without data is always allowed. */
+  /** Whether the stream's own window allows sending. Ending the stream without data is always allowed. */
   get sendable(): boolean {
     return !this.localClosed && this.queuedBytes > 0 && this.sendWindow > 0;
   }
@@ -548,8 +547,8 @@ export class Http2Stream implements CallTransport {
   }
 
   /**
-   * Ends our side. If the client still sends a body that nobody reads, tells it to stop; if only
-   * its end is missing, gives it time.
+   * Closes our side of the stream. If the client is still sending a body that will not be read, tells it to stop; if
+   * only its END_STREAM is missing, waits for that.
    */
   #closeLocal(): void {
     if (this.remoteClosed) this.connection.removeStream(this);

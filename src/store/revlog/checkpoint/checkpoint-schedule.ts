@@ -1,4 +1,4 @@
-/** Decides when the index is written, and handles failures. There is one checkpoint at a time. */
+/** Decides when the index is checkpointed, and handles failures. Only one checkpoint runs at a time. */
 import type { Timer } from '../../../base/clock.ts';
 import { DiskError } from '../../../base/disk.ts';
 import { indexPageBytes } from '../../index/page-format.ts';
@@ -7,16 +7,16 @@ import type { CommitRecord, LogPosition } from '../format.ts';
 import type { StoreContext } from '../store-context.ts';
 import type { CheckpointResult } from '../store-context.ts';
 
-/**
- * A large index is written only after the log has grown by up to this many times `checkpointBytes`.
- */
+/** For a large index, the log may grow by up to this multiple of `checkpointBytes` between checkpoints. */
 export const checkpointBytesFactorMax = 4;
-/** The table of pages has 8 bytes for each, so it adds an eighth to what the log has written. */
+/**
+ * The page table has 8 bytes per page, so this ratio limits its writes to an eighth of the bytes written to the log.
+ */
 const logBytesPerTableEntry = 64;
 /**
- * The index is also written after a time in which the log has hardly grown, ms, so that a start after
- * a crash has nothing to replay then. `idleBytes` is how much the log may grow, and what is worth a
- * checkpoint: a start replays as much in 0.1 s.
+ * The index is also checkpointed after the log has been nearly idle for `idleMs`, so that a restart after a crash has
+ * nothing to replay. `idleBytes` is both the growth that still counts as idle and the minimum worth a checkpoint:
+ * startup replays that much in 0.1 s.
  */
 const idleMs = 60_000;
 const idleBytes = 1024 * 1024;
@@ -33,10 +33,10 @@ export class CheckpointSchedule {
   #pendingRequests: CheckpointRequest[] = [];
   /** Rejects the callers that wait for the current checkpoint. */
   #abortRun: (error: unknown) => void = () => undefined;
-  /** Number of log bytes since the index was last written. */
+  /** Bytes written to the log since the last checkpoint. */
   bytesSince = 0;
   #finalizing = false;
-  /** Runs while a start would have much to replay. */
+  /** Active while a restart would have a lot to replay. */
   #idleTimer: Timer | undefined;
 
   constructor(parts: StoreContext) {
@@ -72,10 +72,9 @@ export class CheckpointSchedule {
   }
 
   /**
-   * Number of log bytes after which the index is written. Random writes change most pages of a
-   * large index, so it is written less often. With several key trees they change few pages, and only
-   * the table of all pages grows with the index. The limit determines how much a start after a crash
-   * has to replay.
+   * Log bytes after which the index is checkpointed. Random writes dirty most pages of a large index, so it is
+   * checkpointed less often. With several key trees they dirty few pages, and only the page table grows with the index.
+   * This limit determines how much a restart after a crash has to replay.
    */
   get #bytesMax(): number {
     const { options, pages, index } = this.#parts;
@@ -128,7 +127,7 @@ export class CheckpointSchedule {
     const before = this.bytesSince;
     this.#idleTimer = clock.after(idleMs, () => {
       this.#idleTimer = undefined;
-      // A checkpoint meanwhile has begun to count anew.
+      // A checkpoint in the meantime has reset the count.
       if (this.bytesSince < idleBytes || this.#parts.isRetired || housekeeping.isBackingOff) return;
       if (this.bytesSince < before || this.bytesSince - before > idleBytes) this.#scheduleIdleCheckpoint();
       else this.next(false).catch(() => undefined);
@@ -136,12 +135,12 @@ export class CheckpointSchedule {
   }
 
   #failed(error: DiskError): void {
-    // No data is lost, since the log contains everything. But the next checkpoint is larger, and a
-    // start before it replays more.
+    // No data is lost, since the log contains everything. But the next checkpoint is larger, and a restart before it
+    // replays more.
     this.bytesSince += this.#bytesMax;
     this.#parts.housekeeping.rest('the index is not written for now', error);
     this.#abortRun(error);
-    // Callers that asked during this checkpoint, such as an orderly stop, wait for another one.
+    // Callers that asked during this checkpoint, such as a graceful shutdown, wait for another one.
     if (this.#pendingRequests.length > 0 && !this.#parts.isDisposed) this.#parts.commits.defer();
   }
 

@@ -93,8 +93,8 @@ export function encodeCheckpoint(
 }
 
 /**
- * Whether there is a checkpoint in a format that this program can read. Reads only its first bytes,
- * so it may still be damaged.
+ * Whether there is a checkpoint in a format that this release can read. Reads only its first bytes, so it may still be
+ * corrupt.
  */
 export function hasCheckpoint(disk: Disk, dir: string): boolean {
   const path = `${dir}/${checkpointFileName}`;
@@ -110,8 +110,8 @@ export function hasCheckpoint(disk: Disk, dir: string): boolean {
 }
 
 /**
- * Undefined if the file is missing, unreadable, damaged or in another layout; `why` has the reason.
- * Never throws, since the index can be rebuilt from the log.
+ * `loaded` is undefined if the file is missing, unreadable, corrupt or in another layout; `why` has the reason. Never
+ * throws, since the index can be rebuilt from the log.
  */
 export function loadCheckpoint(disk: Disk, dir: string): { loaded: LoadedCheckpoint | undefined; why: string } {
   const path = `${dir}/${checkpointFileName}`;
@@ -135,7 +135,7 @@ export function loadCheckpoint(disk: Disk, dir: string): { loaded: LoadedCheckpo
   return decodeCheckpoint(b);
 }
 
-/** Like `loadCheckpoint`, for the content of the file. The result refers to nothing in `b`. */
+/** Like `loadCheckpoint`, given the file's content. The result does not alias `b`. */
 export function decodeCheckpoint(b: Buffer): { loaded: LoadedCheckpoint | undefined; why: string } {
   const damaged = { loaded: undefined, why: 'the index checkpoint is corrupt' };
   if (b.length < 24 || b.latin1Slice(0, 7) !== magic || b.readUInt32LE(12) !== b.length) return damaged;
@@ -234,7 +234,7 @@ export class CheckpointWriter {
       replaceFile(disk, path, encodeCheckpoint(this.#run.state, store.checkpointTable(), this.#run.directory));
     } catch (error) {
       if (error instanceof DiskError) {
-        // From the rename on, the new checkpoint may be the one that a start finds.
+        // Once the rename has begun, a restart may find the new checkpoint.
         store.abandonCheckpoint(error.op === 'rename' || error.op === 'syncDir');
         tryUnlink(disk, `${path}.tmp`);
       }
@@ -245,7 +245,7 @@ export class CheckpointWriter {
     try {
       rest?.file.truncate(rest.bytes);
     } catch (error) {
-      // It does no harm if the file stays longer.
+      // A failed truncation is harmless.
       if (!(error instanceof DiskError)) throw error;
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Fills an empty index. Rows come in the order of revisions, and are added in the order of keys.
- * Adding a key after the last one needs no search and moves no cells, and each page is written once.
+ * Bulk-loads an empty index. Rows arrive in revision order and are inserted in key order. Appending a key needs no
+ * search and moves no cells, and each page is written once.
  */
 import type { KeyIndex } from '../../index/key-index.ts';
 import { indexCellFlag, inlineKeyBytesMax, leafCellHeaderBytes, payloadLengthOffset } from '../../index/page-format.ts';
@@ -19,12 +19,12 @@ import {
 import type { RowRecordReader } from '../recovery/row-reader.ts';
 import { IndexEntrySorter, type IndexSorterOptions, type SortedRunFile } from '../recovery/row-sort.ts';
 
-/** Size of the cells that are added at a time: some pages. */
+/** Bytes of cells added per batch: a few pages. */
 const stagedBytes = 64 * 1024;
 const cellBytesMax = leafCellHeaderBytes + inlineKeyBytesMax + versionPayloadBytesMax;
 const cellBytesMin = leafCellHeaderBytes + 12;
 
-/** Decides about a row that is not needed any more. */
+/** Identifies rows that are no longer needed. */
 export interface DeadRowFilter {
   isDead(main: number, sub: number): boolean;
   /** Called for each dead row. */
@@ -34,7 +34,7 @@ export interface DeadRowFilter {
 export class IndexBulkLoader {
   readonly #index: KeyIndex;
   readonly #rows: IndexEntrySorter;
-  /** Cells that the index gets next. */
+  /** The next batch of cells for the index. */
   readonly #cells = allocateEntryBuffer(stagedBytes + cellBytesMax);
   readonly #sizes = new Uint16Array(Math.ceil(stagedBytes / cellBytesMin) + 1);
   #staged = 0;
@@ -50,7 +50,7 @@ export class IndexBulkLoader {
     this.#rows.add(row);
   }
 
-  /** The same for a row of the log. */
+  /** Like `add`, for a row record of the log. */
   addRow(row: RowRecordReader): void {
     this.#rows.addRow(row);
   }
@@ -61,8 +61,9 @@ export class IndexBulkLoader {
   }
 
   /**
-   * Adds all rows to the index, without the dead ones.
-   * @returns their number. @throws IndexPageError, StoreCorruptError
+   * Adds all rows except the dead ones to the index.
+   * @returns the number of rows added
+   * @throws IndexPageError, StoreCorruptError
    */
   finish(dead?: DeadRowFilter): number {
     let count = 0;

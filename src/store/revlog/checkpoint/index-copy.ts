@@ -20,8 +20,8 @@ import {
 } from './pinned-checkpoint.ts';
 
 /**
- * Holds the checkpoint until both files are released. Returns none if there is no checkpoint that
- * can be used: the other member then builds its index from the segments.
+ * Pins the checkpoint until both files are released. Returns no files if there is no usable checkpoint: the other
+ * member then builds its index from the segments.
  */
 export function pinIndexFiles(disk: Disk, dir: string, pages: IndexPageStore): readonly StoreFile[] {
   const held = pinCheckpoint(disk, dir, pages);
@@ -41,8 +41,8 @@ export function pinIndexFiles(disk: Disk, dir: string, pages: IndexPageStore): r
 }
 
 /**
- * Removes a received index if a page of it is damaged. Otherwise the member would find that out
- * while it serves, and stop. Takes a second for two gigabytes.
+ * Removes a received index if any of its pages is corrupt. Otherwise the member would discover the corruption while
+ * serving, and stop. Takes one second per two gigabytes.
  */
 export function removeCorruptIndex(disk: Disk, dir: string): void {
   const { loaded } = loadCheckpoint(disk, dir);
@@ -53,17 +53,20 @@ export function removeCorruptIndex(disk: Disk, dir: string): void {
   if (!step.value) tryUnlink(disk, `${dir}/${checkpointFileName}`);
 }
 
-/** Largest index that the event loop checks, 1 MiB a turn: about 0.1 s of CPU time, as a thread needs to start and open the store. */
+/**
+ * Largest index that is verified on the event loop, at 1 MiB per turn. That takes about 0.1 s of CPU time, as much as a
+ * thread needs to start and open the store.
+ */
 const checkedPagesMax = (256 * 1024 * 1024) / indexPageBytes;
 /**
- * Largest part of the log that opening the store adds to the index on the event loop. A sender makes
- * a new checkpoint before half of it (`unindexedBytesMax`); the rest is for what is written meanwhile.
+ * Maximum log bytes that opening the store replays into the index on the event loop. A sender takes a new checkpoint
+ * before reaching half of this; the rest allows for writes in the meantime.
  */
 const unindexedBytesMax = 2 * 1024 * 1024;
 
 /**
- * Whether a received store has an index that is sound and almost complete. Opening the store then
- * takes less time than the thread that would complete the index needs to start.
+ * Whether a received store has an intact and almost complete index. If so, opening the store is faster than starting a
+ * thread to complete the index.
  */
 export async function isIndexNearlyComplete(disk: Disk, dir: string, clock: Pick<Clock, 'defer'>): Promise<boolean> {
   const { loaded } = loadCheckpoint(disk, dir);
@@ -80,7 +83,7 @@ export async function isIndexNearlyComplete(disk: Disk, dir: string, clock: Pick
   }
 }
 
-/** Reads all pages of an index, one block a step. Returns whether all are sound. */
+/** Reads all pages of an index, one block per step. Returns whether all are intact. */
 function* checkIndex(disk: Disk, dir: string, { state, table }: LoadedCheckpoint): Generator<void, boolean> {
   const pageIn = mapSlotsToPages(table);
   const block = Buffer.allocUnsafeSlow(Math.min(pagesPerReadBlock, pageIn.length) * indexPageBytes);
@@ -114,9 +117,9 @@ class PinnedIndexFile implements StoreFile {
   readonly name: string;
   readonly bytesAbout: number;
   readonly indexLayout: number;
-  /** The next checkpoint has other files. */
+  /** No checksum is kept, since the files change with every checkpoint. */
   sum: undefined;
-  /** Undefined once the reader has it, who closes it. */
+  /** Undefined once handed to the reader, which then has to close it. */
   #file: DiskFile | undefined;
   #unpin: (() => void) | undefined;
 

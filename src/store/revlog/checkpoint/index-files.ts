@@ -1,7 +1,6 @@
 /**
- * The files of the index: `index-NNNNNNNN.pages` and its checkpoint. Both can be rebuilt from the
- * revision log: if one is missing, damaged, unreadable or in another layout, a new index file is
- * created and filled from the log.
+ * The files of the index: `index-NNNNNNNN.pages` and its checkpoint. Both can be rebuilt from the revision log: if one
+ * is missing, corrupt, unreadable or in another layout, a new index file is created and filled from the log.
  */
 import type { Disk } from '../../../base/disk.ts';
 import { tryUnlink } from '../../files.ts';
@@ -23,9 +22,9 @@ export interface OpenIndexFile {
 }
 
 /**
- * Opens the index as of its last checkpoint. If that is not possible, or `lostIndex` says why not,
- * begins an empty one, and `lost` has the reason.
- * @throws DiskError when not even a new file can be made
+ * Opens the index as of its last checkpoint. If that fails, or `lostIndex` gives a reason not to, creates an empty
+ * index and returns the reason in `lost`.
+ * @throws DiskError if a new file cannot be created either
  */
 export function openIndexFiles(
   at: IndexDirOptions,
@@ -61,7 +60,7 @@ export function createIndexFile({ disk, dir, cacheBytes }: IndexDirOptions, form
   return { pages: IndexPageStore.create({ disk, path: `${dir}/${name}`, cacheBytes }), name };
 }
 
-/** Removes all index files except the one in use, as far as the disk allows it. */
+/** Removes all index files except the one in use; best effort. */
 export function removeStaleIndexFiles(disk: Disk, dir: string, inUse: string): void {
   for (const name of disk.list(dir))
     if (parseIndexFileNumber(name) !== undefined && name !== inUse) tryUnlink(disk, `${dir}/${name}`);

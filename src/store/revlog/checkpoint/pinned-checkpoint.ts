@@ -1,4 +1,4 @@
-/** The last durable checkpoint of the index, kept in its file for somebody who reads all of it. */
+/** The last durable checkpoint of the index, pinned in its file so that it can be read completely. */
 import { crc32 } from 'node:zlib';
 import { type Disk, DiskError, type DiskFile } from '../../../base/disk.ts';
 import { indexPageBytes } from '../../index/page-format.ts';
@@ -52,7 +52,7 @@ export function mapSlotsToPages(table: IndexPageTable): Uint32Array {
   return pageIn;
 }
 
-/** Whether a block of the file has these pages, undamaged. */
+/** Whether a block of the file contains these pages intact. */
 export function isPageBlockIntact(block: Buffer, pages: Uint32Array, { crcs }: IndexPageTable): boolean {
   return pages.every((page, i) => {
     const end = (i + 1) * indexPageBytes;

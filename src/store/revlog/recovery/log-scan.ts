@@ -1,6 +1,6 @@
 /**
- * Reads rows in the order of revisions from a snapshot of the log. The snapshot keeps the files and
- * the marks of dead rows as they were when it was taken.
+ * Reads rows in revision order from a snapshot of the log. The snapshot preserves the files and the dead-row bitmaps as
+ * they were when it was taken.
  */
 import { invariant } from '../../../base/invariant.ts';
 import type { RevisionRow, RowScan, RowSize, RowScanOptions } from '../../backend.ts';
@@ -22,10 +22,7 @@ import type { LogSegmentFile, RowDirectory } from '../log-file.ts';
 import { identifyCorruptRow, scanCorruptRange } from '../repair/salvage.ts';
 import type { SkippableCorruptRanges } from '../repair/skippable-ranges.ts';
 
-/**
- * Number of bytes that a scan reads at a time. A single row can keep the whole block in memory, so
- * it is not larger.
- */
+/** Bytes that a scan reads at a time. Kept small, since a single row can keep the whole block in memory. */
 const blockBytes = 128 * 1024;
 /**
  * Size of the first block. Some scans need only a few rows, for example for a watcher that is a
@@ -49,7 +46,7 @@ export interface ScannedSegments {
   releaseSnapshot(s: LogSnapshot): void;
 }
 
-/** The snapshot was given up: it was idle for too long, or the store was closed. */
+/** The snapshot has expired: it was idle for too long, or the store was closed. */
 export class SnapshotExpiredError extends Error {
   readonly code = 'snapshot-expired';
 }
@@ -62,7 +59,7 @@ export class LogSnapshot {
   /** Milliseconds of the monotonic clock. */
   idleSince: number;
   readonly #bits = new Map<LogSegmentFile, (Uint8Array | undefined | null)[]>();
-  /** Number of unplaced dead rows in the files that have any; undefined if none has. */
+  /** Number of unmarked dead rows (see `UnmarkedDeadRows`) per file; undefined if no file has any. */
   #unplacedCounts: Map<LogSegmentFile, number> | undefined;
   /** Why the snapshot was invalidated; undefined while it is valid. */
   #expired: string | undefined;
@@ -110,7 +107,7 @@ export class LogSnapshot {
     this.#store.releaseSnapshot(this);
   }
 
-  /** Copies the marks of one stretch. Call this before they change. */
+  /** Copies the dead-row bitmap of one region of a file. Call this before the bitmap changes. */
   keepBits(file: LogSegmentFile, stretch: number): void {
     if (file.pins === 0) return;
     let kept = this.#bits.get(file);
@@ -125,7 +122,7 @@ export class LogSnapshot {
     return count !== undefined && file.unplacedDead?.has(rowMainRevision(b, at), rowSubRevision(b, at), count) === true;
   }
 
-  /** Whether the row at this offset has the mark of a dead one. */
+  /** Whether the row at this offset is marked dead in the bitmap. */
   isDead(file: LogSegmentFile, offset: number): boolean {
     const kept = this.#bits.get(file);
     if (kept !== undefined) {
@@ -165,7 +162,7 @@ export class LogScan implements RowScan {
   /** Counted across calls, since callers see only the size of the rows that they get. */
   #skippedBytes = 0;
 
-  /** Takes over one use of the snapshot, and releases it at the end. */
+  /** Takes ownership of one reference to the snapshot, and releases it at the end. */
   constructor(
     store: ScannedSegments,
     snapshot: LogSnapshot,
@@ -303,8 +300,8 @@ export class LogScan implements RowScan {
   }
 
   /**
-   * Reports a damaged row, or throws, then continues with the next intact record. Does not report
-   * dead rows, or rows outside the wanted revisions.
+   * Reports a corrupt row, or throws, then continues with the next intact record. Does not report dead rows, or rows
+   * outside the wanted revisions.
    */
   #corrupt(at: number): void {
     const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
@@ -315,7 +312,7 @@ export class LogScan implements RowScan {
     const directory = (): RowDirectory => this.#store.directoryOf(file);
     const { next, isSingleRecord } = scanCorruptRange(read, directory, { offset: damaged, end: this.#end });
     const isUnwanted = main < this.#from || this.#snapshot.isDead(file, damaged);
-    // After an unwanted row, the damaged place may contain further rows, which would be missed.
+    // Even if the first row is unwanted, the corrupt range may contain further rows, which would be missed.
     const missed = main < this.#to && !(isUnwanted && isSingleRecord) && !this.#store.rowless.has(file, damaged, next);
     const what = 'record with a wrong checksum';
     const size = next - damaged;

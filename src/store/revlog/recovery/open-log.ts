@@ -1,9 +1,8 @@
 /**
  * Opens the log, and decides which files of its directory belong to it.
  *
- * Nothing is changed before this program has recognised the format of every file. A file with rows
- * is removed only if an intact rewritten file contains these rows. Any other file that does not
- * belong to the log is renamed and kept.
+ * Nothing is changed until the format of every file has been recognised. A file with rows is removed only if an intact
+ * rewritten file contains those rows. Any other file that does not belong to the log is renamed and kept.
  */
 import { type Disk, DiskError } from '../../../base/disk.ts';
 import type { Log } from '../../../base/log.ts';
@@ -41,11 +40,11 @@ export interface OpenLogResult {
   /** Whether the log was empty: nothing was ever committed. */
   readonly fresh: boolean;
   /**
-   * The position up to which the log was durable when the index was last written. If something
-   * before it is missing, it was lost since then.
+   * The position up to which the log was durable at the last index checkpoint. Anything missing before this position
+   * was lost afterwards.
    */
   readonly durable: LogPosition;
-  /** Paths of leftovers that the disk refused to remove. */
+  /** Paths of obsolete files that could not be removed. */
   readonly unremoved: readonly string[];
 }
 
@@ -54,7 +53,7 @@ export interface OpenLogOptions {
   readonly dir: string;
   readonly log: Log;
   readonly readers: SegmentReaderPool;
-  /** Opens the log although a file is damaged; only the damaged records are lost. */
+  /** Opens the log even if a file is corrupt; only the corrupt records are lost. */
   readonly opensDamaged: boolean;
   /** See the store's option of this name. */
   readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;
@@ -96,8 +95,8 @@ function refuseNewerVersion(path: string, head: Buffer): void {
 }
 
 /**
- * Opens the valid files, and removes leftovers as far as the disk allows it. @throws StoreCorruptError
- * if a file is missing or damaged; NewerFormatError
+ * Opens the valid files, and removes obsolete ones where possible.
+ * @throws StoreCorruptError if a file is missing or corrupt; NewerFormatError
  */
 export function openLogFiles(place: OpenLogOptions): OpenLogResult {
   const { disk, dir } = place;
@@ -187,8 +186,8 @@ function durableEnd(disk: Disk, dir: string): LogPosition {
 }
 
 /**
- * Reads the headers. A damaged one is accepted only in segments that were created for a commit
- * which never became durable.
+ * Reads the segment headers. A corrupt header is accepted only in a segment created for a commit that never became
+ * durable.
  */
 function readHeaders(
   place: OpenLogOptions,
@@ -219,10 +218,7 @@ function readHeaders(
   return { headers, broken: [] };
 }
 
-/**
- * Restores a damaged header: a part of it is in the file's name, the rest in the first commit of a
- * segment that was never rewritten.
- */
+/** Reconstructs a corrupt header from the file name and, for a segment that was never rewritten, its first commit. */
 function headerFromContent(place: OpenLogOptions, segment: Segment): SegmentHeader | undefined {
   const { first, last, generation } = segment;
   const header = { first, last, generation, before: logStartPosition, commitsBefore: 0, deadAsOf: logStartPosition };
@@ -231,8 +227,7 @@ function headerFromContent(place: OpenLogOptions, segment: Segment): SegmentHead
   try {
     const commit = findFirstCommitRecord(new LogSegmentFile(segment.path, file, header));
     if (commit === undefined) return undefined;
-    // If the first commit itself is lost, nothing is known about earlier ones, and nothing needs to
-    // be.
+    // If the first commit itself is lost, the header's fields about earlier commits are unknown, and not needed.
     return commit.before.segment === first
       ? header
       : { ...header, before: commit.before, commitsBefore: commit.number - 1 };

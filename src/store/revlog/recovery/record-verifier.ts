@@ -18,7 +18,7 @@ export class SegmentRecordVerifier {
   #missing = 0;
   #crc = 0;
   #isCorrupt = false;
-  /** Where the current record begins. It does not move past a damaged one. */
+  /** Offset of the current record. Does not advance past a corrupt record. */
   offset = 0;
 
   /** Whether all records are intact, and the last one ends with the last byte. */
@@ -34,7 +34,7 @@ export class SegmentRecordVerifier {
     }
   }
 
-  /** Creates no object for a record, since a store has millions. The copier's input has the same bytes. */
+  /** Allocates nothing per record, since a store has millions. The copier's input holds the same bytes as `part`. */
   #check(part: Uint8Array): void {
     for (let at = 0; at < part.length && !this.#isCorrupt;) {
       if (this.#headBytes === 0) at = this.#skipIntact(at, part.length);
@@ -53,7 +53,7 @@ export class SegmentRecordVerifier {
     }
   }
 
-  /** Passes over the intact records that are completely in the copier's input. @returns where they end */
+  /** Skips the intact records that lie completely in the copier's input. @returns the offset after them */
   #skipIntact(from: number, to: number): number {
     const copier = this.#copier;
     if (copier === undefined) return from;

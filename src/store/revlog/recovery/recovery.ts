@@ -1,10 +1,9 @@
 /**
  * Finds the end of the last complete commit in the log.
  *
- * A torn tail is normal after a crash; damage before it is not. A commit is written only when the
- * previous one is durable, and contains the end of that one. So damage at position X is corruption
- * if a later intact commit record shows that the log was durable beyond X, and a torn tail
- * otherwise.
+ * A torn tail is normal after a crash; corruption before it is not. A commit is written only when the previous one is
+ * durable, and records where that one ends. So an invalid record at position X is corruption if a later intact commit
+ * record shows that the log was durable beyond X, and a torn tail otherwise.
  */
 import { StoreCorruptError } from '../../backend.ts';
 import type { CommitRecord, LogPosition } from '../format.ts';
@@ -29,26 +28,22 @@ export interface LogTail {
   readonly end: number;
   readonly commit: CommitRecord | undefined;
   readonly cutBytes: number;
-  /** Whether those bytes contain a record that is not intact: a torn write, or damage to the last commit. */
+  /** Whether the truncated bytes contain an invalid record: a torn write, or corruption of the last commit. */
   readonly isTorn: boolean;
-  /** Whether there are damaged records before the end. */
+  /** Whether there are corrupt records before the end. */
   readonly isDamaged: boolean;
-  /**
-   * Whether the last commit was durable, but is damaged. Its records are cut off; the WAL contains
-   * them.
-   */
+  /** Whether the last commit was durable, but is corrupt. Its records are truncated; the WAL contains them. */
   readonly lostCommit: boolean;
 }
 
 /**
- * Finds the last complete commit of the last segment, and checks all records from `from` on.
+ * Finds the last complete commit of the last segment, and checks all records starting at `from`.
  *
- * @param durable  a position up to which the log is known to have been durable, apart from its own
- * commits
- * @param passOver  finds the next intact record after damage to durable data. Without it, such
- * damage throws an error
- * @throws StoreCorruptError if a durable record is damaged or missing; DiskError if a bad sector hides
- * whether that is so
+ * @param durable  a position up to which the log is known to have been durable, independently of its own commit records
+ * @param passOver  finds the next intact record after corruption in durable data. Without it, such corruption throws an
+ * error
+ * @throws StoreCorruptError if a durable record is corrupt or missing; DiskError if a bad sector makes it impossible to
+ * tell
  */
 export function findLogTail(
   f: LogSegmentFile,
@@ -124,7 +119,7 @@ function findCommit(f: LogSegmentFile, from: number, fits: (c: CommitRecord) => 
       if (c !== undefined && c.at.segment === f.last && c.at.offset === own && fits(c)) return c;
     }
     if (n < b.length || offset + n >= size) return undefined;
-    // Let the blocks overlap, since a record may cross their border.
+    // Overlap the blocks, since a record may cross their boundary.
     offset += n - 64;
   }
   return undefined;

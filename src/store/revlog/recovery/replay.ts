@@ -1,7 +1,6 @@
 /**
- * Reads the log into the index: at a start only the part after the index's checkpoint, and
- * everything if the index has to be rebuilt. With `opensDamaged`, only the damaged records are
- * lost, and they are reported.
+ * Replays the log into the index: at startup only the part after the index checkpoint, or everything if the index has
+ * to be rebuilt. With `opensDamaged`, only the corrupt records are lost, and they are reported.
  */
 import { copyBytes } from '../../../base/bytes.ts';
 import { pageCacheBypassBytesMin } from '../../../base/disk.ts';
@@ -50,14 +49,14 @@ import type { StoreContext } from '../store-context.ts';
 import { UnmarkedDeadRows } from '../repair/unmarked-dead-rows.ts';
 import { correctSingleByteError } from '../repair/single-byte-error.ts';
 
-/** Interval between log lines about the progress of a new index, ms. */
+/** Interval between progress messages during an index rebuild, ms. */
 const progressLogIntervalMs = 5000;
-/** Number of rows after which the time is looked at. */
+/** Rows between two clock checks. */
 const rowsPerClockCheck = 64 * 1024;
 /** Number of main revisions whose keys one search of the index collects: more than a bad sector holds. */
 const searchedMains = 4096;
 
-/** What the new index gets in the end, and what reads the log. */
+/** State of an index rebuild: the data collected for the new index, and the reader of the log. */
 interface IndexBuildState {
   readonly load: IndexBulkLoader;
   readonly killed: RevisionSet;
@@ -88,24 +87,22 @@ export class LogReplay {
   readonly #parts: StoreContext;
   /** The position up to which the log was durable when the index was last written. */
   readonly #knownDurable: LogPosition;
-  /** Rows that were found damaged when the log was read; only with `opensDamaged`. */
+  /** Rows that were found corrupt when the log was read; only with `opensDamaged`. */
   readonly damaged: StoreCorruptError[] = [];
-  /**
-   * Buckets whose content is incomplete because of such damage: it does not match the last commit.
-   */
+  /** Buckets that are incomplete because of such corruption: their content does not match the last commit. */
   readonly incomplete: BucketName[] = [];
-  /** The end of the log that was cut off, if it had a record that is not intact. */
+  /** The truncated end of the log, if it contained an invalid record. */
   torn: TornTail | undefined;
   /** Newest revision that can be in the last segment. */
   #mainMax = 0;
   /** The last row that was replayed. */
   readonly #last = { main: 0, sub: 0 };
   #versions = 0;
-  /** The last segment with a damaged record that could not be identified; 0 = none. */
+  /** The last segment with a corrupt record that could not be identified; 0 = none. */
   #lostUpTo = 0;
-  /** While the whole log is read: collects what the index gets in the end. */
+  /** Set during an index rebuild: collects the entries that are loaded into the index at the end. */
   #building: IndexBuildState | undefined;
-  /** Keys by revision, for each search of the index by its first main revision. */
+  /** Cached index searches, by their first main revision. Each maps revisions to keys. */
   readonly #searched = new Map<number, ReadonlyMap<string, Uint8Array>>();
 
   #loggedAtMs: number;
@@ -205,9 +202,8 @@ export class LogReplay {
         bytes: found.cutBytes,
       });
     }
-    // If the previous process was killed before a sync, the last bytes, and the name of a new
-    // segment, may exist only in the system's memory. Sync them, since a long replay writes an
-    // index that relies on them.
+    // If the previous process was killed before a sync, the last bytes, and the name of a new segment, may exist only
+    // in the page cache. Sync them, since a long replay writes an index checkpoint that relies on them.
     tail.file.sync();
     disk.syncDir(dir);
     if (from === headerRecordBytes) resetRows(tail);
@@ -231,8 +227,8 @@ export class LogReplay {
   }
 
   /**
-   * Saves a copy of the records that belonged to a damaged commit. Usually the WAL contains them,
-   * too; if it begins later, a person may need the copy.
+   * Saves a copy of the records of a corrupt commit. Usually the WAL contains them, too; if the WAL begins later, an
+   * operator may need the copy.
    */
   #saveTruncatedTail(tail: LogSegmentFile, from: number, bytes: number): void {
     const { disk, options } = this.#parts;
@@ -289,8 +285,8 @@ export class LogReplay {
   }
 
   /**
-   * Earlier damage can have changed the number of rows. That is reported like a damaged row, since the
-   * keys may differ from those of other members. Snapshots fail while the store counts another number.
+   * Earlier corruption may have changed the number of rows. That is reported like a corrupt row, since the keys may
+   * differ from those of other members. Snapshots fail as long as the stored row count is wrong.
    */
   #recount(): void {
     const { state, options, dir } = this.#parts;
@@ -301,7 +297,7 @@ export class LogReplay {
       fields,
     );
     const what = `${this.#versions} rows were found, but the store counted ${state.liveRows}`;
-    // Rows that are known to be damaged may explain it, and can be repaired.
+    // Rows already known to be corrupt may explain the mismatch, and can be repaired.
     if (this.damaged.length === 0) this.damaged.push(new StoreCorruptError({ path: dir, offset: 0, what }));
     state.liveRows = this.#versions;
   }
@@ -322,7 +318,7 @@ export class LogReplay {
     if (lost.length > 0) this.#readRowsAgain(lost);
   }
 
-  /** Reads the part of another thread that has ended. All but the rows was already taken. */
+  /** Rereads the rows assigned to a worker thread that has exited. All other records were already applied. */
   #readRowsAgain(parts: readonly ScannedSegmentRange[]): void {
     const { options, dir } = this.#parts;
     options.log.warn('the thread that helped to read the revision log has ended; reading its part again', {
@@ -331,14 +327,16 @@ export class LogReplay {
     });
     const last = { ...this.#last };
     for (const { file, to } of parts) {
-      // Less than all rows of the file.
+      // Reset to a revision below all rows of the file.
       Object.assign(this.#last, { main: 0, sub: 0 });
       this.#read(file, { from: headerRecordBytes, to, rowsOnly: true });
     }
     Object.assign(this.#last, last);
   }
 
-  /** Takes what another thread has read of a file, except for the rows. @returns where to read on */
+  /**
+   * Applies a worker's scan result for a file, except for the rows. @returns the offset at which to continue reading
+   */
   #takeRows(
     file: LogSegmentFile,
     { readTo, rows, lastMain, lastSub, firstReplacing, others, offsets }: SegmentScanResult,
@@ -355,7 +353,7 @@ export class LogReplay {
     return readTo;
   }
 
-  /** Logs the progress of a new index, from time to time. */
+  /** Periodically logs the progress of an index rebuild. */
   #logProgress(progress: Readonly<Record<string, number>>): void {
     const { clock, options, dir } = this.#parts;
     const now = clock.mono();
@@ -374,8 +372,8 @@ export class LogReplay {
   }
 
   /**
-   * Adds a damaged row to the index if it can be identified. @returns the offset of the next intact
-   * record; undefined if damage is not allowed
+   * Adds a corrupt row to the index if it can be identified.
+   * @returns the offset of the next intact record; undefined if corruption is not tolerated
    */
   #applyCorrupt(
     file: LogSegmentFile,
@@ -393,7 +391,7 @@ export class LogReplay {
     const { next, bytes: place } = range;
     // A later commit contains everything that this one did.
     if (looksLikeCommitRecord(b, at) && b.readUInt32LE(at + 4) === next - offset) return next;
-    // What follows the record does not belong to its key.
+    // Exclude the bytes after the record, so that they are not taken for part of its key.
     const record = correctSingleByteError(place.subarray(0, firstCorruptRowBytes(place)));
     const row = identifyRowByNeighbors(file, record, 0, { before, next, end, mainMax });
     if (row === undefined) {
@@ -457,7 +455,7 @@ export class LogReplay {
     } else if (type === revlogRecordType.commit && file.original) this.#applyCommit(file, b, at, offset);
   }
 
-  /** Like `#applyRow`, for a new index. */
+  /** Like `#applyRow`, during an index rebuild. */
   #loadRow(row: RowRecordReader, file: LogSegmentFile, countRows: boolean): void {
     this.#noteRow(file, row, countRows);
     this.#building?.load.addRow(row);
@@ -470,9 +468,9 @@ export class LogReplay {
       throw new StoreCorruptError({ path: file.path, offset, what: 'commit record with a wrong body' });
     const end = { segment: file.last, offset: offset + b.readUInt32LE(at + 4) };
     state.take(c, end);
-    // Write the index from time to time, so that a long replay does not fill the memory with
-    // changed pages. A new index does that itself. After damage, do not write it: the member may
-    // refuse to start, and with this index the next start would not notice the damage.
+    // Checkpoint the index periodically, so that a long replay does not fill memory with dirty pages. An index that is
+    // being rebuilt spills its pages itself. Do not checkpoint after corruption: the member may refuse to start, and
+    // with this checkpoint the next start would miss the corruption.
     const isLarge = !pages.spill && pages.dirtyPages > pages.dirtyPagesMax;
     if (!isLarge || this.damaged.length > 0 || housekeeping.isBackingOff || this.#building !== undefined) return;
     checkpoints.writeEarly(c, end);
@@ -555,7 +553,10 @@ export class LogReplay {
     return true;
   }
 
-  /** Finds the key of a row whose bytes no longer tell it. Reads the whole index, once for neighbouring rows. */
+  /**
+   * Finds the key of a row whose own bytes are too corrupt to show it. Scans the whole index, once per group of nearby
+   * revisions.
+   */
   #keyInIndex(main: number, sub: number): Uint8Array | undefined {
     const from = main - (main % searchedMains);
     let keys = this.#searched.get(from);
@@ -569,8 +570,8 @@ export class LogReplay {
   }
 
   /**
-   * Marks the rows listed in the footer as dead. @returns false if the footer is damaged; a replay
-   * of the whole log then finds their kill records
+   * Marks the rows listed in the footer as dead.
+   * @returns false if the footer is corrupt; a replay of the whole log then finds their kill records
    */
   #markFooterDead(file: LogSegmentFile): boolean {
     const { log, options } = this.#parts;
@@ -587,15 +588,12 @@ export class LogReplay {
     return true;
   }
 
-  /**
-   * Compares the index with the last commit, to find out whether rows or entries of the small
-   * buckets were lost because of damage.
-   */
+  /** Compares the index with the last commit to detect rows or small-bucket entries lost to corruption. */
   countLosses(): void {
     const { state, index } = this.#parts;
     if (this.#lostUpTo === 0) return;
     state.liveRows = this.#versions;
-    // Damage before the last complete image does not matter, since the image contains everything.
+    // Corruption before the last complete image does not matter, since the image contains everything.
     if (this.#lostUpTo < state.imageSegment) return;
     for (const name of bucketNames) {
       let bytes = 0;

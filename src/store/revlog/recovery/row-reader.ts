@@ -1,4 +1,4 @@
-/** Reads the rows of a whole log in place: one object for all of them, since there may be millions. */
+/** Reads log rows in place, reusing one object for all of them, since there may be millions. */
 import {
   KeyValueReader,
   revlogRecordType,

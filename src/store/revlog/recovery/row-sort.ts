@@ -1,7 +1,6 @@
 /**
- * Sorts the entries of an index by key. Those that do not fit in memory go to temporary files, sorted
- * in parts, which are then read side by side. So each entry is written once, whatever the size of the
- * index.
+ * An external merge sort of index entries by key. Entries that do not fit in memory are spilled to temporary files as
+ * sorted parts, which are then merged in one pass. So each entry is written once, whatever the size of the index.
  */
 import { crc32 } from 'node:zlib';
 import { type Disk, DiskError, type DiskFile } from '../../../base/disk.ts';
@@ -24,17 +23,17 @@ import {
 } from '../row-batch.ts';
 import type { RowRecordReader } from './row-reader.ts';
 
-/** Size of the entries in memory. A million keys of usual length fit in. */
+/** Memory for entries, in bytes. Holds a million keys of typical length. */
 const batchBytesDefault = 64 * 1024 * 1024;
 /** Number of bytes that are read or written at a time; one buffer of this size for each file. */
 const blockBytes = 128 * 1024;
 
 export interface IndexSorterOptions {
   readonly disk: Disk;
-  /** Directory for temporary files. A start removes those that a crash has left. */
+  /** Directory for temporary files. Startup removes any that a crash left behind. */
   readonly dir: string;
   readonly batchBytes?: number | undefined;
-  /** Beginning of the names of temporary files. */
+  /** Name prefix of the temporary files. */
   readonly prefix?: string;
 }
 
@@ -50,7 +49,7 @@ export class IndexEntrySorter {
   readonly #options: IndexSorterOptions;
   readonly #batchBytes: number;
   #batch: IndexEntryBatch;
-  /** Why a part had to stay in memory. */
+  /** The error that kept a sorted part from being spilled to disk. */
   #spillError: DiskError | undefined;
   /** Sorted parts. */
   readonly #runs: SortedEntryRun[] = [];
@@ -71,7 +70,7 @@ export class IndexEntrySorter {
     this.#batch.add(entry);
   }
 
-  /** The same for a row. */
+  /** Like `add`, for a row record. */
   addRow(row: RowRecordReader): void {
     this.#prepare(row.keyEnd - row.keyAt, row.main);
     this.#batch.addRow(row);
@@ -84,9 +83,9 @@ export class IndexEntrySorter {
   }
 
   /**
-   * Passes all entries on, in the order of keys, and the newest version of each key first: `take` gets
-   * a run that is at the entry. The sort is empty afterwards. @throws StoreCorruptError if a temporary file
-   * cannot be read
+   * Visits all entries in key order, newest version first: `take` receives a run positioned at the entry. The sorter is
+   * empty afterwards.
+   * @throws StoreCorruptError if a temporary file cannot be read
    */
   each(take: (entry: SortedEntryRun, isSameKey: boolean) => void): void {
     try {
@@ -101,8 +100,8 @@ export class IndexEntrySorter {
   }
 
   /**
-   * Writes all entries to temporary files, which then belong to the caller. @throws DiskError if the
-   * disk has refused one; the others are then removed
+   * Writes all entries to temporary files, which the caller then owns.
+   * @throws DiskError if a file cannot be written; the others are then removed
    */
   toFiles(): readonly SortedRunFile[] {
     if (!this.#batch.isEmpty) this.#endPart();
@@ -115,7 +114,7 @@ export class IndexEntrySorter {
     return files.map((run) => run.handOver());
   }
 
-  /** Adds the entries in files that another sort has written. The files are removed in the end. */
+  /** Adds the entries in files written by another sorter. The files are removed afterwards. */
   addFiles(files: readonly SortedRunFile[]): void {
     for (const file of files) this.#runs.push(new FileRun(this.#options.disk, file));
   }
@@ -127,7 +126,7 @@ export class IndexEntrySorter {
     this.#batch = new IndexEntryBatch(this.#batchBytes);
   }
 
-  /** Writes the sorted batch to a file. If the disk refuses that, it stays in memory. */
+  /** Writes the sorted batch to a file. If that fails, the batch stays in memory. */
   #endPart(): void {
     const batch = this.#batch;
     batch.sort();
@@ -152,14 +151,14 @@ export class IndexEntrySorter {
   }
 }
 
-/** The key of the entry that was passed on last. */
+/** The key of the last entry that was visited. */
 class PreviousKey {
   readonly #common: number;
   /** The entry up to the end of its key. */
   #entry = allocateEntryBuffer(256);
   #isEmpty = true;
 
-  /** @param common  number of bytes that are the same in all keys */
+  /** @param common  length of the prefix shared by all keys */
   constructor(common: number) {
     this.#common = common;
   }
@@ -176,16 +175,19 @@ class PreviousKey {
   }
 }
 
-/** Finds the run with the first entry, with one comparison for each doubling of their number. */
+/** A tournament tree: finds the run with the smallest entry in log2(runs) comparisons. */
 class Tournament {
   readonly #runs: readonly SortedEntryRun[];
   readonly #common: number;
   /** The current key of each run (see `entryKeySortPrefix`); Infinity at its end. */
   readonly #starts: Float64Array;
-  /** A binary tree of the runs' numbers, with its root at 1. Each node has the earlier one of its children. */
+  /** A binary tree of run indexes, with its root at 1. Each node holds the child whose entry sorts first. */
   readonly #tree: Int32Array;
 
-  /** @param runs  each at its first entry. @param common  number of bytes that are the same in all keys */
+  /**
+   * @param runs  each positioned at its first entry
+   * @param common  length of the prefix shared by all keys
+   */
   constructor(runs: readonly SortedEntryRun[], common: number) {
     this.#runs = runs;
     this.#common = common;
@@ -200,7 +202,7 @@ class Tournament {
     return this.#starts[number] === Infinity ? undefined : this.#runs[number];
   }
 
-  /** Moves the first run to its next entry. @returns the run that is first then */
+  /** Advances the first run to its next entry. @returns the run that is now first */
   next(): SortedEntryRun | undefined {
     const number = this.#tree[1] as number;
     const run = this.#runs[number] as SortedEntryRun;

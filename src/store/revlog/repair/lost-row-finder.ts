@@ -1,7 +1,7 @@
 /**
- * Finds out which rows were in a damaged place of the log when its bytes no longer show it, for
- * example because a bad sector reads as zeros. The index contains the position of each row, but is
- * sorted by key. So it is read completely, in slices.
+ * Determines which rows were in a corrupt range of the log when its bytes no longer show it, for example because a bad
+ * sector reads as zeros. The index has the position of each row, but is sorted by key, so it is scanned completely, in
+ * time slices.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { StoreCorruptError } from '../../backend.ts';
@@ -9,13 +9,10 @@ import { firstKeyIndexPosition, type IndexVersionWithKey, type KeyIndex } from '
 import type { LogSegmentFile } from '../log-file.ts';
 import type { SegmentStore } from '../log-store.ts';
 
-/**
- * Longest time that a slice holds the event loop, ms, and the versions between two looks at the
- * clock.
- */
+/** Maximum time that a slice blocks the event loop, ms, and the number of versions between two clock checks. */
 const sliceMs = 1;
 const versionsPerClockCheck = 500;
-/** Searched stretches that are remembered. */
+/** Maximum number of searched ranges that are cached. */
 const searchedRangesMax = 1000;
 
 export interface LostRowFinderOptions {
@@ -36,9 +33,9 @@ export class LostRowFinder {
   }
 
   /**
-   * Returns the rows in and near a damaged place that cannot be read, but are needed. If there are
-   * none, scans skip the place. @returns undefined if this is not known yet: read again soon, and
-   * call this again if needed. @throws StoreCorruptError when the file's directory is lost as well
+   * Returns the unreadable but still needed rows in and near a corrupt range. If there are none, scans skip the range.
+   * @returns undefined if this is not known yet: retry the read soon, and call this again if needed
+   * @throws StoreCorruptError if the file's row directory is lost as well
    */
   near({ path, offset, size = 0 }: StoreCorruptError): readonly StoreCorruptError[] | undefined {
     const { log } = this.#options;
@@ -48,7 +45,7 @@ export class LostRowFinder {
     const directory = log.directoryOf(file);
     const behind = directory.behind(offset);
     const isLast = behind === directory.count;
-    // Rows may still be added behind the last entry.
+    // Rows may still be added after the last entry.
     const stretch = `${path}:${behind}:${isLast ? file.rows : ''}`;
     const rows = this.#searchedRanges.get(stretch);
     if (rows === undefined) {
@@ -60,7 +57,7 @@ export class LostRowFinder {
     }
     const lost = rows.flatMap((row) => this.#checkRow(row) ?? []);
     if (lost.length > 0) return lost;
-    // A sector can fail once and be readable afterwards. The scan that met it has missed its rows.
+    // A sector can fail once and be readable afterwards. The scan that hit the failure has missed its rows.
     if (rows.some((row) => this.#isWithin(row, file, offset, offset + size))) return undefined;
     log.rowless.add(file, offset, offset + size);
     return lost;

@@ -1,6 +1,6 @@
 /**
- * Replaces a damaged row by the copy of another member. All members have the same bytes for a row,
- * so the copy fits exactly into its place.
+ * Replaces a corrupt row with another member's copy. All members have the same bytes for a row, so the copy fits
+ * exactly in its place.
  */
 import { asBuffer } from '../../../base/bytes.ts';
 import { type Disk, DiskError, type DiskThread } from '../../../base/disk.ts';
@@ -18,10 +18,10 @@ import {
 import { LogSegmentFile, logStartPosition } from '../log-file.ts';
 import type { SegmentStore } from '../log-store.ts';
 
-/** A bad sector can only be written as a whole, since the system cannot read the rest of it. */
+/** A bad sector can only be written as a whole, since the kernel cannot read the rest of it. */
 const sectorBytes = 4096;
 
-/** `unfit`: the copy does not belong to the damaged row. `gone`: its file no longer exists. */
+/** `unfit`: the copy does not match the corrupt row. `gone`: the row's file no longer exists. */
 export type RowRepairResult = 'repaired' | 'unfit' | 'gone' | 'failed';
 
 export class RowRepair {
@@ -43,7 +43,7 @@ export class RowRepair {
     return found === undefined ? undefined : Uint8Array.from(found.bytes.subarray(found.at, found.at + found.size));
   }
 
-  /** `failed`: another repair is under way, or the disk refuses; the row can be repaired later. */
+  /** `failed`: another repair is in progress, or a disk operation failed; the row can be repaired later. */
   repair(error: StoreCorruptError, copy: Buffer, done: (result: RowRepairResult) => void): void {
     try {
       this.#repair(error, copy, done);
@@ -80,8 +80,8 @@ export class RowRepair {
 }
 
 /**
- * Repairs a row of a store that is not open. Returns false if the copy does not belong to the
- * damaged row. @throws DiskError
+ * Repairs a row of a store that is not open. Returns false if the copy does not match the corrupt row.
+ * @throws DiskError
  */
 export function repairRowOffline(disk: Disk, error: StoreCorruptError, row: Uint8Array): boolean {
   const copy = asBuffer(row);
@@ -107,7 +107,7 @@ const noHeader: SegmentHeader = {
   deadAsOf: logStartPosition,
 };
 
-/** What to write: the copy and, in a bad sector, everything around it. */
+/** The bytes to write: the copy and, in a bad sector, the rest of that sector. */
 function alignToSectors(
   file: LogSegmentFile,
   { offset }: StoreCorruptError,
@@ -123,8 +123,8 @@ function alignToSectors(
 }
 
 /**
- * Whether a copy belongs to the position of the damaged record. Compares the index, the checksum,
- * or the length and revision.
+ * Whether a copy belongs at the position of the corrupt record, judged by the index, the checksum, or the length and
+ * revision.
  */
 function copyMatchesRecord(file: LogSegmentFile, { offset, size, revision }: StoreCorruptError, copy: Buffer): boolean {
   const { length } = copy;

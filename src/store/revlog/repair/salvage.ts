@@ -1,7 +1,7 @@
 /**
- * The scanner for corrupt records: finds where a corrupt range ends, and which row it began with.
- * Replays, scans and rewrites all use it. What happens then is up to their callers, who refuse the
- * store, skip the range (`server/offline/store.ts`) or repair it (`server/maintenance/row-repairer.ts`).
+ * The scanner for corrupt records: finds where a corrupt range ends, and which row it starts with. Replays, scans and
+ * rewrites all use it. Their callers decide whether to reject the store, skip the range (`server/offline/store.ts`) or
+ * repair it (`server/maintenance/row-repairer.ts`).
  */
 import { StoreCorruptError, type Revision } from '../../backend.ts';
 import {
@@ -51,9 +51,9 @@ export function scanCorruptRange(
 }
 
 /**
- * Finds the next intact record after the damaged one at `damaged`; returns `end` if there is none.
- * If the damaged record's length is right, it follows directly. Otherwise every byte is tried, up
- * to the next row in the directory.
+ * Finds the next intact record after the corrupt one at `damaged`; returns `end` if there is none. If the corrupt
+ * record's length is right, the next record follows directly. Otherwise every offset is tried, up to the next row in
+ * the row directory.
  */
 function findNextIntactRecord(
   read: SegmentRangeReader,
@@ -76,7 +76,7 @@ function findNextIntactRecord(
     if (!mayStartRecord(b, at, end - damaged)) continue;
     // If the checksum proves the length, any record may follow.
     if (differInOneByte(at, head) && isSingleCorruptRecord(b.subarray(0, at))) return damaged + at;
-    // A value full of small numbers passes `mayStartRecord` at many positions, and each checksum is long.
+    // A value full of small numbers passes `mayStartRecord` at many positions, and each checksum is expensive.
     const isLikely = isRowRecordType(b[at + 8] as number)
       ? b[at + recordHeaderBytes + 8] === 0x5f
       : looksLikeCommitRecord(b, at);
@@ -90,8 +90,8 @@ function differInOneByte(a: number, b: number): boolean {
 }
 
 /**
- * Length of the damaged record that seems to fill `place`. A wrong byte in its length can lead to
- * the start of a later record, often so if rows have equal sizes. The checksum then fits a shorter one.
+ * Length of the corrupt record that appears to fill `place`. A wrong byte in its length can point to the start of a
+ * later record, especially if rows have equal sizes. The checksum then matches a shorter length.
  */
 function inferCorruptRecordLength(place: Buffer): number {
   for (let unit = 1; unit <= place.length; unit *= 256) {
@@ -135,8 +135,8 @@ export function scanCorruptRangeAtOpen(
 }
 
 /**
- * Identifies the row of a damaged record. Its revision must be between those of its neighbours;
- * otherwise it is ignored.
+ * Identifies the row of a corrupt record. Its revision must be between those of its neighbours; otherwise it is
+ * ignored.
  */
 export function identifyRowByNeighbors(
   f: LogSegmentFile,
@@ -159,9 +159,7 @@ function compareRevisions(a: Revision, b: Revision): number {
   return a.main - b.main || a.sub - b.sub;
 }
 
-/**
- * The directory from memory or the footer. Rebuilding it from the file would stop at the damage.
- */
+/** The row directory from memory or the footer. Rebuilding it from the file would stop at the corruption. */
 function loadRowDirectory(load: () => RowDirectory): RowDirectory {
   try {
     return load();
@@ -171,17 +169,14 @@ function loadRowDirectory(load: () => RowDirectory): RowDirectory {
   }
 }
 
-/** Whether the record at `offset` looks like a row, intact or damaged. */
+/** Whether the record at `offset` looks like a row, intact or corrupt. */
 function looksLikeRow(read: SegmentRangeReader, offset: number, end: number): boolean {
   if (offset + recordHeaderBytes + revisionKeyBytes > end) return false;
   const b = read(offset, offset + recordHeaderBytes + revisionKeyBytes);
   return isRowRecordType(b[8] as number) && b[recordHeaderBytes + 8] === 0x5f && mayStartRecord(b, 0, end - offset);
 }
 
-/**
- * Whether a damaged place contains a single record: its length fits, or is the only thing that is
- * wrong.
- */
+/** Whether a corrupt range is a single record: its length field matches, or is the only thing that is wrong. */
 function isSingleCorruptRecord(place: Buffer): boolean {
   if (place.length < recordHeaderBytes) return false;
   if (place.readUInt32LE(4) === place.length) return true;
@@ -191,8 +186,8 @@ function isSingleCorruptRecord(place: Buffer): boolean {
 }
 
 /**
- * Length of the row with which a damaged place begins. A bad sector usually begins within one row,
- * and takes further records with it.
+ * Length of the first row of a corrupt range. A bad sector usually starts within one row, and destroys further records
+ * too.
  */
 export function firstCorruptRowBytes(place: Buffer): number {
   const length = place.length < recordHeaderBytes ? 0 : place.readUInt32LE(4);
@@ -200,8 +195,8 @@ export function firstCorruptRowBytes(place: Buffer): number {
 }
 
 /**
- * Whether the record at `offset`, where a search for a row met damage, is that row. It may also be
- * another one in the same bad sector.
+ * Whether the record at `offset`, where a search for a row hit corruption, is that row. It may also be another row in
+ * the same bad sector.
  */
 export function corruptRecordMatchesRow(
   read: SegmentRangeReader,
@@ -222,7 +217,7 @@ export function corruptRecordMatchesRow(
   return next === end || isIntactAt(read, next, end, isLater);
 }
 
-/** Whether a damaged record looks like a commit. One byte may be wrong. */
+/** Whether a corrupt record looks like a commit. One byte may be wrong. */
 export function looksLikeCommitRecord(b: Buffer, at: number): boolean {
   const magic = b.subarray(at + recordHeaderBytes, at + recordHeaderBytes + commitRecordMagic.length);
   return (
@@ -262,8 +257,8 @@ export function findIntactRow(b: Buffer, main: number, sub: number): number {
 }
 
 /**
- * Offset of the first damaged record after the last intact row before a revision; −1 if there is
- * none. The lengths of the records before `end` must lead there.
+ * Offset of the first corrupt record after the last intact row before a revision; −1 if there is none. Following the
+ * record lengths must lead exactly to `end`.
  */
 export function findCorruptionAtRevision(b: Buffer, end: number, revision: Revision): number {
   let damaged = -1;
@@ -277,8 +272,8 @@ export function findCorruptionAtRevision(b: Buffer, end: number, revision: Revis
 }
 
 /**
- * Identifies the row of a damaged record from its own bytes. More than one of them may be wrong, so
- * a revision outside `mains` is ignored.
+ * Identifies the row of a corrupt record from its own bytes. More than one byte may be wrong, so a revision outside
+ * `mains` is ignored.
  */
 export function identifyCorruptRow(
   block: Buffer,
@@ -289,7 +284,7 @@ export function identifyCorruptRow(
   if (start + recordHeaderBytes + revisionKeyBytes > block.length) return unknown;
   const record = block.subarray(start, start + block.readUInt32LE(start + 4));
   const corrected = correctSingleByteError(record);
-  // The length may be what is wrong, and then the key can end behind it.
+  // The length field itself may be wrong, in which case the key can extend beyond it.
   const b = corrected === record ? block.subarray(start) : corrected;
   if (
     b.length < recordHeaderBytes + revisionKeyBytes ||

@@ -1,7 +1,7 @@
 /**
- * Finds the one wrong byte of a record by its checksum. The result only tells which row the record
- * was: more damage can look like one wrong byte (once in 16 million for each byte of the record),
- * so a corrected value is never served.
+ * Locates a single wrong byte in a record from its checksum. The result is only used to identify the row: wider
+ * corruption can look like one wrong byte (with a chance of 1 in 16 million per byte of the record), so a corrected
+ * value is never served.
  */
 import { crc32c } from '../../../base/crc32c.ts';
 
@@ -10,7 +10,7 @@ const polynomial = 0x82f63b78;
 const lengthAt = 4;
 const typeAt = 8;
 
-/** Undoes the step of the checksum over one byte, by the highest byte of its state. */
+/** Lookup table that reverses the CRC by one byte, indexed by the top byte of the CRC state. */
 const reverseCrcTable = Int32Array.from({ length: 256 }, (_, byte) => {
   let state = byte << 24;
   for (let bit = 0; bit < 8; bit++) state = state < 0 ? ((state ^ polynomial) << 1) | 1 : state << 1;

@@ -1,12 +1,12 @@
 /**
- * Dead rows of a rewritten segment that have no mark. A mark needs the row's offset, which in such a
- * segment is found by reading it, and that part could not be read when the row died. It may be readable
- * again later, so these rows are known by their revisions until a rewrite drops them.
+ * Dead rows of a rewritten segment that are not marked in its bitmap. Marking needs the row's offset, which in such a
+ * segment is found by reading the row, and that part was unreadable when the row died. It may become readable again, so
+ * these rows are tracked by revision until a rewrite drops them.
  *
- * There are at most as many as the segment has rows in unreadable places; on a healthy disk, none.
+ * There are at most as many as the segment has rows in unreadable ranges; on a healthy disk, none.
  */
 export class UnmarkedDeadRows {
-  /** By revision: the number of rows that were added before it. */
+  /** Maps a revision to its insertion index. */
   readonly #order = new Map<string, number>();
   /** Main and sub revisions, alternating, in the order in which they were added. */
   readonly revisions: number[] = [];

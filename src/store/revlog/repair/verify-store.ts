@@ -1,7 +1,4 @@
-/**
- * Checks an open store, which takes long: the whole index, and that it contains exactly the live
- * rows of the log.
- */
+/** Verifies an open store: the whole index, and that it contains exactly the live rows of the log. Slow. */
 import { invariant } from '../../../base/invariant.ts';
 import type { KeyIndex } from '../../index/key-index.ts';
 import type { IndexPageStore } from '../../index/page-store.ts';

@@ -1,4 +1,4 @@
-/** Rewrites every segment that has dead rows, on request. The member serves meanwhile. */
+/** Rewrites every segment that has dead rows, on request. The member keeps serving meanwhile. */
 import { failpoint, awaitFailpoint } from '../../../base/failpoint.ts';
 import type { StoreComponents } from '../store-components.ts';
 
@@ -12,7 +12,7 @@ export class Defragmentation {
     this.#parts = parts;
   }
 
-  /** Resolves when the freed space is given back. Several callers share one defragmentation. */
+  /** Resolves when the space has been freed. Concurrent callers share one defragmentation. */
   run(): Promise<void> {
     this.#running ??= new Promise<void>((resolve, reject) => {
       this.#resolveEnded = resolve;
@@ -24,7 +24,7 @@ export class Defragmentation {
     return this.#running;
   }
 
-  /** Resolves when none is in progress any more, with or without success. */
+  /** Resolves when the running defragmentation has ended, whether or not it succeeded. */
   get ended(): Promise<void> | undefined {
     return this.#running?.catch(() => undefined);
   }
@@ -48,7 +48,7 @@ export class Defragmentation {
       await commits.committed();
       if (commits.leaveError !== undefined) throw commits.leaveError;
     }
-    // Older segments may drop their image only when that of the new segment is complete.
+    // Older segments may drop their image only when the new segment's image is complete.
     while (commits.isImageInProgress) await commits.committed();
     await commits.committed();
     await rewrites.rewriteEverything();

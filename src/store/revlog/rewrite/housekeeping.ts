@@ -1,7 +1,6 @@
 /**
- * Background work on the disk: rewrites, checkpoints, new segments, removals. When the disk refuses
- * it, the failure is logged and the work is tried again later, since no data depends on it. Only a
- * failed commit stops the member.
+ * Background disk work: rewrites, checkpoints, new segments, removals. A failure is logged and the work is retried
+ * later, since no data depends on it. Only a failed commit stops the member.
  */
 import type { Timer } from '../../../base/clock.ts';
 import type { DiskError, DiskThread } from '../../../base/disk.ts';
@@ -19,7 +18,7 @@ export class DiskHousekeeping {
   #pause: Timer | undefined;
   /** Time of the last log line about each failure. */
   readonly #loggedAtMs = new Map<string, number>();
-  /** Files that the disk refused to remove. */
+  /** Files that could not be removed. */
   readonly #unremoved: string[] = [];
 
   constructor(parts: StoreContext) {

@@ -19,26 +19,26 @@ export interface RewriteCandidate {
 export interface RewriteLimits {
   /** Size at which a segment is closed. */
   readonly segmentBytes: number;
-  /** Share of dead bytes above which a segment is rewritten; 0 = any dead byte. */
+  /** Fraction of dead bytes above which a segment is rewritten; 0 = any dead byte. */
   readonly share: number;
   /** Only segments with lower numbers are rewritten. */
   readonly before: number;
 }
 
-/** Share of dead bytes above which a segment is rewritten in the background. */
+/** Fraction of dead bytes above which a segment is rewritten in the background. */
 const deadShare = 0.5;
 /**
- * Dead rows may take this share of the log, or this number of segments if that is more. Above it,
- * segments are rewritten earlier: if all keys of a large store change equally often, it would grow for
- * hours before the first segment is half dead.
+ * Dead rows may take this fraction of the log, or this many segments if that is more. Beyond that, segments are
+ * rewritten earlier: if all keys of a large store change equally often, the store would otherwise grow for hours before
+ * the first segment is half dead.
  */
 const deadShareOfAll = 0.1;
 const deadSegments = 16;
-/** A segment with fewer dead bytes than this share of the segment size is never rewritten. */
+/** A segment with fewer dead bytes than this fraction of the segment size is never rewritten. */
 const minShare = 1 / 64;
-/** Number of small neighbours that are joined, even if none of them alone is worth a rewrite. */
+/** Number of small adjacent files that are merged, even if none of them alone is worth a rewrite. */
 const smallFiles = 8;
-/** Space that a rewrite must leave free for concurrent commits, as a share of the segment size. */
+/** Space that a rewrite must leave free for concurrent commits, as a fraction of the segment size. */
 const reservedShare = 1 / 4;
 
 /**
@@ -81,7 +81,7 @@ export function planRewriteGroups<F extends RewriteCandidate>(
   return groups;
 }
 
-/** The share of dead bytes above which segments are rewritten in the background now. */
+/** The current fraction of dead bytes above which segments are rewritten in the background. */
 export function rewriteDeadShareThreshold<F extends RewriteCandidate>(
   files: readonly F[],
   segmentBytes: number,
@@ -92,7 +92,7 @@ export function rewriteDeadShareThreshold<F extends RewriteCandidate>(
   let excess = sum((f) => f.deadBytes) - Math.max(sum((f) => f.end) * deadShareOfAll, segmentBytes * deadSegments);
   if (excess <= 0) return deadShare;
   const shareOf = (f: F): number => f.deadBytes / f.end;
-  // Segments with the most dead bytes free the most for what is copied.
+  // Segments with the highest fraction of dead bytes free the most space per byte copied.
   for (const f of candidates.sort((a, b) => shareOf(b) - shareOf(a))) {
     excess -= f.deadBytes;
     if (excess <= 0) return Math.min(deadShare, shareOf(f));

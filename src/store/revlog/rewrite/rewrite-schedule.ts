@@ -12,10 +12,7 @@ import { rewriteDeadShareThreshold, chooseNextRewrite, planRewriteGroups } from 
 import { rewriteSegments } from './rewrite.ts';
 import type { StoreContext } from '../store-context.ts';
 
-/**
- * If readers still use replaced segments of more than this size, no further segment is replaced
- * until they have finished.
- */
+/** While readers pin more than this many bytes of replaced segments, no further segment is replaced. */
 const pinnedBytesMax = 1024 * 1024 * 1024;
 /**
  * A scan or view that was idle for this long is closed, so that a forgotten reader does not occupy
@@ -23,7 +20,7 @@ const pinnedBytesMax = 1024 * 1024 * 1024;
  */
 const heldMsMaxDefault = 60 * 60 * 1000;
 
-/** In the background, only segments are rewritten that are worth it. */
+/** A background pass rewrites only the segments that are worth it. */
 type RewriteReason = 'background' | 'defragmentation';
 
 export class SegmentRewriteScheduler {
@@ -139,7 +136,7 @@ export class SegmentRewriteScheduler {
     }
   }
 
-  /** Rewrites every finished segment that has dead rows. One that was known to be damaged, and still is, is skipped. */
+  /** Rewrites every finished segment that has dead rows. Skips a segment that was known to be corrupt and still is. */
   async rewriteEverything(): Promise<void> {
     const damaged = this.#parts.dead.clearCorruptMarks();
     while (this.#groups('defragmentation', Infinity).length > 0) {

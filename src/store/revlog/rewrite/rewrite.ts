@@ -1,18 +1,18 @@
 /**
- * A rewrite: one or more neighbouring segments become one file, without the rows that were dead at
- * a checkpoint of the index.
+ * A rewrite merges one or more adjacent segments into one file, omitting the rows that were dead at an index
+ * checkpoint.
  *
  * The order of steps, and what a crash leaves:
- *   1. The index checkpoint that knows the dead rows is durable. So no replay meets the kill record
- *      of a row that no longer exists.
+ *   1. The index checkpoint that records the dead rows is durable. So no replay encounters the kill
+ *      record of a row that no longer exists.
  *   2. Live rows are copied to a temporary file, which the next start removes.
- *   3. From here to the end of step 5, no checkpoint begins. So whatever dies meanwhile is replayed
- *      after any checkpoint that does not know the new file.
+ *   3. From here to the end of step 5, no checkpoint begins. So rows that die meanwhile are replayed
+ *      after any checkpoint that predates the new file.
  *   4. A commit makes the kills since step 1 durable. Only then may the footer contain them.
- *   5. The footer with these rows is written; then sync, rename, sync of the directory. Now the new
- *      file counts.
- *   6. The old files are removed when their last reader has finished. Until then they are
- *      leftovers.
+ *   5. The footer with these rows is written; then sync, rename, sync of the directory. The new file
+ *      is now in effect.
+ *   6. The old files are removed when their last reader has finished. Until then they stay on disk,
+ *      obsolete.
  */
 import { failpoint } from '../../../base/failpoint.ts';
 import type { DiskOp } from '../../../base/disk.ts';
@@ -49,14 +49,14 @@ const inFlightBytesMax = 4 * 1024 * 1024;
 export interface SegmentRewriteJob {
   /** Neighbouring files, ascending. */
   readonly files: readonly LogSegmentFile[];
-  /** The snapshot that was taken at the checkpoint; it knows which rows were dead then. */
+  /** The snapshot taken at the checkpoint, which records the rows that were dead then. */
   readonly snapshot: LogSnapshot;
   readonly deadAsOf: LogPosition;
 }
 
 /**
- * Runs one rewrite. A failure leaves the store unchanged, and removes the new file. @throws
- * DiskError, StoreCorruptError, SnapshotExpiredError
+ * Runs one rewrite. A failure leaves the store unchanged, and removes the new file.
+ * @throws DiskError, StoreCorruptError, SnapshotExpiredError
  */
 export function rewriteSegments(parts: StoreContext, job: SegmentRewriteJob): Promise<LogSegmentFile> {
   return new Promise((resolve, reject) => new SegmentRewrite(parts, job, resolve, reject));
@@ -74,7 +74,7 @@ class SegmentRewrite {
   readonly #free: Buffer[] = [];
   #source = 0;
   #offset = 0;
-  /** Rows of the current file so far, dead or not, and the first damaged one among them. */
+  /** Rows seen so far in the current file, dead or not, and the offset of the first corrupt one. */
   #rows = 0;
   #corruptAt: number | undefined;
   #inFlight = 0;
@@ -139,7 +139,7 @@ class SegmentRewrite {
       return;
     }
     if (this.#offset >= file.end) {
-      // A damaged length may have hidden rows.
+      // A corrupt length may have hidden rows.
       if (this.#corruptAt !== undefined && this.#rows !== file.rows) throw corruptRecordError(file, this.#corruptAt);
       this.#source++;
       this.#offset = this.#rows = 0;
@@ -203,13 +203,17 @@ class SegmentRewrite {
     else this.#free.push(out);
   }
 
-  /** Passes over a damaged row that is dead. @returns where it ends. @throws StoreCorruptError for all other damage */
+  /**
+   * Skips a corrupt row that is dead.
+   * @returns the offset after it
+   * @throws StoreCorruptError for any other corruption
+   */
   #skipCorrupt(file: LogSegmentFile, offset: number): number {
     const { log } = this.#parts;
     if (!this.#job.snapshot.isDead(file, offset)) throw corruptRecordError(file, offset);
     const read = (from: number, to: number): Buffer => log.readByteRange(file, from, to);
     const { next, isSingleRecord } = scanCorruptRange(read, () => log.directoryOf(file), { offset, end: file.end });
-    // A shorter record is no row, and only shares its mark with the next one.
+    // A shorter record is not a row; it only shares its bitmap bit with the next record.
     if (next - offset < rowRecordBytesMin || !isSingleRecord) throw corruptRecordError(file, offset);
     this.#rows++;
     this.#corruptAt ??= offset;
@@ -269,7 +273,7 @@ class SegmentRewrite {
     );
   }
 
-  /** Writes the footer, renames the file, and replaces the old files by it. */
+  /** Writes the footer, renames the file, and swaps it in for the old files. */
   #seal(): void {
     const { dir, housekeeping } = this.#parts;
     const out = this.#out;
