@@ -6,12 +6,12 @@ import type { Raft } from './raft.ts';
 import { MessageType } from './types.ts';
 
 /**
- * `transfer`: the leader requested the campaign, so there is no pre-vote, and voters answer
- * although they hear from the leader.
+ * `transfer`: the leader requested the campaign (a leadership transfer), so there is no pre-vote, and voters respond
+ * even if they have recently heard from the leader.
  */
 export type CampaignKind = 'pre-vote' | 'election' | 'transfer';
 
-/** Bytes of committed entries that are searched for configuration changes at a time. */
+/** Batch size, in bytes, for scanning committed entries for configuration changes. */
 const scanBytes = 1 << 20;
 
 export function campaignIfDue(r: Raft): void {
@@ -94,8 +94,8 @@ function sendVoteRequests(r: Raft, type: number, term: number, kind: CampaignKin
 }
 
 /**
- * Whether a committed configuration change is not applied yet. It may have removed this member's
- * vote, or changed the voters to ask.
+ * Whether a committed configuration change is not applied yet. Such a change may remove this member from the voters, or
+ * change which members must be asked for votes.
  */
 function hasUnappliedConfChange(r: Raft): boolean {
   for (let next = Math.max(r.log.applied + 1, r.log.firstIndex); next <= r.log.committed;) {

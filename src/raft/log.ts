@@ -1,17 +1,17 @@
 /**
- * The member's log in memory after its last snapshot, and the indexes that divide it:
+ * The member's in-memory log after its last snapshot, and the indexes that divide it:
  *
- *      snapshotIndex     applied   handed     committed        stable     written     last
+ *      snapshotIndex     applied  applying    committed        stable     written     last
  *   ─────────┼──────────────┼────────┼────────────┼──────────────┼──────────┼──────────┤
- *    in the snapshot        │  to be applied      │    to be committed  on its way    not yet in
+ *    in the snapshot        │  to be applied      │    to be committed  being written not yet in
  *                      in the state machine                               to the WAL    a Ready
  *
- *   applied ≤ handed ≤ min(committed, stable)   (rule D-3)          stable ≤ written ≤ last          committed ≤ last
+ *   applied ≤ applying ≤ min(committed, stable)   (rule D-3)        stable ≤ written ≤ last          committed ≤ last
  *
- * `stable` is exact: entries up to it are the same in the WAL and here. Several writes may be in
- * progress. When a conflict replaces a tail, each write is limited to its entries that are still
- * valid. So a late acknowledgement of replaced entries changes nothing, even if the same entry
- * returns to the same index later (ABA):
+ * `stable` is exact: entries up to it are the same in the WAL and in memory. Several writes may be in progress. When a
+ * conflict replaces the tail of the log, each pending write is truncated to its entries that are still valid. So a late
+ * acknowledgement of replaced entries changes nothing, even if the same entry later returns to the same index (the ABA
+ * problem; 5@1 is index 5, term 1):
  *
  *   write 1 carries 5@1 · a new leader replaces it: write 2 carries 5@2 · a third brings 5@1 back: write 3 carries 5@1
  *   write 1 done → nothing (cut to 4)     write 2 done → nothing (cut to 4)     write 3 done → stable = 5
@@ -21,7 +21,7 @@ import { isConfChangeEntry } from './confchange/codec.ts';
 import { entryOverheadBytes } from './message.ts';
 import type { Entry, Snapshot } from './types.ts';
 
-/** The durable part of one Ready, which is being written to the WAL. */
+/** A WAL write in progress: the part of one Ready that must be persisted. */
 interface PendingWrite {
   readonly token: number;
   /** The last entry that is durable when this write is done. */
@@ -44,7 +44,7 @@ export interface RaftLogInitialState {
   readonly snapshotTerm: number;
   readonly committed: number;
   readonly applied: number;
-  /** Maximum number of bytes in committed entries that were passed on, but are not applied yet. */
+  /** Maximum number of bytes in committed entries that were passed to the state machine, but are not applied yet. */
   readonly maxCommittedBytes: number;
 }
 
@@ -108,7 +108,7 @@ export class RaftLog {
     return this.#stable;
   }
 
-  /** The lowest commit index that a restart could find. */
+  /** The commit index known to be on disk: a restart recovers at least this one. */
   get durableCommit(): number {
     return this.#durableCommit;
   }
@@ -124,8 +124,8 @@ export class RaftLog {
   }
 
   /**
-   * Whether a log that ends with this entry contains everything that is committed here: it has a
-   * later last term, or the same one and at least the same length.
+   * Raft's up-to-date check: whether a log that ends with this entry has a later last term than ours, or the same last
+   * term and at least the same length. Such a log contains everything that is committed here.
    */
   isUpToDate(lastTerm: number, lastIndex: number): boolean {
     const own = this.lastTerm;
@@ -224,10 +224,7 @@ export class RaftLog {
     return this.#snapshot;
   }
 
-  /**
-   * Call this when the result of `unwritten` and `pendingSnapshot` is being written under this
-   * token.
-   */
+  /** Records that a WAL write of `unwritten()` and `pendingSnapshot` has started, identified by `token`. */
   beginWrite(token: number): void {
     const snapshotIndex = this.hasUnwrittenSnapshot ? (this.#snapshot?.metadata?.index ?? 0) : 0;
     this.#snapshotWritten = this.#snapshot !== undefined;
@@ -258,10 +255,7 @@ export class RaftLog {
     );
   }
 
-  /**
-   * Returns the next entries to apply, which are committed and durable. They then count as passed
-   * on.
-   */
+  /** Returns the next entries to apply, which are committed and durable, and marks them as being applied. */
   takeCommitted(limit: number): Entry[] {
     if (!this.hasCommitted(limit)) return [];
     const end = Math.min(limit, this.#committed, this.#stable);

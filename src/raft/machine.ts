@@ -36,9 +36,8 @@ export interface RaftConfig {
    */
   readonly maxCommittedBytes: number;
   /**
-   * Do not answer a MsgApp that only raises the commit index if the leader already knows how far
-   * this log goes, since the answer would be the same. If the earlier answer was lost, the next
-   * heartbeat reveals it.
+   * Send no response to a MsgApp that only raises the commit index, if the leader already knows this log's last index:
+   * the response would repeat the previous one. If the previous response was lost, the next heartbeat reveals that.
    */
   readonly quietCommits?: boolean;
   readonly random: Random;
@@ -107,19 +106,18 @@ export interface Ready {
    * read-index messages.
    */
   readonly messages: readonly Message[];
-  /** Send these only after `appendDone(token)`, since they rely on this Ready's durable part. */
+  /** Send these only after `appendDone(token)`, since they depend on this Ready being persisted. */
   readonly messagesAfterAppend: readonly Message[];
   readonly readStates: readonly ReadState[];
   /**
-   * Whether the durable part must be synced: it contains entries, a term, a vote, a snapshot, or
-   * the commit index of a configuration change. If a member lost that commit index in a crash, it
-   * would ask removed members for votes, and the last of two voters would wait forever. A hard
-   * state with any other commit index needs no sync.
+   * Whether the WAL write must be synced: it contains entries, a term, a vote, a snapshot, or the commit index of a
+   * configuration change. If a member lost that commit index in a crash, it would ask removed members for votes, and
+   * the remaining member of a two-voter cluster would wait forever. Any other change of the commit index needs no sync.
    */
   readonly mustSync: boolean;
 }
 
-/** The leader's knowledge of a peer's log. */
+/** The replication progress of a peer, as tracked by the leader. */
 export interface ProgressStatus {
   readonly match: number;
   readonly next: number;
@@ -142,14 +140,14 @@ export interface RaftStatus {
   readonly state: StateType;
   readonly leadTransferee: MemberId;
   readonly confState: ConfState;
-  /** Empty on other members than the leader. */
+  /** Empty unless this member is the leader. */
   readonly progress: ReadonlyMap<MemberId, ProgressStatus>;
 }
 
 /**
- * The result of a proposal or a step. `log-lost`: this member had acknowledged entries to the
- * leader that are missing in its log, because the log was emptied or replaced by an older copy. Its
- * votes are lost as well, so it must not take part any more: take no further Ready.
+ * The result of a proposal or a step. `log-lost`: entries that this member acknowledged to the leader are missing from
+ * its log, because the log was emptied or replaced by an older copy. The record of its votes is lost as well, so the
+ * member must stop participating: do not call `ready()` again.
  */
 export type StepResult = 'ok' | 'dropped' | 'peer-not-found' | 'local-message' | 'log-lost';
 
@@ -177,8 +175,8 @@ export interface RaftMachine {
   forgetLeader(): void;
   reportUnreachable(id: MemberId): void;
   /**
-   * Call this for every MsgSnap once it was delivered or failed. Until then, or until the member
-   * acknowledges, nothing else is sent to it.
+   * Call this for every MsgSnap once it was delivered or has failed. Nothing else is sent to the follower until this
+   * call, or until the follower acknowledges the snapshot.
    */
   reportSnapshot(id: MemberId, ok: boolean): void;
 
@@ -199,7 +197,7 @@ export interface RaftMachine {
   snapshotSource: (() => Snapshot | undefined) | undefined;
 
   readonly firstIndex: number;
-  /** Whether there is no other voter or learner, so that nobody will request old entries. */
+  /** Whether there is no other voter or learner, so that no member will request old entries. */
   readonly isLone: boolean;
   readonly lastIndex: number;
   readonly term: number;

@@ -10,14 +10,14 @@ import { MessageType, noMemberId, type Entry, type MemberId, type Message } from
 export const entryOverheadBytes = 16;
 
 /**
- * No real term or index exceeds this: it would take a new term every microsecond for 142 years.
- * Messages with higher values are dropped, so that it is always possible to add to a value.
+ * No real term or index exceeds this: it would take a new term every microsecond for 142 years. Messages with higher
+ * values are dropped, so that incrementing a term or index cannot overflow a safe integer.
  */
 export const termOrIndexMax = 2 ** 52;
 
 /**
- * The context of a campaign that the leader requested. Voters respond to it although they hear from
- * the leader.
+ * The context of a campaign for a leadership transfer. Voters respond to it even if they have recently heard from the
+ * leader.
  */
 export const leaderTransferContext: Uint8Array = utf8Bytes('CampaignTransfer');
 const transferText = bytesToLatin1(leaderTransferContext);
@@ -119,7 +119,7 @@ export function isWellFormedMessage(m: Message): boolean {
   return true;
 }
 
-/** Number of bytes of data in these entries, which limits refer to. */
+/** Total payload size of these entries in bytes, as counted against size limits. */
 export function entriesPayloadBytes(entries: readonly Entry[]): number {
   let bytes = 0;
   for (let i = 0; i < entries.length; i++) bytes += entries[i]?.Data.length ?? 0;

@@ -1,11 +1,10 @@
 /**
- * The state machine of one member: its term, role and timers, and the changes between roles.
- * Messages are handled by role in `step-leader.ts`, `step-candidate.ts` and `step-follower.ts`,
- * elections in `election.ts`, log traffic in `replication.ts`. All of these work on the fields of
- * this object. Code outside of this room uses `RawNode`.
+ * The state machine of one member: its term, role and timers, and the transitions between roles. Messages are handled
+ * by role in `step-leader.ts`, `step-candidate.ts` and `step-follower.ts`, elections in `election.ts`, log replication
+ * in `replication.ts`. All of these work on the fields of this object. Code outside this module uses `RawNode`.
  *
- * Source: Ongaro's thesis (elections §3.4, membership §4.3, PreVote §9.6, reads §6.4); message
- * semantics are those of etcd's raft, so that members of both kinds work in one cluster.
+ * Source: Ongaro's thesis (elections §3.4, membership §4.3, PreVote §9.6, reads §6.4). Message semantics are those of
+ * etcd's raft, so that tsetcd and etcd members can form one cluster.
  */
 import { emptyBytes } from '../base/bytes.ts';
 import { invariant } from '../base/invariant.ts';
@@ -71,8 +70,8 @@ export class Raft {
   heartbeatElapsed = 0;
   randomizedElectionTicks = 0;
   /**
-   * The leader requested a campaign while a committed configuration change was not applied yet:
-   * campaign once it is.
+   * Set if a leadership transfer arrived while a committed configuration change was not applied yet. The campaign
+   * starts once the change is applied.
    */
   campaignWhenApplied = false;
   /**
@@ -87,8 +86,8 @@ export class Raft {
   /** The member to which leadership is being transferred. Proposals are refused meanwhile. */
   leadTransferee: MemberId = noMemberId;
   /**
-   * Whether this leader has no vote in the new configuration. It steps down as soon as a voter can
-   * take over, at the latest after an election timeout.
+   * Whether this leader is no longer a voter in the new configuration. It steps down as soon as a voter can take over,
+   * at the latest after an election timeout.
    */
   isLeaving = false;
   /** No configuration change is accepted until the state machine has reached this index. */
@@ -105,7 +104,7 @@ export class Raft {
 
   /** Messages to send at once. */
   messages: Message[] = [];
-  /** Messages to send when the durable part of the next Ready is durable. */
+  /** Messages to send once the next Ready is persisted. */
   messagesAfterAppend: Message[] = [];
   readStates: ReadState[] = [];
   snapshotSource: (() => Snapshot | undefined) | undefined = undefined;
@@ -147,7 +146,7 @@ export class Raft {
     return `[logterm: ${this.log.lastTerm}, index: ${this.log.lastIndex}]`;
   }
 
-  /** Whether this member may campaign: it is a voter and has its whole log. */
+  /** Whether this member may campaign: it is a voter and has no pending snapshot. */
   get isPromotable(): boolean {
     const own = this.tracker.get(this.id);
     return own !== undefined && !own.isLearner && this.log.pendingSnapshot === undefined;
@@ -213,7 +212,7 @@ export class Raft {
     return this.#stepRole(m);
   }
 
-  /** Handles a request of this member itself. It has no term to compare. */
+  /** Handles a request that originates on this member. Such a request has no term to compare. */
   stepLocal(m: Message): StepResult {
     return this.#stepRole(m);
   }
@@ -228,9 +227,9 @@ export class Raft {
     switch (m.type) {
       case MessageType.MsgVote:
       case MessageType.MsgPreVote: {
-        // A member that heard from its leader within an election timeout ignores candidates, so
-        // that a cut-off member cannot depose a healthy leader. A transfer is exempt: there the
-        // leader asked for the vote.
+        // A member that heard from its leader within an election timeout ignores candidates, so that a partitioned
+        // member cannot depose a healthy leader. A leadership transfer is exempt, since the leader itself requested the
+        // election.
         const hearsLeader =
           this.config.checkQuorum && this.lead !== noMemberId && this.electionElapsed < this.config.electionTicks;
         if (hearsLeader && !isLeaderTransferContext(m.context)) {
@@ -244,8 +243,8 @@ export class Raft {
         return true;
       }
       case MessageType.MsgPreVoteResp:
-        // A granted pre-vote has the term in which this member would campaign; a refused one has
-        // the term of the member that refuses.
+        // A granted pre-vote carries the term in which this member would campaign; a rejected one carries the term of
+        // the rejecting member.
         if (m.reject) this.#follow(m, noMemberId);
         return true;
       case MessageType.MsgApp:
@@ -268,7 +267,7 @@ export class Raft {
     this.becomeFollower(m.term, lead);
   }
 
-  /** The log text for the answer to a vote request. */
+  /** The log message for the response to a vote request. */
   #describeVote(done: string, m: Message): string {
     const own = `${this.logEnd.slice(0, -1)}, vote: ${this.vote.toString(16)}]`;
     const link = done === 'cast' ? 'for' : 'from';
@@ -278,9 +277,9 @@ export class Raft {
   #respondToStaleTerm(m: Message): void {
     const fromLeader = m.type === MessageType.MsgHeartbeat || m.type === MessageType.MsgApp;
     if (fromLeader && (this.config.checkQuorum || this.config.preVote)) {
-      // The others hear from this leader and ignore our campaigns, so without a response we would
-      // stay in our higher term forever. The term in this response makes the leader step down, and
-      // the next one is elected in a higher term.
+      // The other members hear from this leader and ignore our campaigns, so without a response we would be stuck in
+      // our higher term forever. The term in this response makes the leader step down, and the next leader is elected
+      // in a higher term.
       this.sendAfterAppend(newRaftMessage(MessageType.MsgAppResp, m.from));
     } else if (m.type === MessageType.MsgPreVote) {
       // Answer with a refusal, so that a candidate with an older term learns ours. Needed while
@@ -323,7 +322,7 @@ export class Raft {
     this.messages.push(m);
   }
 
-  /** Sends a message when everything that is now in memory is durable. */
+  /** Sends a message once the current in-memory state has been persisted. */
   sendAfterAppend(m: Message): void {
     this.#address(m);
     this.messagesAfterAppend.push(m);
@@ -415,7 +414,7 @@ export class Raft {
     }
   }
 
-  // --- calls of the owner ------------------------------------------------------------------------
+  // --- called by RawNode -------------------------------------------------------------------------
 
   campaign(): void {
     startCampaign(this, this.config.preVote ? 'pre-vote' : 'election');
@@ -461,8 +460,7 @@ export class Raft {
     this.tracker.adopt(config, this.log.lastIndex);
     this.config.log.info(`${this.name} switched to configuration ${describe(this.tracker.confState())}`);
     if (this.state !== StateType.Leader) {
-      // Forget a leader that was removed, since it accepts no proposals. They then wait for the
-      // next leader.
+      // Forget a leader that was removed, since it accepts no proposals. Proposals then wait for the next leader.
       if (knewLead && this.tracker.get(this.lead) === undefined) this.lead = noMemberId;
       return;
     }

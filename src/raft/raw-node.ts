@@ -1,9 +1,8 @@
 /**
- * The raft machine as the rest of the server uses it. Creates the Readys from the state of `Raft`.
+ * The raft state machine's interface to the rest of the server. Builds each Ready from the state of `Raft`.
  *
- * Each output is returned in exactly one Ready. Its durable part counts only after `appendDone`.
- * Until then, the leader does not count its own entries (D-2), they are not applied (D-3), and this
- * member's vote does not count.
+ * Each output is returned in exactly one Ready, and counts as persisted only after `appendDone`. Until then, the leader
+ * does not count its own entries (D-2), the entries are not applied (D-3), and this member's vote does not count.
  */
 import { invariant } from '../base/invariant.ts';
 import { encodeConfChange, encodeConfChangeV2 } from './confchange/codec.ts';

@@ -1,17 +1,17 @@
 /**
- * Linearizable reads without the log (raft thesis §6.4). Each request gets the commit index at its
- * arrival and the next number. Heartbeats carry that number as their context, and followers return
- * it. If a quorum has answered number n, this leader still led after request n had arrived, so all
- * requests up to n may be answered.
+ * Linearizable reads that bypass the log (ReadIndex, raft thesis §6.4). Each request is assigned the commit index at
+ * its arrival and a sequence number. Heartbeats carry that number as their context, and followers echo it. If a quorum
+ * has acknowledged number n, this member was still the leader after request n arrived, so all requests up to n may be
+ * answered.
  *
- * Followers return the eight bytes without interpreting them. Numbers start again with each
- * leadership; answers from an earlier one have a lower term and are dropped before.
+ * Followers echo the eight bytes without interpreting them. Numbering restarts whenever a member becomes leader;
+ * responses from an earlier leadership have a lower term and are dropped before they get here.
  */
 import type { MemberId } from './types.ts';
 
 /**
- * Maximum number of requests that wait for a round, or for the first commit of the term. Further
- * ones are dropped, and their senders repeat them.
+ * Maximum number of requests that wait for a heartbeat round, or for the first commit of the term. Further requests are
+ * dropped, and their senders retry.
  */
 export const pendingReadIndexMax = 4096;
 
@@ -47,7 +47,7 @@ export class ReadIndexQueue {
   }
 
   /**
-   * The context for the next heartbeats: the newest pending request; undefined if there is none.
+   * The context for the next heartbeats: the sequence number of the newest pending request; undefined if there is none.
    */
   context(): Uint8Array | undefined {
     if (this.#pending.length === 0) return undefined;
@@ -68,7 +68,7 @@ export class ReadIndexQueue {
     return true;
   }
 
-  /** The newest request number that `id` has answered; `self` has answered all. */
+  /** The highest sequence number that `id` has acknowledged. `self` counts as having acknowledged all. */
   ackedSequence(id: MemberId, self: MemberId): number {
     return id === self ? this.#sequence : (this.#acks.get(id) ?? 0);
   }

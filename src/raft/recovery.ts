@@ -1,4 +1,4 @@
-/** Computes the state in which a member starts from the content of its disk. */
+/** Computes a member's initial raft state from its persisted state. */
 import { isConfChangeEntry } from './confchange/codec.ts';
 import { configFromConfState } from './confchange/restore.ts';
 import type { MembershipConfig } from './confchange/config.ts';
@@ -61,13 +61,12 @@ export function recoverRaftState(config: RaftConfig): RecoveredRaftState {
 }
 
 /**
- * Finds a configuration change that must be committed, whatever the HardState says. A leader
- * accepts a change only after it has applied the previous one, so if the log contains two, the
- * first one is committed. This matters after a crash in the middle of a write: the log may have the
- * second change without the commit index that came with it. A candidate that counted votes by a
- * configuration two changes old could win beside the real quorum.
+ * Finds a configuration change that must be committed, whatever the HardState says. A leader accepts a change only
+ * after it has applied the previous one, so if the log contains two, the first one is committed. This matters after a
+ * crash in the middle of a write: the log may have the second change without the commit index that came with it. A
+ * candidate that counted votes using a configuration two changes old could win without overlapping the real quorum.
  *
- * @returns the index of the last change but one, or 0
+ * @returns the index of the second-to-last change, or 0
  */
 function commitImpliedByConfChange(entries: readonly Entry[]): number {
   let changes = 0;

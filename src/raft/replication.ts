@@ -8,9 +8,9 @@ import { MessageType, type Entry, type Message } from './types.ts';
 // --- leader --------------------------------------------------------------------------------------
 
 /**
- * Maximum number of bytes of entries in a message to a member in the probe state. A member that was
- * away refuses the first one, unless its log happens to end there; a megabyte would then be encoded,
- * sent and decoded for nothing.
+ * Maximum number of bytes of entries in a message to a member in the probe state. A member that was down rejects the
+ * first probe, unless its log happens to end at that index; a megabyte would then be encoded, sent and decoded for
+ * nothing.
  */
 const probeBytesMax = 64 * 1024;
 
@@ -62,11 +62,10 @@ export function sendAppendTo(r: Raft, to: Progress, evenEmpty: boolean): boolean
 }
 
 /**
- * With two voters: whether the other voter could end up with a longer log than this leader, if this
- * leader fails now. That must not happen while an entry that this leader has not applied may remove
- * the other voter. The other one could then neither win an election nor vote for this member, whose
- * log is shorter, so there could be no leader. After an entry of this term was applied, there is no
- * such entry.
+ * With two voters: whether the other voter could end up with a longer log than this leader, if this leader fails now.
+ * That must not happen while an unapplied entry in this leader's log may remove the other voter. The other voter could
+ * then neither win an election nor vote for this member, whose log is shorter, so no leader could be elected. Once an
+ * entry of this term is applied, no such entry exists.
  */
 function otherVoterMayGetAhead(r: Raft): boolean {
   return r.tracker.hasTwoVoters && r.log.termAt(r.log.applied) !== r.term;
@@ -77,7 +76,7 @@ function sendSnapshotTo(r: Raft, to: Progress): boolean {
   if (!to.recentActive) return false;
   const snapshot = r.snapshotSource?.();
   const meta = snapshot?.metadata;
-  // There is no snapshot, or our log does not continue from it: try again later.
+  // There is no snapshot, or our log does not continue from its index: retry later.
   if (snapshot === undefined || meta === undefined || meta.index + 1 < r.log.firstIndex || meta.index > r.log.committed)
     return false;
   to.becomeSnapshot(meta.index);
@@ -121,11 +120,10 @@ export function maybeAdvanceCommit(r: Raft): boolean {
 export function handleAppendEntries(r: Raft, m: Message): void {
   const answer = newRaftMessage(MessageType.MsgAppResp, m.from);
   if (m.index < r.log.committed) {
-    // This is an old message, since our committed entries agree with every leader's.
+    // The message is stale: our committed entries already match those of every leader.
     answer.index = r.log.committed;
   } else if (r.log.matches(m.index, m.logTerm)) {
-    // The entries start at the earliest directly after the commit index, so no committed entry is
-    // replaced.
+    // All these entries come after the commit index, so no committed entry is replaced.
     r.log.merge(m.entries);
     answer.index = m.index + m.entries.length;
     const commit = Math.min(m.commit, answer.index);

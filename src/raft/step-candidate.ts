@@ -18,7 +18,7 @@ export function stepCandidate(r: Raft, m: Message): StepResult {
       countVote(r, m.from, !m.reject);
       return 'ok';
     case MessageType.MsgPreVoteResp:
-      // A granted pre-vote counts only for the term of this pre-vote.
+      // A granted pre-vote counts only if it is for the term that this member is currently campaigning for.
       if (r.state !== StateType.PreCandidate || (!m.reject && m.term !== r.term + 1)) return 'dropped';
       countVote(r, m.from, !m.reject);
       return 'ok';

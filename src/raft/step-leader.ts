@@ -88,8 +88,8 @@ function isKnownType(type: number): boolean {
 }
 
 /**
- * Proposes to leave a joint configuration that ends automatically, after the change that entered it
- * was applied. If that fails, the next apply repeats it.
+ * Proposes to leave an auto-leave joint configuration, once the change that entered it is applied. If the proposal is
+ * dropped, it is retried after the next apply.
  */
 export function leaveJointIfDue(r: Raft): void {
   if (!r.isLeader() || !r.tracker.config.autoLeave || r.log.applied < r.pendingConfIndex) return;
@@ -97,7 +97,7 @@ export function leaveJointIfDue(r: Raft): void {
   proposeEntries(r, [{ Type: EntryType.EntryConfChangeV2, Term: 0, Index: 0, Data: emptyBytes }]);
 }
 
-// --- answers to MsgApp ---------------------------------------------------------------------------
+// --- responses to MsgApp -------------------------------------------------------------------------
 
 function handleAppendReject(r: Raft, member: Progress, m: Message): StepResult {
   // The follower's hint skips its entries of too high a term, and ours skips entries above the
@@ -112,7 +112,7 @@ function handleAppendReject(r: Raft, member: Progress, m: Message): StepResult {
 function handleAppendAck(r: Raft, member: Progress, m: Message): StepResult {
   // A follower cannot have entries that we never sent.
   if (m.index > r.log.lastIndex) return 'dropped';
-  // An answer to a probe ends the probing even if it brings nothing new.
+  // A response to a probe ends the probe state even if it acknowledges no new entries.
   const answersProbe = member.state === 'probe' && member.match === m.index;
   if (!member.acknowledged(m.index) && !answersProbe) return 'ok';
   if (member.state === 'probe') member.becomeReplicate();
@@ -122,7 +122,7 @@ function handleAppendAck(r: Raft, member: Progress, m: Message): StepResult {
   else if (member.match + 1 >= r.log.firstIndex) member.becomeReplicate();
   if (maybeAdvanceCommit(r)) r.onCommitAdvanced();
   else if (member.canRaiseCommit(r.announceableCommit)) sendAppendTo(r, member, true);
-  // The acknowledgement has made room, so send more.
+  // The acknowledgement has freed slots in the inflight window, so send more.
   while (sendAppendTo(r, member, false));
   if (member.id === r.leadTransferee && member.match === r.log.lastIndex) {
     r.config.log.info(`${r.name} sent MsgTimeoutNow to ${member.id.toString(16)} after received MsgAppResp`);
@@ -184,10 +184,10 @@ function respondToReadIndex(r: Raft, read: ReadIndexResult): void {
 // --- leadership ----------------------------------------------------------------------------------
 
 /**
- * Steps down if no quorum has responded since the last check, and asks one of the voters to
- * campaign. The others may still receive this leader's messages. Without the request, they would
- * elect a new leader only one or two election timeouts after this one has stopped. (etcd's leader
- * steps down silently.) A late or lost message does no harm, since it is valid only in this term.
+ * Steps down if no quorum has responded since the last check, and asks one of the voters to campaign. The followers may
+ * still be receiving this leader's messages. Without the request, they would elect a new leader only one or two
+ * election timeouts after this one stepped down. (etcd's leader steps down silently.) A late or lost request does no
+ * harm, since it is valid only in this term.
  */
 export function stepDownIfQuorumInactive(r: Raft): void {
   const active = r.tracker.isQuorumActive();

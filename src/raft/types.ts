@@ -114,7 +114,7 @@ export const ConfChangeTransition = {
 export type ConfChangeTransition = number;
 
 export interface ConfChange {
-  /** The id with which the proposer finds the request that it must answer. */
+  /** The request id, with which the proposer finds the waiting request. */
   id: bigint;
   type: ConfChangeType;
   nodeId: MemberId;

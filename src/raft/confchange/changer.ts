@@ -1,7 +1,4 @@
-/**
- * Applies a configuration change to a configuration. The result is the new configuration, or the
- * reason for refusing the change.
- */
+/** The result of applying a configuration change: the new configuration, or the reason why the change was rejected. */
 import {
   ConfChangeTransition,
   ConfChangeType,
@@ -16,7 +13,7 @@ export type ConfChangeResult =
   | { readonly config: MembershipConfig; readonly refused: undefined }
   | { readonly config: undefined; readonly refused: string };
 
-/** Whether a change is empty, which requests to leave the joint configuration. */
+/** Whether a change is empty. An empty change is a request to leave the joint configuration. */
 export function isLeaveJointChange(change: ConfChangeV2): boolean {
   return change.changes.length === 0 && change.transition === ConfChangeTransition.ConfChangeTransitionAuto;
 }
@@ -108,7 +105,7 @@ function toDraft(config: MembershipConfig): ConfigDraft {
 function applyAll(draft: ConfigDraft, changes: readonly ConfChangeSingle[]): string | undefined {
   for (const change of changes) {
     const id = change.nodeId;
-    // A refused change is passed on without a member.
+    // A change that the application rejected arrives with member id 0, and is skipped.
     if (id === noMemberId) continue;
     switch (change.type) {
       case ConfChangeType.ConfChangeAddNode:

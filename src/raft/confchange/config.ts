@@ -1,6 +1,6 @@
 /**
- * The members and their roles. In a joint configuration, there are two halves of voters. Objects
- * never change: a configuration change creates a new one.
+ * The members and their roles. A joint configuration has two sets of voters, the incoming and the outgoing half.
+ * Immutable: a configuration change creates a new object.
  */
 import type { ConfState, MemberId } from '../types.ts';
 
@@ -44,7 +44,7 @@ export function configToConfState(config: MembershipConfig): ConfState {
   };
 }
 
-/** What is wrong with a configuration; undefined if it is valid. */
+/** Describes why a configuration is invalid; undefined if it is valid. */
 export function validateMembershipConfig(config: MembershipConfig): string | undefined {
   for (const id of config.learners) {
     if (config.voters.has(id) || config.votersOutgoing.has(id))

@@ -1,17 +1,16 @@
 import { majoritySize } from '../../base/majority.ts';
 
 /**
- * Computes majorities over a list with one value per voter, in any order. A voter that has not
- * answered has 0 (index) or undefined (vote).
+ * Computes majorities over a list with one value per voter, in any order. A voter that has not responded has 0 (index)
+ * or undefined (vote).
  *
- * An empty list has reached every index and won every vote, so that the missing half of a
- * configuration that is not joint never decides.
+ * An empty list counts as having reached every index and won every vote, so that the empty outgoing half of a non-joint
+ * configuration never affects the result.
  */
 export type VoteResult = 'pending' | 'won' | 'lost';
 
 /**
- * Number of voters for which sorting needs no allocation. Larger groups also work, but a little
- * more slowly.
+ * Maximum number of voters that can be sorted without an allocation. Larger groups also work, but a little more slowly.
  */
 const scratchVotersMax = 16;
 const scratch = new Float64Array(scratchVotersMax);
@@ -36,7 +35,9 @@ export function majorityCommittedIndex(acked: readonly number[]): number {
   return sorted[n - majoritySize(n)] ?? 0;
 }
 
-/** Whether the votes so far decide the election: true is yes, false is no, undefined is not yet. */
+/**
+ * The outcome of an election, given the votes so far: true is granted, false is rejected, undefined is no response yet.
+ */
 export function majorityVoteResult(votes: readonly (boolean | undefined)[]): VoteResult {
   const n = votes.length;
   if (n === 0) return 'won';

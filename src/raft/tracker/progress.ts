@@ -1,13 +1,13 @@
 /**
- * The leader's knowledge of one member, including itself (raft thesis §10.2.1; the three states are
- * etcd's).
+ * The leader's view of one member's replication progress; the leader also tracks itself (raft thesis §10.2.1; the three
+ * states are etcd's).
  *
  *   probe      the end of the follower's log is unknown: one MsgApp at a time, the next one after a
  *              response to it or to a heartbeat
  *   replicate  `match` is known, and `next` is ahead of it: as many MsgApps as `inflights` allows
- *   snapshot   a MsgSnap is on its way: nothing else until the follower can continue from our log
+ *   snapshot   a MsgSnap is in flight: nothing else is sent until the follower can continue from our log
  *
- * Always match < next.
+ * Invariant: match < next.
  */
 import type { MemberId } from '../types.ts';
 import { Inflights } from './inflights.ts';
@@ -24,7 +24,7 @@ export class Progress {
   /** Highest commit index that the follower knows or will learn without another message. */
   sentCommit = 0;
   state: ProgressState = 'probe';
-  /** Index of the snapshot that is on its way; 0 in other states. */
+  /** Index of the snapshot in flight; 0 in other states. */
   pendingSnapshot = 0;
   /** In the snapshot state: where the member's log probably ends. */
   endsAt = 0;
@@ -101,8 +101,8 @@ export class Progress {
 
   /** Whether a MsgApp sent now would tell the follower a higher commit index. */
   canRaiseCommit(commit: number): boolean {
-    // The follower limits the commit index to the entries that it has. So repeating one beyond
-    // next−1 has no effect.
+    // The follower caps the commit index at its last entry, so once `sentCommit` has reached next−1, sending a higher
+    // commit index has no effect.
     return commit > this.sentCommit && this.sentCommit < this.next - 1;
   }
 

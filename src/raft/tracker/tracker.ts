@@ -58,7 +58,7 @@ export class ProgressTracker {
     return this.#incoming.length === 2 && this.#outgoing.length === 0;
   }
 
-  /** Whether there is only one member, including learners. */
+  /** Whether there is only one member, counting learners too. */
   get isLone(): boolean {
     return this.#byId.size <= 1;
   }
@@ -125,7 +125,7 @@ export class ProgressTracker {
     return jointVoteResult(this.#incoming.map(voteOf), this.#outgoing.map(voteOf));
   }
 
-  /** Whether a quorum has responded since the marks were cleared. */
+  /** Whether a quorum has responded since the `recentActive` flags were last cleared. */
   isQuorumActive(): boolean {
     return jointVoteResult(this.#incoming.map(activeOf), this.#outgoing.map(activeOf)) === 'won';
   }

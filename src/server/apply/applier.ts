@@ -1,15 +1,14 @@
 /**
- * Applies committed requests: changes the state, and creates the answer.
+ * Applies committed requests: changes the state, and builds the response.
  *
- * A request passes these checks, as in etcd: a CORRUPT alarm refuses all access to the data, a
- * NOSPACE alarm refuses requests that need space, and auth refuses what the user may not do at this
- * entry. A request that exceeds the quota still takes effect, but its answer is an error. All
- * members refuse the same requests; only the quota may differ, and it changes only the answer. The
- * caller sets the consistent index afterwards, also for failed entries (D-4, G-A-3).
+ * Requests are checked as in etcd: a CORRUPT alarm rejects all access to the data, a NOSPACE alarm rejects requests
+ * that need space, and auth rejects operations that the user is not permitted to perform at this entry. A request that
+ * exceeds the quota still takes effect, but its response is an error. All members reject the same requests; only the
+ * quota may differ, and it affects only the response. The caller sets the consistent index afterwards, also for failed
+ * entries (D-4, G-A-3).
  *
- * Most requests run to their end at once. One that touches many keys may pause, and continue in a
- * later turn (`txn/steps.ts`). Until it ends, nothing else is applied, and readers see the state
- * before it.
+ * Most requests run to completion synchronously. A request that touches many keys may pause, and resume in a later
+ * event-loop turn (`txn/steps.ts`). Until it finishes, nothing else is applied, and readers see the state before it.
  */
 import { singleKeyRange } from '../../store/key-ranges.ts';
 import { readErrorStatusOrThrow } from '../txn/revision-status.ts';
@@ -68,8 +67,7 @@ export interface ApplierDeps {
   readonly cluster: ClusterMembership;
   readonly quota: BackendQuota;
   /**
-   * Whether the CORRUPT alarm only concerns damaged rows of this member, which still serves all
-   * others.
+   * Whether the CORRUPT alarm only concerns individual corrupt rows of this member, which still serves all other rows.
    */
   readonly servesDamaged?: (() => boolean) | undefined;
 }
@@ -108,10 +106,9 @@ export class Applier implements TxnCheckContext {
   /**
    * Like `apply`, but may pause.
    *
-   * @returns undefined if `pace` ended the turn first: then call `goOn` before anything else is
-   * applied
-   * @throws RowRepairPendingError if the request needs a row that is being fetched from another member.
-   * It has had no effect: begin it again before anything else is applied
+   * @returns undefined if the time slice (`pace`) ran out first: then call `goOn` before anything else is applied
+   * @throws RowRepairPendingError if the request needs a row that is being fetched from another member. The request has
+   * had no effect: call `begin` with it again before anything else is applied
    */
   begin(request: InternalRaftRequest, pace: TimeSliceBudget): ApplyResult | undefined {
     const refused = this.#alarmRefusal(request);
@@ -125,14 +122,16 @@ export class Applier implements TxnCheckContext {
     return this.#work === undefined ? this.#applyShort(request) : this.goOn();
   }
 
-  /** True while watchers are too far behind: then apply nothing. */
+  /** True while watchers are too far behind. Nothing may be applied meanwhile (backpressure). */
   get mustWait(): boolean {
     return this.#kv.watchers.mustWait;
   }
 
   /**
-   * Continues the paused request. @returns undefined when it has paused again. @throws
-   * RowRepairPendingError as `begin` does
+   * Resumes the paused request.
+   *
+   * @returns undefined if it has paused again
+   * @throws RowRepairPendingError as `begin` does
    */
   goOn(): ApplyResult | undefined {
     const step = mustExist(this.#work, 'there is a request that paused').next();
@@ -183,8 +182,8 @@ export class Applier implements TxnCheckContext {
   }
 
   /**
-   * Runs a transaction that only reads, on this member's state, without raft or alarms. The caller
-   * has checked the permissions.
+   * Runs a read-only transaction on this member's state, without raft or alarm checks. The caller has checked the
+   * permissions.
    */
   readTxn(request: TxnRequest): ApplyResult {
     try {
@@ -193,8 +192,8 @@ export class Applier implements TxnCheckContext {
         ? successResult(this.#kv.currentRev, [outcome.body])
         : errorResult(outcome.error);
     } catch (error) {
-      // The revisions were checked before. If one was compacted nevertheless, the request fails,
-      // not the member.
+      // The revisions were checked before. If one was compacted anyway, fail the request instead of crashing the
+      // member.
       return errorResult(readErrorStatusOrThrow(error));
     }
   }
@@ -382,10 +381,7 @@ function successResult(rev: number, body: readonly Uint8Array[]): ApplyResult {
   return { error: undefined, rev, body, whenCompacted: undefined };
 }
 
-/**
- * Adds a revision to an answer. Does not read the body, since a token is signed only when the
- * answer is sent.
- */
+/** Adds a revision to a result. Does not read the body, since a token is signed lazily when the response is sent. */
 function withRevision(rev: number, result: ApplyResult): ApplyResult {
   return {
     error: undefined,
@@ -397,7 +393,7 @@ function withRevision(rev: number, result: ApplyResult): ApplyResult {
   };
 }
 
-/** Ends a request that met an error before its first write. @throws RowRepairPendingError */
+/** Aborts a request that failed before its first write. @throws RowRepairPendingError */
 function abortBeforeWrite(write: WriteTxn, error: unknown): ApplyResult {
   write.end();
   if (error instanceof RowRepairPendingError) throw error;
@@ -408,16 +404,13 @@ function errorResult(error: Status): ApplyResult {
   return { error, rev: 0, body: noBody, whenCompacted: undefined };
 }
 
-/**
- * The user who proposed an entry; undefined for an entry without a header, which members propose on
- * their own.
- */
+/** The user who proposed an entry; undefined for an entry without a header, which is a member's internal request. */
 export function proposerAuthInfo(request: InternalRaftRequest): AuthInfo | undefined {
   const header = request.header;
   return header === undefined ? undefined : { username: header.username, revision: header.authRevision };
 }
 
-/** `prev_kv` 2 of a PutResponse. */
+/** Encodes field 2 (`prev_kv`) of a PutResponse. */
 function prevKvBody(row: Uint8Array): readonly Uint8Array[] {
   const w = new ProtoWriter(8);
   w.varint32(18);

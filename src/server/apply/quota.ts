@@ -1,8 +1,7 @@
 /**
- * The quota: computes how many bytes of the store a request costs, and whether there is space for
- * them. Services check it before they propose a request; if there is no space, they refuse the
- * request and raise NOSPACE. Apply checks it again, but then the request takes effect, and only its
- * answer is the error. Source: server-limits.md "quota check".
+ * The storage quota: computes how many bytes a request costs, and whether there is space for them. Services check the
+ * quota before they propose a request; if there is no space, they reject the request and raise NOSPACE. It is checked
+ * again at apply time, but then the request takes effect, and only its response is an error.
  */
 import type { PutRequest, RequestOp, TxnRequest } from '../../api/gen/etcdserverpb.ts';
 

@@ -1,14 +1,13 @@
 /**
- * Requests of etcd's former API (v2) in a raft log. etcd 3.5 used them for the names of members and
- * for the cluster version. A cluster that once ran it has them in its log until the next raft
- * snapshot. Members of 3.6 and later have written both again with current requests, so these
- * entries are skipped, as in etcd 3.7.4. Any other request of that API wrote keys of the former
- * store, which no current etcd has.
+ * Requests of etcd's v2 API in a raft log. etcd 3.5 used them for member names and for the cluster version. A cluster
+ * that once ran 3.5 has them in its log until the next raft snapshot. Members of 3.6 and later have written both again
+ * with v3 requests, so these entries are skipped, as in etcd 3.7.4. Any other v2 request wrote keys of the v2 store,
+ * which no current etcd has.
  */
 import { ProtoReader } from '../../api/proto-io.ts';
 import { utf8Text } from '../../base/bytes.ts';
 
-/** The entry changed the former store, so this member cannot apply it and must stop. */
+/** The entry changes the v2 store, so this member cannot apply it and must stop. */
 export class V2RequestError extends Error {
   readonly code = 'former-request';
 
@@ -21,8 +20,8 @@ export class V2RequestError extends Error {
 }
 
 /**
- * Whether an entry contains a request of the former API. etcd 3.5 stored it in field 2; in entries
- * of etcd 2, field 2 is the method. No other entry has this field.
+ * Whether an entry contains a v2 request. etcd 3.5 stored the request in field 2; in entries of etcd 2, field 2 is the
+ * method. No other entry has this field.
  */
 export function isV2Request(data: Uint8Array): boolean {
   for (let at = 0; at < data.length;) {
@@ -35,19 +34,17 @@ export function isV2Request(data: Uint8Array): boolean {
   return false;
 }
 
-/**
- * Paths of member attributes and of the cluster version. etcd 3.5 wrote nothing else on its own.
- */
+/** Paths of member attributes and of the cluster version: the only v2 keys that etcd 3.5 wrote internally. */
 const internalV2Path = /^\/0\/(?:members\/[0-9a-fA-F]{1,16}\/attributes|version)$/;
 
-/** Skips a request that etcd 3.5 wrote on its own. @throws V2RequestError for any other */
+/** Skips an internal v2 request of etcd 3.5. @throws V2RequestError for any other v2 request */
 export function skipInternalV2Request(data: Uint8Array): void {
   const texts = ['', ''];
   const r = new ProtoReader(data);
   try {
     while (r.pos < data.length) {
       const tag = r.varint32();
-      // 2 method, 3 path
+      // Field 2 is the method, field 3 the path.
       if (tag === 0x12 || tag === 0x1a) texts[(tag >> 3) - 2] = utf8Text(r.bytes());
       else r.skip(tag);
     }

@@ -1,6 +1,6 @@
 /**
- * Users, roles and permissions, in the buckets `auth`, `authUsers` and `authRoles`; checked again
- * at apply time.
+ * Users, roles and permissions, stored in the buckets `auth`, `authUsers` and `authRoles`. Permissions are checked
+ * again at apply time.
  */
 import type { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
 import type { Status } from '../../api/status.ts';
@@ -21,13 +21,13 @@ export interface AuthStore {
    */
   authInfo(metadata: CallMetadata, peer: CallPeerInfo): { error: Status | undefined; info: AuthInfo | undefined };
   /**
-   * The raft index that a member must have applied to know the call's token; 0 = none. A lagging
-   * member waits for it, rather than refuse a valid token.
+   * The raft index that a member must have applied to recognize the call's token; 0 = none. A lagging member waits for
+   * that index instead of rejecting a valid token.
    */
   tokenIndex(metadata: CallMetadata): number;
   /**
-   * Whether the user may make this request; asked before serving and again at apply. Also checks
-   * the auth revision. Undefined = allowed.
+   * Checks whether the user may make this request, including the auth revision. Called before serving and again at
+   * apply time. Returns undefined if the request is allowed.
    */
   check(info: AuthInfo | undefined, request: RaftRequest): Status | undefined;
   checkRange(info: AuthInfo | undefined, key: Uint8Array, rangeEnd: Uint8Array, write: boolean): Status | undefined;
@@ -41,14 +41,13 @@ export interface AuthStore {
   /** Applies an auth request. The caller sets the revision in the result's header. */
   apply(request: InternalRaftRequest): ApplyResult;
   /**
-   * Does the parts that may differ between members, and so cannot happen at apply: hashes
-   * passwords, checks the password of an `authenticate` request, and chooses its token. `done` gets
-   * the request to propose, without the password.
+   * Performs the non-deterministic steps, which cannot run at apply time: hashes passwords, checks the password of an
+   * `authenticate` request, and generates its token. `done` receives the request to propose, without the password.
    *
-   * For `authenticate`, the password was right at auth revision `revision` when `done` was called.
-   * If another revision is current when the request is applied, start again: the user may have
-   * changed, and the token belongs to an old revision.
-   * @param from  the caller's address, for the log of failures
+   * For `authenticate`, the password was valid at auth revision `revision` when `done` was called. If the auth revision
+   * has changed by the time the request is applied, retry: the user may have changed, and the token belongs to an old
+   * revision.
+   * @param from  the caller's address, for logging failed logins
    */
   prepare(
     request: RaftRequest,

@@ -48,7 +48,7 @@ const rootPermission: Permission = { permType: 2, key: emptyBytes, rangeEnd: new
 
 const enabledKey = utf8Bytes('authEnabled');
 const revisionKey = utf8Bytes('authRevision');
-/** The lowest and highest allowed bcrypt cost, and the one used instead of values outside. */
+/** The minimum and maximum bcrypt cost, and the default that replaces an out-of-range value. */
 export const bcryptCostMin = 4;
 export const bcryptCostMax = 31;
 export const bcryptCostDefault = 10;
@@ -64,7 +64,7 @@ export interface BucketAuthStoreOptions {
   readonly backend: Pick<Backend, 'get' | 'put' | 'delete' | 'entries' | 'leaseKeys' | 'consistentIndex'>;
   readonly tokens: TokenProvider;
   readonly hasher: PasswordHasher;
-  /** Outside the allowed range, 10 is used. */
+  /** An out-of-range value is replaced by 10. */
   readonly bcryptCost: number;
   /**
    * Whether the common name of a verified client certificate counts as a user
@@ -88,8 +88,8 @@ export class BucketAuthStore implements AuthStore {
   #enabled = false;
   #revision = 0;
   /**
-   * For unknown users, the password is compared with this hash, so that the answer takes as long as
-   * for a wrong password (S-092).
+   * For unknown users, the password is compared with this hash, so that the response takes as long as for a wrong
+   * password (S-092).
    */
   #decoyHash: string | undefined;
 
@@ -263,7 +263,7 @@ export class BucketAuthStore implements AuthStore {
     this.#hasher.close();
   }
 
-  // Changes.
+  // Requests that change the auth state.
 
   #change(r: InternalRaftRequest): Status | undefined {
     if (r.authEnable !== undefined) return this.#enable();
@@ -336,7 +336,8 @@ export class BucketAuthStore implements AuthStore {
   #userChangePassword(r: AuthUserChangePasswordRequest): Status | undefined {
     const user = this.#users.get(r.name);
     if (user === undefined) return errors.userNotFound;
-    // A user without password stays one. With an empty new password, nobody can log in as the user.
+    // A user created with `noPassword` never gets a password. With an empty new password, nobody can log in as the
+    // user.
     this.#putUser({ ...user, password: user.options?.noPassword === true ? emptyBytes : storedHash(r.hashedPassword) });
     this.#tokens.invalidateUser(r.name);
     this.#changed();
@@ -347,7 +348,7 @@ export class BucketAuthStore implements AuthStore {
   #userGrantRole(r: AuthUserGrantRoleRequest): Status | undefined {
     const user = this.#users.get(r.user);
     if (user === undefined) return errors.userNotFound;
-    // The role root exists without an entry.
+    // The root role can be granted even if it was never created.
     if (r.role !== rootRoleName && !this.#roles.has(r.role)) return errors.roleNotFound;
     if (user.roles.includes(r.role)) {
       this.#log.warn('ignored grant role request to a user', {
@@ -425,8 +426,8 @@ export class BucketAuthStore implements AuthStore {
     if (existing !== undefined && isSameRange(existing, perm)) granted[at] = grant;
     else {
       granted.push(grant);
-      // Ranges with the same key keep the order in which etcd's sort leaves them: roles are equal
-      // on all members.
+      // Ranges with the same key must end up in the same order as with etcd's sort, so that roles are identical on all
+      // members.
       pdqsort(granted, (a, b) => compareBytes(a.key, b.key) < 0);
     }
     this.#putRole({ ...role, keyPermission: granted });
@@ -505,7 +506,7 @@ export class BucketAuthStore implements AuthStore {
         else done(undefined);
       });
     };
-    // A user whose password was set to nothing cannot log in.
+    // A user with an empty password cannot log in.
     if (user !== undefined && user.password.length !== 0) compare(utf8Text(user.password));
     else this.#compareWithDecoyHash(compare, done);
   }
@@ -596,7 +597,7 @@ function errorResult(error: Status): ApplyResult {
   return { error, rev: 0, body: noBody, whenCompacted: undefined };
 }
 
-/** Creates the token's text only on the member that answers: signing takes up to a millisecond. */
+/** Creates the token lazily, so only on the member that responds: signing takes up to a millisecond. */
 class TokenResult implements ApplyResult {
   readonly error = undefined;
   readonly rev = 0;

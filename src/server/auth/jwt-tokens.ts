@@ -1,10 +1,9 @@
 /**
- * JWTs with the claims `username`, `revision` and `exp`, signed with the configured method. Members
- * store no tokens and cannot revoke them; a token with an old auth revision is refused when it is
- * used.
+ * JWTs with the claims `username`, `revision` and `exp`, signed with the configured method. Members store no tokens and
+ * cannot revoke them; a token with an old auth revision is rejected when it is used.
  *
- * Signing and checking are synchronous (30 µs to 1 ms), since a request's user must be known in the
- * same turn.
+ * Signing and verification are synchronous (30 µs to 1 ms), since a request's user must be known in the same event-loop
+ * turn.
  */
 import {
   constants,

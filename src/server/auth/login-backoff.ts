@@ -1,23 +1,21 @@
 /**
- * The queue before the password hasher. A right password succeeds however many others guess
- * meanwhile: nobody is refused because of others' failures, and attempts stay queued for as long as
+ * The queue of login attempts in front of the password hasher. A correct password succeeds no matter how many other
+ * clients are guessing: no caller is rejected because of others' failures, and attempts stay queued for as long as
  * their callers wait. Guessing is still slowed down:
  *
- * - A password that was right recently goes first and is never delayed, so that programs can log in
- *   again during any number of guesses, also behind a proxy that does not name its clients.
- * - Half of the other turns go to the connection, user and address with the fewest failures, and
- *   among equals to the password with the most callers: programs share the right one, while guesses
- *   differ. The other half go to the longest wait, so that nobody waits forever.
- * - After some failures in a row, further attempts for that user from that address are made with a
- *   pause between them. A single attempt is never delayed by more than a second, since it may be
- *   the right one.
+ * - A password that was recently correct goes first and is never delayed, so that programs can log in again during
+ *   any number of guesses, even behind a proxy that does not forward client addresses.
+ * - Half of the remaining slots go to the connection, user and address with the fewest failures, and on a tie to the
+ *   password with the most callers: programs share the correct password, while guesses differ. The other half go to
+ *   the attempt that has waited longest, so that none starves.
+ * - After several consecutive failures, further attempts for that user from that address are spaced out by a
+ *   backoff. A single attempt is never delayed by more than a second, since it may be correct.
  *
- * When a proxy names its clients, each counts as a connection. When the queue is full, an attempt
- * is dropped from the address with the most attempts, and there from the connection with the most;
- * invented client names do not help.
+ * When a proxy forwards client addresses, each client counts as a connection. When the queue is full, an attempt is
+ * evicted from the address with the most attempts, and within it from the connection with the most, so spoofing client
+ * addresses does not help.
  *
- * Attempts with the same password for the same user are compared once. Each member has its own
- * queue.
+ * Attempts with the same password for the same user share one comparison. Each member has its own queue.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Random } from '../../base/random.ts';
@@ -31,11 +29,11 @@ import {
   LoginFailureTracker,
 } from './login-failures.ts';
 
-/** The longest time for which pauses delay an attempt, ms. */
+/** Maximum time by which backoff delays an attempt, ms. */
 export const loginDelayMsMax = 1000;
-/** Number of passwords at the hasher at a time: enough to keep its one thread busy. */
+/** Maximum number of concurrent password comparisons: enough to keep the hasher's one thread busy. */
 const concurrentComparesMax = 4;
-/** Attempts in the queue; further ones are refused. Enough for a whole fleet that restarts. */
+/** Maximum number of queued attempts; further ones are rejected. Enough for a whole fleet of clients that restarts. */
 export const queuedLoginsMax = 4096;
 
 interface LoginCredentials extends LoginCaller {
@@ -56,7 +54,7 @@ export interface LoginAttempt extends LoginCredentials {
 /** A connection with queued attempts for one user. */
 interface LoginSource {
   readonly name: string;
-  /** Its address without the port. */
+  /** The connection's address without the port. */
   readonly host: string;
   readonly keys: LoginFailureKeys;
   waiting: number;
@@ -73,9 +71,9 @@ interface QueuedAttempt extends LoginAttempt {
 /** Attempts with the same password for the same user. */
 interface PasswordGroup {
   readonly group: string;
-  /** Whether the password was right recently. */
+  /** Whether the password was recently correct. */
   known: boolean;
-  /** Sorted: the longest wait first. */
+  /** Oldest attempt first. */
   callers: QueuedAttempt[];
 }
 
@@ -83,18 +81,18 @@ export class LoginBackoff {
   readonly #clock: Pick<Clock, 'mono' | 'after'>;
   readonly #failures = new LoginFailureTracker();
   readonly #known: RecentPasswordHints;
-  /** The queue, the longest wait first. */
+  /** The queue, oldest attempt first. */
   readonly #guesses = new Map<string, PasswordGroup>();
   readonly #senders = new Map<string, LoginSource>();
   #waiting = 0;
-  /** Whether the next turn belongs to the longest wait. */
+  /** Whether the next slot goes to the attempt that has waited longest. */
   #longestNext = false;
-  /** Number of attempts of each group that are at the hasher. */
+  /** For each group, the number of attempts that the hasher is comparing. */
   readonly #comparing = new Map<string, number>();
-  /** When the timer continues the queue, on the monotonic clock; Infinity: no timer. */
+  /** When the timer resumes the queue, on the monotonic clock; Infinity if there is no timer. */
   #wakeMs = Infinity;
   #timer: { cancel(): void } | undefined;
-  /** Refused attempts since the start. */
+  /** Number of rejected attempts since startup. */
   refused = 0;
 
   constructor(clock: Pick<Clock, 'mono' | 'after'>, random: Pick<Random, 'bytes'>) {
@@ -140,7 +138,7 @@ export class LoginBackoff {
     }
   }
 
-  /** Number of connections, users and addresses with failures. */
+  /** Number of connections, users and addresses with recorded failures. */
   get remembered(): number {
     return this.#failures.size;
   }
@@ -170,7 +168,7 @@ export class LoginBackoff {
     if (--sender.waiting === 0) this.#senders.delete(sender.name);
   }
 
-  /** Removes some of the attempts with a password from the queue. */
+  /** Removes the attempts of this password group that match `isOut` from the queue. */
   #drop(guess: PasswordGroup, isOut: (waiting: QueuedAttempt) => boolean): void {
     guess.callers = guess.callers.filter((w) => {
       const out = isOut(w);
@@ -181,9 +179,8 @@ export class LoginBackoff {
   }
 
   /**
-   * Refuses the newest attempt of the address that has the most, and there of the connection and
-   * user with the most. Returns false when these are the newcomer's own, unless its password is
-   * known.
+   * Makes space for `newcomer` by evicting the newest attempt of the busiest connection and user at the busiest
+   * address. Returns false if the newcomer's own source is about as busy, unless its password was recently correct.
    */
   #evictFor(newcomer: LoginAttempt, known: boolean): boolean {
     const hosts = new Map<string, number>();
@@ -210,7 +207,7 @@ export class LoginBackoff {
     return true;
   }
 
-  /** Sends attempts to the hasher while it has room. */
+  /** Sends attempts to the hasher while it has capacity. */
   #next(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -227,7 +224,7 @@ export class LoginBackoff {
     }
   }
 
-  /** The next password to check; if all are paused, the time when the first pause ends. */
+  /** The next password to check; if all are in backoff, the time at which the first backoff ends. */
   #choose(now: number): { readonly guess: PasswordGroup | undefined; readonly wakeMs: number } {
     for (const sender of this.#senders.values()) Object.assign(sender, this.#failures.standing(sender.keys, now));
     let [longest, likeliest]: (PasswordGroup | undefined)[] = [];

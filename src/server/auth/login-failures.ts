@@ -1,40 +1,31 @@
-/**
- * Counts wrong passwords per connection, user and address. The more failures, the later the next
- * attempt is made.
- */
+/** Counts failed logins per connection, user and address. The more failures, the longer the next attempt is delayed. */
 
 /**
- * Wrong passwords in a row without a delay, since people mistype and scripts start in numbers. An
- * address has more, for all its users.
+ * Consecutive failures allowed before backoff starts, since people mistype and scripts often start in bulk. An address
+ * gets a higher limit, since all its users share it.
  */
 const failuresBeforeBackoff = { connection: 10, user: 10, address: 100 } as const;
 /**
- * Failures are forgotten when no other has followed for this long, ms. A success clears only its
- * own connection, since others may still be guessing.
+ * Failures expire this long after the last one, ms. A successful login clears only the count of its own connection,
+ * since other clients may still be guessing.
  */
 const failureExpiryMs = 60_000;
-/** The first pause between attempts, ms, which then doubles. */
+/** The initial backoff between attempts, ms, which then doubles. */
 const firstBackoffMs = 25;
-/** The longest pause, ms. */
+/** The maximum backoff, ms. */
 export const loginBackoffMsMax = 250;
-/**
- * Number of connections, users and addresses that are stored; the oldest failure is forgotten
- * first.
- */
+/** Maximum number of tracked connections, users and addresses; the one with the oldest failure is evicted first. */
 const trackedKeysMax = 4096;
 
 export interface LoginCaller {
   /** Address with port, which identifies the connection. */
   readonly from: string;
-  /** The client named by the proxy at that address. */
+  /** The client address that a proxy at `from` forwarded, if any. */
   readonly client?: string | undefined;
   readonly user: string;
 }
 
-/**
- * The keys under which a caller's failures are counted, each with its number of failures without a
- * delay.
- */
+/** The keys under which a caller's failures are counted, each with the number of failures allowed before backoff. */
 export type LoginFailureKeys = readonly (readonly [key: string, free: number])[];
 
 interface FailureRecord {
@@ -62,7 +53,7 @@ export class LoginFailureTracker {
     }
   }
 
-  /** Called after a right password. */
+  /** Called after a successful login. */
   clearFailures(caller: LoginCaller): void {
     this.#failures.delete(loginConnectionKey(caller));
   }

@@ -1,7 +1,4 @@
-/**
- * Hashes passwords outside the event loop. The program uses a worker thread, the simulator
- * something quick.
- */
+/** Hashes passwords off the event loop. The server uses a worker thread; the simulator uses a fast substitute. */
 export interface PasswordHasher {
   /** A bcrypt hash, `$2a$cost$…`. */
   hash(password: string, cost: number, done: (failure: PasswordHasherFailure | undefined, hash: string) => void): void;
@@ -12,12 +9,9 @@ export interface PasswordHasher {
     done: (failure: PasswordHasherFailure | undefined, matches: boolean) => void,
   ): void;
   close(): void;
-  /** Number of answered jobs, and of jobs refused because too many waited, since the start. */
+  /** Number of completed jobs, and of jobs rejected because the queue was full, since startup. */
   readonly stats?: { readonly served: number; readonly refused: number };
 }
 
-/**
- * `busy`: too many jobs wait; `too-long`: more than bcrypt's 72 bytes; `stopped`: the worker has
- * ended.
- */
+/** `busy`: too many jobs are queued; `too-long`: more than bcrypt's 72 bytes; `stopped`: the worker has exited. */
 export type PasswordHasherFailure = 'busy' | 'too-long' | 'stopped';

@@ -3,7 +3,7 @@ import { createHmac } from 'node:crypto';
 import type { Random } from '../../base/random.ts';
 import { setLruEntry } from './login-failures.ts';
 
-/** Number of users; the least recent login is forgotten first. */
+/** Maximum number of tracked users; the least recent login is evicted first. */
 const usersMax = 4096;
 
 interface Login {
@@ -19,15 +19,15 @@ export class RecentPasswordHints {
     this.#key = random.bytes(32);
   }
 
-  /** Also true for one in 256 wrong passwords: use it to sort attempts, never to accept one. */
+  /** Also true for one in 256 wrong passwords: use it to prioritize attempts, never to accept one. */
   has({ user, password }: Login): boolean {
     const mark = this.#hints.get(user);
     return mark !== undefined && mark === this.#hashHint(password);
   }
 
   /**
-   * The mark stays until another password is right. If a wrong password with the same mark removed
-   * it, guesses could displace the right one.
+   * A hint is replaced only when another password succeeds. If a wrong password with the same hint removed it, guesses
+   * could displace the correct password.
    */
   add({ user, password }: Login): void {
     setLruEntry(this.#hints, user, this.#hashHint(password), usersMax);

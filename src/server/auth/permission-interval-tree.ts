@@ -1,12 +1,11 @@
 /**
- * A user's grants in the same tree as in etcd, to give the same answer for ranges that contain no
- * key, such as `[x, a)`. Whether such a range is allowed depends on the nodes that a search visits,
- * and so on the shape of the tree. In a mixed cluster, members apply the same log: if one refused a
- * transaction and another did not, their data would differ for good.
+ * A user's grants, in the same interval tree as etcd uses, so that empty ranges such as `[x, a)` get the same result.
+ * Whether such a range is allowed depends on the nodes that a search visits, and so on the shape of the tree. In a
+ * mixed cluster, members apply the same log: if one rejected a transaction and another did not, their data would
+ * diverge permanently.
  *
- * A red-black tree without removal, filled in the order of insertion; each node stores the greatest
- * end below it. Source: Cormen et al., Introduction to Algorithms, chapters 13.3 and 14.3, which
- * etcd's `pkg/adt` follows.
+ * A red-black tree without removal, filled in insertion order; each node stores the greatest range end in its subtree.
+ * Source: Cormen et al., Introduction to Algorithms, chapters 13.3 and 14.3, which etcd's `pkg/adt` follows.
  */
 
 interface Node {

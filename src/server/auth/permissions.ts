@@ -14,7 +14,7 @@ export class UserPermissions {
   readonly #read = new KeyRangeSet();
   readonly #write = new KeyRangeSet();
   readonly #grants: readonly Permission[];
-  /** Built at the first request for a range that contains no key. */
+  /** Built lazily, at the first request for an empty range. */
   #readTree: PermissionIntervalTree | undefined;
   #writeTree: PermissionIntervalTree | undefined;
 
@@ -35,10 +35,7 @@ export class UserPermissions {
     return tree.covers(start, end);
   }
 
-  /**
-   * The first key after an allowed one that is no longer allowed; undefined when all following keys
-   * are.
-   */
+  /** Given an allowed key, returns the first later key that is not allowed; undefined if all later keys are allowed. */
   allowedUpTo(key: Uint8Array, write: boolean): Uint8Array | undefined {
     const end = (write ? this.#write : this.#read).endAt(bytesToLatin1(key));
     return end === undefined || end === endOfKeys ? undefined : latin1ToBytes(end);

@@ -1,7 +1,6 @@
 /**
- * Checks the permissions that a request needs, including nested transactions. The same code runs
- * before proposing and at apply. At apply it must decide exactly as etcd does, since members of
- * both kinds apply the same log.
+ * Checks the permissions that a request needs, including nested transactions. The same code runs before proposing and
+ * at apply time. At apply time it must decide exactly as etcd does, since tsetcd and etcd members apply the same log.
  */
 import type { MessageInit } from '../../api/proto-io.ts';
 import type {
@@ -23,7 +22,7 @@ export interface PermissionChecker {
   hasRole(username: string, role: string): boolean;
 }
 
-/** Why this request may not be applied while auth is on; undefined when it may. */
+/** The error that rejects this request while auth is enabled; undefined if the request is allowed. */
 export function checkRequestPermissions(
   judge: PermissionChecker,
   info: AuthInfo | undefined,

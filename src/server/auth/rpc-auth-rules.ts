@@ -46,11 +46,11 @@ export interface RpcAuthScope {
 interface RpcAuthRule {
   readonly need: RpcAuthRequirement;
   /**
-   * Why the call is refused; undefined when it is allowed. For a streaming method, called for each
+   * Returns the error that rejects the call; undefined if it is allowed. For a streaming method, called for each
    * message.
    */
   readonly refusal: (scope: RpcAuthScope, info: AuthInfo | undefined, request: never) => Status | undefined;
-  /** Requests for which the caller is not identified, so that an invalid token does no harm. */
+  /** Whether the request skips authentication, so that an invalid token does not fail it. */
   readonly anonymous?: (request: never) => boolean;
 }
 
@@ -84,8 +84,8 @@ function own<Req>(
 const readRange = keys<RangeRequest>((auth, info, range) => auth.check(info, { range }));
 
 /**
- * A refused create request is answered with a message, which the handler sends. Cancelling and
- * asking for progress need no permission.
+ * A denied create request gets a response message, which the handler sends. Cancel and progress requests need no
+ * permission.
  */
 const watch: RpcAuthRule = {
   need: 'keys',
@@ -133,7 +133,7 @@ const rules: Readonly<Record<MethodPath | NonEtcdMethodPath, RpcAuthRule>> = {
   '/etcdserverpb.Lease/LeaseTimeToLive': lease<LeaseTimeToLiveRequest>(({ auth }, info, r) =>
     r.keys ? auth.checkLease(info, r.ID, false) : undefined,
   ),
-  // A long list of leases takes many turns: `services/lease-list.ts` checks each lease.
+  // Checking a long list of leases takes many event-loop turns, so `services/lease-list.ts` checks each lease itself.
   '/etcdserverpb.Lease/LeaseLeases': lease(() => undefined),
 
   '/etcdserverpb.Cluster/MemberList': user,
@@ -182,7 +182,7 @@ const rules: Readonly<Record<MethodPath | NonEtcdMethodPath, RpcAuthRule>> = {
   '/v3electionpb.Election/Observe': inner,
   '/v3electionpb.Election/Resign': inner,
 
-  // The health service only tells that the server runs; reflection only returns the public schema.
+  // The health service only reports that the server is running; reflection only returns the public schema.
   '/grpc.health.v1.Health/Check': anybody,
   '/grpc.health.v1.Health/List': anybody,
   '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo': anybody,
@@ -210,7 +210,7 @@ export function rpcAuthRequirement(method: MethodDef): RpcAuthRequirement | unde
 }
 
 /**
- * Why this caller may not make this call; undefined when it may.
+ * Returns the error that rejects this call for this caller; undefined if the call is allowed.
  * @param request  the decoded request; for a streaming method, the current message
  */
 export function authorizeRpc(

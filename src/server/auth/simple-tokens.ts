@@ -10,7 +10,7 @@ import type { TokenProvider } from './token-provider.ts';
 
 const letters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
 const prefixLetters = 16;
-/** Random bytes from here on are discarded, since 256 is not a multiple of 52. */
+/** Random bytes at or above this value are discarded to avoid modulo bias, since 256 is not a multiple of 52. */
 const unbiasedByteLimit = 208;
 const sweepMs = 1000;
 

@@ -34,7 +34,7 @@ export const jwtSignMethods = [
 ] as const;
 export type JwtSignMethod = (typeof jwtSignMethods)[number];
 
-/** An invalid `--auth-token` or key file, with which the member does not start. */
+/** An invalid `--auth-token` or key file, which prevents the member from starting. */
 export class AuthTokenOptionsError extends Error {
   readonly code = 'auth-token';
 }

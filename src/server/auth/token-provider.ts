@@ -7,8 +7,8 @@ export interface TokenProvider {
   prefix(): string;
   /**
    * Assigns a token when its entry is applied.
-   * @param of.index  raft index before the entry's, so that all members store the same token
-   * @returns a function that creates the token's text, which only the answering member needs
+   * @param of.index  the raft index before that of the entry, so that all members store the same token
+   * @returns a function that creates the token string, which only the responding member needs
    */
   assign(of: {
     readonly username: string;
@@ -19,10 +19,7 @@ export interface TokenProvider {
     error: Status | undefined;
     token: () => string;
   };
-  /**
-   * The user of a token; undefined when the token is not valid (any more). `revision` is the auth
-   * store's.
-   */
+  /** The user of a token; undefined if the token is invalid or has expired. `revision` is the current auth revision. */
   info(token: string, revision: number): AuthInfo | undefined;
   /** See `AuthStore.tokenIndex`. */
   indexOf(token: string): number;
@@ -33,7 +30,7 @@ export interface TokenProvider {
   disable(): void;
 }
 
-/** The part of a provider that stores nothing. */
+/** Base class for token providers that store no tokens. */
 export abstract class StatelessTokenProvider implements TokenProvider {
   abstract assign(of: Parameters<TokenProvider['assign']>[0]): ReturnType<TokenProvider['assign']>;
   abstract info(token: string): AuthInfo | undefined;
@@ -46,7 +43,7 @@ export abstract class StatelessTokenProvider implements TokenProvider {
     return 0;
   }
 
-  /** Nothing to do: the auth revision has grown, so older tokens are refused. */
+  /** Nothing to do: the auth revision has increased, so older tokens are rejected. */
   invalidateUser(): void {}
   enable(): void {}
   disable(): void {}

@@ -1,9 +1,9 @@
 /**
  * Counts the bytes of entries that are committed, but not applied yet.
  *
- * Raft hands out only a limited number of committed entries; the rest wait in its log. Entries are
- * counted when they go to the WAL, and their index tells whether they are committed. Entries that a
- * new leader replaced are counted wrongly, so the count restarts whenever the whole log is applied.
+ * Raft returns only a limited number of committed entries at a time; the rest wait in its log. So entries are counted
+ * when they are written to the WAL, and their index shows whether they are committed. Entries that a new leader
+ * replaced skew the count, so it is reset whenever the whole log is applied.
  */
 import { Queue } from '../../base/queue.ts';
 import type { Entry } from '../../raft/types.ts';
@@ -31,7 +31,7 @@ export class ApplyBacklog {
     if (entry.Index === lastIndex) this.reset();
   }
 
-  /** Restarts the count, since no entry waits. */
+  /** Resets the count; call this when no entry is waiting to be applied. */
   reset(): void {
     this.#logged.takeAll();
     this.#loggedBytes = this.#committedBytes = this.#appliedBytes = 0;

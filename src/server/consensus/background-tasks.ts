@@ -1,6 +1,6 @@
 /**
- * Proposals that a member makes on its own: it publishes its name and URLs, sets the cluster
- * version, revokes expired leases and records checkpoints of leases.
+ * A member's internal proposals: it publishes its name and URLs, sets the cluster version, revokes expired leases and
+ * records lease checkpoints.
  */
 import { compareVersions, isPreviousMinorVersion, majorMinorVersion } from '../../base/version.ts';
 import { errors } from '../../api/status.ts';
@@ -14,21 +14,17 @@ import type { MemberComponentOptions } from './component-options.ts';
 import { completionFromCallback, type ProposalTracker } from './proposals.ts';
 import type { ReadIndex } from './read-index.ts';
 
-/**
- * Interval of searches for expired leases, and the maximum number that one search takes: 1000 a
- * second.
- */
+/** Interval between scans for expired leases, and the maximum number of leases per scan: 1000 per second. */
 const leaseScanMs = 500;
 const leasesPerScan = 500;
 /** Maximum number of concurrent revokes. */
 const revokesInFlightMax = 16;
 /** Maximum number of lease checkpoints in one entry. */
 const checkpointsPerEntry = 1000;
-/** Interval of checks of the members' versions. */
+/** Interval between checks of the members' versions. */
 const versionMonitorMs = 4000;
 /**
- * Pause before publishing is retried after an error. An attempt that gets no answer ends with the
- * request timeout.
+ * Delay before publishing is retried after an error. An attempt that gets no response fails after the request timeout.
  */
 const publishRetryMs = 100;
 
@@ -39,7 +35,7 @@ export interface MemberBackgroundTasksOptions extends Omit<MemberComponentOption
   readonly reads: ReadIndex;
   /** Writes a raft snapshot as soon as possible. */
   readonly snapshotNow: () => void;
-  /** The user in whose name the member acts: with auth enabled, root revokes expired leases. */
+  /** The identity for the member's internal requests: with auth enabled, expired leases are revoked as root. */
   readonly rootInfo: () => AuthInfo | undefined;
 }
 
@@ -121,8 +117,8 @@ export class MemberBackgroundTasks {
   }
 
   /**
-   * Call this when a received snapshot has replaced the store. If it contains the entry that
-   * publishes this member, that entry is never applied here, and the member would serve clients
+   * Call this when a received snapshot has replaced the store. If the snapshot already covers the entry that publishes
+   * this member, that entry is never applied here. Without publishing again, the member would start serving clients
    * only after the request timeout.
    */
   snapshotInstalled(): void {
@@ -198,10 +194,7 @@ export class MemberBackgroundTasks {
     return undefined;
   }
 
-  /**
-   * Writes the schema version to the backend. Each member does so by itself, so hashes leave it
-   * out.
-   */
+  /** Writes the schema version to the backend. Each member does so independently, so hashes exclude it. */
   updateStorageVersion(): void {
     const { cluster, log } = this.#options;
     const backend = this.#options.backend();
@@ -227,10 +220,7 @@ export class MemberBackgroundTasks {
     }
   }
 
-  /**
-   * Revokes expired leases through raft, after a quorum has confirmed that this member still leads
-   * (G-L-5).
-   */
+  /** Revokes expired leases through raft, after a quorum has confirmed that this member is still the leader (G-L-5). */
   #expireLeases(): void {
     const { leadership, lessor, reads, raft } = this.#options;
     if (!leadership.isLeader || this.#scanBusy || this.#stopped) return;
@@ -254,7 +244,7 @@ export class MemberBackgroundTasks {
         this.#revoking = [];
         return;
       }
-      // The lease was renewed or revoked after the search.
+      // The lease was renewed or revoked after the scan.
       if (!lessor.has(id) || !lessor.isEnded(id)) continue;
       this.#revokesInFlight++;
       proposals.propose(

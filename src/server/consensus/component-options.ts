@@ -1,4 +1,4 @@
-/** What the parts of a member share. */
+/** Options that the components of a member share. */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { RaftMachine } from '../../raft/machine.ts';
@@ -18,9 +18,9 @@ export interface MemberComponentOptions {
   readonly cluster: ClusterMembership;
   readonly transport: PeerTransport;
   readonly leadership: LeaderTracker;
-  /** Longest time that a request waits. */
+  /** The request timeout. */
   readonly timeoutMs: number;
   readonly backend: () => Backend;
-  /** Has the loop look for new work in this turn. */
+  /** Makes the ready loop check for new work in this event-loop turn. */
   readonly wake: () => void;
 }

@@ -40,7 +40,7 @@ export interface EntryApplierOptions extends Pick<
   readonly spans: RaftTraceSpans;
   /** Reports each applied request, and how long applying it took. */
   readonly onApplied?: ((request: InternalRaftRequest, result: ApplyResult, ms: number) => void) | undefined;
-  /** Reports how long the entries that were applied in sequence took together. */
+  /** Reports the total duration of one time slice of consecutively applied entries. */
   readonly onSlice?: ((ms: number) => void) | undefined;
 }
 
@@ -56,7 +56,7 @@ export class EntryApplier {
   readonly #putFrame = emptyFrame(this.#frameHeader);
   readonly #txnFrame = emptyFrame(this.#frameHeader);
   readonly #deleteFrame = emptyFrame(this.#frameHeader);
-  /** An entry that is applied over several turns. */
+  /** An entry whose application spans several event-loop turns. */
   #paused: { readonly request: InternalRaftRequest; readonly beganMs: number; begun: boolean } | undefined;
   readonly #pace: { untilMs: number; readonly isOver: () => boolean };
   /** Time at which the previous entry was finished, monotonic ms. */
@@ -75,8 +75,7 @@ export class EntryApplier {
   }
 
   /**
-   * Answers the caller that proposed the entry just applied. @returns false when no caller here
-   * waits for it
+   * Responds to the caller that proposed the entry just applied. @returns false if no local caller is waiting for it
    */
   answer(): boolean {
     const completion = this.#completion;
@@ -89,12 +88,12 @@ export class EntryApplier {
   }
 
   /**
-   * Applies one entry with data. The caller then sets the consistent index and calls `answer`.
+   * Applies one non-empty entry. The caller then sets the consistent index and calls `answer`.
    *
-   * @returns false when the entry needs longer than `untilMs`: pass the same entry again in a later
-   * turn, before any other
-   * @throws RowRepairPendingError when the entry waits for a row from another member. It has had no
-   * effect, so pass it again as well
+   * @returns false if the entry is not finished by `untilMs`: pass the same entry again in a later event-loop turn,
+   * before any other
+   * @throws RowRepairPendingError if the entry needs a row that is being fetched from another member. It has had no
+   * effect, so pass it again in this case too
    */
   apply(entry: Entry, untilMs: number): boolean {
     this.#pace.untilMs = untilMs;
@@ -112,8 +111,8 @@ export class EntryApplier {
       this.#applied(entry, paused.request, result);
       return true;
     }
-    // A stop passes Infinity and gives no other work a turn, so waiting would never end. The watch
-    // hub then finishes the previous change first.
+    // During shutdown, `untilMs` is Infinity and no other work gets to run, so waiting would never end. In that case
+    // the watch hub finishes delivering the previous change first.
     if (untilMs !== Infinity && this.#options.applier.mustWait) return false;
     const proposal = this.#options.proposals.claimLed(entry.Data);
     let request: InternalRaftRequest;
@@ -167,8 +166,8 @@ export class EntryApplier {
   }
 
   /**
-   * Returns a request that was proposed here, without decoding its entry again if the service has
-   * decoded it. All requests of one kind share a frame object, since applying does not keep it.
+   * Returns a locally proposed request, without decoding its entry again if the service has already decoded it. All
+   * requests of one kind reuse one wrapper object (the frame), since applying keeps no reference to it.
    */
   #proposedRequest({ field, message, time }: PendingProposal, data: Uint8Array): InternalRaftRequest {
     this.#frameHeader.time = time;
@@ -203,7 +202,7 @@ export class EntryApplier {
     const request = InternalRaftRequest.decode(entry.Data);
     const failed = result.error !== undefined;
     let bytes = 0;
-    // Leave out logins: reading the body of their answer would sign the token.
+    // Skip logins: reading the body of their response would sign the token.
     if (!failed && request.authenticate === undefined) for (const part of result.body) bytes += part.length;
     this.#options.log.warn('apply request took too long', {
       took: formatDuration(ms),

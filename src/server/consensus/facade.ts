@@ -36,14 +36,14 @@ export interface MemberFacade {
   readonly raftTerm: number;
   readonly committedIndex: number;
   readonly appliedIndex: number;
-  /** 0n when none is known. */
+  /** 0n if no leader is known. */
   readonly leader: MemberId;
   readonly isLeader: boolean;
   readonly isLearner: boolean;
   raftStatus(): RaftStatus;
   /**
-   * Unique ids for requests and leases: upper 16 bits from the member id, then time, then a counter
-   * (peer-protocol.md "Identity").
+   * Unique ids for requests and leases: upper 16 bits from the member id, then time, then a counter (see
+   * `request-id.ts`).
    */
   nextId(): bigint;
 
@@ -54,9 +54,9 @@ export interface MemberFacade {
    */
   propose(request: RaftRequest, auth: AuthInfo | undefined, completion: ProposalCallback): void;
   /**
-   * Proposes a put, delete or transaction in the bytes that the client sent. `field` is its field
-   * number in InternalRaftRequest. `message` is the same request if the caller has decoded it
-   * already; it must not be changed afterwards.
+   * Proposes a put, delete or transaction using the encoded bytes that the client sent. `field` is its field number in
+   * InternalRaftRequest. `message` is the decoded request, if the caller already has it; it must not be changed
+   * afterwards.
    */
   proposeEncoded(
     field: number,
@@ -66,11 +66,11 @@ export interface MemberFacade {
     message?: unknown,
   ): void;
   /**
-   * Runs `done` as soon as a read sees every write that was acknowledged before this call. Many
-   * callers share one round of messages.
+   * Runs `done` as soon as a read would see every write that was acknowledged before this call. Many callers share one
+   * ReadIndex round.
    */
   linearizableRead(done: (error: Status | undefined) => void): void;
-  /** End of the newest round for linearizable reads, monotonic ms. */
+  /** When the latest ReadIndex round completed, monotonic ms. */
   readonly readAgreedMs: number;
 
   /** Configuration changes. `done` receives the members after the change. */
@@ -89,16 +89,15 @@ export interface MemberFacade {
   ): void;
 
   /**
-   * Runs `fn` with true when the member has had no leader for three election timeouts. Returns a
-   * function that removes `fn`.
+   * Runs `fn` when the member has had no leader for three election timeouts. Returns a function that unregisters `fn`.
    */
   onLeaderLost(fn: () => void): () => void;
   /**
-   * Runs `fn` when the member begins to stop, so that open streams can end. Returns a function that
-   * removes `fn`.
+   * Runs `fn` when the member begins to shut down, so that open streams can end. Returns a function that unregisters
+   * `fn`.
    */
   onStop(fn: () => void): () => void;
-  /** From then on, the store may be closed. */
+  /** Once this is true, the store may already be closed. */
   readonly stopped: boolean;
 }
 

@@ -1,24 +1,22 @@
 /**
- * Proposals that other members forwarded to this one because it was the leader. If it no longer
- * leads, or is transferring its leadership, they wait here for the next leader, like proposals of
- * this member's own clients. Otherwise the sender would not know of the change, and its client
- * would wait in vain. A proposal is never duplicated: it is here, in raft, or on its way to one
- * other member.
+ * Proposals that other members forwarded to this one because it was the leader. If it is no longer the leader, or is
+ * transferring its leadership, they are queued here for the next leader, like proposals from this member's own clients.
+ * If they were dropped, the sender would not notice, and its client would wait until the timeout. A proposal is never
+ * duplicated: it is either here, in raft, or in flight to one other member.
  */
 import { entriesPayloadBytes } from '../../raft/message.ts';
 import type { RaftMachine } from '../../raft/machine.ts';
 import type { MemberId, Message } from '../../raft/types.ts';
 
 /**
- * Maximum number of waiting messages, each with up to many proposals of a member. etcd's buffer has
- * the same length.
+ * Maximum number of queued messages; each may hold many proposals from one member. etcd's buffer has the same length.
  */
 const waitingMax = 4096;
 /** Maximum number of bytes in the entries of waiting messages. */
 const waitingBytesMax = 32 << 20;
 /**
- * This and two election timeouts are etcd's request timeout. A proposal that waited longer is
- * dropped, since its client has already received a timeout.
+ * This plus two election timeouts is etcd's request timeout. A proposal that has waited longer is dropped, since its
+ * client has already timed out.
  */
 const waitingMsMax = 5000;
 
@@ -36,10 +34,7 @@ export class ForwardedProposalQueue {
   #bytes = 0;
   /** The leader when the proposals were last offered to raft. */
   #lead: MemberId = 0n;
-  /**
-   * Number of proposals dropped since the last `takeDropped`, because there was no room or no
-   * leader.
-   */
+  /** Number of proposals dropped since the last `takeDropped`, because the queue was full or there was no leader. */
   #dropped = 0;
 
   constructor(raft: Pick<RaftMachine, 'step' | 'lead'>, electionMs: number) {
@@ -47,7 +42,7 @@ export class ForwardedProposalQueue {
     this.#waitMs = waitingMsMax + 2 * electionMs;
   }
 
-  /** Passes a proposal to raft, or keeps it while raft cannot take it. */
+  /** Passes a proposal to raft, or queues it while raft cannot accept it. */
   offer(message: Message, nowMs: number): void {
     if (this.#raft.step(message) !== 'dropped') return;
     const bytes = entriesPayloadBytes(message.entries);
@@ -61,9 +56,8 @@ export class ForwardedProposalQueue {
   }
 
   /**
-   * Retries the waiting proposals when the leader has changed, and on each `tick`, since a leader
-   * whose transfer failed can take them again. Call this every turn; it costs nothing when none
-   * waits.
+   * Retries the queued proposals when the leader has changed, and on each `tick`, since a leader whose transfer failed
+   * accepts proposals again. Call this in every event-loop turn; it costs nothing when the queue is empty.
    */
   retry(nowMs: number, tick: boolean): void {
     if (this.#waiting.length === 0) return;

@@ -1,4 +1,4 @@
-/** The first election after a start: decides how soon a member without a leader campaigns. */
+/** The first election after startup: decides how soon a member without a leader campaigns. */
 import type { Timer } from '../../base/clock.ts';
 import { formatDuration } from '../../base/duration.ts';
 import type { LogFields } from '../../base/log.ts';
@@ -28,7 +28,7 @@ export class InitialCampaign {
 
   /** Call this after each change of the configuration. */
   votersChanged(): void {
-    // Raft counts the entry with this configuration as applied only after this turn.
+    // Deferred, since raft counts this configuration entry as applied only after the current event-loop turn.
     if (this.#waits && this.#options.soleVoter()) this.#options.clock.defer(() => this.#campaign());
   }
 
@@ -86,10 +86,9 @@ export class InitialCampaign {
   }
 
   /**
-   * Campaigns now if this member is the only voter. Otherwise it waits until the configuration says
-   * so: on a fresh start, that entry is still in the log. A member that joined a cluster, and
-   * stopped before it applied anything, also knows no other voters; it waits until they send it the
-   * log.
+   * Campaigns now if this member is the only voter. Otherwise waits until the configuration makes it the only voter: on
+   * a fresh start, that entry is not applied yet. A member that joined a cluster, and stopped before it applied
+   * anything, also knows no other voters; it waits until they send it the log.
    */
   #campaign(): void {
     this.#waits = !this.#options.soleVoter();

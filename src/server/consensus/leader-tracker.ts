@@ -6,8 +6,8 @@ import { StateType } from '../../raft/machine.ts';
 import { type MemberId, noMemberId } from '../../raft/types.ts';
 
 /**
- * Streams that require a leader end after this many checks without one; there is one check per
- * election timeout.
+ * Streams that require a leader are closed after this many checks that found no leader; there is one check per election
+ * timeout.
  */
 const leaderlessChecks = 3;
 const hourMs = 3_600_000;
@@ -24,9 +24,9 @@ export class LeaderTracker {
   #electedMs = -Infinity;
   #leaderless = 0;
   #timer: Timer | undefined;
-  /** Number of leader changes since the start. */
+  /** Number of leader changes since startup. */
   changes = 0;
-  /** When the last of them were, monotonic ms. */
+  /** Times of the most recent leader changes, monotonic ms. */
   readonly #changedMs: number[] = [];
 
   constructor(clock: Clock, electionMs: number) {

@@ -1,6 +1,6 @@
 /**
- * Renewals and remaining times of leases. Only the leader's clock counts: this member answers if it
- * is certain that it leads, and otherwise asks the leader.
+ * Routes lease renewals and TimeToLive requests. Only the leader's clock counts: this member responds if it is certain
+ * that it is the leader, and otherwise forwards the request to the leader.
  */
 import { errors, type Status } from '../../api/status.ts';
 import { emptyBytes, keyAfter } from '../../base/bytes.ts';
@@ -15,14 +15,14 @@ import { completionFromCallback, type ProposalTracker } from './proposals.ts';
 import type { ReadIndex } from './read-index.ts';
 import type { ReadyLoop } from './ready-loop.ts';
 
-/** Pause before the question to a leader is repeated. */
+/** Delay before a request forwarded to the leader is retried. */
 const forwardRetryMs = 50;
 /**
- * Heartbeat intervals without a tick of raft after which a leader asks a quorum before it renews a
- * lease, as etcd does.
+ * If raft has not ticked for this many heartbeat intervals, the leader confirms its leadership with a quorum before it
+ * renews a lease, as etcd does.
  */
 const trustedTicks = 3;
-/** Longest wait of a lease request for the applied index. */
+/** Maximum time that a lease request waits for the applied index to catch up. */
 const appliedWaitMs = 1000;
 
 export interface LeaseRequestRouterOptions extends Omit<MemberComponentOptions, 'cluster' | 'log' | 'wake'> {
@@ -35,14 +35,14 @@ export interface LeaseRequestRouterOptions extends Omit<MemberComponentOptions, 
 export class LeaseRequestRouter {
   readonly #options: LeaseRequestRouterOptions;
   /**
-   * True when the process did not run for an election timeout or longer, and no quorum has
-   * confirmed its leadership since (F-15).
+   * True if the process was suspended for an election timeout or longer, and no quorum has confirmed its leadership
+   * since (F-15).
    */
   #isLeadershipUncertain = false;
   readonly #waitingApplied = new Set<{ readonly index: number; readonly done: () => void }>();
   readonly #turns: CooperativeScheduler;
   #stopped = false;
-  /** Number of renewals since the start. */
+  /** Number of renewals since startup. */
   renewals = 0;
 
   constructor(options: LeaseRequestRouterOptions) {
@@ -51,14 +51,14 @@ export class LeaseRequestRouter {
   }
 
   /**
-   * This member may have lost its leadership without noticing: the next request asks a quorum
-   * first.
+   * Call this when this member may have lost its leadership without noticing: the next request first confirms it with a
+   * quorum.
    */
   doubt(): void {
     this.#isLeadershipUncertain = true;
   }
 
-  /** Continues the requests that waited for an entry up to `index`. */
+  /** Resumes the requests that were waiting for an entry up to `index` to be applied. */
   appliedTo(index: number): void {
     for (const w of this.#waitingApplied) if (w.index <= index) w.done();
   }
@@ -103,8 +103,7 @@ export class LeaseRequestRouter {
       this.#renewNow(id, answer);
       return;
     }
-    // Replace the checkpoint of the remaining time, which this renewal makes wrong: the next leader
-    // would start from it.
+    // Reset the checkpointed remaining TTL, which this renewal makes stale: the next leader would start from it.
     this.#options.proposals.propose(
       { leaseCheckpoint: { checkpoints: [{ ID: id, remainingTTL: 0 }] } },
       undefined,
@@ -160,7 +159,7 @@ export class LeaseRequestRouter {
     else found([]);
   }
 
-  /** A lease may have hundreds of thousands of keys, so they are listed over several turns. */
+  /** A lease may have hundreds of thousands of keys, so they are listed over several event-loop turns. */
   *#keys(id: bigint, done: (keys: readonly Uint8Array[]) => void, stopped: () => void): CooperativeTask {
     const keys: Uint8Array[] = [];
     for (let from: Uint8Array = emptyBytes; ; yield) {
@@ -175,8 +174,8 @@ export class LeaseRequestRouter {
   }
 
   /**
-   * Runs `done` when this member leads and has applied everything that was committed before the
-   * call. If in doubt, it asks a quorum first.
+   * Runs `done` when this member is the leader and has applied everything that was committed before the call. If its
+   * leadership is uncertain, it first confirms it with a quorum.
    */
   #whenLeading(done: (error: Status | undefined) => void): void {
     const proceed = (error: Status | undefined): void => {
@@ -206,8 +205,8 @@ export class LeaseRequestRouter {
   }
 
   /**
-   * Answers here when this member leads, otherwise asks the leader, repeatedly until the request's
-   * timeout.
+   * Handles the request locally if this member is the leader. Otherwise forwards it to the leader, retrying until the
+   * request timeout.
    */
   #runOnLeader<T>(
     here: (answer: (error: Status | undefined, value?: T) => void) => void,

@@ -1,9 +1,9 @@
 /**
- * Tracks which entries the leader keeps for members that are catching up.
+ * Tracks which log entries the leader retains for members that are catching up.
  *
- * Each member has one claim: the entries after an index. A store that is sent replaces the member's
- * claim by a newer one, and a failure ends it. So a member that refuses every store holds only what
- * was written since the last attempt, and a slow one no more than the limit given to `neededAfter`.
+ * Each member has one claim: the entries after an index. Sending the member a database snapshot replaces its claim by a
+ * newer one, and a failed transfer releases the claim. So a member that rejects every snapshot pins only the entries
+ * written since the last attempt, and a slow member no more than the limit given to `neededAfter`.
  */
 import type { MemberId } from '../../raft/types.ts';
 
@@ -15,11 +15,11 @@ interface RetentionClaim {
   after: number;
   /** Total bytes of applied entries when the claim was made. */
   fromBytes: number;
-  /** Whether `after` is the index of a store that the member was sent. */
+  /** Whether `after` is the index of a database snapshot that was sent to the member. */
   isStore: boolean;
   /** Transfers whose outcome is not known yet. After a new election, there may be two. */
   transfers: number;
-  /** When the claim ends if there is no transfer, monotonic ms. */
+  /** When the claim expires if no transfer is in progress, monotonic ms. */
   untilMs: number;
 }
 
@@ -27,8 +27,8 @@ export class CatchUpLogRetention {
   readonly #claims = new Map<MemberId, RetentionClaim>();
 
   /**
-   * Registers a transfer to a member whose log ends at `after`. Entries from the write-ahead log
-   * continue a claim, so that a member that never catches up still reaches the limit.
+   * Registers a transfer to a member whose log ends at `after`. A transfer of WAL entries keeps the existing claim, so
+   * that a member that never catches up still reaches the limit.
    */
   begin(to: MemberId, { after, appliedBytes, nowMs }: { after: number; appliedBytes: number; nowMs: number }): void {
     this.#expire(nowMs);
@@ -38,7 +38,7 @@ export class CatchUpLogRetention {
     else claim.transfers++;
   }
 
-  /** The current transfer carries the store at `index`, so the member needs no earlier entries. */
+  /** Records that the current transfer is a database snapshot at `index`, so the member needs no earlier entries. */
   recordStoreTransfer(to: MemberId, { index, appliedBytes }: { index: number; appliedBytes: number }): void {
     const claim = this.#claims.get(to);
     if (claim !== undefined) Object.assign(claim, { after: index, fromBytes: appliedBytes, isStore: true });
@@ -52,16 +52,19 @@ export class CatchUpLogRetention {
     claim.untilMs = ok ? nowMs + claimMsAfterTransfer : 0;
   }
 
-  /** Whether a member whose log ends at `after` has just got the store, and lacks only what was written since. */
+  /**
+   * Whether a member whose log ends at `after` has just received a database snapshot, and lacks only the entries
+   * written since.
+   */
   hasRecentStore(to: MemberId, after: number): boolean {
     const claim = this.#claims.get(to);
     return claim !== undefined && claim.isStore && after >= claim.after;
   }
 
   /**
-   * The index after which entries must be kept; Infinity if no member needs any.
+   * The index after which entries must be retained; Infinity if no member needs any.
    *
-   * @param sinceBytes  claims that were made before this total of applied bytes do not count
+   * @param sinceBytes  ignore claims that were made before the total of applied bytes reached this value
    */
   neededAfter(nowMs: number, sinceBytes = 0): number {
     this.#expire(nowMs);

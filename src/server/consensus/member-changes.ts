@@ -20,7 +20,7 @@ import { hasMajority } from '../../base/majority.ts';
  * Time for which a member must have been connected to count as healthy when a change is checked.
  */
 const healthIntervalMs = 5000;
-/** A learner this close to the leader's log may become a voter. */
+/** A learner may be promoted once it has replicated this fraction of the leader's log. */
 const readyFraction = 0.9;
 /** Time between two checks of a leadership transfer, and between two attempts to reach a leader. */
 const retryMs = 50;
@@ -29,14 +29,11 @@ const changeNames: ReadonlyMap<number, string> = new Map(
   Object.entries(ConfChangeType).map(([name, type]) => [type, name]),
 );
 
-/** Damaged rows of a single-member cluster, which no other member can repair. */
+/** Corrupt rows in a single-member cluster, where no other member can repair them. */
 export interface SingleMemberCorruption {
-  /** Whether the member continues to serve although rows are damaged. */
+  /** Whether the member continues to serve despite corrupt rows. */
   readonly areServed: boolean;
-  /**
-   * Searches for damaged rows. `done` runs when all rows were read, or earlier when that takes
-   * long.
-   */
+  /** Scans for corrupt rows. `done` runs when all rows were read, or earlier if the scan takes too long. */
   inspect(done: () => void): void;
 }
 
@@ -62,8 +59,8 @@ export class MembershipChanger {
 
   add(peerUrls: readonly string[], isLearner: boolean, done: MemberChangeCallback): void {
     const { cluster, damagedRows } = this.#options;
-    // The second member of a cluster copies its data from the first. If a row there is damaged, the
-    // new voter could never join, nor be removed again.
+    // The second member of a cluster copies its data from the first. If the first has a corrupt row, the new voter
+    // could never join, nor be removed again.
     if (damagedRows !== undefined && cluster.members().length === 1)
       damagedRows.inspect(() => this.#add(peerUrls, isLearner, done));
     else this.#add(peerUrls, isLearner, done);
@@ -130,7 +127,7 @@ export class MembershipChanger {
     );
   }
 
-  /** Only the leader knows a learner's progress, so other members pass the request on to it. */
+  /** Only the leader knows a learner's progress, so other members forward the request to it. */
   promote(id: MemberId, done: MemberChangeCallback): void {
     const { leadership, transport, timeoutMs } = this.#options;
     const counted: MemberChangeCallback = (error, result) => {
@@ -292,9 +289,8 @@ export class MembershipChanger {
   }
 
   /**
-   * Applies a change to raft's configuration only, since the store already contains its effect. The
-   * members in the store show whether the change was refused there. After the last such entry,
-   * raft's configuration equals that of the store.
+   * Applies a change to raft's configuration only, since the store already contains its effect. The member list in the
+   * store shows whether the change was rejected. After the last such entry, raft's configuration matches the store.
    */
   applyToRaft(entry: Entry): void {
     const { cluster, raft } = this.#options;

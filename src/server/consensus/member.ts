@@ -1,7 +1,4 @@
-/**
- * A running member: raft, its loop and everything around them, behind the `MemberFacade` that
- * services use.
- */
+/** A running member: raft, the ready loop and the components around them. Services use it through `MemberFacade`. */
 import type { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
 import { errors, type Status } from '../../api/status.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -53,12 +50,12 @@ const applyGapBytesMax = 256 * 1024 * 1024;
  * learn of the commit.
  */
 const removedStopMs = 1000;
-/** Within this time after a leader is heard again, it sends what the member lacks, ms. */
+/** After contact with the leader is restored, the leader sends any missing entries within this time, ms. */
 const resentMs = 10_000;
 /**
- * A removed leader, or one of two voters, may be the only member that knows of the removal. If the
- * remaining voter restarts at that moment, it asks the removed member for its vote. So the removed
- * member runs until a peer answers that it is removed, and at most for this long.
+ * A removed leader, or one of two voters, may be the only member that knows of the removal. If the remaining voter
+ * restarts at that moment, it needs the removed member's vote. So the removed member keeps running until a peer
+ * confirms the removal, but at most for this long.
  */
 const removedVoterStopMs = 5 * 60 * 1000;
 
@@ -77,19 +74,19 @@ export interface MemberOptions {
   /** Index of the newest raft snapshot on disk. */
   readonly snapshotIndex: number;
   /**
-   * Members of the cluster that this one joins. They are peers already, although this member's
-   * store does not contain them yet.
+   * Members of the cluster that this member is joining. They are already peers, although this member's store does not
+   * contain them yet.
    */
   readonly remotes: readonly ClusterMember[];
   readonly logCutEntries?: number | undefined;
   readonly prefersLog?: boolean | undefined;
   readonly keepsLog?: ReadyLoopOptions['keepsLog'];
   /**
-   * Time in the newest request id that this member issued before its start, ms since 1970; 0 for a
-   * new member. See `RequestIdGenerator`.
+   * Timestamp in the newest request id that this member issued before startup, Unix ms; 0 for a new member. See
+   * `RequestIdGenerator`.
    */
   readonly newestIdMs?: number | undefined;
-  /** See `ProposalTrackerOptions.time`. Without it, requests get no time. */
+  /** See `ProposalTrackerOptions.time`. If absent, requests get no timestamp. */
   readonly time?: (() => number) | undefined;
   readonly backend: Backend;
   readonly kv: MvccStore;
@@ -100,17 +97,17 @@ export interface MemberOptions {
   readonly applier: Applier;
   readonly damagedRows?: SingleMemberCorruption | undefined;
   /**
-   * Replaces the backend's content by a received snapshot. `done` runs in the turn of the swap,
-   * after mvcc, leases, auth, alarms and members were read again.
+   * Replaces the backend's content by a received snapshot. `done` runs in the same event-loop turn as the swap, after
+   * mvcc, leases, auth, alarms and members were reloaded.
    */
   readonly installSnapshot: (snapshot: Snapshot, done: (backend: Backend) => void) => void;
-  /** The clock of the ready loop, if its work is measured apart. */
+  /** A separate clock for the ready loop, if its work is measured separately. */
   readonly loopClock?: Clock | undefined;
   /** Reports each applied request, and how long applying it took. */
   readonly onApplied?: ((request: InternalRaftRequest, result: ApplyResult, ms: number) => void) | undefined;
-  /** Reports how long the entries that were applied in sequence took together. */
+  /** Reports the total duration of one time slice of consecutively applied entries. */
   readonly onSlice?: ((ms: number) => void) | undefined;
-  /** The member has removed itself from the cluster and must stop. */
+  /** Called when this member was removed from the cluster and must stop. */
   readonly onRemoved: () => void;
   /** Runs when a leader is known. The member publishes itself, and serves, only after `done`. */
   readonly beforePublishing?: ((done: () => void) => void) | undefined;
@@ -128,7 +125,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   readonly auth: AuthStore;
   readonly alarms: AlarmStore;
   readonly cluster: ClusterMembership;
-  /** Longest time that a request waits: 5 s plus two election timeouts. */
+  /** The request timeout: 5 s plus two election timeouts. */
   readonly requestTimeoutMs: number;
   readonly leadership: LeaderTracker;
   readonly proposals: ProposalTracker;
@@ -146,7 +143,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   readonly #entries: EntryApplier;
   readonly #onStop = new HandleList<() => void>();
   #backend: Backend;
-  /** Ends requests that have waited too long. */
+  /** Fails requests that have timed out. */
   #expiry: Timer | undefined;
   #stopped = false;
   #onPublished: (() => void) | undefined;
@@ -154,20 +151,23 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   #confChangeResponder: (() => void) | undefined;
   #firstCommitTerm = 0;
   #soleVoter = false;
-  /** The term in which this member led when the process was paused, until a quorum has answered; else 0. */
+  /**
+   * If the process was suspended while it was the leader: that term, until a quorum confirms the leadership. Otherwise
+   * 0.
+   */
   #uncertainTerm = 0;
   heartbeatFailures = 0;
-  /** Entries up to this index may have been written long before this member read them. */
+  /** Entries up to this index may have been written long before this member applies them (see `isLate`). */
   #lateUpTo: number;
   #leaderHeardMs = -Infinity;
-  /** The same by the clock that shows the time, ms since 1970. */
+  /** Time of the last message from the leader by the wall clock, Unix ms. */
   #leaderHeardWallMs = -Infinity;
   #wasPartitioned = false;
-  /** When the leader was heard again, monotonic ms. */
+  /** When contact with the leader was restored, monotonic ms. */
   #reconnectedMs = 0;
-  /** Until then, the leader sends what it had committed before, monotonic ms. */
+  /** Until this time, the leader is assumed to be sending entries that it committed earlier, monotonic ms. */
   #catchesUpUntilMs = -Infinity;
-  /** What was committed at some moment, and when that was, monotonic ms. */
+  /** A sample of the commit index, and the time at which it was taken, monotonic ms. */
   #committed = { index: 0, atMs: -Infinity };
 
   constructor(options: MemberOptions) {
@@ -190,7 +190,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     this.#ids = new RequestIdGenerator(memberId, clock.wall(), options.newestIdMs);
     this.#lateUpTo = options.raft.lastIndex;
     this.leadership = new LeaderTracker(clock, config.electionMs);
-    // The order matters: each part uses those made before it.
+    // The order matters: each component uses those created before it.
     this.proposals = this.#makeProposals();
     this.reads = this.#makeReads();
     this.changes = this.#makeChanges();
@@ -202,7 +202,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     this.#votersChanged();
   }
 
-  /** Options that several of the parts below share. */
+  /** Options that several of the components below share. */
   get #componentOptions() {
     const { config, clock, memberId, raft, log, transport, cluster } = this.#options;
     return {
@@ -344,7 +344,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     this.#initialCampaign.start();
   }
 
-  /** Ends all waiting requests. The caller closes the log and the store. */
+  /** Fails all pending requests. The caller closes the log and the store. */
   stop(): void {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -361,8 +361,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   /**
-   * Call this before a stop: transfers leadership to the member that has been connected longest.
-   * `done` runs after the transfer, or when there is nothing to transfer.
+   * Call this before shutdown: transfers leadership to the member that has been connected longest. `done` runs after
+   * the transfer, or when there is nothing to transfer.
    */
   handOver(done: () => void): void {
     const { cluster, memberId, log, config } = this.#options;
@@ -541,8 +541,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   /**
-   * When the leader returns after some time, the entries that it has committed by then may be old. The
-   * monotonic clock does not count the time during which the machine slept or was paused.
+   * When contact with the leader is restored after a gap, the entries that it committed meanwhile may be old. The wall
+   * clock is checked too, since the monotonic clock stops while the machine sleeps or is paused.
    */
   #recordLeaderContact(message: Message): void {
     const { electionMs } = this.config;
@@ -551,39 +551,40 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     const wallMs = this.clock.wall();
     const awayMs = Math.max(now - this.#leaderHeardMs, wallMs - this.#leaderHeardWallMs);
     if (awayMs > electionMs) [this.#wasPartitioned, this.#reconnectedMs] = [true, monoMs];
-    // There was nothing to catch up with.
+    // No MsgApp followed the reconnect, so there were no entries to catch up on.
     else if (monoMs - this.#reconnectedMs > resentMs) this.#wasPartitioned = false;
     this.#leaderHeardMs = now;
     this.#leaderHeardWallMs = wallMs;
     if (this.#wasPartitioned && message.type === MessageType.MsgApp) {
       this.#wasPartitioned = false;
-      // Older messages that waited in the connection come first, and tell only a part of it.
+      // Older messages that were buffered in the connection arrive first, and cover only part of the missed entries.
       this.#catchesUpUntilMs = monoMs + electionMs;
     }
-    // A leader sends entries before they are committed, unless it had to send others first, or the store.
+    // A leader sends entries before they are committed, unless it first had to send earlier entries or a snapshot.
     const isOld = message.entries.length > 0 && message.commit > message.index;
     if (isOld || this.#wasPartitioned || monoMs < this.#catchesUpUntilMs)
       this.#lateUpTo = Math.max(this.#lateUpTo, message.commit);
-    // Entries that arrived in time may wait here, for the disk or until others are applied.
+    // Entries that arrived on time may still be delayed locally, waiting for the disk or for earlier entries to be
+    // applied.
     if (monoMs - this.#committed.atMs < electionMs / 2) return;
     this.#lateUpTo = Math.max(this.#lateUpTo, this.#committed.index);
     this.#committed = { index: this.#raft.commit, atMs: monoMs };
   }
 
   /**
-   * Whether the entry that is being applied was written some time ago: before the start, or while
-   * this member was cut off or behind.
+   * Whether the entry being applied was written some time ago: before startup, or while this member was partitioned or
+   * lagging.
    */
   get isLate(): boolean {
     const { applied } = this.loop;
     // A new leader may have replaced the end of the log by fewer entries.
     if (applied >= this.#raft.lastIndex) return false;
     if (applied < this.#lateUpTo) return true;
-    // After a pause, entries may be applied before the leader is heard again.
+    // After the process was suspended, entries may be applied before the next message from the leader arrives.
     return !this.isLeader && this.clock.wall() - this.#leaderHeardWallMs > this.config.electionMs;
   }
 
-  /** Time in the newest request id, ms since 1970. */
+  /** Timestamp in the newest request id, Unix ms. */
   get newestIdMs(): number {
     return this.#ids.newestMs(this.clock.wall());
   }
@@ -712,8 +713,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   /**
-   * Called in the turn in which the store was replaced. `installSnapshot` continues when the new
-   * one is durable.
+   * Called in the event-loop turn in which the store was replaced. `installSnapshot` continues when the new store is
+   * durable.
    */
   swapBackend(backend: Backend): void {
     this.#backend = backend;
@@ -751,7 +752,10 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     });
   }
 
-  /** After a pause, requests may be read from their sockets before the tick that reports it. */
+  /**
+   * After the process was suspended, requests may be read from their sockets before the tick that detects the
+   * suspension.
+   */
   #mayBeDeposed(): boolean {
     if (this.#soleVoter) return false;
     return this.#uncertainTerm === this.#raft.term || this.clock.mono() - this.loop.lastTickMs > this.config.electionMs;

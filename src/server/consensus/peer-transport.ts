@@ -19,8 +19,8 @@ export interface PeerTransport {
    */
   sendSnapshot(message: Message, view: BackendView): void;
   /**
-   * Sends the files of the store to a member that can use them as they are, and reports the outcome
-   * in the same way. Without this method, and for all other members, there is `sendSnapshot`.
+   * Sends the store's files to a member that can use them directly, and reports the outcome like `sendSnapshot`. If
+   * this method is absent, and for all other members, `sendSnapshot` is used.
    */
   sendStore?(to: MemberId, source: SnapshotTransferSource): void;
   addPeer(id: MemberId, peerUrls: readonly string[]): void;
@@ -31,30 +31,31 @@ export interface PeerTransport {
    * when it is down.
    */
   activeSince(id: MemberId): number | undefined;
-  /** Which of two members can open connections to the other one. Without this method, both can while there is one. */
+  /**
+   * In which directions connections with a member are up. If this method is absent, any connection counts for both
+   * directions.
+   */
   linkWith?(id: MemberId): PeerReachability;
   /** Server and cluster version of each other member; undefined for members that did not answer. */
   versions(done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void): void;
   /**
-   * Content hashes of the other members at `rev`, for corruption checks; undefined for members
-   * without one.
+   * Content hashes of the other members at `rev`, for corruption checks; undefined for members that return none.
    *
-   * @param members  whom to ask instead of the peers, which are added only when raft starts
+   * @param members  the members to ask instead of the peers, which are added only when raft starts
    */
   hashes(
     rev: number,
     done: (hashes: ReadonlyMap<MemberId, PeerKvHash | undefined>) => void,
     members?: readonly PeerAddress[],
   ): void;
-  /** The same for one member. */
+  /** Like `hashes`, for one member. */
   hashAt?(id: MemberId, rev: number, done: (hash: PeerKvHash | undefined) => void): void;
   /**
-   * The newest revision of each member that is connected; undefined for those that do not answer. If
-   * it is lower than `from` of that member, any number below `from`: an etcd would have to read all
-   * of its rows to tell more. One member after the other is asked, since an etcd holds up writes while it
-   * reads.
+   * The newest revision of each connected member; undefined for members that do not respond. If a member's revision is
+   * lower than its `from`, the result is an arbitrary number below `from`: an etcd member would have to read all its
+   * rows to give the exact value. Members are asked one at a time, since etcd blocks writes while it reads.
    *
-   * @param readTimeoutMs  how long an etcd may read its rows, when it has newer ones
+   * @param readTimeoutMs  how long an etcd member that has newer rows may take to read them
    */
   revisions?(
     from: (id: MemberId) => number,
@@ -62,18 +63,18 @@ export interface PeerTransport {
     readTimeoutMs?: number,
   ): void;
   /**
-   * Asks the other members for a row whose copy here is damaged. `each` is called for every member
-   * that answers: with the record, or undefined if the member does not have it.
+   * Asks the other members for a row whose local copy is corrupt. `each` is called for every member that responds: with
+   * the record, or undefined if the member does not have it.
    */
   row(revision: Revision, each: (copy: Uint8Array | undefined) => void): void;
 
   /**
-   * Asks a member when revisions were written, beginning with `from`. The answer has the format of
-   * `src/store/times/times-file.ts`. It is `unknown` if the member runs etcd or an earlier version, which
-   * do not store times, and undefined if the member did not answer: it may do so later.
+   * Asks a member when revisions were written, starting at `from`. The response has the format of
+   * `src/store/times/times-file.ts`. It is `unknown` if the member runs etcd or an earlier tsetcd release, which do not
+   * store times, and undefined if the member did not respond, in which case a retry may succeed.
    */
   revisionTimes?(id: MemberId, from: number, done: (times: Buffer | 'unknown' | undefined) => void): void;
-  /** What the clocks of the members that answer probes show now, ms since 1970. */
+  /** The current wall-clock time of each member that responds to probes, Unix ms. */
   peerClocks?(): readonly number[];
 
   // Requests that only the leader can answer, sent to it over HTTP.
@@ -89,9 +90,7 @@ export interface PeerTransport {
   stop(): void;
 }
 
-/**
- * A snapshot that is still to be taken, since the way in which it is sent depends on the receiver.
- */
+/** A snapshot that is taken lazily, since its transfer format depends on the receiver. */
 export interface SnapshotTransferSource {
   /** A MsgSnap and the files that match it. @throws StoreClosedError, DiskError */
   files(): Promise<{ readonly message: Message; readonly files: StoreFiles }>;
@@ -105,9 +104,9 @@ export interface PeerAddress {
 }
 
 export interface PeerReachability {
-  /** Whether connections are up that this member opened. */
+  /** Whether outbound connections to the other member are up. */
   readonly reaches: boolean;
-  /** Whether connections are up that the other member opened. */
+  /** Whether inbound connections from the other member are up. */
   readonly isReached: boolean;
 }
 

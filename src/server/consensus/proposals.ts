@@ -1,6 +1,6 @@
 /**
- * Requests on their way through raft. Each is encoded once and proposed together with the others of
- * its turn. It can be found by its id until it is applied or times out.
+ * Tracks requests on their way through raft. Each is encoded once, and proposed in one batch with the other requests of
+ * its event-loop turn. It can be looked up by id until it is applied or times out.
  */
 import { varintSize, writeVarint, writeVarint64 } from '../../base/varint.ts';
 import { InternalRaftRequest, RequestHeader } from '../../api/gen/etcdserverpb.ts';
@@ -13,8 +13,7 @@ import type { RaftTraceSpans } from './raft-spans.ts';
 import type { RequestIdGenerator } from './request-id.ts';
 
 /**
- * Field numbers in InternalRaftRequest of the requests that are proposed in the bytes that the
- * client sent.
+ * Field numbers in InternalRaftRequest of the requests that are proposed in the client's encoding, without re-encoding.
  */
 export const raftRequestFieldNumber = { put: 4, deleteRange: 5, txn: 6 } as const;
 
@@ -23,9 +22,9 @@ export const raftRequestFieldNumber = { put: 4, deleteRange: 5, txn: 6 } as cons
  * requests".
  */
 const notYetProposedBytesMax = 64 << 20;
-/** Small entries share blocks of this many bytes: one allocation for some hundred puts. */
+/** Small entries share blocks of this many bytes: one allocation for a few hundred puts. */
 const blockBytes = 64 << 10;
-/** Larger entries get memory of their own. */
+/** Larger entries get their own allocation. */
 const blockShareMax = 4 << 10;
 
 /** The tag of `RequestHeader.time`: field 2000, a varint. It takes two bytes. */
@@ -33,7 +32,7 @@ const timeTag = 2000 * 8;
 
 const droppedStatus: Status = { code: Code.Unknown, message: 'raft proposal dropped' };
 
-/** One proposal, from the call to its end. */
+/** One proposal, from submission to completion. */
 export class PendingProposal {
   readonly low: number;
   readonly startMs: number;
@@ -44,15 +43,15 @@ export class PendingProposal {
    * entry was applied.
    */
   data: Uint8Array | undefined;
-  /** The proposal is valid only while this member leads in this term; 0 = always. */
+  /** The proposal is valid only while this member is the leader of this term; 0 = no restriction. */
   readonly onlyInTerm: number;
   /**
-   * For a request that is proposed in the bytes that the client sent: its field number, and the
-   * message if the caller has decoded it.
+   * For a request that is proposed in the client's encoding: its field number, and the message if the caller has
+   * decoded it.
    */
   readonly field: number;
   message: unknown;
-  /** The time in the entry's header. */
+  /** The timestamp in the entry's header. */
   time = 0;
 
   constructor(
@@ -80,11 +79,11 @@ export interface ProposalTrackerOptions {
   readonly maxRequestBytes: number;
   readonly timeoutMs: number;
   readonly mono: () => number;
-  /** The time that is stamped on a request, in seconds since 1970; 0 if it is unknown. */
+  /** The timestamp for a request, Unix seconds; 0 if the time is unknown. */
   readonly time: () => number;
   readonly wake: () => void;
   readonly spans: RaftTraceSpans;
-  /** Whether this member still acts as the leader, but may have been replaced. Proposals wait meanwhile. */
+  /** Whether this member still acts as the leader, but may have been deposed. Proposals wait meanwhile. */
   readonly mayBeDeposed?: () => boolean;
   /** The timeout error for a request that began at `startMs`. */
   readonly timeoutStatus: (startMs: number) => Status;
@@ -93,18 +92,18 @@ export interface ProposalTrackerOptions {
 export class ProposalTracker {
   readonly #options: ProposalTrackerOptions;
   /**
-   * Proposals made while this member leads, in the order of the log. An applied entry belongs to
-   * one of them if its data is the same object, so most are found without decoding the id.
+   * Proposals made while this member is the leader, in log order. An applied entry is matched by the object identity of
+   * its data, so most proposals are found without decoding the id.
    */
   readonly #proposedAsLeader = new Queue<PendingProposal>();
   /**
-   * All other proposals (forwarded to a leader, or left from a leadership that ended), by the lower
-   * 48 bits of their id.
+   * All other proposals (forwarded to the leader, or left over from when this member was the leader), by the lower 48
+   * bits of their id.
    */
   readonly #byId = new IntMap<PendingProposal>();
   /** All proposals by start time. A finished one stays until it reaches the head. */
   readonly #byStartTime = new Queue<PendingProposal>();
-  /** Proposals that raft does not have yet: gathered in this turn, or waiting for a leader. */
+  /** Proposals not yet passed to raft: collected in this event-loop turn, or waiting for a leader. */
   #notYetProposed: PendingProposal[] = [];
   #notYetProposedBytes = 0;
   #block = Buffer.allocUnsafeSlow(blockBytes);
@@ -196,7 +195,7 @@ export class ProposalTracker {
     this.#pending++;
   }
 
-  /** Whether a caller here waits for this id. */
+  /** Whether a local caller is waiting for this id. */
   has(id: bigint): boolean {
     return this.#byId.has(this.#options.ids.lowOf(id));
   }
@@ -233,7 +232,7 @@ export class ProposalTracker {
     return completion;
   }
 
-  /** Ends a proposal that will never be applied. */
+  /** Fails a proposal that will never be applied. */
   abandon(low: number, error: Status): void {
     const proposal = this.#byId.get(low);
     if (proposal !== undefined) this.#fail(proposal, error);
@@ -250,18 +249,15 @@ export class ProposalTracker {
     completion.complete(error, undefined);
   }
 
-  /**
-   * Call this when this member no longer leads. The next leader may still commit its proposals, or
-   * never.
-   */
+  /** Call this when this member loses leadership. The next leader may or may not commit its proposals. */
   leadershipLost(): void {
     for (const proposal of this.#proposedAsLeader.takeAll())
       if (proposal.completion !== undefined) this.#byId.set(proposal.low, proposal);
   }
 
   /**
-   * Passes the proposals of this turn to raft in one step. Without a leader they wait until they
-   * time out, as etcd's do.
+   * Passes the proposals of this event-loop turn to raft in one batch. Without a leader they wait until they time out,
+   * as in etcd.
    */
   feed(): void {
     this.#nowMs = -1;
@@ -299,7 +295,8 @@ export class ProposalTracker {
   }
 
   /**
-   * Raft takes or drops a batch as a whole; propose its parts one by one, since some may still fit.
+   * Raft accepts or drops a batch as a whole. Retry the proposals of a dropped batch one by one, since some may still
+   * fit.
    */
   #dropped(held: readonly PendingProposal[], leads: boolean, result: StepResult): void {
     for (const proposal of held) {
@@ -309,7 +306,7 @@ export class ProposalTracker {
     }
   }
 
-  /** Ends the proposals that have timed out. Called every tick. */
+  /** Fails the proposals that have timed out. Called on every tick. */
   expire(): void {
     const before = this.#options.mono() - this.#options.timeoutMs;
     for (;;) {
@@ -320,7 +317,7 @@ export class ProposalTracker {
     }
   }
 
-  /** Keeps the queue no longer than the number of waiting proposals requires. */
+  /** Removes finished proposals from the head of the queue, so that it does not grow much beyond the pending ones. */
   #dropSettled(): void {
     for (let n = 0; n < 2; n++) {
       const { head } = this.#byStartTime;
@@ -349,7 +346,7 @@ export class ProposalTracker {
       completion.complete(errors.stopped, undefined);
       return;
     }
-    // The time does not count, so that the largest request is the same as in etcd.
+    // The timestamp field does not count, so that the maximum request size is the same as in etcd.
     const { maxRequestBytes } = this.#options;
     if (data.length > maxRequestBytes && data.length - timeFieldBytes(time) > maxRequestBytes) {
       completion.complete(errors.requestTooLarge, undefined);
@@ -374,7 +371,7 @@ export class ProposalTracker {
 
 const timeFieldBytes = (time: number): number => (time > 0 ? varintSize(timeTag) + varintSize(time) : 0);
 
-/** Makes a completion from a function. */
+/** Wraps a function as a `ProposalCallback`. */
 export function completionFromCallback(
   fn: (error: Status | undefined, result: ApplyResult | undefined) => void,
 ): ProposalCallback {

@@ -8,8 +8,8 @@ import type { TraceSpan } from '../../base/trace.ts';
 import type { Entry } from '../../raft/types.ts';
 
 /**
- * Maximum number of sampled writes that are followed at a time. The trace of a further one shows
- * only its call.
+ * Maximum number of sampled writes that are traced at a time. The trace of a further write contains only the span of
+ * its call.
  */
 const tracedWritesMax = 4096;
 /** Entries are recognised by their last bytes, which contain the request's id. */
@@ -36,8 +36,8 @@ export class RaftTraceSpans {
   }
 
   /**
-   * Call this when entries go to the WAL. @returns a function to call when they are durable;
-   * undefined if none of them is followed
+   * Call this when entries go to the WAL. @returns a function to call when they are durable; undefined if none of them
+   * is traced
    */
   saving(entries: readonly Entry[]): (() => void) | undefined {
     const spans: TraceSpan[] = [];

@@ -33,11 +33,11 @@ export interface DurableRaftLog {
   lost(index: number): void;
 }
 
-/** The log on the disk, read from an index on. */
+/** Reads the on-disk log sequentially, starting at an index. */
 export interface WalEntryReader {
   /**
-   * The next entries; undefined when there are no further ones, or none that continue from the
-   * last. @throws Error when they cannot be read
+   * The next entries; undefined at the end of the log, or if the following entries are not contiguous with the last one
+   * returned. @throws Error if they cannot be read
    */
   next(): Promise<readonly Entry[] | undefined>;
   close(): void;
@@ -50,8 +50,8 @@ export interface RaftSnapshotFiles {
    */
   save(snapshot: Snapshot, done: () => void): void;
   /**
-   * Call this when the log's record of the snapshot at `index` is durable. From then on a start
-   * uses that snapshot, so older files may be removed.
+   * Call this when the WAL record of the snapshot at `index` is durable. From then on a restart uses that snapshot, so
+   * older files may be removed.
    */
   recorded(index: number): void;
 }

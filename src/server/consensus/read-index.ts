@@ -54,7 +54,7 @@ export class ReadIndex {
   #stopped = false;
   failed = 0;
   slow = 0;
-  /** End of the newest round, monotonic ms. */
+  /** When the latest round completed, monotonic ms. */
   agreedMs = 0;
 
   constructor(options: ReadIndexOptions) {
@@ -132,7 +132,7 @@ export class ReadIndex {
     );
   }
 
-  /** Continues the readers of a confirmed round. */
+  /** Resumes the readers of a confirmed round. */
   #release({ index, readers, round }: ConfirmedRound): void {
     const { clock, logger } = this.#options;
     const now = clock.mono();
@@ -179,7 +179,7 @@ export class ReadIndex {
     if (this.#next.length > 0) this.#options.wake();
   }
 
-  /** Repeats an unanswered ReadIndex, and ends reads that have timed out. Called on every tick. */
+  /** Resends an unanswered ReadIndex, and fails reads that have timed out. Called on every tick. */
   expire(): void {
     const round = this.#round;
     if (round === undefined) return;

@@ -1,25 +1,25 @@
 /**
- * Decides the order in which raft's outputs are processed; no other code does. A Ready passes these
- * steps, under the rules D-1 … D-9 of docs/internals/rules.md:
+ * Decides the order in which raft's outputs are processed; no other code does. A Ready goes through these steps, under
+ * the rules D-1 … D-9 of docs/internals/rules.md:
  *
  *   propose, step, tick ─▶ raft ─▶ Ready
- *     1. Messages leave at once: the leader sends its MsgApp before its own sync (D-2).
- *     2. A received snapshot is saved: file, WAL record, hard state (D-8). Older ones never come
- *        (D-9).
- *     3. Entries and hard state go to the WAL. Several Readys may be in progress; they finish in
+ *     1. Messages are sent at once: the leader sends its MsgApp before its own sync (D-2).
+ *     2. A received snapshot is saved: file, WAL record, hard state (D-8). An outdated snapshot never
+ *        gets here (D-9).
+ *     3. Entries and hard state are written to the WAL. Several Readys may be in progress; they finish in
  *        order.
- *     4. When they are durable: `appendDone`, since the leader counts itself only now (D-2), then
- *        the messages that acknowledge them (D-1).
- *     5. Committed entries, which raft hands out only when they are durable here as well (D-3),
- *        wait in a queue and are applied in slices. The consistent index moves with each entry
- *        (D-4), and the caller is answered after that (D-5).
- *     6. From time to time, this member takes its own snapshot: backend commit, file, commit index,
+ *     4. When they are durable, `appendDone` is called, since the leader counts its own entries only now
+ *        (D-2). Then the messages that acknowledge them are sent (D-1).
+ *     5. Committed entries, which raft returns only when they are also durable locally (D-3), are queued
+ *        and applied in time slices. The consistent index advances with each entry (D-4), and the caller
+ *        gets its response after that (D-5).
+ *     6. Periodically, this member takes its own snapshot: backend commit, file, commit index,
  *        WAL record, release of old segments (D-7).
  *
  * After a restart, entries up to the backend's consistent index are not applied again (D-6).
  *
- * One turn of the event loop handles everything that arrived since the last one, so that requests
- * which arrive together share one write and one sync.
+ * One turn of the event loop handles everything that arrived since the last one, so that requests which arrive together
+ * share one write and one sync.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -47,13 +47,13 @@ import type { RaftTraceSpans } from './raft-spans.ts';
 import { RowRepairPendingError } from '../mvcc/errors.ts';
 
 /**
- * Longest time that one turn applies entries, ms. A leader whose event loop is blocked for longer
- * could lose its leadership.
+ * Maximum time spent applying entries in one event-loop turn, ms. A leader whose event loop is blocked for longer could
+ * lose its leadership.
  */
 const applySliceMs = 5;
-/** Number of entries between two looks at the clock inside a slice. */
+/** Number of entries applied between clock checks within a time slice. */
 const applyClockEvery = 8;
-/** Pause before an entry is tried again whose rows another member has to supply first, ms. */
+/** Delay before retrying an entry that needs rows which are being fetched from another member, ms. */
 const awaitedRowPauseMs = 4;
 /**
  * Maximum number of peer messages that wait for the next turn. Further ones are dropped, which raft
@@ -61,12 +61,12 @@ const awaitedRowPauseMs = 4;
  */
 const inboxMax = 4096;
 /**
- * The in-memory log is cut after this many applied entries, or this many bytes of them, and with
- * each snapshot. Each cut copies the rest of the log.
+ * The in-memory log is compacted after this many applied entries, or this many bytes of them, and with each snapshot.
+ * Each compaction copies the rest of the log.
  */
 const logCompactEntriesDefault = 100;
 const logCompactBytes = 4 * 1024 * 1024;
-/** Unapplied entries that a cut may copy for each entry that it removes. */
+/** Maximum number of unapplied entries that a log compaction may copy per entry that it removes. */
 const waitingPerCutEntry = 8;
 /**
  * Bytes of applied entries that the in-memory log keeps for slow followers; the second number is
@@ -81,9 +81,9 @@ const retainedLogBytesSingle = 4 * 1024 * 1024;
  */
 const retainedLogFactorWhileSending = 4;
 /**
- * A member that is behind gets entries from the write-ahead log instead of the store if the store
- * is at least this large, and this many times as large as the entries. A small store arrives within
- * seconds, and replaces it faster than entries are applied.
+ * A lagging member gets entries from the WAL instead of a database snapshot if the store is at least `largeStoreBytes`
+ * in size, and `storeToLogBytes` times as large as the missing entries. A small snapshot arrives within seconds, and
+ * installing it is faster than applying the entries.
  */
 const largeStoreBytes = 256 * 1024 * 1024;
 const storeToLogBytes = 4;
@@ -92,7 +92,7 @@ const storeToLogBytes = 4;
  * a restart replays everything after the snapshot.
  */
 const snapshotEveryBytes = 16 * 1024 * 1024;
-/** Entries after which a snapshot is taken although `keepsLog` asks to wait: a start reads them all. */
+/** Number of entries after which a snapshot is taken even if `keepsLog` postpones it, since startup reads them all. */
 const retainedEntriesMax = 1_000_000;
 
 export interface ReadyLoopOptions {
@@ -113,16 +113,15 @@ export interface ReadyLoopOptions {
   readonly snapshotIndex: number;
   /** Bytes of applied entries kept in memory for slow followers; absent: 64 MiB. */
   readonly retainedLogBytes?: number | undefined;
-  /** Applied entries between two cuts of the in-memory log; absent: 100. */
+  /** Number of applied entries between compactions of the in-memory log. Default: 100. */
   readonly logCutEntries?: number | undefined;
   /**
-   * Whether members that are behind get entries from the write-ahead log rather than the store;
-   * absent: what takes less.
+   * Whether lagging members get entries from the WAL rather than a database snapshot. Default: whichever is cheaper.
    */
   readonly prefersLog?: boolean | undefined;
   /**
-   * No raft snapshot is taken while this returns true for each applied entry, since the next start
-   * needs the log before them.
+   * No raft snapshot is taken while this returns true for each applied entry, since the next startup needs the log
+   * before these entries.
    */
   readonly keepsLog?: ((entry: Entry) => boolean) | undefined;
   readonly events: ReadyLoopHooks;
@@ -131,8 +130,7 @@ export interface ReadyLoopOptions {
 /** Calls that the loop makes to the rest of consensus, in the order of raft's outputs. */
 export interface ReadyLoopHooks {
   /**
-   * Called before the loop asks raft for a Ready: pass everything that was gathered in this turn to
-   * raft.
+   * Called before the loop asks raft for a Ready: pass everything that was collected in this event-loop turn to raft.
    */
   feed(): void;
   softState(state: SoftState): void;
@@ -142,9 +140,9 @@ export interface ReadyLoopHooks {
   /**
    * Applies one entry; the loop then sets the consistent index and raft's applied index.
    *
-   * @returns false when the entry needs longer than `untilMs`: the loop passes the same entry again
-   * in a later turn, before any other
-   * @throws RowRepairPendingError when the entry has had no effect yet: the loop passes it again as well
+   * @returns false if the entry is not finished by `untilMs`: the loop passes the same entry again in a later
+   * event-loop turn, before any other
+   * @throws RowRepairPendingError if the entry has had no effect yet: the loop passes it again in this case too
    */
   applyNormal(entry: Entry, untilMs: number): boolean;
   applyConfChange(entry: Entry): void;
@@ -163,11 +161,11 @@ export interface ReadyLoopHooks {
    */
   snapshotOf(index: number, term: number): Snapshot;
   heartbeatLate(to: MemberId, lateMs: number): void;
-  /** Called when the process did not run for longer than an election timeout (F-15). */
+  /** Called when the process was suspended for longer than an election timeout (F-15). */
   suspended(ms: number): void;
   /**
-   * Called when this member leads, and a write has not become durable within an election timeout
-   * (F-11). At most one call per election timeout.
+   * Called when this member is the leader, and a write has not become durable within an election timeout (F-11). At
+   * most one call per election timeout.
    */
   diskStalled(ms: number): void;
   /**
@@ -181,7 +179,7 @@ interface PendingReady {
   readonly token: number;
   readonly messages: readonly Message[];
   done: boolean;
-  /** Start of the write, from the clock's value at the last tick. */
+  /** When the write started, approximated by the time of the last tick. */
   sinceMs: number;
 }
 
@@ -200,16 +198,16 @@ export class ReadyLoop {
   /** True while a failpoint sleeps: no Ready is taken, and raft gets no ticks. */
   #held = false;
   /**
-   * True while a failpoint sleeps before the next entry. `#slept`: it has ended, so that the entry
-   * does not trigger it again.
+   * True while a failpoint sleeps before the next entry. `#slept` is set when the sleep has ended, so that the entry
+   * does not trigger the failpoint again.
    */
   #applyHeld = false;
   #slept = false;
-  /** An entry that was applied in part. It is the next one to be applied. */
+  /** A partially applied entry. It must be finished before any other. */
   #unfinished: Entry | undefined;
   /**
-   * A commit index that is not in the WAL yet. It needs no sync of its own, so the next batch,
-   * snapshot or orderly stop writes it.
+   * A commit index that is not in the WAL yet. It needs no sync of its own, so it is written with the next batch or
+   * snapshot, or at graceful shutdown.
    */
   #lazyHardState: HardState | undefined;
   /** True while a received snapshot is being made durable; raft's next Ready waits. */
@@ -230,24 +228,21 @@ export class ReadyLoop {
   #savingOwnSnapshot = false;
   #keepsLogAfter: ReadyLoopOptions['keepsLog'];
   #compactedFrom: number;
-  /**
-   * Total bytes of applied entries: now, at the newest snapshot, and at the last cut of the
-   * in-memory log.
-   */
+  /** Total bytes of applied entries: now, at the newest snapshot, and at the last compaction of the in-memory log. */
   #appliedBytes = 0;
   readonly #backlog = new ApplyBacklog();
   #snapshotAtBytes = 0;
   #compactedAtBytes = 0;
   /**
-   * Places where the in-memory log may be cut, oldest first: an applied index and the value of
-   * `#appliedBytes` at that index.
+   * Points at which the in-memory log may be compacted, oldest first: an applied index and the value of `#appliedBytes`
+   * at that index.
    */
   readonly #cuts: { readonly index: number; readonly bytes: number }[] = [];
   readonly #retention = new CatchUpLogRetention();
   readonly #logSender: WalCatchUpSender;
-  /** The members to which the store is being sent as rows: those of etcd, and of older releases. */
+  /** Members that are being sent a snapshot as rows rather than store files: etcd members and older releases. */
   readonly #rowsSentTo = new Set<MemberId>();
-  /** The first applied index of this process. */
+  /** The applied index when this process started. */
   readonly #appliedFrom: number;
 
   #ticker: Timer | undefined;
@@ -357,9 +352,9 @@ export class ReadyLoop {
   /** Called when the transport has delivered a MsgSnap, or failed to. */
   reportSnapshot(id: MemberId, ok: boolean): void {
     this.#retention.end(id, { ok, nowMs: this.#clock.mono() });
-    // An etcd counts what came with a snapshot as applied only when the next entry arrives. Until then,
-    // one that lacked more than 5000 entries refuses even to announce itself (`too many requests`), and
-    // serves no clients. In a quiet cluster nobody would write that entry.
+    // etcd counts the entries covered by a snapshot as applied only when the next entry arrives. Until then, an etcd
+    // member that was more than 5000 entries behind cannot even publish itself (`too many requests`), and serves no
+    // clients. In an idle cluster that entry would never come, so propose an empty one.
     if (this.#rowsSentTo.delete(id) && ok && this.#raft.state === StateType.Leader) this.#raft.propose(emptyBytes);
     this.#raft.reportSnapshot(id, ok);
     this.wake();
@@ -370,7 +365,7 @@ export class ReadyLoop {
     const gap = now - this.#lastTick;
     this.#lastTick = now;
     if (gap > this.#options.electionMs) {
-      // The process did not run, so it could not see that a write had ended: measure from now on.
+      // The process was suspended, so it could not observe writes completing: restart their timing from now.
       for (const p of this.#pending) p.sinceMs = now;
       this.#options.events.suspended(gap);
     }
@@ -430,10 +425,7 @@ export class ReadyLoop {
     this.#options.log.lost(message.commit);
   }
 
-  /**
-   * Handles Readys and applies committed entries until none is left, or the time for one slice is
-   * over.
-   */
+  /** Handles Readys and applies committed entries until none is left, or the time slice has run out. */
   #drain(): void {
     // Applying can answer a caller that immediately proposes again. That proposal waits for the
     // next turn.
@@ -456,7 +448,7 @@ export class ReadyLoop {
     }
   }
 
-  /** Stops applying for a moment; everything else continues. */
+  /** Pauses applying briefly; everything else continues. */
   #pauseApply(): void {
     this.#applyPaused = true;
     this.#clock.after(awaitedRowPauseMs, () => {
@@ -476,8 +468,8 @@ export class ReadyLoop {
   }
 
   /**
-   * While the store has too many bytes waiting for its disk, nothing is applied. Once enough
-   * entries wait here, new requests are refused.
+   * Backpressure: nothing is applied while the store has too many bytes waiting to be written to disk. Once enough
+   * entries are queued here, new requests are rejected.
    */
   #waitsForStore(): boolean {
     const backend = this.#options.backend();
@@ -562,7 +554,7 @@ export class ReadyLoop {
     }
   }
 
-  /** Writes the commit index that still waits for a batch. */
+  /** Writes the commit index that was deferred to the next batch. */
   #flushCommit(): void {
     const hardState = this.#lazyHardState;
     if (hardState === undefined) return;
@@ -586,7 +578,7 @@ export class ReadyLoop {
     if (out !== undefined) transport.send(out);
   }
 
-  /** Sends the entries that the member lacks, or the store if that takes less. */
+  /** Sends the entries that the member lacks, or a database snapshot if that is cheaper. */
   #sendSnapshot(message: Message): void {
     const { to } = message;
     const after = this.#options.log.history === undefined ? 0 : (this.#raft.status().progress.get(to)?.endsAt ?? 0);
@@ -609,8 +601,7 @@ export class ReadyLoop {
   }
 
   /**
-   * Sends the current content of the store, as files or as rows: the transport knows which of them
-   * the member can read.
+   * Sends the current content of the store, as files or as rows: the transport knows which format the member can read.
    */
   #sendStore(message: Message): void {
     const { transport } = this.#options;
@@ -642,7 +633,7 @@ export class ReadyLoop {
   }
 
   /**
-   * The message with the backend's own position, which is at or past the one that raft asked for.
+   * Builds the MsgSnap with the backend's own index and term, which are at or past the position that raft asked for.
    */
   #snapshotMessage(
     message: Message,
@@ -669,8 +660,8 @@ export class ReadyLoop {
   }
 
   /**
-   * Step 2: saves a received snapshot (D-8): file, then WAL record, then hard state. Nothing else
-   * goes to the WAL meanwhile. The database file is durable since its arrival.
+   * Step 2: saves a received snapshot (D-8): file, then WAL record, then hard state. Nothing else is written to the WAL
+   * meanwhile. The database file was already made durable when it arrived.
    */
   #saveReceivedSnapshot(rd: Ready, snapshot: Snapshot, pending: PendingReady): void {
     const { log, snapshots, logger } = this.#options;
@@ -699,9 +690,7 @@ export class ReadyLoop {
     this.#applyQueue.push(snapshot);
   }
 
-  /**
-   * Step 5: applies queued entries. Returns false when the time is over before the queue is empty.
-   */
+  /** Step 5: applies queued entries. Returns false if the time slice runs out before the queue is empty. */
   #applySome(deadline: number): boolean {
     const batch = this.#applyQueue[0] as readonly Entry[] | Snapshot;
     if (!isEntries(batch)) {
@@ -796,8 +785,8 @@ export class ReadyLoop {
       } else {
         events.applyConfChange(entry);
       }
-      // D-4: set the index in the same turn as the effect, so that a commit of the backend contains
-      // both or neither. Entries that failed move it, too.
+      // D-4: set the index in the same event-loop turn as the effect, so that a backend commit contains both or
+      // neither. Failed entries advance the index, too.
       backend.setConsistentIndex(entry.Index, entry.Term);
     } else if (entry.Type !== EntryType.EntryNormal) {
       events.confChangeInStore(entry);
@@ -858,15 +847,15 @@ export class ReadyLoop {
       const durable = backend().durableIndex;
       invariant(durable >= index, 'a raft snapshot stands on a durable backend', { durable, index });
       snapshots.save(snapshot, () => {
-        // Write the commit index before the record, since a start ignores snapshots above the log's
-        // commit index.
+        // Write the commit index before the snapshot record, since startup ignores snapshots above the log's commit
+        // index.
         this.#flushCommit();
         log.saveSnapshot(snapshot, () => {
           snapshots.recorded(index);
           this.#snapshotIndex = Math.max(this.#snapshotIndex, index);
           this.#savingOwnSnapshot = false;
           logger.info('saved snapshot to disk', { 'snapshot-index': index });
-          // What is kept for other members may be as large as the space that is still free.
+          // The entries retained for other members may take up as much space as is still free on the disk.
           const sinceBytes = this.#appliedBytes - (log.freeBytes?.() ?? 0);
           log.release(Math.min(index, this.#retention.neededAfter(this.#clock.mono(), sinceBytes)));
         });
@@ -875,11 +864,11 @@ export class ReadyLoop {
   }
 
   /**
-   * Cuts the in-memory log. It keeps some entries for slow followers, and more while a store is
+   * Compacts the in-memory log. Retains some entries for slow followers, and more while a database snapshot is being
    * sent.
    */
   #compactLog(now: boolean): void {
-    // Entries that wait are copied with each cut, so a member that is far behind cuts less often.
+    // Each compaction copies the unapplied entries, so a member that is far behind compacts less often.
     const every = Math.max(
       this.#options.logCutEntries ?? logCompactEntriesDefault,
       (this.#raft.lastIndex - this.#applied) / waitingPerCutEntry,

@@ -1,13 +1,12 @@
 /**
- * Unique ids for requests and leases: bits 63…48 are the low 16 bits of the member id, 47…8 the low
- * 40 bits of Unix milliseconds, 7…0 a counter that carries over into the time. In etcd the time is
- * that of the member's start. Here it follows the clock.
+ * Unique ids for requests and leases: bits 63…48 are the low 16 bits of the member id, 47…8 the low 40 bits of Unix
+ * milliseconds, 7…0 a counter that carries over into the timestamp. In etcd the timestamp is the member's start time.
+ * Here it follows the clock.
  *
- * No id may be issued twice, even by a member that restarted: a caller could get the answer to an
- * earlier request. The clock may have been set back since then, and the last saved time may be too
- * old. So after a start, ids begin some seconds ahead of both the clock and the saved time. If the
- * saved time is lost, the highest bit of the time differs from that in ids that follow the clock.
- * Source: peer protocol, "Identity".
+ * No id may be issued twice, even across a restart: a caller could get the response to an earlier request. The clock
+ * may have been set back since the last run, and the last saved timestamp may be out of date. So after startup, ids
+ * begin a few seconds ahead of both the clock and the saved timestamp. If the saved timestamp is lost, the highest
+ * timestamp bit is flipped, so that ids cannot collide with those that follow the clock.
  */
 import type { MemberId } from '../../raft/types.ts';
 
@@ -15,30 +14,29 @@ const two32 = 4294967296;
 /** The milliseconds in an id wrap around after this many: 34 years. */
 const msRange = 2 ** 40;
 /**
- * How far ids begin ahead of the clock after a start. Longer than the newest time may remain
- * unsaved, and than clocks are usually set back.
+ * How far ahead of the clock ids begin after startup. Longer than the newest timestamp may remain unsaved, and longer
+ * than a typical backward clock adjustment.
  */
 const aheadMs = 10_000;
 /**
- * When the newest time was lost, earlier ids may be ahead of the clock: it may have been set back
- * by up to this many ms.
+ * If the saved timestamp was lost, earlier ids may be ahead of the clock, which may have been set back by up to this
+ * many ms.
  */
 const setBackMs = 600_000;
 
 export class RequestIdGenerator {
   /** The upper 16 bits, at their position in the high word. */
   readonly #prefix: number;
-  /** The time in the newest id, ms since 1970, and its counter. */
+  /** The timestamp in the newest id, Unix ms, and its counter. */
   #idMs: number;
   #count = 0;
 
   readonly #followsClock: boolean;
-  /** The latest time that the clock has shown, ms since 1970. */
+  /** The highest wall-clock time seen so far, Unix ms. */
   #clockMs: number;
 
   /**
-   * @param savedMs  the last saved value of `newestMs` before the start; 0 for a new member;
-   * undefined if it is unknown
+   * @param savedMs  the last value of `newestMs` saved before startup; 0 for a new member; undefined if it is unknown
    */
   constructor(memberId: MemberId, wallMs: number, savedMs?: number) {
     this.#prefix = (Number(memberId & 0xffffn) << 16) >>> 0;
@@ -58,8 +56,8 @@ export class RequestIdGenerator {
   }
 
   /**
-   * The time that the next start needs, ms since 1970. Save it regularly. That start adds at least
-   * `aheadMs`, so its ids begin after the newest one, even if the clock is still behind.
+   * The timestamp to persist for the next startup, Unix ms. Save it regularly. That startup adds at least `aheadMs`, so
+   * its ids begin after the newest one, even if the clock is still behind.
    */
   newestMs(wallMs: number): number {
     return this.#followsClock ? Math.max(this.#clockMs, this.#idMs + 1 - aheadMs) : wallMs + setBackMs;
@@ -91,7 +89,8 @@ export class RequestIdGenerator {
 }
 
 /**
- * The time in the first id after a start. Two starts with the same saved time differ by the clock.
+ * The timestamp of the first id after startup. If two startups have the same saved timestamp, the clock makes the
+ * results differ.
  */
 function firstMs(wallMs: number, savedMs: number | undefined): number {
   if (savedMs === undefined) return wallMs + msRange / 2;

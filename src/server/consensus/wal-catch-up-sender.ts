@@ -1,11 +1,10 @@
 /**
- * Sends a member the entries that it needs from the write-ahead log, when they are no longer in
- * memory and the whole store would be much longer.
+ * Sends a lagging member the entries that it needs from the WAL, when they are no longer in memory and a database
+ * snapshot would be much larger.
  *
- * Raft has asked for a snapshot. Until that arrives, raft sends the member nothing else, but takes
- * its acknowledgements: once they reach the log in memory, raft continues by itself. So the entries
- * are sent as the MsgApps that raft would have sent. They are committed, and thus the same in every
- * leader's log.
+ * Raft has asked for a snapshot. Until that arrives, raft sends the member nothing else, but still processes its
+ * acknowledgements: once they reach the in-memory log, raft resumes normal replication. So the entries are sent as the
+ * MsgApps that raft would have sent. They are committed, and thus the same in every leader's log.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
@@ -16,11 +15,14 @@ import type { DurableRaftLog, WalEntryReader } from './raft-storage.ts';
 import type { PeerTransport } from './peer-transport.ts';
 import { sleep } from '../../base/sleep.ts';
 
-/** Bytes of entries that a member may not have acknowledged yet. */
+/** Maximum number of unacknowledged bytes of entries per member. */
 const windowBytes = 4 * 1024 * 1024;
-/** About as fast as a member applies entries. What it has not applied is in its memory. */
+/**
+ * The send rate, about as fast as a member applies entries. A faster rate would pile up unapplied entries in its
+ * memory.
+ */
 const bytesPerMs = 32 * 1024;
-/** A member that acknowledges nothing for this many election timeouts gets the store instead. */
+/** A member that acknowledges nothing for this many election timeouts gets a database snapshot instead. */
 const silentTimeouts = 3;
 
 export interface WalCatchUpSenderOptions {
@@ -35,7 +37,7 @@ export interface WalCatchUpSenderOptions {
 
 export class WalCatchUpSender {
   readonly #options: WalCatchUpSenderOptions;
-  /** Continue senders that wait for an acknowledgement. */
+  /** Callbacks that resume the senders waiting for an acknowledgement. */
   readonly #waiting = new Set<() => void>();
   #stopped = false;
 
@@ -44,8 +46,8 @@ export class WalCatchUpSender {
   }
 
   /**
-   * Sends the entries after index `after` until raft continues by itself, or does not want it any
-   * more. Resolves with false when the member needs the store after all.
+   * Sends the entries after index `after` until raft resumes normal replication, or no longer needs the transfer.
+   * Resolves with false if the member needs a database snapshot after all.
    */
   async send(to: MemberId, after: number): Promise<boolean> {
     const { log, logger } = this.#options;
@@ -55,7 +57,7 @@ export class WalCatchUpSender {
     const fields = { 'remote-peer-id': to, 'after-index': after };
     logger.info('sending entries from the write-ahead log', fields);
     try {
-      // A leader of the past must not send its store either.
+      // A deposed leader must not fall back to sending a snapshot either.
       const isDone = (await this.#sendAll(to, after, history)) || this.#match(to, term) === undefined;
       logger.info(
         isDone ? 'sent entries from the write-ahead log' : 'the write-ahead log lacks entries that a member needs',
@@ -71,7 +73,7 @@ export class WalCatchUpSender {
     }
   }
 
-  /** Call this when messages of other members were handled: they may have made room. */
+  /** Call this after messages from other members were handled: acknowledgements may have freed the send window. */
   look(): void {
     for (const goOn of this.#waiting) goOn();
   }
@@ -89,7 +91,7 @@ export class WalCatchUpSender {
     let [last, ...read] = (await history.next()) ?? [];
     if (last?.Index !== after) return false;
     if ((match() ?? after) < after) {
-      // The answer tells how far the member's log agrees with this one.
+      // Probe with an empty MsgApp: the response shows how far the member's log matches this one.
       this.#append(to, last, []);
       if (!(await this.#waitForAck(() => (match() ?? after) >= after))) return false;
     }
@@ -101,7 +103,7 @@ export class WalCatchUpSender {
       if (acknowledged === undefined) return true;
       while ((unacknowledged[0]?.last ?? Infinity) <= acknowledged)
         unacknowledgedBytes -= unacknowledged.shift()?.bytes ?? 0;
-      // The member may have more than expected.
+      // The member may already have more entries than expected.
       while (read[0] !== undefined && read[0].Index <= acknowledged) last = read.shift() as Entry;
       if (unacknowledgedBytes >= windowBytes || last.Index >= raft.firstIndex - 1) {
         if (!(await this.#waitForAck(() => match() !== acknowledged))) return false;
@@ -123,7 +125,7 @@ export class WalCatchUpSender {
     }
   }
 
-  /** Index of the last acknowledged entry; undefined when raft does not wait for this any more. */
+  /** Index of the last acknowledged entry; undefined if raft is no longer waiting for this transfer. */
   #match(to: MemberId, term: number): number | undefined {
     const { raft } = this.#options;
     const member = this.#stopped || raft.term !== term ? undefined : raft.status().progress.get(to);

@@ -1,35 +1,35 @@
 /**
- * Assigns the ends of leases on a new leader.
+ * Assigns expiry times to leases on a new leader.
  *
- * A new leader does not know the last renewals, so each lease gets its full TTL again plus an
- * extension. Then all leases with the same TTL end together. To spread their revokes, only a
- * limited number may end within one second, and the others end later.
+ * A new leader does not know when leases were last renewed, so each lease gets its full TTL again plus an extension.
+ * All leases with the same TTL would then expire together. To spread out their revocations, only a limited number may
+ * expire within one second, and the others expire later.
  *
- * There may be millions of leases. They are grouped by TTL, and then each gets its end, the
- * earliest first. The caller decides how many steps to make at a time.
+ * There may be millions of leases. They are grouped by TTL, and then each is assigned its expiry time, the earliest
+ * first. The caller decides how many steps to run at a time.
  */
 
-/** From this number of leases on, their ends are spread: as many as etcd revokes per second. */
+/** Expiry times are spread out if there are at least this many leases: as many as etcd revokes per second. */
 const spreadLeasesMin = 1000;
-/** Leases that may end in one second after spreading: three quarters of etcd's revoke rate. */
+/** Leases that may expire per second after spreading: three quarters of etcd's revoke rate. */
 const spreadPerSecond = 750;
 
 export class LeaseExpiryScheduler<T extends { readonly owedTtl: number }> {
   readonly #extendMs: number;
   readonly #spreads: boolean;
-  /** Called for each lease with its end, in ms after the start of the leadership. */
+  /** Called for each lease with its expiry time, in ms after this member became leader. */
   readonly #setExpiry: (lease: T, ms: number) => void;
   /** Leases that are not grouped yet. Some may be granted or revoked meanwhile. */
   readonly #unsorted: Iterator<T>;
   /** By TTL in seconds. */
   readonly #groups = new Map<number, T[]>();
-  /** TTLs whose leases still need an end, the lowest last; undefined while leases are grouped. */
+  /** TTLs whose leases still need an expiry time, the lowest last; undefined while leases are being grouped. */
   #ttls: number[] | undefined;
   #group: readonly T[] = [];
   #at = 0;
   /**
-   * The current run of leases that would expire at almost the same time: when the first one
-   * expires, up to when further ones belong to the run, and their number.
+   * The current run of leases that would expire at almost the same time: the expiry time of the first one, the latest
+   * expiry time that still belongs to the run, and the number of leases in it.
    */
   #base = 0;
   #next = -Infinity;
@@ -42,7 +42,7 @@ export class LeaseExpiryScheduler<T extends { readonly owedTtl: number }> {
     this.#unsorted = leases.values();
   }
 
-  /** Handles the next `count` leases. @returns true when all of them have an end */
+  /** Handles the next `count` leases. @returns true when all leases have an expiry time */
   advance(count: number): boolean {
     for (let n = 0; n < count; n++)
       if (!(this.#ttls === undefined ? this.#sortOne() : this.#scheduleOne(this.#ttls))) return true;
@@ -87,7 +87,7 @@ export class LeaseExpiryScheduler<T extends { readonly owedTtl: number }> {
     }
     this.#inRun++;
     if (this.#inRun <= spreadPerSecond) return 0;
-    // A lease that ends later than the first one of the run needs less delay.
+    // A lease that expires later than the first one of the run needs less delay.
     const delay = (1000 * this.#inRun) / spreadPerSecond - (ms - this.#base);
     this.#next = this.#base + delay;
     return delay;

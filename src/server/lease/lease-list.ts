@@ -8,14 +8,14 @@
 import type { CooperativeTask } from '../../base/cooperative-scheduler.ts';
 
 export interface ListedLease {
-  /** Increases from lease to lease, in the order of the map. */
+  /** A sequence number, which increases in the map's insertion order. */
   readonly number: number;
   readonly endsAt: number;
   /** Breaks ties of `endsAt`. */
   readonly turn: number;
 }
 
-/** Number of leases between two pauses: some 0.1 ms. */
+/** Number of leases processed between yields: about 0.1 ms. */
 const leasesPerStep = 2048;
 /** Length of the runs that are sorted by insertion. */
 const runLength = 16;
@@ -31,8 +31,8 @@ export class SortedLeaseLister<T extends ListedLease> {
   #reached = -1;
 
   /**
-   * @param lastNumber  the number of the newest lease
-   * @param current  updates the end of a lease
+   * @param lastNumber  the sequence number of the newest lease
+   * @param current  brings a lease's expiry time up to date
    */
   constructor(leases: ReadonlyMap<unknown, T>, lastNumber: number, current: (lease: T) => T) {
     this.#leases = leases.values();
@@ -79,7 +79,7 @@ export class SortedLeaseLister<T extends ListedLease> {
   }
 }
 
-/** Sorts 0 … count − 1; equals stay in order. */
+/** Stable sort of the indexes 0 … count − 1. */
 function* mergeSort(
   count: number,
   isBehind: (a: number, b: number) => boolean,

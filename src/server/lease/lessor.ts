@@ -1,18 +1,17 @@
 /**
- * Leases. Every member stores their id, TTL and checkpointed remaining TTL in the bucket `lease`.
- * Only the leader knows when each one expires, by its monotonic clock.
+ * Leases. Every member stores their id, TTL and checkpointed remaining TTL in the bucket `lease`. Only the leader knows
+ * when each one expires, by its monotonic clock.
  *
- * Bucket: key = lease id as int64, 8 bytes big-endian; value = `leasepb.Lease` (1 ID, 2 TTL, 3
- * RemainingTTL).
+ * Bucket: key = lease id as int64, 8 bytes big-endian; value = `leasepb.Lease` (1 ID, 2 TTL, 3 RemainingTTL).
  *
- * A leader has a heap with one item per lease, which is due when the lease expires, or earlier. A
- * renewal only changes the lease's end; the item is moved when it is due. So a keepalive takes
- * constant time. On other members, leases never expire.
+ * The leader has a heap with one item per lease, which is due when the lease expires, or earlier. A renewal only
+ * changes the lease's expiry time; the item is rescheduled when it is due. So a keepalive takes constant time. On other
+ * members, leases never expire.
  *
- * There may be millions of leases, so no turn touches all of them: they are listed
- * (`lease-list.ts`) and read from a received store in slices. Fields that belong to one leadership
- * have its number (`reign`), and are ignored in the next one. A new leader assigns the ends in
- * slices (`expiry-scheduler.ts`).
+ * There may be millions of leases, so no event-loop turn touches all of them: they are listed (`lease-list.ts`) and
+ * loaded from a received snapshot in time slices. Fields that are valid for only one period of leadership are tagged
+ * with its epoch (`reign`), and are ignored in the next one. A new leader assigns the expiry times in time slices
+ * (`expiry-scheduler.ts`).
  */
 import { type Status, errors } from '../../api/status.ts';
 import { Lease as LeaseCodec } from '../../api/gen/leasepb.ts';
@@ -25,14 +24,14 @@ import { LeaseHeap, type LeaseHeapItem } from './lease-heap.ts';
 import { SortedLeaseLister } from './lease-list.ts';
 import { LeaseExpiryScheduler } from './expiry-scheduler.ts';
 
-/** Seconds; a longer grant is refused. */
+/** The maximum TTL in seconds; a longer grant is rejected. */
 export const leaseTtlMax = 9_000_000_000;
 /** If an expired lease still exists this long after `due` returned it, `due` returns it again. */
 export const leaseRevokeRetryMs = 3000;
-/** Time that a new leader takes in one turn to assign ends to leases, in ms. */
+/** Time per event-loop turn that a new leader spends assigning expiry times to leases, in ms. */
 const takeOverSliceMs = 2;
 const takeOverStep = 256;
-/** Leases read from the store between two looks at the clock. */
+/** Number of leases read from the store between clock checks. */
 const readStep = 512;
 /**
  * Remaining time that members other than the leader report: Go's longest duration in seconds, as in
@@ -71,11 +70,11 @@ class LeaseState implements Lease, LeaseHeapItem {
   readonly id: bigint;
   readonly ttl: number;
   remainingTtl: number;
-  /** Increases with each grant. */
+  /** A sequence number, which increases with each grant. */
   readonly number: number;
-  /** The leadership that the fields below belong to. Read them through `Lessor.#current`. */
+  /** The leader epoch in which the fields below are valid. Read them through `Lessor.#current`. */
   reign = 0;
-  /** End of the lease; Infinity on a new leader that has not assigned it yet. */
+  /** The expiry time; Infinity on a new leader that has not assigned it yet. */
   endsAt = Infinity;
   /** Breaks ties of `endsAt` in the order of grants and renewals. */
   turn = 0;
@@ -114,18 +113,18 @@ export class Lessor {
   readonly #checkpointIntervalMs: number | undefined;
   readonly #persistCheckpoints: () => boolean;
   readonly #turns: CooperativeScheduler;
-  /** In the order of their numbers. */
+  /** In the order of their sequence numbers. */
   #leases: Map<bigint, LeaseState>;
   #lastNumber = 0;
-  /** Lists of leases that are being created over several turns. */
+  /** Lease listings that are in progress over several event-loop turns. */
   readonly #lists = new Set<SortedLeaseLister<LeaseState>>();
   #expiries = new LeaseHeap<LeaseState>();
   #checkpoints = new LeaseHeap<Checkpoint>();
-  /** Renewals of expired leases. They wait for the revoke, or for the end of this leadership. */
+  /** Renewals of expired leases. They wait until the lease is revoked, or this member loses leadership. */
   readonly #revokeWaiters = new Map<bigint, (() => void)[]>();
   #turn = 0;
   #primary = false;
-  /** Incremented when a leadership begins or ends. */
+  /** Incremented when this member gains or loses leadership. */
   #leaderEpoch = 1;
   #promotedMs = 0;
   #extendMs = 0;
@@ -138,12 +137,12 @@ export class Lessor {
     this.#persistCheckpoints = options.persistCheckpoints ?? (() => true);
     this.#turns = new CooperativeScheduler(options.clock);
     this.#leases = new Map();
-    // At the start, this runs without pauses, since nothing else runs yet.
+    // At startup, this runs without yielding, since nothing else is running yet.
     const work = this.#read(this.#leases);
     while (work.next().done !== true);
   }
 
-  /** Stops work that takes several turns. */
+  /** Cancels work that spans several event-loop turns. */
   close(): void {
     this.#turns.close();
   }
@@ -181,7 +180,7 @@ export class Lessor {
     this.#leases.delete(id);
     this.#current(lease);
     this.#expiries.remove(lease);
-    // So a new leader that is still setting the ends of leases skips this one.
+    // Makes a new leader that is still assigning expiry times skip this lease.
     lease.endsAt = -Infinity;
     if (lease.checkpoint !== undefined) this.#checkpoints.remove(lease.checkpoint);
     this.#backend.delete('lease', leaseKey(id));
@@ -231,8 +230,8 @@ export class Lessor {
   }
 
   /**
-   * Runs `fn` when the lease is revoked, or when this member no longer leads; at once if that is
-   * already so.
+   * Runs `fn` when the lease is revoked, or when this member loses leadership; immediately if that has already
+   * happened.
    */
   whenRevokedOrDemoted(id: bigint, fn: () => void): void {
     if (!this.#primary || !this.#leases.has(id)) {
@@ -249,7 +248,7 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) return undefined;
     const end = this.#expiryTime(lease);
-    // Cut towards zero, as Go does when a duration becomes an integer. `+ 0` turns −0 into 0.
+    // Truncate towards zero, as Go does when it converts a duration to an integer. `+ 0` turns −0 into 0.
     return end === Infinity ? foreverSeconds : Math.trunc((end - this.#clock.mono()) / 1000) + 0;
   }
 
@@ -312,7 +311,7 @@ export class Lessor {
     this.#checkpoints = new LeaseHeap();
   }
 
-  /** The lease, with the fields of an earlier leadership reset. */
+  /** Returns the lease, after resetting any fields left from an earlier leader epoch. */
   #current(lease: LeaseState): LeaseState {
     if (lease.reign === this.#leaderEpoch) return lease;
     lease.reign = this.#leaderEpoch;
@@ -362,8 +361,8 @@ export class Lessor {
       lease.checkpoint = undefined;
       if (lease.endsAt <= now) continue;
       const remainingTtl = Math.ceil((lease.endsAt - now) / 1000);
-      // A lease that was just renewed needs no checkpoint. The next one counts from now, even if
-      // the proposal of this one gets lost.
+      // A lease that was just renewed needs no checkpoint. The next checkpoint is scheduled from now, even if the
+      // proposal for this one gets lost.
       if (remainingTtl < lease.ttl) {
         out.push({ id: lease.id, remainingTtl });
         lease.isCheckpointComing = true;
@@ -374,8 +373,8 @@ export class Lessor {
   }
 
   /**
-   * Reads all leases from the backend, which must not change meanwhile. `done` runs in the turn in
-   * which they replace the old ones.
+   * Reads all leases from the backend, which must not change meanwhile. `done` runs in the event-loop turn in which
+   * they replace the old ones.
    */
   restore(done: () => void): void {
     this.#turns.run(this.#restore(done));
@@ -392,8 +391,7 @@ export class Lessor {
   }
 
   *#read(into: Map<bigint, LeaseState>): CooperativeTask {
-    // Decoded by hand for speed: a store may contain hundreds of thousands, and the start waits for
-    // them.
+    // Decoded by hand for speed: a store may contain hundreds of thousands of leases, and startup waits for them.
     let reader = new ProtoReader(emptyBytes);
     const take = (bytes: Uint8Array, from: number, to: number): void => {
       if (reader.buf !== bytes) reader = new ProtoReader(bytes);
@@ -418,12 +416,12 @@ export class Lessor {
     }
   }
 
-  /** Sets the end to `ms` from now. */
+  /** Sets the expiry time to `ms` from now. */
   #refresh(lease: LeaseState, ms: number, now = this.#clock.mono()): void {
     this.#current(lease);
     lease.endsAt = now + ms;
     lease.turn = ++this.#turn;
-    // The heap item may be due before the lease's end, but never after it.
+    // The heap item may be due before the lease expires, but never after.
     if (lease.heapIndex < 0 || lease.wakeAt > lease.endsAt) this.#expiries.set(lease, lease.endsAt);
   }
 

@@ -39,7 +39,7 @@ export class ClusterMembership {
   #removed = new Set<MemberId>();
   /** Removed members whose removal is not durable yet. */
   readonly #pendingRemovals = new Set<MemberId>();
-  /** Members that this one's durable log removes, because it was forced to go on alone. */
+  /** Members that this member's durable log removes, because it forced a new cluster. */
   #forcedOut: ReadonlySet<MemberId> = new Set();
   #version: string | undefined;
   #downgrade = noDowngrade;
@@ -65,17 +65,18 @@ export class ClusterMembership {
   }
 
   /**
-   * Whether the member's removal is durable. Only then may the member learn of it, since it then
-   * stops. If the last of two voters told it earlier, and lost the removal in a crash, it would
-   * wait for the removed member's vote forever.
+   * Whether the member's removal is durable. Only then may the member be notified, since it then stops. If the
+   * remaining one of two voters notified it earlier, and lost the removal in a crash, it would wait for the removed
+   * member's vote forever.
    */
   isDurablyRemoved(id: MemberId): boolean {
     return this.#forcedOut.has(id) || (this.#removed.has(id) && !this.#pendingRemovals.has(id));
   }
 
   /**
-   * Must be called before this member meets others. If it were connected with those until it has applied
-   * their removal, they would take it for a member of their cluster that has just been cut off.
+   * Marks the members that forcing a new cluster removed. Must be called before this member connects to peers. If it
+   * stayed connected to them until it had applied their removal, they would mistake it for a member of their cluster
+   * that has just become unreachable.
    */
   forceOut(ids: readonly MemberId[]): void {
     this.#forcedOut = new Set(ids);
@@ -226,8 +227,7 @@ function memberKey(id: MemberId): Uint8Array {
 }
 
 /**
- * @returns undefined if the context is not JSON: an entry of another program must not stop this
- * member
+ * @returns undefined if the context is not valid JSON: an entry written by another program must not crash this member
  */
 function readContext(bytes: Uint8Array): MemberChangeContext | undefined {
   try {

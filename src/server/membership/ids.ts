@@ -1,7 +1,4 @@
-/**
- * Member and cluster ids: the first 8 bytes, big-endian, of a SHA-1.
- * Source: peer-protocol.md "Identity".
- */
+/** Member and cluster ids: the first 8 bytes, big-endian, of a SHA-1, as in etcd. */
 import { createHash } from 'node:crypto';
 import { sortStringsByUtf8 } from '../../base/bytes.ts';
 import type { MemberId } from '../../raft/types.ts';

@@ -97,7 +97,7 @@ function strings(v: unknown): string[] {
   return Array.isArray(v) ? v.filter((s): s is string => typeof s === 'string') : [];
 }
 
-/** The answer to `/version`. */
+/** The response to `/version`. */
 export function formatVersionResponse(of: {
   readonly member: {
     readonly backend: Pick<Backend, 'get'>;

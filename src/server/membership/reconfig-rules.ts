@@ -38,7 +38,7 @@ export function checkAddVoter(members: readonly ClusterMember[]): Status | undef
   return enoughStarted(members, undefined, 1, 0) ? undefined : errors.memberNotEnoughStartedUnknown;
 }
 
-/** Checks whether this member may be removed. The last voter never may. */
+/** Checks whether this member may be removed. The last voter can never be removed. */
 export function checkRemoveMember(members: readonly ClusterMember[], id: MemberId): Status | undefined {
   return enoughStarted(members, id, 0, 0) ? undefined : errors.memberNotEnoughStartedUnknown;
 }

@@ -10,19 +10,21 @@ import type { ClusterMember } from './member-json.ts';
  */
 const oldestToJoin = '3.6.0';
 /**
- * A cluster has this version until its leader has seen all members once. So it does not show which
- * version they have.
+ * A cluster has this version until its leader has seen all members once, so it says nothing about the members' actual
+ * versions.
  */
 const initialClusterVersion = '3.0.0';
 
-/** What a member answers at its peer port until it has read its data. */
+/** A member's response on its peer port until it has loaded its data. */
 export const peerStartingMessage = 'the member is starting\n';
-/** The same, for a member in whose data nobody has ever served: nothing depends on it. */
+/**
+ * The startup response of a member whose store shows that no member has ever served, so nothing depends on its data.
+ */
 export const peerStartingEmptyMessage = 'the member is starting without data\n';
 
 /**
- * Ids are computed from the first URLs of a member: when another cluster gets its address, that
- * cluster's member may have the same id.
+ * Member ids are computed from a member's initial URLs. So if another cluster reuses the address, its member may have
+ * the same member id.
  */
 export interface MemberIdentity {
   readonly memberId: MemberId;
@@ -30,11 +32,10 @@ export interface MemberIdentity {
 }
 
 /**
- * Asks the members of a running cluster over HTTP. Each function takes peer URLs and the time limit
- * for one answer.
+ * Queries the members of a running cluster over HTTP. Each function takes peer URLs and the timeout for one response.
  */
 export interface RemoteClusterSource {
-  /** @param isExpected  no answer is normal, so log no warning */
+  /** @param isExpected  getting no response is expected, so log no warning */
   members(urls: readonly string[], timeoutMs: number, isExpected?: boolean): Promise<RemoteClusterView | undefined>;
   version(
     urls: readonly string[],
@@ -42,20 +43,20 @@ export interface RemoteClusterSource {
   ): Promise<{ readonly server: string; readonly cluster: string } | undefined>;
   downgradeEnabled(urls: readonly string[], timeoutMs: number): Promise<boolean>;
   /**
-   * Whether the cluster of the member at `url` has begun before: it has had a leader, or comes from
-   * a backup. True also without an answer.
+   * Whether the cluster of the member at `url` is already bootstrapped: it has had a leader, or was restored from a
+   * backup. Also true if the member does not respond.
    */
   hasBegun?(url: string, timeoutMs: number): Promise<boolean>;
   /**
-   * The one of `urls` at which this member runs; undefined when it runs at none. etcd members do not
-   * report their ids.
+   * The URL among `urls` at which this member is running; undefined if there is none. etcd members do not report their
+   * ids.
    */
   findRunningUrl?(member: MemberIdentity, urls: readonly string[], timeoutMs: number): Promise<string | undefined>;
-  /** Whether a member that has data, and has not read it yet, answers at one of `urls`. */
+  /** Whether a member that has data, but has not loaded it yet, responds at one of `urls`. */
   isStartingAt?(urls: readonly string[], timeoutMs: number): Promise<boolean>;
   /** Whether all `urls` refuse connections: their machines are up, and no member runs there. */
   isStoppedAt?(urls: readonly string[], timeoutMs: number): Promise<boolean>;
-  /** The one of `urls` whose member belongs to this cluster and reaches its leader; undefined when none does. */
+  /** The URL among `urls` whose member belongs to this cluster and can reach its leader; undefined if there is none. */
   serves?(clusterId: bigint, urls: readonly string[], timeoutMs: number): Promise<string | undefined>;
 }
 

@@ -1,17 +1,16 @@
 /**
- * The data of a raft snapshot: members and cluster version, as a dump of the store of etcd's former
- * API. Members of 3.6 and older read it; 3.7 writes it, but takes the members from the database.
+ * The data of a raft snapshot: members and cluster version, as a dump of etcd's v2 store. Members of 3.6 and older read
+ * it; 3.7 writes it, but takes the members from the database.
  *
- * The dump looks as if the members had just been written to that store, one operation after the
- * other:
+ * The dump looks as if the members had just been written to that store, one operation after the other:
  *
  *     create /0/members/<id>/raftAttributes    {"peerURLs":[..]}                  each member, by id
  *     set    /0/members/<id>/attributes        {"name":"..","clientURLs":[..]}    once it has published itself
  *     create /0/removed_members/<id>                                              each removed member
  *     set    /0/version                        3.7.0                              once it is known
  *
- * The n-th operation has index n; directories have the index of the operation that created them.
- * The last 1000 operations are the store's history.
+ * The n-th operation has index n; directories have the index of the operation that created them. The last 1000
+ * operations are the store's history.
  */
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { MemberId } from '../../raft/types.ts';

@@ -1,11 +1,11 @@
 /**
- * Lets watchers that are behind catch up from the log.
+ * Lets unsynced watchers catch up from the revision log.
  *
- * A pass is one scan for several watchers: from the oldest revision that one of them wants to the
- * revision that was current when the pass began. It runs in slices beside writes. At its end a
- * watcher becomes synced if nothing was written meanwhile; otherwise it waits for the next pass,
- * which is short. Watchers that want distant revisions do not share a pass, so that one which reads
- * all history does not delay one which missed a second.
+ * A pass is one scan shared by several watchers: from the oldest revision that one of them needs to the revision that
+ * was current when the pass began. It runs in time slices, interleaved with writes. At its end a watcher becomes synced
+ * if nothing was written meanwhile; otherwise it waits for the next pass, which is short. Watchers whose revisions are
+ * far apart do not share a pass, so that a watcher that reads the whole history does not delay one that is only a
+ * second behind.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { RevisionRow, RowScan, Backend } from '../../store/backend.ts';
@@ -33,13 +33,12 @@ export const catchUpPassesMax = 4;
 /** Maximum number of distinct revisions in one delivery, as in etcd. */
 export const watchBatchRevisionsMax = 1000;
 /**
- * Bytes gathered for one watcher before they are delivered, at the next revision boundary. Without
- * this limit, a pass over large values could fill the memory. etcd has no such limit, and some
- * clients expect all missed events in one response, so it is higher than what watchers usually
- * miss.
+ * Maximum number of bytes buffered for one watcher; they are delivered at the next revision boundary. Without this
+ * limit, a pass over large values could exhaust memory. etcd has no such limit, and some clients expect all missed
+ * events in one response, so the limit is higher than a typical watcher's backlog.
  */
 export const watchBatchBytesMax = 16 << 20;
-/** Bytes gathered in a pass before everything is delivered, at the next revision boundary. */
+/** Maximum number of bytes buffered in a whole pass; everything is then delivered at the next revision boundary. */
 export const catchUpPassBytesMax = 32 << 20;
 
 /** What catching up needs from `WatchHub`. */
@@ -60,7 +59,7 @@ export class UnsyncedWatcherCatchUp {
   #passes: WatcherCatchUpPass[] = [];
   #scheduled = false;
   #closed = false;
-  /** True after a pass met a damaged row, which is being fetched from another member. */
+  /** True after a pass hit a corrupt row, which is being fetched from another member. */
   #awaitsRow = false;
 
   constructor(options: { clock: Clock; hub: CatchUpHub; store: WatchHistorySource }) {
@@ -83,10 +82,7 @@ export class UnsyncedWatcherCatchUp {
     else this.#waiting.delete(w);
   }
 
-  /**
-   * Ends all passes after the log was replaced. New passes serve their watchers from their next
-   * revision on.
-   */
+  /** Aborts all passes after the revision log was replaced. New passes resume each watcher at its next revision. */
   restart(): void {
     const passes = this.#passes;
     this.#passes = [];
@@ -94,7 +90,7 @@ export class UnsyncedWatcherCatchUp {
     if (this.#waiting.size > 0) this.#schedule();
   }
 
-  /** Ends all passes for good. */
+  /** Stops all passes permanently. */
   close(): void {
     this.#closed = true;
     this.restart();
@@ -123,9 +119,8 @@ export class UnsyncedWatcherCatchUp {
   };
 
   /**
-   * Runs one slice of a pass. @returns true when the pass is over. It also ends when it met a
-   * damaged row that is being fetched, or when its scan was closed because it had been idle for too
-   * long; its watchers then wait for another pass
+   * Runs one time slice of a pass. @returns true when the pass is over. A pass also ends when it hits a corrupt row
+   * that is being fetched, or when its scan was closed for being idle too long; its watchers then wait for another pass
    */
   #work(pass: WatcherCatchUpPass, until: number): boolean {
     try {
@@ -148,9 +143,9 @@ export class UnsyncedWatcherCatchUp {
   }
 
   /**
-   * Removes and returns the watchers of the next pass: those that want the oldest revisions, or the
-   * newest. A watcher that cannot read now moves to another group: its revision is compacted or in
-   * the future, or its stream is blocked.
+   * Removes and returns the watchers for the next pass: those that need the oldest revisions, or the newest. A watcher
+   * that cannot read now (its revision is compacted or in the future, or its stream is blocked) moves to another group
+   * instead.
    */
   #takeNextGroup(end: 'oldest' | 'newest'): Watcher[] {
     const { currentRev, compactRev } = this.#store;

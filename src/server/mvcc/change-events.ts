@@ -1,4 +1,4 @@
-/** The events of one change. They are created for the first watcher and shared by all. */
+/** The watch events for one key change. They are created for the first watcher and shared by all. */
 import { encodeDeleteEvent } from './key-value.ts';
 import { PendingWatchEvents } from './pending-events.ts';
 import type { WatchEvent } from './types.ts';
@@ -24,7 +24,7 @@ export class SharedWatchEvents {
     this.#rev = rev;
   }
 
-  /** Adds the event to the news that a watcher is about to get. */
+  /** Appends this change's event to a watcher's pending events. */
   after(news: PendingWatchEvents | undefined, prevKv: boolean): PendingWatchEvents {
     const event = this.list(prevKv)[0] as WatchEvent;
     if (news !== undefined) return news.with(event);

@@ -1,19 +1,19 @@
 /**
- * Rows that a compaction has read in the order of revisions, and takes back in the order of keys.
- * Neighbouring keys share pages of the index. In a store that is larger than its cache, each page is then
- * read and written once, not once for each key.
+ * Reorders the rows of a compaction: they are added in revision order, and removed in key order. Neighbouring keys
+ * share index pages. In a store that is larger than its cache, each page is then read and written once, not once per
+ * key.
  */
 import type { Revision, RevisionRow } from '../../store/backend.ts';
 import { readRowKeyAsLatin1 } from './key-value.ts';
 
-/** Rows that are kept at most, and bytes of their keys: some 16 MB together. */
+/** Maximum number of buffered rows, and of bytes in their keys: about 16 MB in total. */
 const rowsMax = 128 * 1024;
 const keyBytesMax = 8 * 1024 * 1024;
 /** Rows that are sorted at a time, which takes less than 1 ms. */
 const runRows = 1024;
 
 export interface CompactionRow extends Revision {
-  /** As latin1 text, which has the order of the bytes. */
+  /** A latin1 string, which sorts in byte order. */
   readonly key: string;
   readonly tombstone: boolean;
 }
@@ -27,7 +27,7 @@ interface Run {
 export class CompactionRowSorter {
   /** Not sorted yet. */
   #added: CompactionRow[] = [];
-  /** In the order of their next rows. */
+  /** Sorted by each run's next row. */
   readonly #runs: Run[] = [];
   #rows = 0;
   #keyBytes = 0;
@@ -44,7 +44,7 @@ export class CompactionRowSorter {
     if (this.#added.length === runRows) this.#sort();
   }
 
-  /** The row with the lowest key, and of several the oldest. Stays until `shift`. */
+  /** The row with the lowest key; the oldest one if the key has several. It is not removed until `shift`. */
   get first(): CompactionRow | undefined {
     if (this.#added.length > 0) this.#sort();
     const [run] = this.#runs;

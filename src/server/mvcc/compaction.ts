@@ -1,23 +1,22 @@
 /**
- * The deletion of rows by one compaction.
+ * Deletes the rows of one compaction.
  *
- *     scheduled mark ─commit─▶ wait for readers below ─▶ batch ─commit─▶ sleep ─▶ … ─▶ batch ─▶ finished mark ─commit─▶ done
+ *     scheduled marker ─commit─▶ wait for older readers ─▶ batch ─commit─▶ sleep ─▶ … ─▶ finished marker ─commit─▶ done
  *
- * The scheduled mark is durable before the first row is deleted, and the finished mark is set after
- * the last one (rule G-KV-13). After a restart in between, the marks differ, and the compaction
- * runs again for the remaining rows. It reads rows in revision order, and deletes them in the order of
- * keys (`compaction-row-sorter.ts`), except
- * - what a reader at the compacted revision sees of each key, and
- * - a tombstone exactly at that revision, since a watch may still start there. Older versions of a
- *   key are deleted before its tombstone, so what is visible at the revision does not change
- *   meanwhile.
+ * The scheduled marker (`scheduledCompactRev`) is durable before the first row is deleted, and the finished marker
+ * (`finishedCompactRev`) is set after the last one (rule G-KV-13). After a restart in between, the markers differ, and
+ * the compaction runs again for the remaining rows. It reads rows in revision order, and deletes them in key order
+ * (`compaction-row-sorter.ts`), except
+ * - the version of each key that is visible at the compacted revision, and
+ * - a tombstone exactly at that revision, since a watch may still start there. Older versions of a key are deleted
+ *   before its tombstone, so the state visible at the revision does not change meanwhile.
  *
- * The previous compaction left each key at most one version. Only keys written since then have
- * more, so the scan begins at the revision of that compaction; the first one begins where a key was
- * first replaced or deleted. Only rows that replace or delete a key are looked up in the index, which
- * finds the version before them. So the cost depends on the writes since the last compaction, not on
- * the size of the store, and new keys cost only their reading. A compaction that makes a hash is an exception: the hash covers every
- * row up to the compacted revision, so the whole store is read.
+ * The previous compaction left at most one version of each key. Only keys written since then have more, so the scan
+ * begins at the revision of that compaction; the first compaction begins where a key was first overwritten or deleted.
+ * Only rows that overwrite or delete a key are looked up in the index, to find their previous version. So the cost
+ * depends on the writes since the last compaction, not on the size of the store, and new keys only need to be read. The
+ * exception is a compaction that computes a hash: the hash covers every row up to the compacted revision, so the whole
+ * store is read.
  */
 import { latin1ToBytes, utf8Bytes } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -46,21 +45,20 @@ import { RowRepairPendingError, rowRepairRetryMs, type ReportCorruptRow } from '
  */
 const scanMsMax = 5000;
 /**
- * Length of a slice that deletes rows, ms. Such slices follow one another for seconds, and a request of a
- * client takes several turns of the event loop between them.
+ * Length of a time slice that deletes rows, ms. It is short because such slices run back to back for seconds, and a
+ * client request needs several event-loop turns, each of which waits for one slice.
  */
 const deleteSliceMs = 1;
-/** Time between two looks at watchers that wait for events. */
+/** Polling interval while watchers still have undelivered events. */
 const watcherPollMs = 10;
-/** Time between two looks at a busy store. */
+/** Polling interval while the store is busy. */
 const busyMs = 50;
 /**
- * Longest pause between two batches while the store is busy, so that a compaction also ends under
- * load without a break.
+ * Maximum pause between two batches while the store is busy, so that a compaction finishes even under continuous load.
  */
 const busyMsMax = 1000;
 
-/** What a row that is only read counts in a batch. */
+/** The fraction of a row that counts towards the batch size if the row is only read. */
 const passedRowShare = 1 / 16;
 
 /** Keys in the `meta` bucket, as in etcd. */
@@ -80,25 +78,25 @@ export interface CompactionOptions {
   readonly prevRev: number;
   /** Whether to hash the remaining rows, which requires reading the whole store. */
   readonly hashed: boolean;
-  /** Number of rows read, or looked at again, between two pauses. */
+  /** Number of rows read or processed between two pauses. */
   readonly batchRows: number;
-  /** Reports a damaged row. If this returns, the compaction passes over the row. */
+  /** Reports a corrupt row. If this returns, the compaction skips the row. */
   readonly damaged: ReportCorruptRow;
   readonly sleepMs: number;
   /** Reports how long each slice of work held the event loop, in ms. */
   readonly paused: (ms: number) => void;
   /** Reports the number of rows that each batch deleted. */
   readonly killed: (rows: number) => void;
-  /** Called when the finished mark is set, with the hash if it was wanted. */
+  /** Called when the finished marker is set, with the hash if one was requested. */
   readonly finished: (hash: HashResult | undefined) => void;
-  /** Called when the finished mark is durable. */
+  /** Called when the finished marker is durable. */
   readonly durable: () => void;
 }
 
-/** A part of the work that takes time, after which `next` continues. */
+/** An asynchronous step, which calls `next` when it is done. */
 type Step = (next: () => void) => void;
 
-/** What a slice of a batch ended with. */
+/** Why a time slice of a batch ended. */
 type SliceEnd = 'out of time' | 'awaits a row' | 'batch full' | 'all rows';
 
 const failpointStep =
@@ -116,14 +114,14 @@ export class Compaction {
   #scanOpenedMs = 0;
   /** Rows that were read and may have to be deleted. */
   readonly #changed = new CompactionRowSorter();
-  /** Rows of the current revision that have created their keys, and are not among those. */
+  /** Rows of the current revision that created their keys, and are not in `#changed`. */
   readonly #created: RevisionRow[] = [];
-  /** Whether the changed rows are looked at now, or more are read. */
+  /** True while the rows in `#changed` are being processed; false while more rows are being read. */
   #isCleaning = false;
   #hasReadAll = false;
-  /** Whether the scan has passed over a damaged row, which only the index can then find. */
+  /** Whether the scan has skipped a corrupt row, which can then only be found through the index. */
   #hasSkippedCorruptRow = false;
-  /** Follows the scan, if that has passed over a damaged row. */
+  /** Runs after the scan, if the scan has skipped a corrupt row. */
   #sweep: CompactionIndexSweep | undefined;
   /** The last row that was read. */
   #main: number;
@@ -143,12 +141,12 @@ export class Compaction {
     this.#main = options.hashed ? 0 : this.#singleUpTo;
   }
 
-  /** Must be called after the scheduled mark was set. */
+  /** Must be called after the scheduled marker was set. */
   start(): void {
     this.#resume();
   }
 
-  /** Stops the work. The marks differ then, so the next start continues it. */
+  /** Stops the work. The scheduled and finished markers then differ, so the compaction resumes at the next startup. */
   stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();
@@ -173,13 +171,13 @@ export class Compaction {
       };
     const startedMs = clock.mono();
     let kills = 0;
-    // The commit must contain only whole entries, so wait for the end of this turn.
+    // The commit must contain only fully applied entries, so wait for the end of this event-loop turn.
     yield nextTurn;
     yield failpointStep('compactBeforeCommitScheduledCompact');
     yield commit;
     yield failpointStep('compactAfterCommitScheduledCompact');
     yield (next) => pins.whenNoneBelow(this.rev, next);
-    // Synced watchers that still wait for their events need the former values.
+    // Synced watchers with undelivered events still need the previous values.
     while (watchers.toldRev < this.rev) yield sleep(watcherPollMs);
 
     this.#openScan();
@@ -200,7 +198,7 @@ export class Compaction {
           yield failpointStep('compactAfterCommitBatch');
         }
         yield sleep(sleepMs);
-        // A compaction changes pages of the index all over the store, faster than a disk writes them.
+        // A compaction dirties index pages all over the store, faster than a disk can write them.
         for (let ms = 0; backend.isBusy && ms < busyMsMax; ms += busyMs) yield sleep(busyMs);
       }
       if (end === 'awaits a row' || clock.mono() - this.#scanOpenedMs >= scanMsMax) this.#openScan();
@@ -234,7 +232,7 @@ export class Compaction {
     const { backend, damaged } = this.#options;
     const onCorrupt = (error: StoreCorruptError): void => {
       if (damaged(error) === true) throw new RowRepairPendingError(error.message, { cause: error });
-      // A row that no member has stays only while a reader sees it.
+      // No member can repair this row. The index sweep deletes it, unless it is still visible to readers.
       this.#hasSkippedCorruptRow = true;
     };
     return (this.#scan = backend.scan(this.#main, this.rev + 1, { onCorrupt, pauses: true }));
@@ -262,7 +260,7 @@ export class Compaction {
     return 'batch full';
   }
 
-  /** Reads a row. A hash needs to know at once whether it stays. */
+  /** Reads a row. When hashing, whether the row is kept must be decided immediately. */
   #read(budget: TimeSliceBudget): SliceEnd | undefined {
     const { scan, row } = this.#next();
     if (row === undefined && scan.isPaused !== true) {
@@ -287,7 +285,7 @@ export class Compaction {
       this.#created.push(row);
       this.#rows += passedRowShare;
     } else {
-      // A transaction may delete a key that it has created, and the index is asked for earlier revisions only.
+      // A transaction may delete a key that it has just created, and the index lookup finds only earlier revisions.
       for (const created of this.#created.splice(0)) this.#changed.add(created);
       this.#changed.add(row);
       this.#isCleaning = this.#changed.isFull;
@@ -319,17 +317,17 @@ export class Compaction {
   }
 
   /**
-   * Deletes a row unless it has to stay, and what is left of its key's earlier revisions: the version
-   * before the scan, or the one that created the key. All are deleted in the same turn, so that a commit
-   * contains all deletions. @returns whether the row stays
+   * Deletes a row unless it must be kept, along with the remaining earlier versions of its key: the version from before
+   * the scanned range, or the one that created the key. All are deleted in the same event-loop turn, so that one commit
+   * contains all these deletions. @returns whether the row is kept
    */
   #keeps(row: CompactionRow): boolean {
     const { backend } = this.#options;
     const key = latin1ToBytes(row.key);
-    // A compaction with a hash has already met every older row that is intact.
+    // A hashing compaction has already visited every older row that is intact.
     const mayHaveOlder = this.#hasher === undefined ? row.main > this.#singleUpTo : this.#hasSkippedCorruptRow;
     if (mayHaveOlder)
-      // There are several only behind a damaged row, which the scan has passed over.
+      // There are several older versions only if the scan has skipped a corrupt row.
       for (
         let older = backend.visible(key, row.main - 1);
         older !== undefined;

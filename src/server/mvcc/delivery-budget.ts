@@ -1,8 +1,8 @@
-/** Limits the time that one turn spends on notifying watchers. */
+/** Limits the time that one event-loop turn spends on notifying watchers. */
 import type { Clock } from '../../base/clock.ts';
 import { timeSliceMs } from './time-slices.ts';
 
-/** Events, and deliveries, between two looks at the clock; they take up to 0.5 ms. */
+/** Number of events, and of deliveries, between clock checks; they take up to 0.5 ms. */
 const eventsPerClockCheck = 1000;
 const deliveriesPerClockCheck = 64;
 

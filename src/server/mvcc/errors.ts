@@ -1,4 +1,4 @@
-/** Why the MVCC store cannot answer a read. */
+/** Errors for reads that the MVCC store cannot serve. */
 import type { StoreCorruptError } from '../../store/backend.ts';
 
 export class CompactedError extends Error {
@@ -7,23 +7,22 @@ export class CompactedError extends Error {
 export class FutureRevisionError extends Error {
   readonly code = 'future-revision';
 }
-/** Thrown when a row that the answer needs is damaged. The member continues without the row. */
+/** Thrown when a row that the response needs is corrupt. The member continues without the row. */
 export class CorruptRowError extends Error {
   readonly code: 'damaged-row' | 'awaited-row' = 'damaged-row';
 }
-/** Like `CorruptRowError`, but the member is fetching the row from another one: try again soon. */
+/** Like `CorruptRowError`, but the row is being fetched from another member: retry soon. */
 export class RowRepairPendingError extends CorruptRowError {
   override readonly code = 'awaited-row';
 }
-/** Pause before work that waits for a damaged row is tried again, ms. */
+/** Delay before retrying work that waits for a corrupt row to be repaired, ms. */
 export const rowRepairRetryMs = 20;
 /**
- * Reports a damaged row that a reader met. Returns true when the row is being fetched from another
- * member. `isNeeded`: the caller must not go on without the row, because others would decide
- * otherwise or an event would be missing.
+ * Reports a corrupt row that a reader hit. Returns true if the row is being fetched from another member. `isNeeded`:
+ * the caller must not continue without the row, because its result would differ from that of other members, or a watch
+ * event would be lost.
  *
- * @throws RowRepairPendingError when the row is needed and being fetched; the same error when the member
- * has to stop
+ * @throws RowRepairPendingError if the row is needed and being fetched; `error` itself if the member must stop
  */
 export type ReportCorruptRow = (error: StoreCorruptError, isNeeded?: boolean) => boolean | undefined;
 /** Why a range or hash could not be read. */

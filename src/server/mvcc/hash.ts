@@ -39,15 +39,12 @@ import type { ReportCorruptRow } from './errors.ts';
 /** Number of hashes of past compactions that are kept for comparison with peers, as in etcd. */
 export const compactionHashesMax = 10;
 
-/**
- * Number of bytes from the small buckets that are hashed between two looks at the clock: about 1
- * ms.
- */
+/** Number of bytes from the small buckets that are hashed between clock checks: about 1 ms. */
 const entriesBytesMax = 32 * 1024;
 
 const scratchKey = Buffer.alloc(tombstoneKeyBytes);
 
-/** Continues a hash with a row, as its key and value lie in etcd's file. */
+/** Adds a row to a running hash, with its key and value encoded as in etcd's database file. */
 export function hashRow(crc: number, row: RevisionRow): number {
   writeRevisionKey(scratchKey, row.main, row.sub);
   return crc32c(crc32c(crc, scratchKey, 0, row.tombstone ? tombstoneKeyBytes : revisionKeyBytes), row.value);
@@ -74,7 +71,7 @@ export class KvHasher {
     return !this.#keepSeen || main <= this.#compactRev;
   }
 
-  /** Whether rows outside the keep set still count, since no row of the keep set was met yet. */
+  /** Whether rows outside the keep set still count, since no row of the keep set has been seen yet. */
   get lax(): boolean {
     return !this.#keepSeen;
   }
@@ -105,7 +102,7 @@ export class KvHasher {
   }
 }
 
-/** Whether this row is what a reader at `rev` sees of its key. */
+/** Whether this row is the version of its key that is visible at `rev`. */
 export function isRowVisibleAtRevision(backend: Backend, row: RevisionRow, rev: number): boolean {
   if (row.tombstone) return false;
   const version = backend.visible(readRowKey(row.value), rev);

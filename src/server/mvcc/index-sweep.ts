@@ -1,12 +1,12 @@
 /**
- * Deletes what a compaction has left because of damaged rows. Its scan passes over a damaged tombstone,
- * so that tombstone stays, and with it the versions that it hides. The key in a damaged row may be
- * wrong, so only the index can find them, and it is read completely.
+ * Deletes the rows that a compaction missed because of corrupt rows. The compaction's scan skips a corrupt tombstone,
+ * so that tombstone remains, along with the versions that it hides. The key in a corrupt row may be wrong, so these
+ * rows can only be found by reading the whole index.
  */
 import { compareBytes } from '../../base/bytes.ts';
 import type { Backend, KeyVersion, Revision, KeyIndexPosition } from '../../store/backend.ts';
 
-/** Number of versions that one step looks at. */
+/** Number of versions that one step examines. */
 export const indexSweepVersionsPerStep = 128;
 
 export class CompactionIndexSweep {
@@ -27,7 +27,7 @@ export class CompactionIndexSweep {
     this.#deleteRow = kill;
   }
 
-  /** Looks at the next versions. @returns false after the last ones */
+  /** Examines the next versions. @returns false when none are left */
   step(): boolean {
     const found: KeyVersion[] = [];
     this.#position = this.#backend.versionsUpTo(this.#rev, this.#position, indexSweepVersionsPerStep, found);
@@ -40,7 +40,7 @@ export class CompactionIndexSweep {
     return this.#position !== undefined;
   }
 
-  /** Deletes the oldest version first, so that the key never seems to exist again. */
+  /** Deletes the oldest version first, so that a deleted key never reappears. */
   #endKey(): void {
     for (let oldest = this.#keyVersions.pop(); oldest !== undefined; oldest = this.#keyVersions.pop()) {
       const { key, version } = oldest;

@@ -107,7 +107,7 @@ export function isKeyCreationRow(row: Uint8Array): boolean {
   return row[varintEnd] === tagVersion && row[varintEnd + 1] === 1;
 }
 
-/** The position after the last varint that was read: a second result that needs no object. */
+/** The position after the last varint that was read: a second return value that avoids allocating an object. */
 let varintEnd = 0;
 
 function getVarint(b: Uint8Array, p: number): number {

@@ -1,6 +1,6 @@
 /**
- * The unread rows of a long range. They are read while the answer is being sent, so that only a few
- * slices of it are in memory.
+ * The unread rows of a large range. They are read while the response is being sent, so that only a small part of it is
+ * in memory.
  */
 import type { Clock } from '../../base/clock.ts';
 import { invariant } from '../../base/invariant.ts';
@@ -43,7 +43,7 @@ export class LazyRangeRows {
     this.#bytes = measured.bytes;
   }
 
-  /** Number of rows; `bytes` is their size in an answer. */
+  /** Number of rows; `bytes` is their encoded size in a response. */
   get rows(): number {
     return this.#rows;
   }
@@ -57,8 +57,8 @@ export class LazyRangeRows {
   }
 
   /**
-   * Whether a compaction waits for this reader, which should then finish soon. `onAwaited` is
-   * called once when that begins.
+   * Whether a compaction is waiting for this reader, which should then finish soon. `onAwaited` is called once when the
+   * compaction starts waiting.
    */
   get isAwaited(): boolean {
     return this.#options.pins.isAwaited(this.#pin);
@@ -78,10 +78,7 @@ export class LazyRangeRows {
     this.#bytes -= this.#options.measured.lastBytes;
   }
 
-  /**
-   * Reads rows until the clock shows `until`. @returns undefined if the store was replaced or a row
-   * is damaged
-   */
+  /** Reads rows until the deadline `until`. @returns undefined if the store was replaced or a row is corrupt */
   read(until: number): Uint8Array[] | undefined {
     if (this.isReplaced) return undefined;
     const { clock } = this.#options;

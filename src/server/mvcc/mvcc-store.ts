@@ -13,10 +13,7 @@ export interface MvccStore {
   readonly compacting: boolean;
   /** −1 before any compaction. */
   readonly compactRev: number;
-  /**
-   * Reads a range in one turn, for apply and for small reads. @throws CompactedError,
-   * FutureRevisionError
-   */
+  /** Reads a range synchronously, for apply and for small reads. @throws CompactedError, FutureRevisionError */
   range(query: RangeQuery): RangeResult;
   /**
    * Reads a range in slices of about 2 ms, for services. `done` runs in this turn if the range is
@@ -28,15 +25,15 @@ export interface MvccStore {
     signal: { readonly cancelled: boolean },
     done: (error: MvccReadError | undefined, result: RangeResult | undefined) => void,
   ): void;
-  /** Reads a range row by row over any number of turns, at a revision other than 0. */
+  /** Reads a range row by row over any number of event-loop turns. `rev` must not be 0. */
   walk(range: KeyRange, rev: number): ResumableRangeWalk;
   write(): WriteTxn;
-  /** Call this at the end of each turn that leaves a write transaction open. */
+  /** Call this at the end of each event-loop turn that leaves a write transaction open. */
   pauseWrite(): void;
   /**
-   * Sets the compacted revision at once, and starts deleting rows in slices. `done` runs when the
-   * last row is deleted and the finished mark is committed. @throws CompactedError when rev ≤
-   * compacted, FutureRevisionError when rev > current
+   * Sets the compacted revision at once, and starts deleting rows in time slices. `done` runs when the last row is
+   * deleted and `finishedCompactRev` is committed. @throws CompactedError when rev ≤ compacted, FutureRevisionError
+   * when rev > current
    */
   compact(rev: number, done: (hash: HashResult | undefined) => void): void;
   /** Computes HashKV in slices; rev 0 = current. */

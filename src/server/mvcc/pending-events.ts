@@ -1,6 +1,6 @@
 /**
- * The events that a watcher is about to get. Watchers that want the same events share them: each
- * event extends the news before it, and the list is made once.
+ * A watcher's undelivered events, as an immutable linked list. Watchers that get the same events share its nodes: each
+ * event points to the one before it, and the array of events is built only once.
  *
  *     a=1 ← a=2 ← b=1      for watchers of a and b
  *              ↖ a=3       for those of a
@@ -8,8 +8,8 @@
 import type { WatchEvent } from './types.ts';
 
 /**
- * Bytes of events, with former values, in a delivery of several revisions. Many clients accept
- * messages of up to 4 MiB, so a larger revision goes alone, as it does in etcd.
+ * Maximum number of bytes of events, including previous values, in a delivery of several revisions. Many clients accept
+ * messages of only up to 4 MiB, so a larger revision is delivered on its own, as in etcd.
  */
 export const watchDeliveryBytesMax = 1 << 20;
 
@@ -17,7 +17,7 @@ export class PendingWatchEvents {
   readonly #before: PendingWatchEvents | undefined;
   readonly #event: WatchEvent;
   readonly length: number;
-  /** What followed for the last watcher that had these news. */
+  /** The last result of `with`, reused for the next watcher that appends the same event. */
   #next: PendingWatchEvents | undefined;
   #deliveries: readonly (readonly WatchEvent[])[] | undefined;
 
@@ -32,7 +32,7 @@ export class PendingWatchEvents {
     return (this.#next = new PendingWatchEvents(this, event));
   }
 
-  /** All events, in the order in which they were written. No revision is divided. */
+  /** All events, in the order in which they were written. A revision is never split across deliveries. */
   get deliveries(): readonly (readonly WatchEvent[])[] {
     if (this.#deliveries !== undefined) return this.#deliveries;
     const events = new Array<WatchEvent>(this.length);

@@ -23,8 +23,8 @@ export interface RangeScanOptions {
   /** Whether rows go into `encoded`, ready to be sent, instead of `kvs`. */
   readonly gather: boolean;
   /**
-   * After this many encoded bytes, further rows are only measured: `unread` contains where they
-   * begin, and their size. Infinity to encode all.
+   * After this many encoded bytes, further rows are only measured, not read: `unread` has their first key and total
+   * size. Infinity to encode all rows.
    */
   readonly gatherBytesMax: number;
   /** The number of keys, if it is known without a scan: at the newest revision. */
@@ -197,8 +197,7 @@ export class RangeScan {
 type CollectStopReason = 'all' | 'limit' | 'paused';
 
 /**
- * Counting the keys of `[start, end)`: the difference to a neighbour's count is added or
- * subtracted.
+ * The state of counting the keys of `[start, end)`. The result is added to or subtracted from a nearby cached count.
  */
 interface CountState {
   readonly start: Uint8Array;

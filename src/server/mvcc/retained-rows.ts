@@ -1,8 +1,8 @@
 /**
- * Lists the rows that the last compaction left of an earlier state of the store: below the
- * compacted revision, only the version of each key that is visible there. Reads the index, not the
- * rows: its file when the compaction has finished, since nothing else is left then, and otherwise key by
- * key, which takes several times as long.
+ * Lists the rows of an earlier state of the store that survived the last compaction: below the compacted revision, only
+ * the version of each key that is visible there. Reads only the index, not the rows. If the compaction has finished,
+ * the index contains nothing else, so its file is scanned directly. Otherwise the index is walked key by key, which
+ * takes several times as long.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -13,12 +13,12 @@ import { acquireVersionList, releaseVersionList, type VersionList, versionBatchM
 import { finishedCompactKey } from './compaction.ts';
 import { timeSliceMs } from './time-slices.ts';
 
-/** Bytes after which a list is passed on. */
+/** Size in bytes at which a chunk of the list is emitted. */
 const listBytes = 64 * 1024;
-/** Room for one version. */
+/** Maximum encoded size of one version. */
 const versionBytesMax = 16;
 
-/** Stores whose index has failed to give the list from its file. */
+/** Stores for which scanning the index file has failed, so that the index must be walked key by key. */
 const walkedStores = new WeakSet<Backend>();
 
 export interface CompactedStore {
@@ -27,7 +27,10 @@ export interface CompactedStore {
   readonly compactRev: number;
 }
 
-/** There was a compaction meanwhile, the store was replaced, or its index has to be walked: begin again. */
+/**
+ * The listing must be restarted: a compaction ran meanwhile, the store was replaced, or the index must be walked key by
+ * key.
+ */
 export class RetainedRowsChangedError extends Error {
   readonly code = 'kept-rows-changed';
 
@@ -37,8 +40,8 @@ export class RetainedRowsChangedError extends Error {
 }
 
 /**
- * Returns the rows up to revision `last`, as pairs of varints (main and sub revision), in slices.
- * @param store  read anew for each slice
+ * Returns the rows up to revision `last`, as pairs of varints (main and sub revision), in time slices.
+ * @param store  re-read for each slice
  * @throws RetainedRowsChangedError
  */
 export async function* listRowsKeptByCompaction(

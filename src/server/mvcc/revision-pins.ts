@@ -1,6 +1,6 @@
 /**
- * The revisions that long reads in progress use. A compaction sets its revision at once, but
- * deletes rows only when these reads have finished.
+ * The revisions pinned by long reads in progress. A compaction sets its revision at once, but deletes rows only when
+ * these reads have finished.
  */
 
 export interface RevisionPin {

@@ -1,9 +1,9 @@
-/** Reads rows from a cursor into an answer, in steps. */
+/** Reads rows from a cursor into a response, in steps. */
 import type { Backend, VersionCursor } from '../../store/backend.ts';
 import type { RangeRowCollector } from '../../store/range-row-collector.ts';
 import { acquireVersionList, releaseVersionList } from '../../store/version-list.ts';
 
-/** Number of bytes read between two looks at the clock: well below 1 ms. */
+/** Number of bytes read between clock checks: well below 1 ms. */
 const stepBytes = 64 * 1024;
 
 export class CursorRowReader {
@@ -27,7 +27,7 @@ export class CursorRowReader {
     return this.#cursor.key;
   }
 
-  /** Reads some rows, `rowsMax` at most, or none. @returns false at the end of the cursor */
+  /** Reads up to `rowsMax` rows, possibly none. @returns false at the end of the cursor */
   read(into: RangeRowCollector, rowsMax: number): boolean {
     if (this.isBatchDrained && !this.#fill(rowsMax)) return false;
     this.#at = this.#backend.gather(this.#list, this.#at, into, stepBytes);
@@ -58,10 +58,10 @@ export class CursorRowReader {
   }
 }
 
-/** Sizes of rows in an answer. */
+/** Encoded sizes of the rows in a response. */
 export interface RowSizeTotals {
   rows: number;
   bytes: number;
-  /** Size of the last row as part of an answer. */
+  /** Encoded size of the last row. */
   lastBytes: number;
 }

@@ -1,7 +1,7 @@
 /**
- * Reads the rows of a range at one revision over any number of turns. When a snapshot from the
- * leader replaces the store meanwhile, the walk continues in the new store behind its last key:
- * both stores have the same rows at that revision.
+ * Reads the rows of a range at one revision over any number of event-loop turns. If a snapshot from the leader replaces
+ * the store meanwhile, the walk resumes in the new store after its last key: both stores have the same rows at that
+ * revision.
  */
 import type { Backend, KeyRange, VersionCursor } from '../../store/backend.ts';
 import { keyAfter } from '../../base/bytes.ts';
@@ -13,8 +13,8 @@ export interface RangeWalkStore {
   readonly backend: Backend;
   readonly compactRev: number;
   /**
-   * Converts the error of a damaged row to the one for the reader. @throws any other error, and
-   * also this one if the member must stop
+   * Converts the store's error for a corrupt row to the error for the reader. @throws any other error, and also a
+   * corruption error if the member must stop
    */
   refusal(error: unknown): Error;
 }
@@ -52,7 +52,7 @@ export class ResumableRangeWalk {
   }
 
   /**
-   * Appends up to `rowsMax` rows to an answer; fewer at the end, or when the walk pauses.
+   * Appends up to `rowsMax` rows to a response; fewer at the end, or when the walk pauses.
    * @returns false at the end. @throws like `next`
    */
   gather(into: RangeRowCollector, rowsMax: number): boolean {
@@ -71,12 +71,12 @@ export class ResumableRangeWalk {
     }
   }
 
-  /** Whether the last read ended because it paused. Continue in another turn. */
+  /** Whether the last read paused before the end. Resume it in a later event-loop turn. */
   get isPaused(): boolean {
     return this.#cursor?.isPaused === true;
   }
 
-  /** The first key that may follow the rows so far. */
+  /** The lowest key that may follow the rows read so far. */
   get nextKey(): Uint8Array {
     return this.#from;
   }

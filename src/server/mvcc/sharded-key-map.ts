@@ -1,15 +1,14 @@
 /**
- * A `Map` from keys of the store to values, for hundreds of thousands of entries. A plain `Map`
- * copies all entries when it grows, which takes some 30 ms at 260,000. This one consists of many
- * small maps that grow one at a time.
+ * A `Map` from keys of the store to values, for hundreds of thousands of entries. A plain `Map` copies all entries when
+ * it grows, which takes about 30 ms at 260,000. This one consists of many small maps (shards) that grow one at a time.
  */
 
-/** Up to this many entries, a single map is used: copying them takes some 0.2 ms. */
+/** Up to this many entries, a single map is used: copying them takes about 0.2 ms. */
 const singleMax = 4096;
 const shardCount = 256;
 /**
- * Number of characters at the end of a key that choose its map. Many keys begin alike, so the
- * beginning would distribute them badly.
+ * Number of characters at the end of a key that are hashed to choose its shard. Many keys share a prefix, so hashing
+ * the beginning would distribute them badly.
  */
 const hashedChars = 12;
 

@@ -47,14 +47,13 @@ export const mvccStoreDefaults = {
   hashedKeysMax: 10_000,
 };
 /**
- * Maximum number of bytes in refused events that are kept for one stream. Further events are read
- * from the log when the receiver has room.
+ * Maximum number of bytes of events buffered for one stream whose receiver is full. Further events are re-read from the
+ * log when the receiver has capacity again.
  */
 export const watchBufferBytesDefault = 8 << 20;
 
 /**
- * Number of bytes that are gathered from a range before the answer begins. The remaining rows are
- * read while it is sent.
+ * Number of bytes that are read from a range before the response begins. The remaining rows are read while it is sent.
  */
 const gatherBytesMax = 1024 * 1024;
 
@@ -67,7 +66,7 @@ export interface MvccStoreOptions {
   readonly watchBufferBytes?: number;
   /** See `mvccStoreDefaults.hashedKeysMax`. */
   readonly hashedKeysMax?: number | undefined;
-  /** By default, any damaged row stops the member. */
+  /** By default, any corrupt row stops the member. */
   readonly damaged?: ReportCorruptRow;
 }
 
@@ -211,8 +210,8 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   }
 
   /**
-   * For `ResumableRangeWalk`: the error for a reader that meets a damaged row. @throws any other error, and
-   * also this one if the member cannot continue
+   * For `ResumableRangeWalk`: the error for a reader that hits a corrupt row. @throws any other error, and also a
+   * corruption error if the member cannot continue
    */
   refusal(error: unknown): CorruptRowError {
     if (!(error instanceof StoreCorruptError)) throw error;
@@ -254,7 +253,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   }
 
   hashByRev(rev: number, done: (error: MvccReadError | undefined, result: HashResult | undefined) => void): void {
-    // A peer may ask while this member stops. Like the readers that `close` has ended, it gets no answer.
+    // A peer may ask while this member is shutting down. Like the readers that `close` cancelled, it gets no response.
     if (this.#epoch === Infinity) return;
     const known = this.#hashes.find(rev);
     if (known !== undefined) {
@@ -308,7 +307,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       restart: () => {
         this.hash(done);
       },
-      // Damaged rows are left out, so this is an unexpected error.
+      // Corrupt rows are skipped, so this is an unexpected error.
       fail: (error) => {
         throw error;
       },
@@ -331,7 +330,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     for (const c of cutOff) c.done(undefined);
   }
 
-  /** Stops all work in slices. An interrupted compaction continues after the next start. */
+  /** Cancels all time-sliced work. An interrupted compaction resumes at the next startup. */
   close(): void {
     this.#epoch = Infinity;
     for (const c of this.#compactions) c.job.stop();
@@ -482,7 +481,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     return rev === current && (current > this.#rev || this.#txn?.changed !== true);
   }
 
-  /** Runs a reader in slices. Until it ends, no compaction deletes what is visible at `rev`. */
+  /** Runs a reader in time slices. Until it ends, no compaction deletes the rows visible at `rev`. */
   #runPinned(rev: number | undefined, reader: RestartableReader): void {
     const epoch = this.#epoch;
     let pin: RevisionPin | undefined;
@@ -517,7 +516,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
 
 /** A reader that starts again when the content or the index is replaced. */
 interface RestartableReader extends TimeSlicedTask {
-  /** Releases its resources of the old content. */
+  /** Releases the resources that the reader holds in the old content. */
   abandon(): void;
   restart(): void;
   /** Ends the reader without a result. */

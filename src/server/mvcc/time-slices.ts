@@ -1,7 +1,4 @@
-/**
- * Divides long work on the event loop into slices, so that heartbeats and other requests get their
- * turn.
- */
+/** Splits long work on the event loop into time slices, so that heartbeats and other requests can run in between. */
 import type { Clock } from '../../base/clock.ts';
 
 /**
@@ -9,10 +6,7 @@ import type { Clock } from '../../base/clock.ts';
  * slice may exceed its time.
  */
 export const timeSliceMs = 2;
-/**
- * Number of rows between two looks at the clock. A row takes 1–3 µs, so a slice ends at most about
- * 0.1 ms late.
- */
+/** Number of rows between clock checks. A row takes 1–3 µs, so a slice ends at most about 0.1 ms late. */
 const rowsPerClockCheck = 32;
 /**
  * Number of bytes in a row that count as one more row, since reading, checking and hashing them
@@ -21,7 +15,7 @@ const rowsPerClockCheck = 32;
 const bytesPerRow = 2048;
 
 export interface TimeSlicedTask {
-  /** Works until the clock shows `until`. @returns true when nothing is left to do */
+  /** Works until the deadline `until`. @returns true when nothing is left to do */
   slice(until: number): boolean;
 }
 
@@ -48,7 +42,7 @@ export class TimeSliceBudget {
     return this.isSpent();
   }
 
-  /** Whether the time is over, according to the clock. */
+  /** Checks the clock, and returns whether the slice has run out. */
   isSpent(): boolean {
     return this.#clock.mono() >= this.#until;
   }

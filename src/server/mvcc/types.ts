@@ -10,9 +10,8 @@ export interface RangeQuery extends KeyRange {
   readonly limit: number;
   readonly countOnly: boolean;
   /**
-   * Allows the store to return rows in `encoded`, ready to be sent, instead of `kvs`, and most rows
-   * of a long answer in `unread`. For answers of `rangeSliced` that need neither sorting nor
-   * filtering.
+   * Allows the store to return rows in `encoded`, ready to be sent, instead of `kvs`, and most rows of a large response
+   * in `unread`. For results of `rangeSliced` that need neither sorting nor filtering.
    */
   readonly gather?: boolean;
 }
@@ -22,7 +21,7 @@ export function latestKeyQuery(key: Uint8Array): RangeQuery {
   return { key, end: undefined, rev: 0, limit: 0, countOnly: false };
 }
 
-/** The numbers of a key's newest version; all 0 for a missing key. */
+/** Version, create revision and mod revision of a key's newest version; all 0 for a missing key. */
 export interface KeyVersionInfo {
   readonly version: number;
   readonly createRevision: number;
@@ -87,9 +86,7 @@ export interface MvccStats {
   puts: number;
   deletes: number;
   ranges: number;
-  /**
-   * Number of transactions with more than one read or write. The code that runs them counts them.
-   */
+  /** Number of transactions with more than one read or write. Incremented by the code that executes them. */
   txns: number;
   /** Number of bytes in the keys and values of puts. */
   putBytes: number;

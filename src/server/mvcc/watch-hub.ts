@@ -1,11 +1,11 @@
 /**
  * Notifies watchers of writes.
  *
- * A synced watcher gets the events of a revision in the turn in which the revision is written. A
- * watcher that starts in the past, or whose receiver was too slow, reads the log in passes that
- * many watchers share. For each watcher, at most one delivery is buffered: the one that its
- * receiver refused. Later events are read from the log when the receiver has room. So a receiver
- * that never reads costs only a limited amount of memory, and no time.
+ * A synced watcher gets the events of a revision in the event-loop turn in which the revision is written. A watcher
+ * that starts in the past, or whose receiver was too slow, reads the log in scans (passes) that many watchers share.
+ * For each watcher, at most one delivery is buffered: the one that its receiver refused. Later events are read from the
+ * log when the receiver has capacity again. So a receiver that never reads costs only a limited amount of memory, and
+ * no CPU time.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
@@ -23,12 +23,10 @@ import { watchDeliveryBytes } from './pending-events.ts';
 /** Interval of retries for a receiver that does not call `resume`, as in etcd. */
 export const victimRetryMs = 10;
 
-/**
- * Number of watchers that are assigned to new groups between two pauses, which takes some 0.2 ms.
- */
+/** Number of watchers that are regrouped between yields, which takes about 0.2 ms. */
 const watchersPerStep = 64;
 
-/** Progress requests of one stream that wait for their answers. A further one replaces the last. */
+/** Maximum number of unanswered progress requests per stream. A further request replaces the last one. */
 export const pendingProgressRequestsMax = 16;
 
 /** The progress requests of a stream that are not answered yet. */
@@ -55,8 +53,8 @@ export class WatchHub {
   readonly #streams = new Set<WatchStream>();
   readonly #blocked = new Set<WatchStream>();
   /**
-   * Streams that are blocked although their receivers have room, since a turn ended before all
-   * deliveries were made. The next turn continues.
+   * Streams that stay blocked although their receivers have capacity, because the time slice ran out before all
+   * deliveries were made. They continue in the next event-loop turn.
    */
   readonly #postponed = new Set<WatchStream>();
   readonly #progressRequests = new Map<WatchStream, ProgressRequests>();
@@ -95,7 +93,7 @@ export class WatchHub {
     return this.#watchers - this.#synced.size;
   }
 
-  /** Number of events that receivers refused and that are kept for them. */
+  /** Number of events buffered because their receivers were full. */
   get pendingEvents(): number {
     return this.#pendingEvents;
   }
@@ -117,8 +115,8 @@ export class WatchHub {
   }
 
   /**
-   * Call this when writing one revision takes several turns. Watchers that become synced during
-   * that time have missed some of its events, and will read them from the log.
+   * Call this when writing one revision takes several event-loop turns. Watchers that become synced during that time
+   * have missed some of its events, and will read them from the log.
    */
   hold(): void {
     this.#notifier.hold();
@@ -146,7 +144,7 @@ export class WatchHub {
     this.#notifier.notify(changes, rev);
   }
 
-  /** For the announcer: delivers to a watcher that was synced. */
+  /** Called by the notifier: delivers events to a watcher that was synced. */
   send(w: Watcher, events: readonly WatchEvent[], rev: number): void {
     // An earlier delivery may have made the receiver cancel this watcher.
     if (w.state !== 'synced') return;
@@ -172,9 +170,9 @@ export class WatchHub {
   }
 
   /**
-   * The row of a key just before `modRev`; undefined if there was none, or if it is compacted or
-   * corrupt for good. A compaction keeps the rows for events that synced watchers still wait for.
-   * @throws RowRepairPendingError while the row is fetched from another member
+   * The row of a key just before `modRev`; undefined if there was none, or if it is compacted or irreparably corrupt. A
+   * compaction keeps the rows needed for undelivered events of synced watchers.
+   * @throws RowRepairPendingError while the row is being fetched from another member
    */
   previous(key: Uint8Array, modRev: number): Uint8Array | undefined {
     const rev = modRev - 1;
@@ -192,9 +190,9 @@ export class WatchHub {
   }
 
   /**
-   * Answers a progress request with at least the current revision, as etcd does. If the announcer
-   * still owes events to the stream, the answer follows them. There is no answer unless it is true
-   * for all watchers of the stream; the client then has to ask again.
+   * Answers a progress request with at least the current revision, as etcd does. If the notifier still has undelivered
+   * events for the stream, the response is sent after them. No response is sent unless all watchers of the stream have
+   * reached that revision; the client then has to ask again.
    */
   requestStreamProgress(stream: WatchStream, answer: (rev: number) => void): void {
     const requests = this.#progressRequests.get(stream) ?? { revs: [], answer };
@@ -204,10 +202,10 @@ export class WatchHub {
     this.#sendDueProgress(stream, requests);
   }
 
-  /** For the announcer, after each round: answers the progress requests that waited for it. */
+  /** Called by the notifier after each round: answers the progress requests that were waiting for that round. */
   *answerProgress(): CooperativeTask {
     if (this.#progressRequests.size === 0) return;
-    // A copy, so that new requests cannot delay the next round.
+    // Iterate over a copy, so that new requests cannot delay the next round.
     for (const stream of [...this.#progressRequests.keys()]) {
       const requests = this.#progressRequests.get(stream);
       if (requests !== undefined) this.#sendDueProgress(stream, requests);
@@ -218,7 +216,7 @@ export class WatchHub {
   #sendDueProgress(stream: WatchStream, requests: ProgressRequests): void {
     const isAnnouncing = this.owesEvents && this.#restores === 0;
     const isOwed = isAnnouncing && this.#notifier.mayHaveUndelivered(stream);
-    // Watchers of other keys need not wait for the announcer.
+    // Watchers of other keys need not wait for the notifier.
     if (isAnnouncing && !isOwed)
       for (const w of stream.watchers.values()) if (w.synced) w.nextRev = Math.max(w.nextRev, this.rev + 1);
     const { progressRev } = stream;
@@ -245,7 +243,7 @@ export class WatchHub {
     }
   }
 
-  /** Ends a watcher whose next revision is compacted, and tells its receiver why. */
+  /** Cancels a watcher whose next revision is compacted, and notifies its receiver of the reason. */
   endCompacted(w: Watcher): void {
     const d: WatchDelivery = { watcher: w, events: [], rev: this.rev, compactRev: this.#store.compactRev };
     if (!w.stream.blocked && w.stream.deliver(d)) this.#removeCompacted(w);
@@ -272,7 +270,7 @@ export class WatchHub {
     }
     const bytes = watchDeliveryBytes(d.events);
     const first = d.events[0];
-    // Always keep one delivery, however large: retrying it shows when the receiver has room.
+    // Always buffer one delivery, however large: retrying it shows when the receiver has capacity again.
     if (first !== undefined && stream.victims.size > 0 && stream.keptBytes + bytes > this.#bufferBytes) {
       w.nextRev = first.modRev;
       w.state = 'parked';
@@ -312,7 +310,7 @@ export class WatchHub {
     }
   };
 
-  /** Delivers what was kept for a stream until its receiver refuses again, or the turn is over. */
+  /** Delivers a stream's buffered events until its receiver is full again, or the time budget is spent. */
   retry(stream: WatchStream, budget = new WatchDeliveryTimeBudget(this.#clock)): void {
     if (!stream.blocked) return;
     for (const w of stream.victims) {
@@ -373,7 +371,7 @@ export class WatchHub {
     w.keptBytes = 0;
   }
 
-  /** Removes a watcher for good. */
+  /** Removes a watcher permanently. */
   remove(w: Watcher): void {
     const { state, stream } = w;
     if (state === 'closed') return;
@@ -384,8 +382,7 @@ export class WatchHub {
     w.state = 'closed';
     stream.watchers.delete(w.id);
     this.#watchers--;
-    // The last victim was removed without a delivery, so nothing would check again whether the
-    // receiver has room.
+    // The last victim was removed without a delivery, so nothing would check again whether the receiver has capacity.
     if (stream.blocked && stream.victims.size === 0 && state === 'victim') this.#unblock(stream);
   }
 
@@ -448,7 +445,9 @@ export class WatchHub {
     return this.#restores > 0 ? 0 : Math.min(this.rev, this.#notifier.firstUndeliveredRev - 1);
   }
 
-  /** Apply nothing while this is true: watchers are too far behind, or the content is replaced. */
+  /**
+   * Nothing may be applied while this is true: watchers are too far behind, or the store's content is being replaced.
+   */
   get mustWait(): boolean {
     return this.#notifier.isFull || this.#restores > 0;
   }

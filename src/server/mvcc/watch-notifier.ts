@@ -1,11 +1,10 @@
 /**
- * Tells synced watchers of each revision as it is written.
+ * Notifies synced watchers of each revision as it is written.
  *
- * Telling very many watchers of one key takes several turns. Revisions that are written meanwhile
- * wait, and then go out together: each watcher gets one delivery with the events of all of them.
- * Before that the announcer rests, so that telling watchers takes at most a quarter of the time and
- * other calls are served. So neither writers nor watchers fall behind, however many watchers a key
- * has.
+ * Notifying very many watchers of one key takes several event-loop turns. Revisions that are written meanwhile are
+ * queued, and then sent together in the next round: each watcher gets one delivery with the events of all of them.
+ * Before that round the notifier pauses, so that notifying takes at most a quarter of the time and other calls are
+ * served. So neither writers nor watchers fall behind, however many watchers a key has.
  */
 import { bytesToLatin1 } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -17,25 +16,25 @@ import type { Watcher, WatchStream } from './watcher.ts';
 import type { WrittenKeyChange } from './write-txn.ts';
 import { RowRepairPendingError } from './errors.ts';
 
-/** Watchers that are matched or told between two looks at the clock; they take some 0.1 ms. */
+/** Number of watchers matched or notified between clock checks; they take about 0.1 ms. */
 const watchersPerStep = 64;
-/** Events in deliveries between two looks at the clock. */
+/** Number of delivered events between clock checks. */
 const eventsPerStep = 1000;
 /**
- * Limits for the changes that wait while watchers are told of earlier ones. Beyond them nothing more
- * may be written.
+ * Limits for the changes that are queued while watchers are notified of earlier ones. Beyond these limits, writes must
+ * wait.
  */
 export const pendingWatchChangesMax = 1000;
 export const pendingWatchBytesMax = 1 << 20;
 
 /**
- * After a round that took longer, the announcer rests three times as long, but not longer than
- * `watchNotifierPauseMsMax`, and not while writers wait for it.
+ * After a round that took longer than this, the notifier pauses for three times the round's duration, but at most
+ * `watchNotifierPauseMsMax`, and not while writers are waiting for it.
  */
 const longRoundMs = 5;
 export const watchNotifierPauseMsMax = 100;
 
-/** Pairs of a change and a watcher that `mayHaveUndelivered` compares at most; they take some 0.2 ms. */
+/** Maximum number of (change, watcher) pairs that `mayHaveUndelivered` compares; they take about 0.2 ms. */
 const comparedPairsMax = 2500;
 
 interface Revision {
@@ -45,7 +44,7 @@ interface Revision {
 
 const noRevisions: readonly Revision[] = [];
 
-/** Tells a watcher what it wants of the news. Returns the number of events. */
+/** Delivers to a watcher the new events that match it. Returns the number of events. */
 type NotifyWatcher = (w: Watcher) => number;
 
 /** What the notifier needs from `WatchHub`. */
@@ -84,12 +83,12 @@ export class SyncedWatcherNotifier {
     this.#turns = new CooperativeScheduler(clock);
   }
 
-  /** The first revision that some synced watchers have not been told of yet; otherwise Infinity. */
+  /** The first revision that has not been delivered to all synced watchers yet; Infinity if there is none. */
   get firstUndeliveredRev(): number {
     return (this.#notifying[0] ?? this.#pending[0])?.rev ?? Infinity;
   }
 
-  /** Whether a watcher of the stream waits for an event. Also true if finding out takes too long. */
+  /** Whether a watcher of the stream has an undelivered event. Also true if the check would take too long. */
   mayHaveUndelivered({ watchers }: WatchStream): boolean {
     let compared = 0;
     for (const { changes, rev } of [...this.#notifying, ...this.#pending])
@@ -102,7 +101,7 @@ export class SyncedWatcherNotifier {
     return false;
   }
 
-  /** Whether so much waits to be told that nothing more may be written. */
+  /** Whether so many changes are queued that writes must wait. */
   get isFull(): boolean {
     return this.#pendingChanges >= pendingWatchChangesMax || this.#pendingBytes >= pendingWatchBytesMax;
   }
@@ -180,7 +179,7 @@ export class SyncedWatcherNotifier {
     return true;
   }
 
-  /** Tells of a single change. Watchers with the same options share one list of events. */
+  /** Notifies watchers of a single change. Watchers with the same options share one list of events. */
   #notifySingleChange(change: WrittenKeyChange, rev: number): void {
     const found = this.#found;
     this.#synced.find(bytesToLatin1(change.key), found);
@@ -204,8 +203,8 @@ export class SyncedWatcherNotifier {
     this.#pending.push({ changes, rev });
     this.#pendingChanges += changes.length;
     for (const { key, kv } of changes) this.#pendingBytes += key.length + kv.length;
-    // A caller that did not wait, such as a member that stops, waits here. The store already has
-    // this revision, so it must count as owed before a progress request is answered.
+    // A caller that ignored the backpressure, such as a member that is shutting down, blocks here. The store already
+    // has this revision, so it must count as undelivered before a progress request is answered.
     if (wasFull) this.#finish();
     else if (this.#work === undefined && (this.#pause === undefined || this.isFull)) this.#resume();
   }
@@ -228,7 +227,7 @@ export class SyncedWatcherNotifier {
     }
   }
 
-  /** Tells of everything that has been written, also while it works. */
+  /** Runs rounds until every revision is delivered, including those written meanwhile. */
   *#rounds(first: CooperativeTask): CooperativeTask {
     let tookMs: number;
     let round = first;
@@ -245,7 +244,7 @@ export class SyncedWatcherNotifier {
       this.#pause = this.#clock.after(Math.min(3 * tookMs, watchNotifierPauseMsMax), this.#resume);
   }
 
-  /** Tells each watcher of all revisions that wait. */
+  /** Delivers all queued revisions to each watcher. */
   *#round(): CooperativeTask {
     const revisions = this.#pending;
     this.#notifying = revisions;
@@ -273,7 +272,7 @@ export class SyncedWatcherNotifier {
       w.news = undefined;
       if (news === undefined) return 0;
       const { deliveries } = news;
-      // If the receiver refuses one, the watcher reads the others from the log.
+      // If the receiver refuses one delivery, the watcher reads the remaining events from the log.
       for (const events of deliveries)
         this.#hub.send(w, events, events === deliveries.at(-1) ? lastRev : (events.at(-1) as WatchEvent).modRev);
       return news.length;
@@ -308,8 +307,8 @@ function covers(w: Watcher, key: string): boolean {
 }
 
 /**
- * Divides watchers by their streams. The messages of one stream then follow each other and share
- * DATA frames, which a client reads with less work than many small ones.
+ * Groups watchers by stream. The messages of one stream are then consecutive and share HTTP/2 DATA frames, which cost a
+ * client less to read than many small frames.
  */
 function* groupByStream(watchers: readonly Watcher[]): Generator<undefined, Iterable<readonly Watcher[]>, undefined> {
   const streams = new Map<WatchStream, Watcher[]>();

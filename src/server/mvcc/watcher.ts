@@ -44,7 +44,7 @@ export class Watcher implements WatchedKeyRange {
   /** The delivery that the receiver refused. */
   kept: WatchDelivery | undefined;
   keptBytes = 0;
-  /** What it is about to be told, while it is synced. */
+  /** The events that are about to be delivered to the watcher, while it is synced. */
   news: PendingWatchEvents | undefined;
   /** Index in its bucket of waiting watchers; −1 if it does not wait for a pass. */
   waitingAt = -1;
@@ -137,7 +137,7 @@ export class WatchStream {
     return lowest < newest ? 0 : lowest;
   }
 
-  /** The same for one watcher. A synced watcher may have newer events than others have. */
+  /** Like `progressRev`, for one watcher. A synced watcher may have received newer events than others. */
   #progressOf(w: Watcher): number {
     const { toldRev } = this.hub;
     const rev = Math.max(toldRev, w.nextRev - 1);
@@ -179,10 +179,7 @@ export class WatchStream {
     return this.watchers.has(id) || this.compacted.has(id);
   }
 
-  /**
-   * Delivers a progress notification (no events) to one watcher if it is synced. Returns whether it
-   * was.
-   */
+  /** Delivers a progress notification (no events) to one watcher if it is synced. Returns whether it was delivered. */
   requestProgress(id: number): boolean {
     const watcher = this.watchers.get(id);
     const rev = watcher === undefined || this.blocked ? 0 : this.#progressOf(watcher);
@@ -191,7 +188,7 @@ export class WatchStream {
     return this.deliver({ watcher, events: [], rev, compactRev: 0 });
   }
 
-  /** Call this when the receiver has room again: delivers at once what it had refused. */
+  /** Call this when the receiver has capacity again: immediately retries the deliveries that it had refused. */
   resume(): void {
     if (!this.#closed) this.hub.retry(this);
   }

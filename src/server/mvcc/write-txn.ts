@@ -29,8 +29,8 @@ export interface WriteTxnStore {
   rangeAt(query: RangeQuery, rev: number, final: boolean): RangeResult;
   readonly damaged: ReportCorruptRow;
   /**
-   * Takes some of the changes while the transaction is still being written, and keeps those of
-   * watched keys, since a transaction may have millions.
+   * Receives a batch of changes while the transaction is still being written, and keeps only those of watched keys,
+   * since a transaction may have millions.
    */
   gather(changes: readonly WrittenKeyChange[]): void;
   /**
@@ -40,7 +40,7 @@ export interface WriteTxnStore {
   txnEnded(rev: number, changes: readonly WrittenKeyChange[] | undefined): void;
 }
 
-/** Number of changes in a long transaction that are passed to the watchers' side at a time. */
+/** Number of changes in a long transaction that are passed to the watch hub at a time. */
 const changesPerBatch = 64;
 
 const missingKeyVersionInfo: KeyVersionInfo = { version: 0, createRevision: 0, modRevision: 0 };
@@ -52,8 +52,8 @@ export class WriteTxn {
   readonly #backend: Backend;
   #changes: WrittenKeyChange[] | undefined;
   /**
-   * Set when a read after the first write met a damaged row. The transaction must not stop halfway,
-   * so all of it takes effect, and this error is its answer.
+   * Set when a read after the first write hit a corrupt row. The transaction must not stop halfway, so all of it takes
+   * effect, and the client gets this error.
    */
   damaged: CorruptRowError | undefined;
   #sub = 0;
@@ -93,7 +93,9 @@ export class WriteTxn {
     }
   }
 
-  /** The numbers of a key as the index knows them; undefined if only the row contains them. */
+  /**
+   * Version, create revision and mod revision of a key, from the index; undefined if the row must be read to get them.
+   */
   countsOf(key: Uint8Array): KeyVersionInfo | undefined {
     const newest = this.#backend.latest(key);
     const exists = newest !== undefined && !newest.tombstone;
@@ -114,7 +116,7 @@ export class WriteTxn {
     if (previous !== undefined && !previous.tombstone) {
       const known = previous.version > 0 ? previous : this.#readFields(previous);
       createRevision = known?.createRevision ?? main;
-      // Never 1, even after a damaged row: a compaction looks for no older row before version 1.
+      // Never version 1, even after a corrupt row: a compaction assumes that version 1 has no older row.
       version = (known?.version ?? 1) + 1;
     }
     const kv = encodeKeyValue(key, createRevision, main, version, value, lease);
@@ -127,11 +129,11 @@ export class WriteTxn {
   }
 
   /**
-   * Reads the previous version of a key. Returns undefined if that row is damaged and there is no
-   * other member; this write then counts as the key's creation, and repairs it.
+   * Reads the previous version of a key. Returns undefined if that row is corrupt and there is no other member; this
+   * write then counts as the key's creation, and repairs it.
    *
-   * @throws RowRepairPendingError before the first write. After it, the transaction cannot start again,
-   * and the member stops
+   * @throws RowRepairPendingError before the first write. After the first write, the transaction cannot be retried, and
+   * the member stops
    */
   #readFields(version: StoredVersion): KeyValueFields | undefined {
     try {
@@ -157,10 +159,7 @@ export class WriteTxn {
     if (previous !== undefined && !previous.tombstone) this.#appendTombstone(encodeTombstone(key));
   }
 
-  /**
-   * Deletes keys in ascending order. @returns the first possible key of the rest, if there may be
-   * more
-   */
+  /** Deletes keys in ascending order. @returns the key at which to resume, if more keys may follow */
   #deleteKeys(range: KeyRange, keysMax: number): Uint8Array | undefined {
     if (isEmptyRange(range)) return undefined;
     const rows: Uint8Array[] = [];

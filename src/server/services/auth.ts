@@ -1,6 +1,6 @@
 /**
- * The Auth service. Each method sends a request through raft; hashes and tokens are created before,
- * by the auth store's `prepare`.
+ * The Auth service. Each method sends a request through raft; hashes and tokens are created beforehand, by the auth
+ * store's `prepare`.
  */
 import {
   InternalRaftRequest,
@@ -16,8 +16,8 @@ import type { LoginBackoff } from '../auth/login-backoff.ts';
 import { ProposalCall, type ServiceContext } from './context.ts';
 
 /**
- * How often a login starts again because users or roles changed meanwhile; then the client gets an
- * error.
+ * Maximum number of attempts for a login that is retried because users or roles changed meanwhile; after that the
+ * client gets an error.
  */
 const authenticateAttemptsMax = 10;
 
@@ -61,8 +61,7 @@ export function registerAuthService(context: ServiceContext): void {
     const { logins, member } = context;
     if (!member.auth.enabled) return authenticate(context, call, authenticateAttemptsMax, () => {});
     const { name: user, password } = call.request;
-    // Only the last address was added by the connected proxy; the client may have invented the
-    // others.
+    // Only the last address was added by the connected proxy; the client may have spoofed the others.
     const client = forwardedForAddresses(call.metadata).split(',').at(-1)?.trim();
     const { address, connection } = call.peer;
     const attempt = { from: connection === undefined ? address : `${address}:${connection}`, client, user, password };
@@ -74,9 +73,8 @@ export function registerAuthService(context: ServiceContext): void {
 }
 
 /**
- * Compares the password with the current users, then sends the token through raft, so that every
- * member knows it. If users or roles changed in between, the compared password may be an old one,
- * so the login starts again.
+ * Checks the password against the current users, then sends the token through raft, so that every member knows it. If
+ * users or roles changed in between, the checked password may be outdated, so the login is retried.
  */
 function authenticate(
   context: ServiceContext,
@@ -111,7 +109,7 @@ function authenticate(
   });
 }
 
-/** A login that starts again compares its password again, but has already left the queue. */
+/** Calls `fn` at most once: a retried login checks its password again, but has already left the queue. */
 function once<T>(fn: (value: T) => void): (value: T) => void {
   let done = false;
   return (value) => {

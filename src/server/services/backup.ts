@@ -1,6 +1,6 @@
 /**
- * The Backup service: sends what the store has beyond an earlier snapshot, so that a backup need
- * not copy everything each time. Only tsetcd has it.
+ * The Backup service: sends the changes since an earlier snapshot, so that a backup need not copy everything each time.
+ * It is a tsetcd extension.
  */
 import { Backup, type ChangesRequest } from '../../api/gen/tsetcdpb.ts';
 import { Code, errors, RpcError } from '../../api/status.ts';
@@ -22,7 +22,7 @@ export function registerBackupService(context: ServiceContext): void {
         if (request === undefined) return;
         const { revision } = request;
         if (revision < 1 || revision > member.kv.currentRev) return scope.fail(errors.futureRev);
-        // The snapshot is opened in the same turn, so that it fits this compaction.
+        // The snapshot is opened in the same event-loop turn, so that it matches this compacted revision.
         const compacted = Math.max(0, member.kv.compactRev);
         const store = {
           get backend() {

@@ -22,12 +22,9 @@ import { InProcessChannel } from '../../wire/in-process.ts';
 import { noopCallObserver } from '../../wire/observer.ts';
 import type { ServiceContext } from './context.ts';
 
-/**
- * TTL of the lease that the server creates for a caller that names no lease, seconds. Nobody renews
- * it.
- */
+/** TTL of the lease that the server creates for a caller that specifies no lease, in seconds. It is never renewed. */
 const sessionTtlSeconds = 60;
-/** How long a stop waits until the keys of waiting callers are deleted, ms. */
+/** How long shutdown waits for the keys of waiting callers to be deleted, ms. */
 const waiterCleanupMs = 1000;
 
 /** A key in the queue of a lock or an election. */
@@ -39,14 +36,14 @@ export interface WaitQueueEntry {
   readonly revision: number;
   /** The oldest key in the queue. */
   readonly owner: KeyValue | undefined;
-  /** The answer to the transaction that wrote the key, or found it. */
+  /** The response of the transaction that created the key, or found that it existed. */
   readonly response: TxnResponse;
 }
 
 export class LockElectionContext {
   readonly context: ServiceContext;
   readonly #channel: InProcessChannel;
-  /** Ends a call; resolves when its caller is answered. */
+  /** Each callback aborts one call, and resolves when its caller has been sent a response. */
   readonly #abortCallbacks = new HandleList<() => Promise<void>>();
 
   constructor(context: ServiceContext, onHandlerError: ((error: unknown) => void) | undefined) {
@@ -61,8 +58,8 @@ export class LockElectionContext {
   }
 
   /**
-   * A client that calls this member on behalf of a caller. The caller may wait for longer than its
-   * token is valid, so the token is checked only now.
+   * A client that calls this member on behalf of a caller. The caller may wait for longer than its token is valid, so
+   * the token is checked only once, when the client is created.
    */
   client({ method, metadata, peer }: Pick<UnaryCall, 'method' | 'metadata' | 'peer'>): Client {
     const channel = this.#channel;
@@ -84,10 +81,7 @@ export class LockElectionContext {
     });
   }
 
-  /**
-   * Registers a method that may take long. `gone` is aborted when the caller leaves or the member
-   * stops.
-   */
+  /** Registers a long-running method. `gone` is aborted when the caller cancels or disconnects, or the member stops. */
   unary<Req, Res>(
     method: MethodDef<Req, Res>,
     answer: (client: Client, request: Req, gone: AbortController) => Promise<Res>,
@@ -114,8 +108,8 @@ export class LockElectionContext {
   }
 
   /**
-   * Ends all waiting calls. Call this before the member stops, while it can still delete their keys:
-   * a key that stayed would block the queue for as long as its lease.
+   * Aborts all waiting calls. Call this before the member stops, while it can still delete their keys: a leftover key
+   * would block the queue until its lease expires.
    */
   async endWaits(): Promise<void> {
     if (this.#abortCallbacks.size === 0) return;
@@ -129,8 +123,8 @@ export class LockElectionContext {
   }
 
   /**
-   * Writes the caller's key under `name/`, and waits for its turn with `wait`. If that fails, or if
-   * the caller has left, the key leaves the queue.
+   * Writes the caller's key under `name/`, and waits for its turn with `wait`. If that fails, or if the caller has
+   * cancelled or disconnected, the key is removed from the queue.
    */
   async enqueueAndWait<T>(
     client: Client,
@@ -142,14 +136,14 @@ export class LockElectionContext {
     signal.throwIfAborted();
     const prefix = waitQueuePrefix(wanted.name);
     const key = lockWaiterKey(prefix, lease);
-    // Without the signal: the key must be deleted if it was written.
+    // Not abortable: if the key gets written, we must know, so that we can delete it.
     const entered = await joinLockQueue({ client, lease }, prefix, key, wanted.value, {});
     try {
       const result = await wait({ prefix, key, lease, ...entered });
       signal.throwIfAborted();
       return result;
     } catch (error) {
-      // Only the caller of this call knows a lease that was created for it.
+      // If the lease was created for this call, no other call can be using it.
       const leaves =
         wanted.lease === 0n
           ? deleteWaiterKey(client, key, entered.revision, {})
@@ -165,8 +159,8 @@ export class LockElectionContext {
 }
 
 /**
- * Deletes a key while an older one is before it. The first key stays for as long as its lease: the
- * caller may have repeated the call, on another member too, and that one found the key and took the
+ * Deletes a key, but only if an older key is ahead of it in the queue. The first key stays until its lease expires: the
+ * caller may have retried the call, possibly on another member, and the retry may have found the key and acquired the
  * lock or won the election.
  */
 async function leaveQueue(

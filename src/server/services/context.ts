@@ -28,12 +28,12 @@ import type { RpcCaller } from './call-authorizer.ts';
 
 const utf8Strict = new TextDecoder('utf-8', { fatal: true });
 
-/** The services' dependencies besides the member. */
+/** The services' dependencies other than the member. */
 export interface ServiceDependencies {
   readonly snapshots: DbSnapshotSource;
   readonly watchTimes?: WatchSendMetrics | undefined;
   readonly limits?: ServiceLimits | undefined;
-  /** Records the requests of streams. */
+  /** Records the requests of streaming calls. */
   readonly audit?: AuditLog | undefined;
   readonly times?: Pick<RevisionTimes, 'of'> | undefined;
   /** For calls that a service makes itself: see `InProcessOptions`. */
@@ -44,21 +44,18 @@ export interface ServiceDependencies {
 export interface MethodAdmissionRule<Req, Res = unknown> {
   /** Whether a learner may serve this request; without it, a learner serves none. */
   readonly learner?: ((request: Req) => boolean) | undefined;
-  /**
-   * Checks the form of a request before the permissions, as etcd does; returns false when it has
-   * failed the call.
-   */
+  /** Validates a request before the permission check, as etcd does; returns false if it has failed the call. */
   readonly check?: ((call: UnaryCall<Req, Res>) => boolean) | undefined;
   /**
    * Whether this is a linearizable read: the member must have caught up before permissions are
    * checked and the request is served.
    */
   readonly read?: ((request: Req) => boolean) | undefined;
-  /** Tells requests whose answers are short, although others have large ones. */
+  /** Identifies the requests with small responses, for a method that may otherwise have large ones. */
   readonly short?: ((request: Req) => boolean) | undefined;
 }
 
-/** Methods for which a small request may have a large answer. */
+/** Methods for which a small request may have a large response. */
 const largeResponseMethods: ReadonlySet<string> = new Set(
   [
     KV.range,
@@ -215,8 +212,8 @@ export class ServiceContext {
   }
 
   /**
-   * Whether this member has applied the entry that created the token. If not, the token is not
-   * invalid; the member is behind.
+   * Whether this member has applied the entry that created the token. If not, the member is lagging, and the token must
+   * not be treated as invalid.
    */
   #knowsToken(metadata: CallMetadata): boolean {
     const { auth } = this.member;

@@ -22,7 +22,8 @@ export function registerElectionService(calls: LockElectionContext): void {
         await proclaim(client, leader, request.value);
       await waitForEarlierWaiters(client, prefix, revision, gone);
       if (owner?.createRevision !== revision) {
-        // The key ends with its lease. etcd then elects the candidate beside the real leader.
+        // The key is deleted when its lease expires. etcd would then report the candidate as elected, alongside the
+        // real leader.
         const own = await client.getOne(key);
         if (own?.createRevision !== revision) throw new RpcError(errors.electionNotLeader);
       }
@@ -52,7 +53,7 @@ export function registerElectionService(calls: LockElectionContext): void {
   });
 }
 
-/** The leader in a request, with a lease. */
+/** The leader key of a request, with a new lease if it has none. */
 async function resolveLeaderKey(client: Client, leader: LeaderKey | undefined): Promise<LeaderKey> {
   if (leader === undefined) throw new RpcError(errors.electionLeaderMissing);
   return { ...leader, lease: await ensureSessionLease(client, leader.lease) };

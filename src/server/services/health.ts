@@ -1,13 +1,10 @@
-/**
- * gRPC's health service. It reports the status of the whole server, and knows no individual
- * services.
- */
+/** gRPC's health service. It reports the status of the whole server, not of individual services. */
 import { Health, HealthCheckResponse_ServingStatus as Serving } from '../../api/gen/grpc-health.ts';
 import { Code } from '../../api/status.ts';
 import type { Log } from '../../base/log.ts';
 import type { GrpcHandlerTable } from '../../wire/call.ts';
 
-/** Whether the server accepts calls; watchers are told of changes. */
+/** Whether the server accepts calls; watchers are notified of changes. */
 export class GrpcHealthState {
   #serving = true;
   readonly #log: Log;

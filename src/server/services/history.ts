@@ -1,6 +1,6 @@
 /**
- * The History service: tells when a key was written, and by which user. Only tsetcd has it, since
- * etcd stores neither.
+ * The History service: reports when a key was written, and by which user. It is a tsetcd extension; etcd stores
+ * neither.
  */
 import { History } from '../../api/gen/tsetcdpb.ts';
 import type { RevisionTimes } from '../times/revision-times.ts';

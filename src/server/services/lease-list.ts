@@ -1,6 +1,6 @@
 /**
- * Answers `LeaseLeases`. There may be millions of leases, so one list is created at a time, in
- * slices, and answers all requests that came before it was begun.
+ * Handles `LeaseLeases`. There may be millions of leases, so only one list is built at a time, in time slices, and it
+ * serves all requests that arrived before it was started.
  *
  * LeaseLeasesResponse { 1 header, 2 leases }, LeaseStatus { 1 ID }
  */
@@ -38,10 +38,7 @@ export class LeaseListResponder {
     else this.#turns.run(this.#check(call, info));
   }
 
-  /**
-   * A lease may be listed only if the caller may read its keys. A single forbidden key hides the
-   * whole list.
-   */
+  /** A lease may be listed only if the caller may read its keys. A single forbidden key fails the whole request. */
   *#check(call: LeaseListCall, info: AuthInfo | undefined): CooperativeTask {
     const { auth, lessor } = this.#context.member;
     let left = checksPerPart;

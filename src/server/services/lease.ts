@@ -1,4 +1,4 @@
-/** The Lease service: grants, revokes, renews and lists leases, and tells their remaining time. */
+/** The Lease service: grants, revokes, renews and lists leases, and reports their remaining TTL. */
 import type {
   LeaseGrantRequest,
   LeaseGrantResponse,
@@ -17,8 +17,8 @@ import { LeaseListResponder } from './lease-list.ts';
 import type { QuotaGuard } from './quota-guard.ts';
 
 /**
- * Unanswered keepalives of one stream; above this, the member reads no more from it. A client sends
- * one per lease every third of its TTL.
+ * Maximum number of unanswered keepalives per stream; above this, the member stops reading from the stream. A client
+ * sends one keepalive per lease every third of its TTL.
  */
 const keepAliveQueueMax = 1024;
 const signBit = 1n << 63n;
@@ -40,7 +40,7 @@ export function registerLeaseService(context: ServiceContext, quota: QuotaGuard)
     const { ID, keys } = call.request;
     member.leaseTimeToLive(ID, keys, (error, lease) => {
       if (error !== undefined) return call.fail(error);
-      // Keys may have been attached while the leader was asked.
+      // Keys may have been attached during the request to the leader.
       const denied = keys ? (context.recheckAuth(info) ?? member.auth.checkLease(info, ID, false)) : undefined;
       if (denied !== undefined) call.fail(denied);
       else if (lease !== undefined)

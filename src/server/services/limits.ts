@@ -1,6 +1,6 @@
 /**
- * Limits for what clients can accumulate in a member with cheap requests: far above normal use, and
- * far below what would end the process.
+ * Limits on the state that clients can accumulate in a member with cheap requests: far above normal use, and far below
+ * the level that would crash the process.
  */
 export interface ServiceLimits {
   /** Watchers per stream, and per member; each takes about half a KiB. */

@@ -146,7 +146,7 @@ function downgrade(context: ServiceContext, call: UnaryCall<DowngradeRequest, Do
     const { log } = member;
     if (action === DowngradeRequest_DowngradeAction.CANCEL) {
       if (member.cluster.downgrade.enabled) return propose(false, '');
-      // Cancelling without a running downgrade succeeds, except for this log line.
+      // Cancelling when no downgrade is in progress succeeds, and only logs this warning.
       log.warn('failed to cancel downgrade', { error: errors.noInflightDowngrade.message });
       return reply(undefined);
     }

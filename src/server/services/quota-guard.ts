@@ -22,8 +22,8 @@ export class QuotaGuard {
   }
 
   /**
-   * Returns false when there is no room. The call is then answered "database space exceeded" after
-   * the alarm was raised.
+   * Returns false if the request would exceed the quota. The call then fails with "database space exceeded" after the
+   * alarm was raised.
    */
   admits(call: { fail(status: Status): void }, costBytes: number): boolean {
     if (this.#quota.available(costBytes)) return true;

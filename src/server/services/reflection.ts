@@ -50,7 +50,7 @@ function serve(call: ReflectionCall, schema: DescriptorIndex): void {
       originalRequest: request,
       ...(answer as object),
     };
-    // Stop reading requests while the client does not read the answers.
+    // Stop reading requests while the client is not reading the responses.
     if (!call.send(full)) call.pause();
   };
 }
@@ -89,7 +89,7 @@ function fileWithImports(name: string | undefined, schema: DescriptorIndex, sent
   const out: Uint8Array[] = [];
   const queue = [name];
   for (const at of queue) {
-    // The requested file itself is always sent, even again.
+    // The requested file itself is always sent, even if it was sent before.
     if (out.length > 0 && sent.has(at)) continue;
     sent.add(at);
     out.push(schema.bytesOf(at));

@@ -14,7 +14,7 @@ export interface DbSnapshotReader {
    * the whole store to compute it.
    */
   totalBytes(): Promise<number>;
-  /** The next piece of the file, of any length; undefined at the end. Owned by the caller. */
+  /** The next chunk of the file, of any length; undefined at the end. Owned by the caller. */
   next(): Promise<Uint8Array | undefined>;
   /** Pending calls of `totalBytes` and `next` are rejected. */
   close(): void;

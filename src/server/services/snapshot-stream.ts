@@ -1,6 +1,6 @@
 /**
- * Streams a database file to a client in equal pieces, then its SHA-256. Reads no faster than the
- * client receives.
+ * Streams a database file to a client in equal-sized chunks, followed by its SHA-256. Reads no faster than the client
+ * receives.
  */
 import { createHash } from 'node:crypto';
 import { Code, RpcError } from '../../api/status.ts';
@@ -18,7 +18,7 @@ const chunkBytes = 32 * 1024;
 
 export interface SnapshotStreamOptions<Res> {
   readonly open: () => DbSnapshotReader;
-  /** The message for a piece of the file, with the number of bytes that follow. */
+  /** Builds the message for a chunk of the file, with the number of bytes that follow. */
   readonly message: (blob: Uint8Array, remainingBytes: number) => Res;
   /** Sends other messages, after the snapshot was opened and before its file. */
   readonly before?: (send: (message: Res) => Promise<void>) => Promise<void>;

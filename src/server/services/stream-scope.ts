@@ -32,15 +32,15 @@ export class GuardedStreamRequest<Req> {
     return this.#message;
   }
 
-  /** Reads the message for checks of its form, which come before permissions. */
+  /** Gives access to the message for validation, which comes before the permission check. */
   shape<T>(look: (message: Req) => T): T {
     return look(this.#message);
   }
 }
 
 /**
- * An open stream with everything that must be released at its end, whoever ends it: client,
- * handler, loss of the leader, or the member's stop.
+ * An open stream and the resources to release when it ends, whatever the cause: the client, the handler, loss of the
+ * leader, or shutdown.
  */
 export class StreamCallScope<Req, Res> {
   /** The call without `onMessage`; messages arrive through `onRequest`. */

@@ -79,19 +79,19 @@ function encodeEvent(event: WatchEvent): Uint8Array {
  * so separate copies for thousands of watchers could fill it.
  */
 export class WatchEventEncoder {
-  /** Number of small events that are remembered, for changes that come alone. A power of two. */
+  /** Number of small events that are cached, for deliveries with a single change. A power of two. */
   static readonly slots = 64;
   readonly #kv: (Uint8Array | undefined)[] = new Array<Uint8Array | undefined>(WatchEventEncoder.slots);
   readonly #prev: (Uint8Array | undefined)[] = new Array<Uint8Array | undefined>(WatchEventEncoder.slots);
   readonly #bytes: Uint8Array[] = new Array<Uint8Array>(WatchEventEncoder.slots);
   #next = 0;
-  /** Larger events have no slot: they are kept only as long as somebody refers to the event. */
+  /** Larger events get no cache slot: their encoding is kept only while the event is referenced. */
   static readonly rememberBytesMax = 16384;
   readonly #others = new WeakMap<WatchEvent, Uint8Array>();
 
-  /** Larger lists of events are not joined, since copying them would take longer than it saves. */
+  /** Larger lists of events are not concatenated, since copying them would cost more than it saves. */
   static readonly joinedBytesMax = 65536;
-  /** The parts of lists that several watchers get. */
+  /** Cached encodings of event lists that are delivered to several watchers. */
   readonly #lists = new WeakMap<readonly WatchEvent[], readonly Uint8Array[]>();
 
   #encodeAll(events: readonly WatchEvent[]): readonly Uint8Array[] {

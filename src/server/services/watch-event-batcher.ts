@@ -1,7 +1,6 @@
 /**
- * Holds back the events of a watch stream for a moment, and then sends those of several revisions
- * in each message, and all messages together. For clients that ask for it (`watchBatchDelayMetadataKey`), such
- * as continuous backups.
+ * Batches the events of a watch stream: delays them briefly, then packs several revisions into each message, and sends
+ * all messages together. Only for clients that request it (`watchBatchDelayMetadataKey`), such as continuous backups.
  */
 import { watchBatchDelayMetadataKey } from '../../api/metadata.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -10,22 +9,22 @@ import type { WatchEvent } from '../mvcc/types.ts';
 import type { WatchDelivery } from '../mvcc/watcher.ts';
 import { watchDeliveryBytes } from '../mvcc/pending-events.ts';
 
-/** The longest time that a client may ask for, ms. */
+/** The maximum batching delay that a client may request, ms. */
 const batchDelayMsMax = 1000;
 /**
- * Streams of one member whose events are held back, since each has messages of its own, while
- * others share the bytes of their events. Further streams get each event at once.
+ * Maximum number of batching streams per member. Each encodes its own messages, while other streams share the encoded
+ * bytes of their events. Further streams get each event immediately.
  */
 export const batchingWatchStreamsMax = 100;
 /**
- * Bytes of one message. Small ones go directly to the connection's output (`inlineCopyBytesMax`), and so
- * do not fill the stream's queue.
+ * Maximum size of one message. Small messages are copied directly to the connection's output (`inlineCopyBytesMax`),
+ * and so do not fill the stream's queue.
  */
 const messageBytesMax = 4096;
-/** Bytes that are sent without waiting longer: the connection reuses output buffers of this size. */
+/** A batch is flushed early at this size, in bytes: the connection reuses output buffers of this size. */
 const batchBytesMax = 128 * 1024;
 
-/** The time that a client asked for, ms; 0 if it wants each event at once. */
+/** The batching delay that a client requested, ms; 0 if it wants each event immediately. */
 export function parseWatchBatchDelayMs(metadata: CallMetadata): number {
   const ms = Number(metadata.get(watchBatchDelayMetadataKey)?.[0] ?? 0);
   return ms > 0 ? Math.min(ms, batchDelayMsMax) : 0;
@@ -57,8 +56,8 @@ export class WatchEventBatcher {
   }
 
   /**
-   * Holds back a delivery. @returns false if it has to be sent at once, since it is large or has no
-   * events. Everything before it has been sent then
+   * Adds a delivery to the batch. @returns false if the caller must send it at once, since it is large or has no
+   * events. All earlier deliveries have then been flushed
    */
   take({ watcher, events, rev, compactRev }: WatchDelivery): boolean {
     const bytes = watchDeliveryBytes(events);
@@ -81,7 +80,7 @@ export class WatchEventBatcher {
     return true;
   }
 
-  /** Sends what was held back. Call this before anything else is sent. */
+  /** Sends the batched events. Call this before anything else is sent. */
   flush(): void {
     this.#timer?.cancel();
     this.#timer = undefined;

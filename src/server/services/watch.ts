@@ -36,13 +36,13 @@ import { beginWatchSpan } from '../observe/request-spans.ts';
 import type { WatchDelivery, WatchStream } from '../mvcc/watcher.ts';
 
 /**
- * etcd's id for "no watch": used in the answer to a failed create request, and in progress answers
- * for the whole stream.
+ * etcd's id for "no watch": used in the response to a failed create request, and in progress notifications for the
+ * whole stream.
  */
 const invalidWatchId = -1;
 /** Added to --max-request-bytes for framing and headers; fragments are split at the sum. */
 const requestOverheadBytes = 512 * 1024;
-/** Random share of the progress interval, so that the streams do not all send at once. */
+/** Random jitter, as a fraction of the progress interval, so that the streams do not all send at once. */
 const progressJitter = 0.1;
 const filterNoPut = 0;
 const filterNoDelete = 1;
@@ -65,7 +65,7 @@ interface SharedWatchState {
   readonly turns: CooperativeScheduler;
   /** Number of streams with `WatchEventBatcher`. */
   gathering: number;
-  /** Number of watchers that a compaction ended and whose ids are still in use. */
+  /** Number of watchers that were cancelled by a compaction and whose ids are still in use. */
   compacted: number;
 }
 
@@ -199,7 +199,7 @@ class WatchSession {
     );
   }
 
-  /** Watchers that a compaction ended count too, since their ids take memory until they are cancelled. */
+  /** Watchers cancelled by a compaction count too, since their ids take memory until the client cancels them. */
   get #hasTooMany(): boolean {
     const { limits, member } = this.#context;
     return (
@@ -223,7 +223,7 @@ class WatchSession {
   #cancel(request: WatchCancelRequest): void {
     const wireId = exactWatchId(request);
     const aliased = this.#aliases?.get(BigInt(wireId));
-    // The hub's negative ids are aliases, which a client's negative id must not reach.
+    // The hub's negative ids are internal aliases, so a client's negative id must never be used as a hub id directly.
     const hubId = aliased ?? (typeof wireId === 'number' && wireId >= 0 ? wireId : undefined);
     if (hubId === undefined) return;
     if (this.#stream.compacted.has(hubId)) this.#countCompacted(-1);
@@ -265,7 +265,7 @@ class WatchSession {
     const { clock } = this.#context.member;
     const start = clock.mono();
     this.#write(d);
-    // A long delivery is reported when it is encoded.
+    // The timing of a large delivery is reported when its encoding finishes.
     if (d.events.length >= largeDeliveryEventsMin) return;
     const ms = clock.mono() - start;
     const { watchTimes } = this.#context;
@@ -344,7 +344,7 @@ class WatchSession {
   #fill(): void {
     if (this.#full) return;
     this.#full = true;
-    // Stop reading requests, so that their answers do not pile up.
+    // Stop reading requests, so that their responses do not pile up.
     this.#scope.call.pause();
   }
 

@@ -1,4 +1,4 @@
-/** Finds the snapshot for a restart, and reads the log behind it, in one pass (rules F-6, F-7). */
+/** Finds the snapshot for a restart, and reads the log after it, in one pass (rules F-6, F-7). */
 import type { Snapshot } from '../../raft/types.ts';
 import { WalError } from '../wal/errors.ts';
 import { WAL, type OpenedWal, type WalOptions } from '../wal/wal.ts';
@@ -30,7 +30,7 @@ export function openWalAtNewestSnapshot(options: WalOptions, snapshotter: Snapsh
   return { ...WAL.open(options, { index: 0, term: 0 }), snapshot: undefined };
 }
 
-/** Whether the log could not be read from a snapshot because it has no record of it. */
+/** Whether reading the WAL from a snapshot failed because the WAL has no record of that snapshot. */
 export function isSnapshotNotInWal(error: unknown): error is WalError {
   return (
     error instanceof WalError &&

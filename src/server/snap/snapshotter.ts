@@ -22,8 +22,8 @@ import { hex16 } from '../wal/format.ts';
 /** The directory with the files of a store that is still being received. */
 export const partialStoreDirName = 'tmp-store';
 /**
- * A start keeps that directory only with this much free space, a few WAL segments. Otherwise a member
- * that it has stopped by filling the disk could not start again.
+ * Startup keeps that directory only if this much disk space is free (a few WAL segments). Otherwise a member that
+ * stopped because the partial store filled the disk could not start again.
  */
 const resumeFreeBytesMin = 256 * 1024 * 1024;
 /** Names of received databases. */
@@ -107,7 +107,7 @@ export class Snapshotter {
     }
   }
 
-  /** Like `save`, but synchronous: for the start and for offline tools. @throws DiskError */
+  /** Like `save`, but synchronous: for startup and for offline tools. @throws DiskError */
   saveSync(snapshot: Snapshot): void {
     const place = snapshotPosition(snapshot);
     if (place === undefined) return;
@@ -155,19 +155,19 @@ export class Snapshotter {
     }
   }
 
-  /** Call this when the WAL has recorded the snapshot at `index`, so that a start would use it. */
+  /** Call this when the WAL has recorded the snapshot at `index`, so that a restart would use it. */
   recorded(index: number): void {
     this.#recorded = Math.max(this.#recorded, index);
   }
 
   /**
-   * Removes the oldest `.snap` files and the oldest `.snap.db` files until `keep` of each are left
-   * (0: no limit). Returns their names. Keeps the snapshot that a start would use, and all newer
-   * files, since these may not be recorded in the WAL yet.
+   * Removes the oldest `.snap` files and the oldest `.snap.db` files until `keep` of each are left (0: no limit).
+   * Returns their names. Keeps the snapshot that a restart would use, and all newer files, since these may not be
+   * recorded in the WAL yet.
    */
   purge(keep: number): string[] {
     const all = this.#disk.list(this.#dir);
-    // Stores that raft did not need take the most room, and no start will use them.
+    // Received databases that raft did not need take the most space, and no restart will use them.
     const isUnused = (n: string): boolean =>
       databaseName.test(n) &&
       parseFileIndex(n) < this.#recorded &&
@@ -213,7 +213,7 @@ export class Snapshotter {
     return `${this.#dir}/${hex16(index)}.snap.db`;
   }
 
-  /** Removes incomplete snapshots and defragmentation files at a start. Returns their names. */
+  /** Removes incomplete snapshots and defragmentation files at startup. Returns their names. */
   removeOrphans(): string[] {
     const isKept = (name: string): boolean =>
       name === partialStoreDirName && this.#disk.freeBytes(this.#dir) >= resumeFreeBytesMin;
@@ -237,7 +237,7 @@ export class Snapshotter {
     const thread = (this.#thread ??= this.#disk.thread('snap'));
     let left = names.length;
     const removed = (error?: DiskError): void => {
-      // ENOENT: an earlier request to remove the file has just been done.
+      // ENOENT: an earlier request has just removed the file.
       if (error !== undefined && error.code !== 'ENOENT') this.#log.warn(failure, { error: error.message });
       if (--left === 0) this.#log.info('purged', { names });
     };

@@ -46,8 +46,8 @@ export function checkTxnRequest(r: TxnRequest, maxTxnOps: number): Status | unde
 }
 
 /**
- * Refuses alarms that would crash a real etcd, now and at every start, when it applies them from
- * the log.
+ * Rejects alarm requests that would crash an etcd member when it applies them, and again at every restart, since the
+ * entry stays in its log.
  */
 export function checkAlarmRequest({ action, alarm }: AlarmRequest): Status | undefined {
   if (action < 0 || action > AlarmRequest_AlarmAction.DEACTIVATE) return errors.unknownAlarmAction;
@@ -69,7 +69,7 @@ export function isSerializableTxn(r: TxnRequest): boolean {
   return r.success.every(isSerializableRange) && r.failure.every(isSerializableRange);
 }
 
-/** Whether the answer contains no keys, whichever branch is taken. */
+/** Whether the response contains no keys, whichever branch is taken. */
 export const txnReturnsNoKeys = (r: TxnRequest): boolean =>
   [...r.success, ...r.failure].every(({ requestPut, requestDeleteRange, requestTxn }) =>
     requestTxn !== undefined ? txnReturnsNoKeys(requestTxn) : (requestPut ?? requestDeleteRange)?.prevKv === false,
@@ -164,9 +164,8 @@ function crashesEtcd(r: TxnRequest): boolean {
 }
 
 /**
- * The lowest start of all open-ended deletes that may have run after `ops`; `floor` is the lowest
- * one before (undefined: none). Null when a put that needs the key's former value may follow such a
- * delete.
+ * The lowest start key of all open-ended deletes that may have run by the end of `ops`; `floor` is the lowest one
+ * before `ops` (undefined: none). Null if a put that needs the key's previous value may follow such a delete.
  */
 function openDeleteFloor(ops: readonly RequestOp[], floor: string | undefined): string | undefined | null {
   for (const op of ops) {

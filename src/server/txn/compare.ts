@@ -11,7 +11,7 @@ import { toStoreRangeEnd } from '../../store/key-ranges.ts';
 import { missingKeyFields, decodeRowFields, type DecodedRowFields } from './row-fields.ts';
 import { keysPerStep, txnOpsPerStep, type TimeSliceBudget, type PausableSteps } from './steps.ts';
 
-/** A source for reads: the store, or the open writes of one entry. */
+/** A source for reads: the store, or the open write transaction of one entry. */
 export interface TxnReadView {
   range(query: RangeQuery): RangeResult;
   /** Answers most compares from the index alone, without reading the row. */
@@ -84,7 +84,9 @@ function holdsForRow(c: Compare, row: DecodedRowFields): boolean {
   return matchesCompareResult(c, compareField(c, row));
 }
 
-/** Whether the comparison is true if the field is below (< 0), equal to or above the operand. */
+/**
+ * Whether the comparison holds, given that the field is less than (`order` < 0), equal to or greater than the operand.
+ */
 function matchesCompareResult(c: Compare, order: number): boolean {
   switch (c.result) {
     case Compare_CompareResult.EQUAL:
@@ -121,7 +123,7 @@ function compareCount(c: Compare, key: KeyVersionInfo): number {
   }
 }
 
-/** If the operand does not belong to the target, compares with 0 or an empty value. */
+/** If the operand's type does not match the compare target, compares with 0 or an empty value. */
 function compareField(c: Compare, row: DecodedRowFields): number {
   if (isCounterTarget(c.target)) return compareCount(c, row);
   switch (c.target) {

@@ -45,8 +45,8 @@ export interface TxnCheckContext {
 }
 
 /**
- * Whether etcd's metric `etcd_mvcc_txn_total` counts it as a transaction: a single put, delete or
- * read does not count.
+ * Whether this many operations count as a transaction in etcd's metric `etcd_mvcc_txn_total`: a single put, delete or
+ * read does not.
  */
 export const countsInTxnMetric = (operations: number): boolean => operations > 1;
 
@@ -195,7 +195,7 @@ function* rangeRows(view: TxnReadView, query: RangeQuery, pace: TimeSliceBudget)
   return first;
 }
 
-/** Appends `deleted` 2 and `prev_kvs` 3 of a DeleteRangeResponse. */
+/** Appends the fields `deleted` (2) and `prev_kvs` (3) of a DeleteRangeResponse. */
 export function* writeDeleteRangeResponse(
   outcome: DeleteOutcome,
   w: ProtoWriter,
@@ -272,8 +272,8 @@ function checkOp(checks: TxnCheckState, op: RequestOp): Status | undefined {
 }
 
 /**
- * In a transaction, a negative revision does not mean the newest one, as in a single Range. It is
- * older than the compacted one, which is −1 at first.
+ * In a transaction, a negative revision does not mean the newest one, unlike in a single Range. It is compared with the
+ * compacted revision, which is initially −1, and counts as compacted if it is lower.
  */
 function checkRevision(r: RangeRequest, scope: TxnCheckContext): Status | undefined {
   if (r.revision === 0) return undefined;
@@ -287,8 +287,8 @@ function checkPutState({ view, scope, tally, deletes }: TxnCheckState, r: PutReq
     deletes?.put(r.key);
     return undefined;
   }
-  // `checkTxn` refuses requests that need a key after they have deleted it. An entry that another
-  // member proposed may still contain one.
+  // `checkTxnRequest` rejects requests that need a key after deleting it. An entry that another member proposed may
+  // still contain such a request.
   if (deletes?.has(r.key) === true) return errors.keyNotFound;
   tally.reads++;
   return singleRow(view, r.key) === undefined ? errors.keyNotFound : undefined;
@@ -314,7 +314,7 @@ interface TxnRunState {
   calls: number;
 }
 
-/** Appends `succeeded` 2 and `responses` 3 of a TxnResponse. */
+/** Appends the fields `succeeded` (2) and `responses` (3) of a TxnResponse. */
 function* runTxn(run: TxnRunState, txn: TxnRequest): PausableSteps<void> {
   const { branches, w, pace } = run;
   const succeeded = branches.next();
@@ -346,8 +346,8 @@ function* runTxn(run: TxnRunState, txn: TxnRequest): PausableSteps<void> {
   }
 }
 
-// Each appends one field of a ResponseOp: response_range 1, response_put 2, response_delete_range
-// 3.
+// Each of the following functions appends one field of a ResponseOp: response_range 1, response_put 2,
+// response_delete_range 3.
 
 function runGet(run: TxnRunState, r: RangeRequest): void {
   const { view, w } = run;

@@ -1,6 +1,6 @@
 /**
- * Carries out a Range request: decides what to read, sorts and filters the rows, and builds the
- * answer from their stored bytes.
+ * Executes a Range request: decides what to read, sorts and filters the rows, and builds the response from their stored
+ * bytes.
  */
 import { writeVarint } from '../../base/varint.ts';
 import { RangeRequest_SortOrder, RangeRequest_SortTarget, type RangeRequest } from '../../api/gen/etcdserverpb.ts';
@@ -105,8 +105,8 @@ function passesFilter(r: RangeRequest, kv: Uint8Array): boolean {
 }
 
 /**
- * Puts equal rows in the same order as etcd's sort. Without an order, a target other than the key
- * is sorted in ascending order.
+ * Rows that compare equal end up in the same order as with etcd's sort. If no sort order is given, a target other than
+ * the key is sorted in ascending order.
  */
 function* sortRows(
   r: RangeRequest,
@@ -165,10 +165,7 @@ function* sortBy<T>(
   return rows.map((row) => row.kv);
 }
 
-/**
- * Whether the answer contains the rows exactly as the store returns them: complete, in the order of
- * keys.
- */
+/** Whether the response contains the rows exactly as the store returns them: complete, and in key order. */
 export function returnsRowsAsStored(r: RangeRequest): boolean {
   return (
     !r.keysOnly &&
@@ -178,14 +175,14 @@ export function returnsRowsAsStored(r: RangeRequest): boolean {
   );
 }
 
-/** Encodes the fields behind the rows of an answer. */
+/** Encodes the fields that follow the rows of a response. */
 export function encodeRangeResponseTail(more: boolean, count: number): Uint8Array[] {
   const tail = Buffer.allocUnsafe(13);
   const n = writeTail(tail, 0, { kvs: [], more, count });
   return n === 0 ? [] : [tail.subarray(0, n)];
 }
 
-/** Appends `kvs` 2, `more` 3 and `count` 4 of a RangeResponse. */
+/** Appends the fields `kvs` (2), `more` (3) and `count` (4) of a RangeResponse. */
 export function writeRangeResponse(answer: RangeResponseBody, w: ProtoWriter): void {
   for (const kv of answer.kvs) {
     w.varint32(18);
@@ -209,7 +206,7 @@ const zeroCopyBytesMin = 4096;
 /** Approximate size of the parts into which small rows are copied. */
 const coalesceBytes = 65536;
 
-/** Like `writeRangeResponse`, but returns the answer in parts. */
+/** Like `writeRangeResponse`, but returns the response in parts. */
 export function encodeRangeResponseParts(answer: RangeResponseBody): Uint8Array[] {
   const parts: Uint8Array[] = [];
   const kvs = answer.kvs;

@@ -14,8 +14,8 @@ export function revisionErrorStatus(error: MvccReadError): Status {
 }
 
 /**
- * Converts an error that a synchronous read threw: an unavailable revision or a damaged row. Throws
- * all other errors again.
+ * Converts an error that a synchronous read threw to a status: an unavailable revision or a corrupt row. Rethrows all
+ * other errors.
  */
 export function readErrorStatusOrThrow(error: unknown): Status {
   const code = (error as { code?: unknown } | undefined)?.code;

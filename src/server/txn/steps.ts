@@ -8,7 +8,7 @@
 /** Yields where it may pause; returns the result. */
 export type PausableSteps<T> = Generator<undefined, T, undefined>;
 
-/** Called between two pieces of work; returns true when it is time to pause. */
+/** Checked between two units of work; `isOver` returns true when it is time to pause. */
 export interface TimeSliceBudget {
   isOver(): boolean;
 }

@@ -3,7 +3,7 @@ import type { DeleteRangeRequest } from '../../api/gen/etcdserverpb.ts';
 import { bytesToLatin1 } from '../../base/bytes.ts';
 import { KeyRangeSet, toStoreRangeEnd } from '../../store/key-ranges.ts';
 
-/** Above every key, whose characters are at most `\xff`. */
+/** Sorts after every key, since key characters are at most `\xff`. */
 const endOfKeys = '\u0100';
 
 export class TxnDeletedKeys {

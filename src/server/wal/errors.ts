@@ -1,4 +1,4 @@
-/** Why a log cannot be used. */
+/** Why a WAL cannot be used. */
 
 export type WalErrorCode =
   /** A checksum, frame or field is wrong, and not because of a torn tail (rule F-5). */
@@ -13,8 +13,8 @@ export type WalErrorCode =
    */
   | 'lost'
   /**
-   * The member's store lacks data with which the stores of the others began, so that no log brings it.
-   * The reason says what to do.
+   * The member's store lacks data that the other members' stores had initially, so replaying the log cannot supply it.
+   * The error's reason says what to do.
    */
   | 'lacks-store'
   /** The log has no record of the snapshot from which it should be read. */

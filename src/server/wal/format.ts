@@ -21,7 +21,7 @@
 export const WalRecordType = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5 } as const;
 export type WalRecordType = (typeof WalRecordType)[keyof typeof WalRecordType];
 
-/** A batch that ends at or behind this offset closes its segment. 64 million bytes, not 64 MiB. */
+/** A batch that ends at or after this offset closes its segment. 64 million bytes, not 64 MiB. */
 export const walSegmentBytesDefault = 64_000_000;
 
 export const walFrameHeaderBytes = 8;
@@ -48,7 +48,7 @@ export function parseWalSegmentName(name: string): WalSegmentName | undefined {
   return Number.isSafeInteger(sequence) && Number.isSafeInteger(index) ? { name, sequence, index } : undefined;
 }
 
-/** Number of padding bytes behind a record of `n` bytes. */
+/** Number of padding bytes after a record of `n` bytes. */
 export function walRecordPadding(n: number): number {
   return -n & 7;
 }

@@ -1,9 +1,8 @@
 /**
- * Reads committed entries from the log on the disk while the log is in use, for members that need
- * entries which are no longer in memory.
+ * Reads committed entries from the WAL while it is in use, for members that need entries which are no longer in memory.
  *
- * A log may contain entries that those of another leader replace further on. So an entry is
- * returned only when a later hard state shows that it is committed.
+ * The WAL may contain entries that a later leader's entries overwrite further on. So an entry is returned only when a
+ * later hard state shows that it is committed.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Disk, DiskFile, DiskThread } from '../../base/disk.ts';
@@ -14,10 +13,7 @@ import { WalSegmentReader } from './segment-reader.ts';
 
 /** Bytes of records that are decoded in one turn: about 1 ms. */
 const bytesPerTurn = 256 * 1024;
-/**
- * Bytes that the thread reads before the event loop does, which then finds them in the system's
- * memory.
- */
+/** Number of bytes that the disk thread reads ahead, so that the event loop finds them in the page cache. */
 const readAheadBytes = 1024 * 1024;
 
 /** The end of the complete records: a segment, and the number of bytes in it. */
@@ -52,8 +48,8 @@ export class WalHistoryReader {
   }
 
   /**
-   * The next entries, some 256 KiB or a single larger one. Undefined when the log has no further
-   * ones, or none that continue from the last.
+   * The next entries: about 256 KiB, or a single larger entry. Undefined at the end of the log, or if the following
+   * entries are not contiguous with the last one returned.
    *
    * @throws WalError, ProtoDecodeError, DiskError
    */
@@ -112,7 +108,7 @@ export class WalHistoryReader {
     return { name, file, bytes, reader, readTo: 0 };
   }
 
-  /** Waits until the next part of the segment is in the system's memory. */
+  /** Waits until the next part of the segment is in the page cache. */
   async #readAhead(segment: OpenSegment): Promise<void> {
     const { file, bytes, reader } = segment;
     const { thread, clock } = this.#options;
@@ -134,7 +130,7 @@ export class WalHistoryReader {
       this.#commit = Math.max(this.#commit, decodeWalHardState(record).commit);
     else if (record.type === WalRecordType.snapshot) {
       const { index, term } = decodeWalSnapshot(record);
-      // A snapshot that this member received replaced the whole log: nothing continues from here.
+      // A snapshot that this member received replaced the whole log, so no contiguous entries follow.
       if (index >= this.#first && this.#entries[index - this.#first]?.Term !== term) this.#isFinished = true;
     }
   }
@@ -143,7 +139,7 @@ export class WalHistoryReader {
     const at = entry.Index - this.#first;
     if (at > this.#entries.length) this.#isFinished = true;
     else {
-      // Entries of a new leader replace all from their first one on.
+      // A new leader's entry overwrites all entries from its index on.
       this.#entries.length = Math.max(at, 0);
       if (at >= 0) this.#entries.push(entry);
     }

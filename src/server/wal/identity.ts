@@ -1,4 +1,4 @@
-/** Reads from a log to which member and cluster it belongs, without opening it. */
+/** Reads the member id and cluster id from a WAL, without opening it for writing. */
 import type { Disk } from '../../base/disk.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { WalRecordType } from './format.ts';

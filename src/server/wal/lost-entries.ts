@@ -1,8 +1,8 @@
 /**
- * Marks a log that has lost entries. If a member's directory was emptied or replaced by an older
- * copy, the member has forgotten its votes and acknowledgements. It learns that from the leader,
- * and stops. Most supervisors would start it again; it could then vote before a leader contacts it,
- * and help to elect one that lacks acknowledged writes. The mark prevents such a start.
+ * Marks a WAL that has lost entries. If a member's directory was emptied or replaced by an older copy, the member has
+ * lost the record of its votes and acknowledgements. It learns that from the leader, and stops. Most supervisors would
+ * restart it; it could then vote before a leader contacts it, and help to elect a leader that lacks acknowledged
+ * writes. The marker file prevents such a restart.
  */
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { Disk } from '../../base/disk.ts';
@@ -13,15 +13,12 @@ import { WalError, type WalErrorCode } from './errors.ts';
 /** The file in the log's directory that contains the reason. */
 export const lostEntriesFileName = 'entries-lost';
 const textBytesMax = 1000;
-/** Begins the file when the store lacks data, rather than the log. */
+/** Prefix of the file's content if it is the store that lacks data, rather than the WAL. */
 const lacksStorePrefix = 'lacks-store: ';
 
 type MarkerCode = Extract<WalErrorCode, 'lost' | 'lacks-store'>;
 
-/**
- * Marks the log; the mark is durable when this returns. Returns the error with which the member
- * must stop.
- */
+/** Writes the marker file, which is durable when this returns. Returns the error with which the member must stop. */
 export function markLostEntries(
   place: { readonly disk: Disk; readonly dir: string; readonly log: Log },
   what: string,
@@ -44,7 +41,7 @@ export function markLostEntries(
   return new WalError(code, what, { path });
 }
 
-/** Why a member must not go on with this log; undefined when it is not marked. */
+/** Why a member must not continue with this WAL; undefined if there is no marker file. */
 export function readLostEntriesReason(disk: Disk, dir: string): string | undefined {
   return readMarker(disk, dir)?.text;
 }
@@ -63,7 +60,7 @@ export function throwIfWalLostEntries(disk: Disk, dir: string): void {
   if (mark !== undefined) throw new WalError(mark.code, mark.text, { path: `${dir}/${lostEntriesFileName}` });
 }
 
-/** Takes the mark away, for a member that has nobody left to whom its acknowledgements matter. */
+/** Removes the marker file, for a member that has no peers left that rely on its acknowledgements. */
 export function clearLostEntriesMarker(disk: Disk, dir: string): void {
   const path = `${dir}/${lostEntriesFileName}`;
   if (disk.stat(path) === undefined) return;

@@ -12,9 +12,8 @@ interface TornWalTail {
 }
 
 /**
- * Replaces everything behind `offset` by zeros. Saves the removed bytes in `NAME.broken`, if there
- * is enough space. The change is durable when this returns. Returns the number of removed bytes, up
- * to the last one that was not zero.
+ * Zeroes everything after `offset`. Saves the removed bytes in `NAME.broken`, if there is enough space. The change is
+ * durable when this returns. Returns the number of removed bytes, up to the last non-zero one.
  */
 export function zeroTornWalTail(
   place: { readonly disk: Disk; readonly log: Log },
@@ -27,13 +26,12 @@ export function zeroTornWalTail(
     saveTornBytes(place.disk, segment.file, { path: kept, bytes: end });
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    // The copy is only for people who want to examine it, and a full disk is a usual cause of a
-    // torn tail.
+    // The copy is only for diagnosis, and a full disk is a common cause of a torn tail.
     tryUnlink(place.disk, kept);
     place.log.warn('no copy of the torn WAL segment is kept', { path: kept, error: error.message });
   }
   segment.file.truncate(to.offset);
-  // Sync the file before it grows again, so that the old bytes cannot return behind new records.
+  // Sync the file before it grows again, so that the old bytes cannot reappear after new records.
   segment.file.sync();
   segment.file.truncate(Math.max(to.segmentBytes, to.offset));
   segment.file.sync();

@@ -1,6 +1,6 @@
 /**
- * Reads a log from a snapshot on, and checks that its records make sense. The checksum of a frame
- * does not cover the type of the record, so the content must fit its type and its place in the log.
+ * Reads a WAL starting at a snapshot, and validates its records. The checksum of a frame does not cover the record
+ * type, so the content is checked against its type and its position in the log.
  */
 import { emptyBytes, equalBytes } from '../../base/bytes.ts';
 import type { Disk, DiskFile } from '../../base/disk.ts';
@@ -23,11 +23,11 @@ export interface WalReplayResult {
   readonly metadata: Uint8Array;
   /** The last hard state; all zero when the log has none. */
   readonly hardState: HardState;
-  /** Contiguous, from the start's index + 1. Their data are views; the memory is never changed. */
+  /** Contiguous, from the start snapshot's index + 1. Their data are views of buffers that are never changed. */
   readonly entries: Entry[];
   /** All snapshot records that were read, in the order of the log. */
   readonly snapshots: WalSnapshot[];
-  /** Index of the last entry; without entries, that of the start. */
+  /** Index of the last entry; without entries, the index of the start snapshot. */
   readonly lastIndex: number;
   /** Where a torn tail begins; undefined when the last record is complete. */
   readonly torn: { readonly path: string; readonly offset: number } | undefined;
@@ -114,7 +114,7 @@ function consumeRecord(log: WalContentCollector, reader: WalSegmentReader, path:
   }
 }
 
-/** A record that is invalid at its place. */
+/** A record that is invalid at its position in the log. */
 class MisplacedRecordError extends Error {
   readonly code: 'corrupt' | 'gap' | 'metadata-conflict' | 'snapshot-mismatch';
 
@@ -131,12 +131,12 @@ class WalContentCollector {
   #hardState: HardState = { term: 0, vote: 0n, commit: 0 };
   readonly #entries: Entry[] = [];
   readonly #snapshots: WalSnapshot[] = [];
-  /** First index of each term in the entries read so far, including those before the start. */
+  /** First index of each term in the entries read so far, including those before the start snapshot. */
   readonly #terms: { readonly index: number; readonly term: number }[] = [];
   #lastSeenIndex = 0;
   /**
-   * Index of the newest snapshot of this log's own entries. These entries are committed, since
-   * others get no snapshot.
+   * Index of the newest snapshot that was taken of this log's own entries. These entries are committed, since a
+   * snapshot covers only committed entries.
    */
   #committedBySnapshot = 0;
 
@@ -222,11 +222,10 @@ class WalContentCollector {
   }
 
   /**
-   * Removes entries behind a received snapshot, which replaces the whole log. If the entry at the
-   * snapshot's index has the snapshot's term, the snapshot was made from this log, and the entries
-   * behind it are valid. Otherwise they come from another history, and must not become the end of
-   * the log: the leader may have entries of the same term at other indexes, which would break log
-   * matching.
+   * Removes the entries after a received snapshot, which replaces the whole log. If the entry at the snapshot's index
+   * has the snapshot's term, the snapshot was made from this log, and the entries after it are valid. Otherwise they
+   * come from a divergent history, and must not become the end of the log: the leader may have entries of the same term
+   * at other indexes, which would break log matching.
    */
   #dropSupersededEntries({ index, term }: WalSnapshot): void {
     const entries = this.#entries;
@@ -362,8 +361,8 @@ export function openWalSegmentsReadOnly(disk: Disk, dir: string, names: readonly
 }
 
 /**
- * @throws WalError  when the log did not record the snapshot from which it was read. The empty
- * start is always valid.
+ * @throws WalError  if the log has no record of the snapshot from which it was read. The empty start snapshot (index 0)
+ * is always valid.
  */
 export function checkWalStartSnapshot(result: WalReplayResult, start: WalSnapshot, dir: string): void {
   if (!result.snapshots.some((s) => s.index === start.index && s.term === start.term))

@@ -1,16 +1,16 @@
 /**
- * Prepares the next segment in advance. Once the current segment is half full, this fills a file
- * with zeros in proportion. So the next segment is ready in time, and its syncs need not allocate
- * space. Small and short-lived logs never pay for that.
+ * Preallocates the next segment. Once the current segment is half full, a spare file is filled with zeros in proportion
+ * to further growth. So the next segment is ready in time, and its syncs need not allocate space. Small and short-lived
+ * logs never pay this cost.
  *
- * Another thread than the log's writes and syncs the zeros in slices, since one large sync would
- * delay the log's own. It is the thread of the raft snapshot files, which is nearly idle; an
- * additional thread would cost 6 MB.
+ * The zeros are written and synced in chunks, and not on the WAL's own disk thread, since one large sync would delay
+ * the WAL's syncs. They use the thread of the raft snapshot files, which is nearly idle; an additional thread would
+ * cost 6 MB.
  */
 import type { Disk, DiskFile, DiskThread } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 
-/** Zeros that are written and synced at once. A slow disk (50 MB/s) needs 20 ms for them. */
+/** Bytes of zeros that are written and synced at a time. A slow disk (50 MB/s) needs 20 ms for them. */
 const sliceBytesMax = 1 << 20;
 
 export interface PreallocatedWalSegment {
@@ -28,7 +28,7 @@ export class WalSegmentPreallocator {
   /** Bytes of zeros written so far. */
   #filled = 0;
   #filling = false;
-  /** The spare could not be filled: do not try again during this segment. */
+  /** Set if the spare segment could not be filled; it is not retried until the next segment. */
   #gaveUp = false;
   #closed = false;
 
@@ -48,8 +48,7 @@ export class WalSegmentPreallocator {
   advance(position: number): void {
     const half = this.#segmentBytes / 2;
     if (position < half || this.#filling || this.#gaveUp || this.#closed) return;
-    // Two bytes for each byte that the log has gained since it was half full, and one slice in
-    // advance.
+    // Fill two bytes for each byte that the segment has grown since it was half full, plus one chunk in advance.
     const wanted = Math.min(this.#segmentBytes, (position - half) * 2 + sliceBytesMax);
     if (this.#filled < wanted) this.#fill();
   }
@@ -72,7 +71,7 @@ export class WalSegmentPreallocator {
     return spare;
   }
 
-  /** The thread for slow work of the log that may wait for the filling. */
+  /** The thread for slow WAL work that can afford to wait behind preallocation. */
   thread(): DiskThread {
     this.#thread ??= this.#disk.thread('snap');
     return this.#thread;
@@ -124,8 +123,7 @@ export class WalSegmentPreallocator {
           return;
         }
         if (error !== undefined) {
-          // This is not fatal: the next segment then starts as an empty file. Only a failed write
-          // of records is.
+          // This is not fatal: the next segment then starts as an empty file. Only a failed write of records is fatal.
           this.#log.warn('failed to preallocate space when creating a new WAL', { error: error.message });
           this.#gaveUp = true;
           this.#spare = undefined;
@@ -143,7 +141,7 @@ export class WalSegmentPreallocator {
     try {
       this.#disk.unlink(spare.path);
     } catch (error) {
-      // The next start removes such files.
+      // The next startup removes such files.
       this.#log.warn('failed to remove a preallocated WAL segment', { path: spare.path, error: String(error) });
     }
   }

@@ -22,10 +22,7 @@ import { sharedChecksumCopier } from '../../store/revlog/row-copier.ts';
 import { WalError } from './errors.ts';
 import { walFrameHeaderBytes, walRecordPadding, WalRecordType, sectorBytes } from './format.ts';
 
-/**
- * Bytes that are read at once. Entries are views of this memory and keep it alive, so it is not
- * larger.
- */
+/** Number of bytes read at a time. Kept small, since entries are views of this buffer and keep it alive. */
 const windowBytes = 1 << 20;
 
 /** From this size on, a record's checksum is computed faster by WebAssembly, although it has to be copied. */
@@ -133,7 +130,7 @@ export class WalSegmentReader {
     // A crc record contains the running checksum. Without a previous segment, it sets the initial
     // value.
     if (type === WalRecordType.crc) return from === to && (this.crc === 0 || this.crc === crc);
-    // A short log is not worth starting WebAssembly.
+    // For a short log, initializing WebAssembly is not worth the cost.
     const copier = to - from >= copiedBytesMin && this.offset >= windowBytes ? sharedChecksumCopier() : undefined;
     return (copier?.computeCrc(this.crc, body, from, to) ?? crc32c(this.crc, body, from, to)) === crc;
   }
@@ -149,7 +146,7 @@ export class WalSegmentReader {
     throw this.#corrupt(what);
   }
 
-  /** Handles a length that exceeds the file: the file was cut, or the length is corrupt. */
+  /** Handles a length that extends past the end of the file: the file was truncated, or the length is corrupt. */
   #tooLong(at: number, bodyBytes: number): WalReadOutcome {
     const what = 'a frame is longer than its file';
     const from = at + walFrameHeaderBytes;
@@ -216,7 +213,7 @@ export class WalSegmentReader {
 
   #isZero(from: number, to: number): boolean {
     const file = this.#file;
-    // For the unused part of a sparse segment, the system would fill 64 MB of its page cache with zeros.
+    // Reading the unused part of a sparse segment normally would fill 64 MB of the page cache with zeros.
     if (to - from > windowBytes && file.onePass !== undefined && file.hasHoles?.() === true)
       return file.onePass((read) => readsZeros(read, from, to));
     return readsZeros((into, position) => file.read(into, position), from, to);

@@ -1,10 +1,10 @@
 /**
- * The write-ahead log. It makes durable what a member promises to raft.
+ * The write-ahead log (WAL). It persists raft's entries and hard state.
  *
- * Each save is encoded at once. The log's own disk thread writes and syncs one batch at a time;
- * saves that arrive meanwhile form the next batch. The batch that fills a segment also closes it
- * and opens the next one, so that no record waits for a new file. After a failed write or sync the
- * member must stop, and the log writes and acknowledges nothing more (rules F-1, F-2).
+ * Each save is encoded at once. The WAL's own disk thread writes and syncs one batch at a time; saves that arrive
+ * meanwhile form the next batch. The batch that fills a segment also closes it and opens the next one, so that no
+ * record waits for a new file. After a failed write or sync the member must stop, and the WAL writes and acknowledges
+ * nothing more (rules F-1, F-2).
  */
 import type { Clock } from '../../base/clock.ts';
 import { DiskError, type Disk, type DiskFile, type DiskOp, type DiskThread } from '../../base/disk.ts';
@@ -47,7 +47,7 @@ const batchBytesInitial = 1 << 16;
  * without a sync.
  */
 const unsyncedBytesMax = 1 << 16;
-/** A batch of up to so many bytes, a few small entries, is a brief job for the disk thread. */
+/** A batch of up to this many bytes (a few small entries) counts as a brief job for the disk thread. */
 const briefBytesMax = 2048;
 /** A longer sync causes a warning. */
 const slowSyncMs = 1000;
@@ -59,18 +59,18 @@ export interface WalOptions {
   readonly dir: string;
   readonly log: Log;
   /**
-   * A failed write or sync: the member must stop. Called once. No `done` of the failed or a later
-   * save is ever called.
+   * Called once, when a write or sync has failed: the member must stop. The `done` callbacks of the failed save and of
+   * all later saves are never called.
    */
   readonly onFatal: (error: DiskError) => void;
   readonly observer?: WalObserver;
-  /** Whether to open a log that has lost entries, for a member that continues alone. */
+  /** Whether to open a log that has lost entries, for a member that is about to force a new cluster. */
   readonly acceptsLoss?: boolean;
   /** Size at which a segment is closed; smaller only in tests and simulations. */
   readonly segmentBytes?: number;
 }
 
-/** Figures for metrics. */
+/** Receives measurements for metrics. */
 export interface WalObserver {
   /** Duration of one batch's syncs. */
   synced(ms: number): void;
@@ -81,7 +81,7 @@ export interface WalObserver {
 /** A log that is open for writing, and its content. */
 export interface OpenedWal extends WalReplayResult {
   readonly wal: WAL;
-  /** Set when a torn tail was cut off (rule F-4), for the metrics. */
+  /** Set if a torn tail was truncated (rule F-4), for metrics. */
   readonly repair: { readonly path: string; readonly bytesRemoved: number } | undefined;
 }
 
@@ -108,9 +108,9 @@ export class WAL {
   readonly #metadata: Uint8Array;
   readonly #thread: DiskThread;
   readonly #spares: WalSegmentPreallocator;
-  /** For the segment that is the last one at the start. Later ones are filled in advance. */
+  /** Zero-fills the segment that is the last one at startup. Later segments are preallocated. */
   readonly #zeros: WalZeroFiller;
-  /** Oldest first; records go to the last one. The others stay open for their locks. */
+  /** Oldest first; records are appended to the last one. The others stay open to hold their locks. */
   readonly #segments: WalSegmentHandle[];
   /** Where the next batch goes in the last segment. */
   #position: number;
@@ -175,8 +175,8 @@ export class WAL {
   }
 
   /**
-   * Creates a new log, which is durable when this returns (rule D-11): in `DIR.tmp`, then renamed.
-   * Synchronous, since only the start calls it.
+   * Creates a new log in `DIR.tmp`, then renames it. The log is durable when this returns (rule D-11). Synchronous,
+   * since it is only called at startup.
    *
    * @param metadata  `etcdserverpb.Metadata`; the same in every segment.
    * @throws WalError `exists`; DiskError
@@ -197,8 +197,7 @@ export class WAL {
       writer.crcRecord();
       writer.record(WalRecordType.metadata, metadata);
       writer.record(WalRecordType.snapshot, encodeWalSnapshot({ index: 0, term: 0 }));
-      // Make the first segment sparse, so that a start need not write 64 MB of zeros. Later
-      // segments are filled in advance.
+      // Make the first segment sparse, so that startup need not write 64 MB of zeros. Later segments are preallocated.
       file.truncate(options.segmentBytes ?? walSegmentBytesDefault);
       file.write(writer.bytes.subarray(0, writer.length), 0);
       file.sync();
@@ -235,9 +234,9 @@ export class WAL {
   }
 
   /**
-   * Reads a log and opens it for appending. Locks its segments, cuts off a torn tail (F-4), and
-   * refuses a log that is corrupt (F-5), has gaps, or ends before its own commit index (F-6).
-   * Synchronous, since only the start calls it.
+   * Reads a log and opens it for appending. Locks its segments, truncates a torn tail (F-4), and rejects a log that is
+   * corrupt (F-5), has gaps, or ends before its own commit index (F-6). Synchronous, since it is only called at
+   * startup.
    *
    * @param start  the snapshot that the state machine restarts from; index 0 for none.
    * @throws WalError, DiskError
@@ -280,15 +279,14 @@ export class WAL {
           'bytes-removed': repair.bytesRemoved,
         });
       } else if (last.file.size() < segmentBytes) {
-        // Another program has closed the log and cut the segment to its content: make it sparse
-        // again.
+        // Another program has closed the log and truncated the segment to its content: make it sparse again.
         last.file.truncate(segmentBytes);
       }
       for (const name of disk.list(dir)) if (/^\d+\.tmp$/.test(name)) tryUnlink(disk, `${dir}/${name}`);
-      // If the previous process was killed before a sync, records and the name of a new segment may
-      // exist only in the system's memory. From here on they count as durable, so sync them. After
-      // a failed sync that would not be enough: see `failed-sync.ts`. Only the last segment can be
-      // affected, since each one is synced completely before the next one gets its name.
+      // If the previous process was killed before a sync, records and the name of a new segment may exist only in the
+      // page cache. From here on they count as durable, so sync them. After a failed sync that would not be enough: see
+      // `failed-sync.ts`. Only the last segment can be affected, since each one is synced completely before the next
+      // one gets its name.
       if (hasFailedSyncMarker(disk, dir)) {
         log.warn('a sync of the WAL failed in an earlier run; rewriting its last segment', {
           path: last.path,
@@ -333,18 +331,17 @@ export class WAL {
   }
 
   /**
-   * Appends entries, then the hard state, as one batch.
+   * Appends entries, then the hard state, as one batch. Nothing that acknowledges these entries may be sent before
+   * `done` (rule D-1).
    *
-   * @param entries  contiguous, the first at most last index + 1; an overlap replaces the tail.
-   * Their data must never change.
-   * @param state  undefined or all zero when it did not change.
-   * @param mustSync  whether `done` waits for the disk. Entries, a new term and a new vote are
-   * always synced. A commit index alone may be lost, so
-   *                  it waits for the next batch.
-   * @param done  called once, in the order of the saves, never before `save` returns. Not called
-   * when the disk failed or after `close`.
-   * @param alone  true for the only member of a cluster, which has nothing else to do during the
-   * write. Nothing that acknowledges these entries may leave this member before `done` (rule D-1).
+   * @param entries  contiguous, the first at most last index + 1; an overlap replaces the tail. Their data must never
+   * change.
+   * @param state  undefined or all zero if it did not change.
+   * @param mustSync  whether `done` waits for a sync. Entries, a new term and a new vote are always synced. A commit
+   * index alone may be lost, so it is written with the next batch.
+   * @param done  called once, in the order of the saves, never before `save` returns. Not called after a disk failure
+   * or after `close`.
+   * @param alone  true for the only member of a cluster, which has nothing else to do during the write.
    */
   save(entries: readonly Entry[], state: HardState | undefined, mustSync: boolean, done: Done, alone = false): void {
     if (this.#failed || this.#closed) return;
@@ -383,7 +380,7 @@ export class WAL {
     return new WalHistoryReader({ disk, clock, dir, from, thread: this.#spares.thread(), end: () => this.#end });
   }
 
-  /** Free space for segments; 0 if the system does not tell. */
+  /** Free space for segments; 0 if the operating system does not report it. */
   get freeBytes(): number {
     try {
       return this.#disk.freeBytes(this.#dir);
@@ -401,8 +398,8 @@ export class WAL {
   }
 
   /**
-   * Releases the segments that a start from `index` does not need: all before the last one that
-   * begins at or below it. `purge` removes them from the disk.
+   * Releases the segments that a restart from `index` does not need: all before the last one that begins at or below
+   * it. `purge` removes them from the disk.
    */
   releaseTo(index: number): void {
     const segments = this.#segments;
@@ -428,7 +425,7 @@ export class WAL {
       removed.push(segment.name);
       this.#spares.thread().submit([{ kind: 'unlink', path }], (error) => {
         if (error === undefined) this.#log.info('purged', { path });
-        // ENOENT: an earlier request to remove the file has just been done.
+        // ENOENT: an earlier request has just removed the file.
         else if (error.code !== 'ENOENT') this.#log.warn('failed to purge WAL file', { path, error: error.message });
       });
     }
@@ -436,9 +433,8 @@ export class WAL {
   }
 
   /**
-   * Marks the log as unusable for every later start: other members have this member's
-   * acknowledgement for entries up to `index`, but the log lacks them. Returns the error with which
-   * the member must stop.
+   * Marks the log as unusable for every later startup: this member acknowledged entries up to `index` to other members,
+   * but the log lacks them. Returns the error with which the member must stop.
    */
   lost(index: number): WalError {
     const what = `entries up to index ${index}, which this member had acknowledged, are lost: its log ends at index ${this.#lastIndex}`;
@@ -446,14 +442,14 @@ export class WAL {
   }
 
   /**
-   * Like `lost`, for a member whose store lacks data that the stores of the others began with, so that
-   * no entry of the log brings it.
+   * Like `lost`, for a member whose store lacks data that the other members' stores had initially, so that replaying
+   * the log cannot supply it.
    */
   markStoreDataMissing(why: string): void {
     markLostEntries(this.#options, why, 'lacks-store');
   }
 
-  /** Like `lost`, for a new or old log, when the others know this member as one that has served. */
+  /** Like `lost`, for a new or outdated log of a member that its peers know to have served before. */
   markAllEntriesLost(): WalError {
     return markLostEntries(
       this.#options,
@@ -550,9 +546,9 @@ export class WAL {
   }
 
   /**
-   * Adds the operations that close the full segment and open the next one (rule D-10). They cut the
-   * old segment to its content and sync it; write and sync the header of the new one under a
-   * temporary name; rename it; and sync the directory.
+   * Adds the operations that close the full segment and open the next one (rule D-10). They truncate the old segment to
+   * its content and sync it; write and sync the header of the new one under a temporary name; rename it; and sync the
+   * directory.
    */
   #addCut(ops: DiskOp[], full: WalSegmentHandle): boolean {
     const name = formatWalSegmentName(full.sequence + 1, this.#lastIndex + 1);

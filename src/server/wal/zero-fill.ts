@@ -1,16 +1,16 @@
 /**
- * Allocates a sparse segment ahead of small writes. Otherwise every few syncs would have to allocate
- * a block, which takes them twice as long, or longer if the file system has a journal.
+ * Allocates the blocks of a sparse segment ahead of small writes. Otherwise every few syncs would have to allocate a
+ * block, which makes them take twice as long, or longer on a journaling file system.
  */
 import type { DiskFile } from '../../base/disk.ts';
 
-/** Zeros that one write takes along: they take about a millisecond, and last for hundreds of entries. */
+/** Bytes of zeros appended to one write: writing them takes about a millisecond, and they cover hundreds of entries. */
 const zerosBytes = 256 * 1024;
-/** Short-lived logs get none. */
+/** Zero-filling starts only after this many bytes, so that short-lived logs skip it. */
 const firstBytes = 32 * 1024;
-/** A longer write allocates blocks of its own anyway, and zeros would double what is written. */
+/** A larger write allocates its own blocks anyway, and zeros would double the amount written. */
 const smallBytesMax = 4096;
-/** On a fuller disk, zeros could take the room that the records of a compaction need. */
+/** With less free space, zeros could use up the space that the records of a compaction need. */
 const freeBytesMin = 64 * 1024 * 1024;
 
 export interface WalZeroFillerOptions {
@@ -31,7 +31,7 @@ export class WalZeroFiller {
     this.#upTo = options.file.hasHoles?.() === true ? options.position + firstBytes : Infinity;
   }
 
-  /** What to write for these records: themselves, and from time to time zeros behind them. */
+  /** Returns the bytes to write for these records: the records, occasionally followed by zeros. */
   pad(file: DiskFile, records: Uint8Array, position: number): Uint8Array {
     const end = position + records.length;
     if (end <= this.#upTo || records.length > smallBytesMax || file !== this.#options.file) return records;

@@ -1,7 +1,6 @@
 /**
- * Reads long ranges while they are sent, so that only a few slices are in memory rather than the
- * whole answer. The answers take turns. One with a slow client waits for it, except while a
- * compaction is waiting for the read to end.
+ * Reads large ranges while they are sent, so that only a small part of the response is in memory. Concurrent responses
+ * take turns. A response waits for a slow client, except while a compaction is waiting for the read to finish.
  */
 import type { RangeRequest, RangeResponse } from '../../../api/gen/etcdserverpb.ts';
 import { Code, errors, type Status } from '../../../api/status.ts';
@@ -11,7 +10,7 @@ import { timeSliceMs } from '../../mvcc/time-slices.ts';
 import type { LazyRangeRows } from '../../mvcc/lazy-range-rows.ts';
 import type { ServiceContext } from '../context.ts';
 
-/** Time for all these answers together in one turn of the event loop, ms. */
+/** Time budget for all these responses together in one turn of the event loop, ms. */
 const turnMs = 4;
 
 type RangeCall = UnaryCall<RangeRequest, RangeResponse>;
@@ -23,7 +22,7 @@ const storeReplacedStatus: Status = {
 
 export class ChunkedRangeSender {
   readonly #context: ServiceContext;
-  /** Answers that can continue. */
+  /** Responses that are ready to continue. */
   readonly #ready = new Queue<ChunkedResponse>();
   #pumping = false;
 
@@ -31,7 +30,7 @@ export class ChunkedRangeSender {
     this.#context = context;
   }
 
-  /** Answers with `known`, then the rows of `unread`, then the rest. Closes `unread`. */
+  /** Responds with `known`, then the rows of `unread`, then `tail`. Closes `unread`. */
   answer(call: RangeCall, known: readonly Uint8Array[], unread: LazyRangeRows, tail: readonly Uint8Array[]): void {
     let bytes = unread.bytes;
     for (const part of known) bytes += part.length;
@@ -72,7 +71,7 @@ class ChunkedResponse {
   readonly #unread: LazyRangeRows;
   readonly #tail: readonly Uint8Array[];
   readonly #resume: (answer: ChunkedResponse) => void;
-  /** Whether it waits for its client. */
+  /** Whether the response is waiting for its client to read. */
   #isWaiting = false;
 
   constructor(

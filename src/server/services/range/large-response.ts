@@ -1,6 +1,6 @@
 /**
- * Builds answers with very many rows that must first be sorted, filtered or stripped. Works over
- * several turns, and sends the answer as a whole.
+ * Builds responses with very many rows that must first be sorted, filtered or stripped of their values. Works over
+ * several event-loop turns, and sends the response as one message.
  */
 import type { RangeRequest, RangeResponse } from '../../../api/gen/etcdserverpb.ts';
 import type { CooperativeTask } from '../../../base/cooperative-scheduler.ts';
@@ -20,8 +20,8 @@ export const syncRangeRowsMax = 1024;
 export const pauseEveryStep: TimeSliceBudget = { isOver: () => true };
 
 /**
- * Runs all steps. Undefined when `isWanted` returns false in a later turn, because nobody waits for
- * the result any more.
+ * Runs all steps. Returns undefined if `isWanted` returns false in a later event-loop turn, because no caller is
+ * waiting for the result any more.
  */
 export function* runStepsUntilCancelled<T>(
   steps: PausableSteps<T>,

@@ -1,17 +1,17 @@
 /**
- * Answers ranges, and transactions that only read. A range is answered in one of four ways:
+ * Handles ranges and read-only transactions. A range response is sent in one of four ways:
  *
- *   one key, or rows that were encoded as they were read      one message, in the turn in which the
- *                                                             read ends (here)
- *   more than a megabyte of such rows                         one message whose length is known
- *                                                             before it is read to its end
+ *   one key, or rows that were encoded as they were read      one message, in the event-loop turn in which the
+ *                                                             read ends (this file)
+ *   more than a megabyte of such rows                         one message whose length is measured first, and
+ *                                                             whose rows are read while it is sent
  *                                                             (`chunked-range-sender.ts`)
- *   more than 1024 rows to be sorted, filtered or stripped    one message, put together over
- *                                                             several turns (`large-response.ts`)
- *   RangeStream                                               many messages, each as large as its
- *                                                             client takes (`stream.ts`)
+ *   more than 1024 rows to be sorted, filtered or stripped    one message, built over several turns
+ *                                                             (`large-response.ts`)
+ *   RangeStream                                               many messages, each of a size that its client
+ *                                                             accepts (`stream.ts`)
  *
- * Reads that may take long wait for their turn (`read-scheduler.ts`).
+ * Reads that may take long are queued (`read-scheduler.ts`).
  */
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../../api/gen/etcdserverpb.ts';
 import type { AuthInfo } from '../../../api/proposal.ts';
@@ -40,9 +40,7 @@ import type { MvccReadError } from '../../mvcc/errors.ts';
 const pooledReadsMax = 1024;
 /** A range with this limit or less does not count among the large reads of its connection. */
 const smallLimit = 500;
-/**
- * For ranges with more rows than this, the time of the read is recorded for the log of slow calls.
- */
+/** For ranges with more rows than this, the time of the read is recorded for the slow-request log. */
 const timedRowsMin = 1024;
 
 type RangeCall = UnaryCall<RangeRequest, RangeResponse>;
@@ -72,8 +70,8 @@ export class RangeRequestHandler {
   }
 
   /**
-   * A transaction that only reads needs no log entry. It runs after a linearizable read, or at once
-   * if all its ranges are serializable.
+   * A read-only transaction needs no log entry. It runs after a linearizable read, or at once if all its ranges are
+   * serializable.
    */
   txn(call: TxnCall, info: AuthInfo | undefined): void {
     const { context, turns, work } = this;
@@ -82,7 +80,7 @@ export class RangeRequestHandler {
     else read.run();
   }
 
-  /** Answers with rows that were encoded during the read, and with those still to come. */
+  /** Responds with the rows that were encoded during the read, followed by the unread ones. */
   respondEncoded(call: RangeCall, { unread, rev, count }: RangeResult, encoded: RangeRowCollector): void {
     const { limit } = call.request;
     const rows = encoded.count + (unread?.rows ?? 0);
@@ -96,19 +94,19 @@ export class RangeRequestHandler {
     else this.#parts.answer(call, known, unread, tail);
   }
 
-  /** The read counts as a large one until its answer is complete. */
+  /** The read counts as a large one until its response is complete. */
   *respondLarge(read: ScheduledRead, call: RangeCall, result: RangeResult): CooperativeTask {
     yield* sendLargeRangeResponse(this.context, call, result);
     this.turns.end(read);
   }
 
-  /** Keeps a read object for another call. */
+  /** Returns a read object to the pool. */
   keep(read: RangeRead): void {
     if (this.#idle.length < pooledReadsMax) this.#idle.push(read);
   }
 }
 
-/** The work on one Range. The object and its callback are reused for later calls. */
+/** The state of one Range call. The object and its callback are reused for later calls. */
 class RangeRead implements ScheduledRead {
   call: RangeCall | undefined;
   info: AuthInfo | undefined;

@@ -1,8 +1,7 @@
 /**
- * Schedules reads. Small ones are answered at once. Long ones run in slices, a few at a time, and
- * nothing is read for a connection that does not receive its answers. Otherwise, a client that
- * requests everything in a thousand concurrent calls could block the event loop and fill the
- * memory.
+ * Schedules reads. Small reads are served at once. Long ones run in time slices, a few at a time, and nothing is read
+ * for a connection whose client is not consuming its responses. Otherwise, a client that requests all keys in a
+ * thousand concurrent calls could block the event loop and exhaust memory.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { mustExist } from '../../../base/invariant.ts';
@@ -20,7 +19,7 @@ const largeReadsMax = 2;
 /** Time in one turn during which new reads may begin, ms. */
 const turnMs = 4;
 /**
- * Waiting reads that are checked in one turn, and the pause before the next check when their
+ * Number of waiting reads that are checked in one event-loop turn, and the delay before the next check if their
  * connections accepted no data, ms.
  */
 const checksPerTurn = 1024;
@@ -31,10 +30,10 @@ export interface ScheduledRead {
   readonly call: Pick<UnaryCall, 'cancelled' | 'congested' | 'connectionLoad'> | undefined;
   /** Whether it counts among the reads in progress. */
   counted: boolean;
-  /** Whether its answer has no size limit. */
+  /** Whether its response has no size limit. */
   readonly boundless: boolean;
   run(): void;
-  /** Called when the read has ended, or was given up before its turn. */
+  /** Called when the read has finished, or was cancelled before it started. */
   ended(): void;
 }
 
@@ -44,7 +43,7 @@ export class ReadScheduler {
   /** Oldest first, starting at `#at`. */
   #waiting: ScheduledRead[] = [];
   #at = 0;
-  /** When the time for reads in this turn is up; −∞ between turns. */
+  /** The deadline for starting reads in this event-loop turn; −∞ between turns. */
   #turnEndsMs = -Infinity;
   #pumping = false;
   readonly #pump = (): void => {
@@ -57,7 +56,7 @@ export class ReadScheduler {
     this.#clock = clock;
   }
 
-  /** Starts `read` in this turn, or when there is room. */
+  /** Starts `read` now, or queues it until there is capacity. */
   enter(read: ScheduledRead): void {
     if (mustWait(read) || !this.#mayStart()) {
       this.#waiting.push(read);
@@ -117,7 +116,7 @@ export class ReadScheduler {
     else this.#clock.after(ms, this.#pump);
   }
 
-  /** Passes the place of `read` on to the next one. */
+  /** Releases the slot of `read` for the next waiting read. */
   end(read: ScheduledRead): void {
     // It has already ended, because a later step failed.
     if (read.call === undefined) return;
@@ -131,7 +130,7 @@ export class ReadScheduler {
   }
 }
 
-/** Whether the call's connection already has enough unsent data or large reads. */
+/** Whether the call's connection already has too much unsent data or too many large reads. */
 function mustWait({ call, boundless }: ScheduledRead): boolean {
   if (call?.congested === true) return true;
   const load = call?.connectionLoad;

@@ -1,11 +1,11 @@
 /**
- * Lets RangeStreams that ask for the same rows at the same revision read them once. Clients list
- * together after a restart, or when a compaction has ended their watches.
+ * Lets RangeStreams that request the same rows at the same revision share one read. Many clients list at the same time
+ * after a restart, or when a compaction has cancelled their watches.
  *
- * Chunks are kept only while several such streams are open.
+ * Chunks are cached only while several such streams are open.
  */
 
-/** Limit for the chunks of all streams. Beyond it, each stream reads its own. */
+/** Maximum total size of the cached chunks. Beyond it, each stream reads its own. */
 export const sharedChunkBytesMax = 32 * 1024 * 1024;
 
 export interface SharedRangeChunk {
@@ -32,7 +32,7 @@ export class RangeChunkCache {
   readonly #groups = new Map<string, ChunkGroup>();
   #bytes = 0;
 
-  /** @param list  equal for streams whose chunks are equal */
+  /** @param list  the cache key: equal for streams that produce the same chunks */
   join(list: string): ChunkCacheHandle {
     const group = this.#groups.get(list) ?? { streams: 0, bytes: 0, chunks: new Map() };
     this.#groups.set(list, group);

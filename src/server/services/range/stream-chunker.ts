@@ -1,9 +1,8 @@
 /**
- * Cuts the rows of a RangeStream into chunks.
+ * Splits the rows of a RangeStream into chunks.
  *
- * Chunks begin with ten keys and adapt to the size of the values: after a chunk below half of
- * --max-request-bytes, the next one has twice as many keys; after one above twice that, half as
- * many.
+ * The first chunk has ten keys, and later ones adapt to the size of the values. After a chunk smaller than half of
+ * --max-request-bytes, the number of keys doubles; after one larger than twice that limit, it halves.
  */
 import { RangeRowCollector } from '../../../store/range-row-collector.ts';
 import type { ResumableRangeWalk } from '../../mvcc/row-walk.ts';
@@ -13,11 +12,11 @@ import type { ChunkCacheHandle, RangeStreamChunk } from './shared-chunks.ts';
 const firstChunkKeys = 10;
 /** Largest chunk when the client's limit is negative. */
 const oneChunkKeysMax = 10_000;
-/** Rows between two looks at the clock: they take 0.05 ms, or 10 ms if each has the largest size. */
+/** Number of rows between clock checks: they take 0.05 ms, or 10 ms if each has the maximum size. */
 const rowsPerStep = 16;
 
 export interface RangeRowSource {
-  /** Appends up to `rowsMax` rows, and perhaps none. @returns false at their end */
+  /** Appends up to `rowsMax` rows, possibly none. @returns false when no rows are left */
   read(into: RangeRowCollector, rowsMax: number): boolean;
   /** Returns the chunk with this number if another stream has read it, and moves past its rows. */
   known?(number: number): RangeStreamChunk | undefined;
@@ -39,7 +38,7 @@ export class RangeStreamChunker {
   #gathered: RangeRowCollector | undefined;
   #number = 0;
   #keys: number;
-  /** Rows that are in no complete chunk yet. */
+  /** Number of rows that are not in a complete chunk yet. */
   rowsLeft: number;
 
   constructor(options: RangeStreamChunkerOptions) {

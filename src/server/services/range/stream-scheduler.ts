@@ -1,10 +1,10 @@
 /**
- * Schedules the RangeStreams that are being sent. Together they have a limited time in each turn of
- * the event loop, and the one with the fewest rows left goes first.
+ * Schedules the RangeStreams that are being sent. They share a time budget in each turn of the event loop, and the one
+ * with the fewest rows left goes first.
  *
- * When a hundred clients list the same keys at once, as after a restart of Kubernetes' API servers,
- * the lists then end one after the other instead of all at the end. That halves the usual wait, and
- * only a few of them have chunks in memory.
+ * When a hundred clients list the same keys at once, as after a restart of Kubernetes' API servers, the lists then
+ * finish one after the other instead of all at the end. That halves the typical latency, and only a few streams have
+ * chunks in memory.
  */
 import type { Clock, Timer } from '../../../base/clock.ts';
 
@@ -12,14 +12,14 @@ import type { Clock, Timer } from '../../../base/clock.ts';
 const turnMs = 4;
 /** A stream that has waited this long may send a chunk before shorter ones, ms. */
 export const streamStarvationMs = 1000;
-/** Pause before the next look while streams wait for their connection, ms. */
+/** Polling interval while streams wait for their connection, ms. */
 const blockedPollMs = 5;
 
 export interface ScheduledRangeStream {
   /** Shared by the streams of one connection; undefined without a connection. */
   readonly connection: object | undefined;
   readonly rowsLeft: number;
-  /** Since when it has had a chunk to read, monotonic ms. */
+  /** When the stream became ready to read its next chunk, monotonic ms. */
   readonly readySinceMs: number;
   /**
    * `ready`: it has a chunk to read. `sending`: its last chunk waits for the connection. `held`: it
@@ -56,13 +56,13 @@ export class RangeStreamScheduler {
 
   readonly #turn = (): void => {
     const clock = this.#clock;
-    // Starved streams must not take every turn from short lists: among hundreds, some always are.
+    // Starved streams must not always go before short lists: among hundreds of streams, some are always starved.
     const starved = this.#hadStarved ? undefined : this.#mostStarved();
     this.#hadStarved = starved !== undefined;
     const rank = (s: ScheduledRangeStream): number => (s === starved ? -1 : s.rowsLeft);
     this.#isDeferred = false;
     this.#streams = this.#streams.filter((s) => s.state !== 'over').sort((a, b) => rank(a) - rank(b));
-    // More chunks would only share such a connection with the one that is on its way.
+    // Connections that are already sending a chunk. Further chunks would only compete with it for the connection.
     const taken = new Set<object | undefined>();
     let isAnyParked = false;
     let untilMs: number | undefined;
@@ -76,7 +76,7 @@ export class RangeStreamScheduler {
         }
       if (stream.state === 'sending') taken.add(stream.connection);
     }
-    // Nothing tells when a client stops reading the stream that has the connection.
+    // Poll, since no event signals that a client has stopped reading the stream that occupies the connection.
     if (isAnyParked) this.#parked ??= clock.after(blockedPollMs, this.#recheck);
   };
 

@@ -1,10 +1,9 @@
 /**
- * RangeStream: sends a range of any size as a stream of RangeResponses. Joined together, they are
- * the answer of Range. Only the last one has header, `more` and `count`.
+ * RangeStream: sends a range of any size as a stream of RangeResponses. Merged, they equal the response of Range. Only
+ * the last one has header, `more` and `count`.
  *
- * The range is read chunk by chunk at one revision while the client receives them, so memory use
- * does not grow with the range. If that revision is compacted meanwhile, the stream ends with
- * "compacted".
+ * The range is read chunk by chunk at one revision while the client receives the chunks, so memory use does not grow
+ * with the range. If that revision is compacted meanwhile, the stream ends with "compacted".
  */
 import { bytesToLatin1 } from '../../../base/bytes.ts';
 import { varintSize, writeVarint } from '../../../base/varint.ts';
@@ -187,7 +186,7 @@ class RangeStreamJob implements ScheduledRangeStream {
     this.readySinceMs = context.member.clock.mono();
   }
 
-  /** Sends a short range at once, and leaves a longer one to its turns. */
+  /** Sends a short range at once, and leaves a longer one to the scheduler. */
   begin(): void {
     const scope = this.#scope;
     scope.call.onDrain = () => this.#resume();

@@ -1,6 +1,6 @@
 /**
- * A transaction that only reads. If its ranges take long, it runs over several turns, and reads the
- * same revision in all of them.
+ * A read-only transaction. If its ranges take long, it runs over several event-loop turns, and reads the same revision
+ * in all of them.
  */
 import type { TxnRequest, TxnResponse } from '../../../api/gen/etcdserverpb.ts';
 import type { AuthInfo } from '../../../api/proposal.ts';
@@ -17,10 +17,7 @@ import { pauseEveryStep, runStepsUntilCancelled } from './large-response.ts';
 import type { ScheduledRead, ReadScheduler } from './read-scheduler.ts';
 import { CompactedError } from '../../mvcc/errors.ts';
 
-/**
- * How often the transaction starts again at the newest revision, when its own was compacted
- * meanwhile.
- */
+/** How many times the transaction is retried at the newest revision, if its revision was compacted meanwhile. */
 const attemptsMax = 5;
 /** Compares and operations on single keys that run in one turn; each takes some microseconds. */
 const operationsPerTurn = 256;
