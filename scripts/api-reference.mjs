@@ -1,16 +1,13 @@
-// Writes docs/api/*.md from the types of the package's entries and their comments, which editors show as well: `npm run docs`. It names what has no
-// comment. With --check it writes nothing, and names pages that are not up to date.
+// `npm run docs`: generates docs/api/*.md from the types and doc comments of the package's entry points. Fails if an export has no comment, or is
+// in no group of api-reference/contents.mjs. With --check it writes nothing, and also fails if a page is out of date.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { contents } from './api-reference/contents.mjs';
 import { Reference } from './api-reference/reference.mjs';
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '..');
-const reference = new Reference(top, [
-  { name: 'tsetcd', file: 'src/client/index.ts', page: 'client.md' },
-  { name: 'tsetcd/server', file: 'src/server/embed.ts', page: 'server.md' },
-  { name: 'tsetcd/testing', file: 'src/testing/index.ts', page: 'testing.md' },
-]);
+const reference = new Reference(top, contents);
 const check = process.argv.includes('--check');
 const wrong = [];
 for (const { page, text } of reference.pages()) {
@@ -20,6 +17,6 @@ for (const { page, text } of reference.pages()) {
   mkdirSync(dirname(path), { recursive: true });
   if (!check) writeFileSync(path, text);
 }
-wrong.push(...reference.missing.map((what) => `${what} has no comment`));
+wrong.push(...reference.problems);
 for (const line of wrong) console.error(line);
 process.exitCode = wrong.length > 0 ? 1 : 0;

@@ -1,19 +1,21 @@
-/** The reference of a package: what its entries export, and the types that these name, each with its comment. */
+/** Generates the API reference of a package: its exports, and the types that they use, grouped by task. */
 import { join } from 'node:path';
 import ts from 'typescript';
-import { cell, code, commentOf, isHidden, isInternal, markdown, partComment, typeText } from './text.mjs';
+import { anchor, cell, code, commentOf, isHidden, isInternal, markdown, partComment, typeText } from './text.mjs';
 
-const kinds = ['Functions', 'Classes', 'Values', 'Types'];
+const contentsFile = 'scripts/api-reference/contents.mjs';
+const fullType = ts.TypeFormatFlags.NoTruncation | ts.TypeFormatFlags.UseSingleQuotesForStringLiteralType;
+const keepAliases = ts.TypeFormatFlags.UseAliasDefinedOutsideCurrentScope;
 
 export class Reference {
   #top;
   #entries;
   #program;
   #checker;
-  /** Name → page that describes it. */
-  #pageOf = new Map();
+  /** The page and heading of each described name. */
+  #targets = new Map();
   #page = '';
-  #missing = new Set();
+  #problems = new Set();
 
   constructor(top, entries) {
     this.#top = top;
@@ -27,41 +29,70 @@ export class Reference {
     this.#checker = this.#program.getTypeChecker();
   }
 
-  /** What has no sentence, such as `Client.get`; complete after `pages`. */
-  get missing() {
-    return [...this.#missing];
+  /** Missing comments and mistakes in the table of contents; complete after `pages`. */
+  get problems() {
+    return [...this.#problems];
   }
 
   pages() {
-    return this.#entries.map(({ name, file, page }) => ({ page, text: this.#pageText(name, file, page) }));
+    for (const { page, groups } of this.#entries) this.#assignHeadings(page, groups);
+    return this.#entries.map((entry) => ({ page: entry.page, text: this.#pageText(entry) }));
   }
 
-  #pageText(name, file, page) {
+  /** Anchors ignore case, so a type named like a function (`ClusterHealth`, `clusterHealth`) gets a longer heading. */
+  #assignHeadings(page, groups) {
+    const names = Object.values(groups).flat();
+    const anchors = new Set(Object.keys(groups).map(anchor));
+    for (const name of names) {
+      const hasTwin = names.some((other) => other !== name && anchor(other) === anchor(name));
+      const heading = hasTwin && /^[A-Z]/.test(name) ? `${name} (type)` : name;
+      if (this.#targets.has(name) || anchors.has(anchor(heading)))
+        this.#problems.add(`${name} is listed twice, or has the anchor of a group: see ${contentsFile}`);
+      anchors.add(anchor(heading));
+      this.#targets.set(name, { page, heading });
+    }
+  }
+
+  #pageText({ name, file, page, groups }) {
     this.#page = page;
-    const source = this.#program.getSourceFile(join(this.#top, file));
-    const named = new Map();
-    const add = (called, found) => {
-      if (this.#pageOf.has(called) || !found.nodes.some((n) => this.#isOurs(n))) return;
-      this.#pageOf.set(called, page);
-      named.set(called, found);
-    };
-    for (const symbol of this.#checker.getExportsOfModule(source.symbol)) add(symbol.name, this.#declared(symbol));
-    // Types that an exported one names are described as well, though they cannot be imported. The map grows meanwhile.
-    for (const [, { nodes }] of named)
-      for (const node of nodes) this.#eachType(node, (symbol) => add(symbol.name, this.#declared(symbol)));
-    const parts = [...named]
-      .map(([called, found]) => this.#entry(called, found))
-      .sort((a, b) => (a.called < b.called ? -1 : 1));
-    const groups = kinds
-      .map((kind) => ({ kind, list: parts.filter((p) => p.kind === kind) }))
-      .filter(({ list }) => list.length > 0);
+    const declarations = this.#collectDeclarations(file);
+    const sections = Object.entries(groups);
+    const rows = sections.map(
+      ([title, names]) => `| [${title}](#${anchor(title)}) | ${names.map((n) => this.#link(n)).join(', ')} |`,
+    );
     const blocks = [
       `# The package \`${name}\``,
-      'This page is made from the types and their comments (`npm run docs`). Editors show the same text.',
-      ...groups.map(({ kind, list }) => `**${kind}:** ${list.map((p) => this.#link(p.called)).join(', ')}`),
-      ...groups.flatMap(({ list }) => list.flatMap((p) => [`## ${p.called}`, ...p.text])),
+      'This page is generated from the types and their comments (`npm run docs`). Editors show the same text.',
+      ['| Task | Entries |', '|---|---|', ...rows].join('\n'),
     ];
+    for (const [title, names] of sections) {
+      blocks.push(`## ${title}`);
+      for (const called of names) {
+        const found = declarations.get(called);
+        if (found === undefined) this.#problems.add(`${called} is not part of ${name}: remove it from ${contentsFile}`);
+        else blocks.push(`### ${this.#targets.get(called).heading}`, ...this.#entry(called, found));
+      }
+    }
     return `${blocks.join('\n\n')}\n`;
+  }
+
+  /** The declarations of a file's exports, and of the listed types that they use, by name. */
+  #collectDeclarations(file) {
+    const source = this.#program.getSourceFile(join(this.#top, file));
+    const declarations = new Map();
+    for (const symbol of this.#checker.getExportsOfModule(source.symbol)) {
+      if (!this.#targets.has(symbol.name))
+        this.#problems.add(`${symbol.name} is in no group: add it to ${contentsFile}`);
+      declarations.set(symbol.name, this.#declared(symbol));
+    }
+    // The loop also visits the entries that it adds.
+    for (const [, { nodes }] of declarations)
+      for (const node of nodes.filter((n) => !ts.isSourceFile(n)))
+        this.#eachType(node, (symbol) => {
+          if (this.#targets.has(symbol.name) && !declarations.has(symbol.name))
+            declarations.set(symbol.name, this.#declared(symbol));
+        });
+    return declarations;
   }
 
   #isOurs(node) {
@@ -69,11 +100,11 @@ export class Reference {
   }
 
   #link(name) {
-    const page = this.#pageOf.get(name);
-    return `[\`${name}\`](${page === this.#page ? '' : page}#${name.toLowerCase()})`;
+    const { page, heading } = this.#targets.get(name);
+    return `[\`${name}\`](${page === this.#page ? '' : page}#${anchor(heading)})`;
   }
 
-  /** The declarations behind a name, and the comment at its export, which serves where they have none. */
+  /** The declarations behind a name, and the comment at its export, used if they have none. */
   #declared(symbol) {
     const target = this.#target(symbol);
     const at = symbol === target ? undefined : symbol.declarations?.[0];
@@ -85,7 +116,7 @@ export class Reference {
     return symbol.flags & ts.SymbolFlags.Alias ? this.#checker.getAliasedSymbol(symbol) : symbol;
   }
 
-  /** Calls `found` with each type of the client or the server that a declaration names where users see it. */
+  /** Calls `found` with each of this project's types that the public part of a declaration uses. */
   #eachType(node, found) {
     const visit = (n) => {
       if (ts.isBlock(n) || (ts.canHaveModifiers(n) && isHidden(n))) return;
@@ -97,64 +128,77 @@ export class Reference {
       const symbol = name && this.#checker.getSymbolAtLocation(name);
       const target = symbol && this.#target(symbol);
       const at = target?.declarations?.[0];
-      if (at && !ts.isTypeParameterDeclaration(at) && !isInternal(at) && this.#isFace(at)) found(target);
+      if (at && !ts.isTypeParameterDeclaration(at) && this.#isOurs(at)) found(target);
       ts.forEachChild(n, visit);
     };
     visit(node);
   }
 
-  /** Exported names are known by then; of others, types that say something by themselves. */
-  #isFace(node) {
-    const isType = ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node);
-    return this.#pageOf.has(node.name?.text) || (isType && /\/src\/client\//.test(node.getSourceFile().fileName));
-  }
-
-  /** The sentence that belongs to a declaration, as paragraphs. */
+  /** The comment of a declaration, as paragraphs. */
   #say(node, what, otherwise) {
     const comment = commentOf(node) ?? otherwise;
-    if (comment === undefined || comment === '') this.#missing.add(what);
+    if (comment === undefined || comment === '') this.#problems.add(`${what} has no comment`);
     return markdown(comment ?? '');
   }
 
-  /** Links to the types that a declaration names. Clients and keys are everywhere and left out. */
-  #see(node, called) {
+  /** Links to the described types that declarations use, except the ubiquitous `Client` and `Bytes`. */
+  #see(nodes, called) {
     const seen = new Set();
-    this.#eachType(node, ({ name }) => seen.add(name));
+    for (const node of [nodes].flat())
+      this.#eachType(node, (symbol) => {
+        // The generated protobuf messages share names such as `Event` with the client's own types.
+        if (!symbol.declarations[0].getSourceFile().fileName.includes('/gen/')) seen.add(symbol.name);
+      });
     for (const name of [called, 'Client', 'Bytes']) seen.delete(name);
-    const links = [...seen].filter((name) => this.#pageOf.has(name)).map((name) => this.#link(name));
+    const links = [...seen].filter((name) => this.#targets.has(name)).map((name) => this.#link(name));
     return links.length === 0 ? [] : [`See ${links.join(', ')}.`];
   }
 
+  /** The Markdown blocks below an entry's heading. */
   #entry(called, { nodes, atExport }) {
     const node = nodes.find((n) => !ts.isTypeAliasDeclaration(n)) ?? nodes[0];
-    const part = (kind, ...text) => ({ called, kind, text });
-    if (ts.isSourceFile(node)) return part('Values', ...markdown(atExport ?? ''));
+    if (ts.isSourceFile(node)) return this.#say(node, called, atExport);
     const about = this.#say(ts.isVariableDeclaration(node) ? node.parent.parent : node, called, atExport);
     if (ts.isFunctionDeclaration(node))
-      return part('Functions', code(this.#signature(called, node)), ...about, ...this.#see(node, called));
-    if (ts.isClassDeclaration(node))
-      return part('Classes', ...about, ...heritage(node), ...this.#members(called, node));
-    if (ts.isVariableDeclaration(node)) return part('Values', ...about, ...this.#object(called, node));
-    if (ts.isInterfaceDeclaration(node))
-      return part(
-        'Types',
-        ...about,
-        ...heritage(node),
-        ...this.#fields(called, node.members),
-        ...this.#see(node, called),
-      );
+      return [code(this.#signature(called, node)), ...about, ...this.#see(node, called)];
+    if (ts.isClassDeclaration(node)) return [...about, ...this.#baseClass(node), ...this.#members(called, node)];
+    if (ts.isVariableDeclaration(node)) return [...about, ...this.#object(called, node)];
+    if (ts.isInterfaceDeclaration(node) || ts.isTypeLiteralNode(node.type))
+      return [...about, ...this.#fields(called, node)];
     const { type } = node;
-    if (ts.isTypeLiteralNode(type))
-      return part('Types', ...about, ...this.#fields(called, type.members), ...this.#see(node, called));
     if (ts.isUnionTypeNode(type) && type.types.some((each) => partComment(type, each) !== undefined)) {
       const rows = type.types.map((each) => {
         const comment = partComment(type, each);
-        if (comment === undefined) this.#missing.add(`${called} ${each.getText()}`);
+        if (comment === undefined) this.#problems.add(`${called} ${each.getText()} has no comment`);
         return `| \`${each.getText().slice(1, -1)}\` | ${cell(comment ?? '')} |`;
       });
-      return part('Types', ...about, ['| value | |', '|---|---|', ...rows].join('\n'));
+      return [...about, ['| Value | Meaning |', '|---|---|', ...rows].join('\n')];
     }
-    return part('Types', code(`type ${called} = ${typeText(type)}`), ...about, ...this.#see(node, called));
+    return [...this.#aliasDefinition(called, node), ...about, ...this.#see(node, called)];
+  }
+
+  /** Omitted if it is computed from internal types, which would tell a reader nothing: the comment describes it. */
+  #aliasDefinition(called, node) {
+    let isInternalType = ts.isConditionalTypeNode(node.type);
+    this.#eachType(node.type, ({ name }) => (isInternalType ||= !this.#targets.has(name)));
+    if (isInternalType) return [];
+    const definition = ts.isIndexedAccessTypeNode(node.type)
+      ? this.#checker.typeToString(
+          this.#checker.getTypeAtLocation(node),
+          node,
+          fullType | ts.TypeFormatFlags.InTypeAlias,
+        )
+      : typeText(node.type);
+    return [code(`type ${called}${typeParameters(node)} = ${definition}`)];
+  }
+
+  /** Internal base classes are not named: their members are listed with the subclass. */
+  #baseClass(node) {
+    const name = node.heritageClauses
+      ?.find((c) => c.token === ts.SyntaxKind.ExtendsKeyword)
+      ?.types[0].expression.getText();
+    if (name === 'Error') return ['Extends `Error`.'];
+    return this.#targets.has(name) ? [`Extends ${this.#link(name)}.`] : [];
   }
 
   #members(called, node) {
@@ -171,21 +215,29 @@ export class Reference {
           ];
     const own = this.#checker
       .getPropertiesOfType(this.#checker.getDeclaredTypeOfSymbol(node.symbol))
-      .map((p) => p.declarations?.[0]);
+      .flatMap((p) => p.declarations ?? []);
     const made = node.members.filter(
       (m) => ts.getCombinedModifierFlags(m) & ts.ModifierFlags.Static && m.name !== undefined,
     );
+    const byName = new Map();
     for (const member of [...made, ...own]) {
-      if (!member || !this.#isOurs(member) || isHidden(member) || ts.isComputedPropertyName(member.name)) continue;
+      if (!this.#isOurs(member) || isHidden(member) || ts.isComputedPropertyName(member.name)) continue;
       const name = member.name.getText();
-      if (isError && name === 'name') continue;
-      const line = ts.isMethodDeclaration(member) ? this.#signature(name, member) : `${name}: ${this.#typeOf(member)}`;
-      text.push(
-        `### ${called}.${name}`,
-        code(line),
-        ...this.#say(member, `${called}.${name}`),
-        ...this.#see(member, called),
-      );
+      if (ts.isSetAccessor(member) || (isError && name === 'name')) continue;
+      // The implementation of an overloaded method cannot be called with its own signature.
+      if (byName.has(name) && member.body !== undefined) continue;
+      byName.set(name, [...(byName.get(name) ?? []), member]);
+    }
+    for (const [name, overloads] of byName) {
+      text.push(`#### ${called}.${name}`);
+      for (const member of overloads) {
+        const isStatic = made.includes(member);
+        const line = ts.isMethodDeclaration(member)
+          ? this.#signature(name, member)
+          : `${name}: ${this.#typeOf(member)}`;
+        text.push(code(isStatic ? `static ${line}` : line), ...this.#say(member, `${called}.${name}`));
+      }
+      text.push(...this.#see(overloads, called));
     }
     return text;
   }
@@ -204,12 +256,12 @@ export class Reference {
         const name = p.name.getText();
         return `| \`${name}\` | ${status.getText().replace('Code.', '')} | ${cell(message.text)} | ${this.#line(p, `${called}.${name}`)} |`;
       });
-      return [['| reason | code | message | what to do |', '|---|---|---|---|', ...rows].join('\n')];
+      return [['| Reason | Code | Message | What to do |', '|---|---|---|---|', ...rows].join('\n')];
     }
     return parts.flatMap((p) => {
       const name = `${called}.${p.name.getText()}`;
       return [
-        `### ${name}`,
+        `#### ${name}`,
         code(this.#signature(name, p.initializer ?? p)),
         ...this.#say(p, name),
         ...this.#see(p, called),
@@ -217,18 +269,22 @@ export class Reference {
     });
   }
 
-  #fields(called, members) {
-    const rows = members
-      .filter((m) => m.name !== undefined && !ts.isComputedPropertyName(m.name) && !isInternal(m))
-      .map((m) => {
-        const name = m.name.getText();
-        const type = ts.isMethodSignature(m) ? this.#signature(name, m) : typeText(m.type);
-        return `| \`${name}\` | ${cell(`\`${type}\``)} | ${this.#line(m, `${called}.${name}`)} |`;
-      });
-    return rows.length === 0 ? [] : [['| name | type | |', '|---|---|---|', ...rows].join('\n')];
+  /** A table of a type's fields, including the inherited ones. */
+  #fields(called, node) {
+    const members = this.#checker
+      .getPropertiesOfType(this.#checker.getDeclaredTypeOfSymbol(node.symbol))
+      .map((p) => p.declarations[0])
+      .filter((m) => this.#isOurs(m) && !ts.isComputedPropertyName(m.name) && !isInternal(m));
+    const rows = members.map((m) => {
+      const name = m.name.getText();
+      const type = ts.isMethodSignature(m) ? this.#signature(name, m) : typeText(m.type);
+      return `| \`${name}${m.questionToken ? '?' : ''}\` | ${cell(`\`${type}\``)} | ${this.#line(m, `${called}.${name}`)} |`;
+    });
+    if (rows.length === 0) return [];
+    return [['| Name | Type | Description |', '|---|---|---|', ...rows].join('\n'), ...this.#see(members, called)];
   }
 
-  /** The sentence that belongs to a field, in one cell. */
+  /** The comment of a field, as one table cell. */
   #line(node, what) {
     return cell(this.#say(node, what).join(' '));
   }
@@ -238,19 +294,21 @@ export class Reference {
       const optional = p.questionToken !== undefined || p.initializer !== undefined ? '?' : '';
       return `${p.dotDotDotToken ? '...' : ''}${p.name.getText()}${optional}: ${this.#typeOf(p)}`;
     });
-    const generic =
-      node.typeParameters === undefined ? '' : `<${node.typeParameters.map((t) => t.getText()).join(', ')}>`;
-    return `${name}${generic}(${parameters.join(', ')})${node.type === undefined ? '' : `: ${typeText(node.type)}`}`;
+    return `${name}${typeParameters(node)}(${parameters.join(', ')})${node.type === undefined ? '' : `: ${this.#typeOf(node)}`}`;
   }
 
+  /** The type as written, or as inferred. References to the type of another declaration are resolved. */
   #typeOf(node) {
-    return node.type === undefined
-      ? this.#checker.typeToString(this.#checker.getTypeAtLocation(node), node)
-      : typeText(node.type);
+    const { type } = node;
+    if (type?.typeName?.getText() === 'ReturnType') {
+      const [signature] = this.#checker.getTypeFromTypeNode(type.typeArguments[0]).getCallSignatures();
+      return this.#typeOf(signature.declaration);
+    }
+    if (type !== undefined && !ts.isIndexedAccessTypeNode(type)) return typeText(type);
+    return this.#checker.typeToString(this.#checker.getTypeAtLocation(type ?? node), undefined, fullType | keepAliases);
   }
 }
 
-function heritage(node) {
-  const from = (node.heritageClauses ?? []).flatMap((c) => c.types.map((t) => `\`${t.getText()}\``));
-  return from.length === 0 ? [] : [`Extends ${from.join(' and ')}.`];
+function typeParameters(node) {
+  return node.typeParameters === undefined ? '' : `<${node.typeParameters.map((t) => t.getText()).join(', ')}>`;
 }

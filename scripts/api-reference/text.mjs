@@ -2,6 +2,12 @@
 import ts from 'typescript';
 
 export const code = (text) => `\`\`\`ts\n${text}\n\`\`\``;
+/** The anchor that GitHub gives a heading. */
+export const anchor = (heading) =>
+  heading
+    .toLowerCase()
+    .replace(/[^\w -]/g, '')
+    .replaceAll(' ', '-');
 /** Text in one cell of a table. */
 export const cell = (text) => text.replace(/\s+/g, ' ').replaceAll('|', '\\|');
 
@@ -43,26 +49,29 @@ export function isHidden(node) {
 
 /** A type as it is written, without the `undefined` that each optional field may have. */
 export function typeText(type) {
-  const text = type.getText().replace(/\/\*[\s\S]*?\*\/\s*/g, '');
+  const text = type.getText().replace(/\/\*[\s\S]*?\*\/\s*|\s\/\/.*/g, '');
   return text
     .replace(/ \| undefined$/, '')
     .replace(/\s+/g, ' ')
     .replace(/^\| /, '');
 }
 
-/** Paragraphs of a comment. What stands two spaces in is an example; tags become sentences. */
+/** Paragraphs of a comment. A paragraph that is indented by two spaces is an example; tags become sentences. */
 export function markdown(comment) {
-  const [about, ...tags] = comment.replace(/\s*@internal\b/, '').split(/(?:^|\s)@(?=(?:param|returns|throws)\b)/);
+  const [about, ...tags] = comment
+    .replace(/\s*@internal\b/, '')
+    .split(/(?:^|\s)@(?=(?:param|returns|throws|deprecated)\b)/);
   const blocks = [];
   let last;
   for (const line of about.split('\n')) {
     if (line.trim() === '') {
-      // An example goes on behind an empty line, a paragraph does not.
+      // An example continues after an empty line, a paragraph does not.
       if (last?.isCode) last.lines.push('');
       else last = undefined;
       continue;
     }
-    const isCode = line.startsWith('  ');
+    // An indented line within a paragraph continues a list item.
+    const isCode = line.startsWith('  ') && last?.isCode !== false;
     if (last?.isCode !== isCode) blocks.push((last = { isCode, lines: [] }));
     last.lines.push(isCode ? line.slice(2) : line);
   }
@@ -73,6 +82,11 @@ export function markdown(comment) {
 function tagSentence(tag) {
   const [, kind, rest] = /^(\w+)\s+([\s\S]*)/.exec(tag) ?? [];
   const line = (rest ?? '').replace(/\s+/g, ' ').trim();
-  const words = { throws: `Throws ${line}`, returns: `Returns ${line}`, param: line.replace(/^(\w+)\s+/, '`$1`: ') };
+  const words = {
+    deprecated: `**Deprecated.** ${line}`,
+    throws: `Throws ${line}`,
+    returns: `Returns ${line}`,
+    param: line.replace(/^(\w+)\s+/, '`$1`: '),
+  };
   return words[kind].replace(/([^.])$/, '$1.');
 }

@@ -1,0 +1,111 @@
+/**
+ * The pages of the API reference, and their entries by task, in the order in which they appear.
+ *
+ * Every export must be in a group. A type that is not exported is described only if it is listed here; list it when
+ * users need it to understand a signature.
+ */
+
+const clientGroups = {
+  Connecting: ['connect', 'Client', 'ConnectOptions', 'TlsOptions', 'BalancerPolicy', 'CallOptions', 'TokenStore'],
+  'Reading and writing keys': [
+    'Bytes',
+    'KeyValue',
+    'KeyRangeOptions',
+    'GetOptions',
+    'ClientGetResponse',
+    'PutOptions',
+    'ClientPutResponse',
+    'DeleteOptions',
+    'ClientDeleteResponse',
+    'prefixEnd',
+    'utf8Text',
+  ],
+  Transactions: ['Txn', 'compare', 'Operator', 'op', 'ClientTxnResponse', 'stm', 'StmView'],
+  Watching: [
+    'Watcher',
+    'WatchClientOptions',
+    'WatchBatch',
+    'Event',
+    'EventType',
+    'ClientWatchResponse',
+    'Syncer',
+    'SyncerOptions',
+  ],
+  'Live views of a prefix': [
+    'View',
+    'ViewOptions',
+    'ViewChange',
+    'KeyChange',
+    'ParseValue',
+    'StandardSchema',
+    'SchemaOutput',
+  ],
+  'Leases and sessions': ['Session', 'SessionOptions', 'KeptLease'],
+  'Locks and barriers': ['withLock', 'LockOptions', 'Mutex', 'RWMutex', 'Barrier', 'DoubleBarrier', 'WaitOptions'],
+  'Leader election and periodic tasks': [
+    'runAsLeader',
+    'LeaderOptions',
+    'Election',
+    'observe',
+    'runPeriodically',
+    'PeriodicOptions',
+    'PeriodicRun',
+  ],
+  'Queues and topics': ['Queue', 'PriorityQueue', 'TakenItem', 'Topic', 'SubscribeOptions', 'Message'],
+  'Service discovery': [
+    'registerService',
+    'RegistrationOptions',
+    'Registration',
+    'discoverService',
+    'Service',
+    'ServiceEndpoint',
+    'listService',
+    'watchService',
+    'registerGrpcResolver',
+    'GrpcModule',
+  ],
+  'Namespaces, ordering and caching': ['withNamespace', 'withOrdering', 'withLeasing'],
+  'Health and diagnostics': [
+    'clusterHealth',
+    'HealthOptions',
+    'ClusterHealth',
+    'MemberHealth',
+    'MemberState',
+    'CallTrace',
+    'ConnectionChange',
+  ],
+  'Error handling': [
+    'EtcdError',
+    'ErrorReason',
+    'WireReason',
+    'ErrorName',
+    'errors',
+    'WatchCanceledError',
+    'LeaseExpiredError',
+    'InvalidValueError',
+    'OrderViolationError',
+    'BarrierFullError',
+    'SupersededError',
+    'RpcError',
+    'Status',
+    'Code',
+  ],
+  'Low-level access': ['rpc', 'CallLayer', 'ClientOptions'],
+  'Deprecated names': ['Span', 'Policy', 'Presence', 'MemberPresence'],
+};
+
+export const contents = [
+  { name: 'tsetcd', file: 'src/client/index.ts', page: 'client.md', groups: clientGroups },
+  {
+    name: 'tsetcd/server',
+    file: 'src/server/embed.ts',
+    page: 'server.md',
+    groups: { 'Embedding a member': ['startMember', 'StartMemberOptions', 'EmbeddedMember'] },
+  },
+  {
+    name: 'tsetcd/testing',
+    file: 'src/testing/index.ts',
+    page: 'testing.md',
+    groups: { 'Testing against a cluster': ['startCluster', 'ClusterOptions', 'TestCluster'] },
+  },
+];
