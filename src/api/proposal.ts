@@ -1,12 +1,12 @@
-/** The interface of apply, which turns a committed request into a state change and an answer. */
+/** The interface of the apply layer, which turns a committed request into a state change and a response. */
 import type { InternalRaftRequest } from './gen/etcdserverpb.ts';
 import type { MessageInit } from './proto-io.ts';
 import type { Status } from './status.ts';
 import type { TraceSpan } from '../base/trace.ts';
 
 /**
- * The answer to an applied request, encoded except for its header, which the service adds (cluster
- * id, member id, `rev`, raft term). So stored values are sent without being decoded.
+ * The response to an applied request, encoded except for its header, which the service adds (cluster id, member id,
+ * `rev`, raft term). This way, stored values are sent without being decoded.
  */
 export interface ApplyResult {
   readonly error: Status | undefined;
@@ -27,8 +27,8 @@ export interface AuthInfo {
 }
 
 /**
- * Called once at the end of a proposal. An object rather than a function, so that a call object can
- * be used directly.
+ * Called once when a proposal completes. It is an object rather than a function, so that a call object can implement it
+ * without a closure.
  */
 export interface ProposalCallback {
   /** The span of the request's work, if its call is traced. */

@@ -70,7 +70,7 @@ export class ProtoWriter {
     return out;
   }
 
-  /** Makes room for `n` more bytes. */
+  /** Ensures capacity for `n` more bytes. */
   reserve(n: number): void {
     if (this.pos + n <= this.buf.length) return;
     const grown = Buffer.allocUnsafeSlow(Math.max(this.buf.length * 2, this.pos + n));
@@ -162,8 +162,8 @@ export class ProtoWriter {
 const uint64Scratch = new DataView(new ArrayBuffer(8));
 
 /**
- * Combines two unsigned 32-bit halves to one integer. Using memory creates one BigInt, arithmetic
- * would create four.
+ * Combines two unsigned 32-bit halves into one integer. Going through a scratch buffer allocates one BigInt; arithmetic
+ * would allocate four.
  */
 export function uint64FromHalves(high: number, low: number): bigint {
   uint64Scratch.setUint32(0, high);

@@ -33,11 +33,11 @@ export function grpcCodeName(code: number): string {
   return codeNames[code] ?? `Code(${code})`;
 }
 
-/** The outcome of a call: gRPC code and text. */
+/** The outcome of a call: a gRPC status code and a message. */
 export interface Status {
-  /** One of `Code`. */
+  /** The gRPC status code, one of `Code`. */
   readonly code: Code;
-  /** The text for people; programs should compare `reason` of an `EtcdError`. */
+  /** The human-readable message. Programs should check `EtcdError.reason` instead. */
   readonly message: string;
 }
 
@@ -46,20 +46,17 @@ export function formatGrpcStatus({ code, message }: Status): string {
   return `rpc error: code = ${grpcCodeName(code)} desc = ${message}`;
 }
 
-/**
- * A gRPC status as an error. The client library throws it. A service throws it to answer a call
- * with that status.
- */
+/** A gRPC status as an error. The client library throws it; a service throws it to respond with that status. */
 export class RpcError extends Error {
   static {
     enableCrossCopyInstanceof(this, 'RpcError');
   }
 
-  /** One of `Code`. */
+  /** The gRPC status code, one of `Code`. */
   readonly code: Code;
   /**
-   * On a client: the request was certainly not sent (there was no connection), so that even a write
-   * may be repeated elsewhere.
+   * True if the client certainly did not send the request (there was no connection), so that even a write is safe to
+   * retry.
    */
   readonly unsent: boolean;
 
@@ -70,7 +67,7 @@ export class RpcError extends Error {
     this.unsent = options?.unsent ?? false;
   }
 
-  /** Code and text. */
+  /** The status code and message. */
   get status(): Status {
     return { code: this.code, message: this.message };
   }
@@ -79,15 +76,13 @@ export class RpcError extends Error {
 const entry = (code: Code, message: string): Status => Object.freeze({ code, message });
 
 /**
- * etcd's errors, by their names in etcd's own table without the prefix `ErrGRPC`. Servers compare
- * them by identity, clients by code and text.
+ * etcd's errors, named as in etcd's own table without the prefix `ErrGRPC`. Each name is a possible `EtcdError.reason`.
+ * The server compares errors by identity, clients by code and message.
  */
 export const errors = {
   /** The request needs a key. */
   emptyKey: entry(Code.InvalidArgument, 'etcdserver: key is not provided'),
-  /**
-   * A put with `ignoreValue` or `ignoreLease` needs an existing key. Write value and lease instead.
-   */
+  /** A put with `ignoreValue` or `ignoreLease` needs an existing key. Pass the value and lease explicitly instead. */
   keyNotFound: entry(Code.InvalidArgument, 'etcdserver: key not found'),
   /** Use either `ignoreValue` or a value, not both. */
   valueProvided: entry(Code.InvalidArgument, 'etcdserver: value is provided'),
@@ -97,14 +92,11 @@ export const errors = {
   tooManyOps: entry(Code.InvalidArgument, 'etcdserver: too many operations in txn request'),
   /** A transaction may write each key only once: remove the second write or deletion. */
   duplicateKey: entry(Code.InvalidArgument, 'etcdserver: duplicate key given in txn request'),
-  /** The client sends a version that is not valid text: fix the client. */
+  /** The API version that the client sent is not valid text: fix the client. */
   invalidClientAPIVersion: entry(Code.InvalidArgument, 'etcdserver: invalid client api version'),
-  /** Sort by one of etcd's orders and targets. */
+  /** Use a sort order and target that etcd supports. */
   invalidSortOption: entry(Code.InvalidArgument, 'etcdserver: invalid sort option'),
-  /**
-   * The revision is compacted. Read the keys again, and continue to watch from the revision of that
-   * answer.
-   */
+  /** The revision has been compacted. Read the keys again, and resume watching from the revision of that response. */
   compacted: entry(Code.OutOfRange, 'etcdserver: mvcc: required revision has been compacted'),
   /**
    * No member has this revision yet. It may come from another cluster, or from before a restore.
@@ -114,19 +106,19 @@ export const errors = {
    * The store has reached its quota. Free space, then disarm the alarm: `docs/runbooks/nospace.md`.
    */
   noSpace: entry(Code.ResourceExhausted, 'etcdserver: mvcc: database space exceeded'),
-  /** The lease ended or was revoked, and its keys are gone: grant another one. */
+  /** The lease expired or was revoked, and its keys were deleted: grant a new one. */
   leaseNotFound: entry(Code.NotFound, 'etcdserver: requested lease not found'),
   /** Choose another id, or let the member choose one. */
   leaseExist: entry(Code.FailedPrecondition, 'etcdserver: lease already exists'),
   /** The TTL may be at most 9,000,000,000 seconds. */
   leaseTTLTooLarge: entry(Code.OutOfRange, 'etcdserver: too large lease TTL'),
-  /** The server ended the watch: open it again after the last revision that you have seen. */
+  /** The server cancelled the watch: reopen it after the last revision that you received. */
   watchCanceled: entry(Code.Canceled, 'etcdserver: watch canceled'),
   /** Two members were added at once: try again. */
   memberExist: entry(Code.FailedPrecondition, 'etcdserver: member ID already exist'),
   /** Another member already has this peer URL: see `member list`. */
   peerURLExist: entry(Code.FailedPrecondition, 'etcdserver: Peer URLs already exists'),
-  /** Start the stopped members first: this change would leave too few for a majority. */
+  /** Start the stopped members first: this change would leave too few for a quorum. */
   memberNotEnoughStarted: entry(
     Code.FailedPrecondition,
     'etcdserver: re-configuration failed due to not enough started members',
@@ -135,7 +127,7 @@ export const errors = {
   memberBadURLs: entry(Code.InvalidArgument, 'etcdserver: given member URLs are invalid'),
   /** No member has this id: see `member list`. */
   memberNotFound: entry(Code.NotFound, 'etcdserver: member not found'),
-  /** The member already has a vote. */
+  /** The member is already a voter. */
   memberNotLearner: entry(Code.FailedPrecondition, 'etcdserver: can only promote a learner member'),
   /** Wait until the learner has caught up, and promote it again. */
   learnerNotReady: entry(
@@ -146,7 +138,7 @@ export const errors = {
   tooManyLearners: entry(Code.FailedPrecondition, 'etcdserver: too many learner members in cluster'),
   /** The member belongs to another cluster: check its addresses and `--initial-cluster-token`. */
   clusterIDMismatch: entry(Code.FailedPrecondition, 'etcdserver: cluster ID mismatch'),
-  /** Send less at once, or raise `--max-request-bytes` of all members. */
+  /** Send a smaller request, or raise `--max-request-bytes` on all members. */
   requestTooLarge: entry(Code.InvalidArgument, 'etcdserver: request is too large'),
   /** The member is overloaded: wait a moment, and try again. */
   requestTooManyRequests: entry(Code.ResourceExhausted, 'etcdserver: too many requests'),
@@ -181,84 +173,70 @@ export const errors = {
   permissionNotGranted: entry(Code.FailedPrecondition, 'etcdserver: permission is not granted to the role'),
   /** Authentication is disabled: omit user and password, or enable it. */
   authNotEnabled: entry(Code.FailedPrecondition, 'etcdserver: authentication is not enabled'),
-  /**
-   * The token has expired, or was issued before a restart: log in again. Clients do so by
-   * themselves.
-   */
+  /** The token has expired, or was issued before a restart: log in again. Clients do this automatically. */
   invalidAuthToken: entry(Code.Unauthenticated, 'etcdserver: invalid auth token'),
   /**
-   * `root` and its role cannot be removed while authentication is enabled: `auth disable` first. Or
-   * the permission is invalid: correct it.
+   * The user `root` and its role cannot be removed while authentication is enabled: run `auth disable` first. Also
+   * returned for an invalid permission.
    */
   invalidAuthMgmt: entry(Code.InvalidArgument, 'etcdserver: invalid auth management'),
-  /** Users or roles changed since the login: log in again. Clients do so by themselves. */
+  /** Users or roles have changed since the login: log in again. Clients do this automatically. */
   authOldRevision: entry(Code.InvalidArgument, 'etcdserver: revision of auth store is old'),
-  /** The cluster has no majority. Start the stopped members; `doctor` names them. */
+  /** The cluster has no quorum. Start the stopped members; `doctor` lists them. */
   noLeader: entry(Code.Unavailable, 'etcdserver: no leader'),
   /** Only the leader can do this: try again, or ask the leader. */
   notLeader: entry(Code.FailedPrecondition, 'etcdserver: not leader'),
-  /** The leader changed during the call. A write may have been done: read before you repeat it. */
+  /** The leader changed during the call. A write may have been applied: check before you retry it. */
   leaderChanged: entry(Code.Unavailable, 'etcdserver: leader changed'),
   /** Some member is too old for this request: finish the upgrade. */
   notCapable: entry(Code.FailedPrecondition, 'etcdserver: not capable'),
-  /** The member is stopping: ask another one. */
+  /** The member is shutting down: use another one. */
   stopped: entry(Code.Unavailable, 'etcdserver: server stopped'),
   /**
-   * A write may have been done: read before you repeat it. If this happens often, check the disks
-   * and the network.
+   * A write may have been applied: check before you retry it. If this happens often, check the disks and the network.
    */
   timeout: entry(Code.Unavailable, 'etcdserver: request timed out'),
-  /** The leader failed during the call. A write may have been done: read before you repeat it. */
+  /** The leader failed during the call. A write may have been applied: check before you retry it. */
   timeoutDueToLeaderFail: entry(
     Code.Unavailable,
     'etcdserver: request timed out, possibly due to previous leader failure',
   ),
-  /**
-   * The member lost its connection to the others. A write may have been done: read before you
-   * repeat it.
-   */
+  /** The member lost the connection to its peers. A write may have been applied: check before you retry it. */
   timeoutDueToConnectionLost: entry(Code.Unavailable, 'etcdserver: request timed out, possibly due to connection lost'),
   /** The member lags behind: try again, or ask another one. */
   timeoutWaitAppliedIndex: entry(
     Code.Unavailable,
     'etcdserver: request timed out, waiting for the applied index took too long',
   ),
-  /**
-   * A member is not connected to the others, or has been for less than five seconds: start it, and
-   * try again.
-   */
+  /** A member is disconnected from its peers, or connected less than five seconds ago: start it, and try again. */
   unhealthy: entry(Code.Unavailable, 'etcdserver: unhealthy cluster'),
-  /** Members have different data, or one has damaged data: `docs/runbooks/damaged-data.md`. */
+  /** The members' data differs, or one member's data is corrupt: see `docs/runbooks/damaged-data.md`. */
   corrupt: entry(Code.DataLoss, 'etcdserver: corrupt cluster'),
-  /**
-   * One key of the request is damaged on disk; all others can be read. Not an error of etcd, which
-   * has no checksums.
-   */
+  /** A requested key is corrupt on disk; all other keys are readable. Specific to tsetcd: etcd has no checksums. */
   damagedRow: entry(
     Code.DataLoss,
     'etcdserver: a key of this request is damaged on disk; the log of the member names it',
   ),
   /**
-   * The member found a damaged row on its disk and fetches it from another member: try again.
-   * Clients do so by themselves. Not an error of etcd.
+   * The member found a corrupt record on its disk and is fetching it from a peer: try again. Clients do this
+   * automatically. Specific to tsetcd.
    */
   awaitedRow: entry(
     Code.Unavailable,
     'etcdserver: a key of this request is damaged on disk and is being fetched from another member',
   ),
   /**
-   * This member continued with damaged rows while it was alone. A new member would build its data
-   * from the raft log, and could get other results for requests that failed here. Restore the data
-   * into a new member, and add others to that: `docs/runbooks/damaged-data.md`. Not an error of
-   * etcd.
+   * This member kept running with corrupt records while it was the only member. A new member would replay the raft log,
+   * and could get different results for requests that failed here. Restore the data into a new member, and add the
+   * others to that one: see `docs/runbooks/damaged-data.md`. Specific to tsetcd.
    */
   memberWasDamaged: entry(
     Code.FailedPrecondition,
     'etcdserver: this member went on beside damaged rows, so a new one could end up with other data; restore the data into a new member, and add others to that',
   ),
-  /** A learner cannot answer this: ask a member that has a vote. */
+  /** A learner cannot serve this request: send it to a voting member. */
   notSupportedForLearner: entry(Code.FailedPrecondition, 'etcdserver: rpc not supported for learner'),
-  /** The new leader must be another member with a vote. */
+  /** The new leader must be another voting member. */
   badLeaderTransferee: entry(Code.FailedPrecondition, 'etcdserver: bad leader transferee'),
   /** Write the version like `3.6`. */
   wrongDowngradeVersionFormat: entry(Code.InvalidArgument, 'etcdserver: wrong downgrade target version format'),
@@ -272,14 +250,14 @@ export const errors = {
   noInflightDowngrade: entry(Code.FailedPrecondition, 'etcdserver: no inflight downgrade job'),
   /** The caller cancelled the call. */
   canceled: entry(Code.Canceled, 'etcdserver: request canceled'),
-  /** The call exceeded its timeout. A write may have been done: read before you repeat it. */
+  /** The call timed out. A write may have been applied: check before you retry it. */
   deadlineExceeded: entry(Code.DeadlineExceeded, 'etcdserver: context deadline exceeded'),
   // etcd sends these errors with the code Unknown, so clients compare the text.
   /** This user has no password: use a client certificate with its name. */
   noPasswordUser: entry(Code.Unknown, 'auth: authentication failed, password was given for no password user'),
-  /** The chosen member did not take over in time, and the old leader continues: try again. */
+  /** The chosen member did not take over in time, so the old leader remains: try again. */
   timeoutLeaderTransfer: entry(Code.Unknown, 'etcdserver: request timed out, leader transfer took too long'),
-  /** Start the stopped members first: this change would leave too few for a majority. */
+  /** Start the stopped members first: this change would leave too few for a quorum. */
   memberNotEnoughStartedUnknown: entry(
     Code.Unknown,
     'etcdserver: re-configuration failed due to not enough started members',
@@ -290,7 +268,7 @@ export const errors = {
   unknownMethod: entry(Code.Unknown, 'etcdserver: unknown method'),
   /** The lease expired while its owner waited for the lock: use a new one. */
   sessionExpired: entry(Code.Unknown, 'mutex: session is expired'),
-  /** Nobody is elected yet. */
+  /** The election has no leader yet. */
   electionNoLeader: entry(Code.Unknown, 'election: no leader'),
   /** Another candidate has become the leader: campaign again. */
   electionNotLeader: entry(Code.Unknown, 'election: not leader'),
@@ -306,13 +284,13 @@ export const errors = {
   /** Filter in the client, or use `range`. */
   rangeStreamFilter: entry(Code.Unimplemented, 'RangeStream does not support revision filters'),
   /**
-   * The call exceeded its timeout. A write may have been done: read before you repeat it. Raise
-   * `timeoutMs`, or find out what is slow.
+   * The call timed out. A write may have been applied: check before you retry it. Raise `timeoutMs`, or find out what
+   * is slow.
    */
   contextDeadlineExceeded: entry(Code.DeadlineExceeded, 'context deadline exceeded'),
   /** The caller or a proxy cancelled the call. */
   contextCanceled: entry(Code.Canceled, 'context canceled'),
 } as const;
 
-/** The names of `errors`. */
+/** The name of an entry in `errors`. */
 export type ErrorName = keyof typeof errors;

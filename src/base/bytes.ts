@@ -20,8 +20,8 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
 const surrogatePattern = /[\ud800-\udfff]/;
 
 /**
- * Sorts texts by their UTF-8 bytes, as Go does. The order of JavaScript is the same, and much
- * faster, unless a character lies beyond U+FFFF.
+ * Sorts strings by their UTF-8 bytes, as Go does. JavaScript's native order is the same, and much faster, unless a
+ * character is above U+FFFF.
  */
 export function sortStringsByUtf8(texts: string[]): string[] {
   return texts.some((text) => surrogatePattern.test(text))
@@ -64,8 +64,8 @@ export function copyBytes(b: Uint8Array): Uint8Array {
 }
 
 /**
- * The end of the range of keys with this prefix. A single zero byte ("no end") when the prefix is
- * empty or all 0xff.
+ * Returns the exclusive range end that selects all keys with this prefix. If the prefix is empty or all 0xff, that is a
+ * single zero byte, which means "no upper bound".
  */
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
   for (let i = prefix.length - 1; i >= 0; i--) {

@@ -1,12 +1,10 @@
 /**
- * Verifies certificates by the rules of Go's crypto/x509 (`Certificate.Verify`), as etcd and its
- * clients do. OpenSSL is stricter in some common cases: it requires the key usage for signatures
- * from a TLS client, does not accept "any extended key usage", and takes a certificate for
- * self-signed if only the names are equal. Certificates that OpenSSL refused for such a reason are
- * checked again here; accepted ones are not.
+ * Verifies certificates by the rules of Go's crypto/x509 (`Certificate.Verify`), as etcd and its clients do. OpenSSL is
+ * stricter in some common cases: it requires the digital signature key usage from a TLS client, does not accept "any
+ * extended key usage", and treats a certificate as self-signed whenever subject and issuer are equal. Certificates that
+ * OpenSSL rejected for such a reason are verified again here; accepted ones are not.
  *
- * Stricter than Go in one point: authorities with name constraints are accepted only if OpenSSL
- * accepts them.
+ * Stricter than Go in one respect: a CA with name constraints is accepted only if OpenSSL accepts it.
  */
 import type { X509Certificate } from 'node:crypto';
 import { parseDerChildren, parseDerValue, type DerValue } from './der.ts';
@@ -18,7 +16,7 @@ export type CertificateUsage = 'server' | 'client';
  * thread for too long.
  */
 const signaturesMax = 30;
-/** Maximum number of certificates between the first and the trusted one. */
+/** Maximum number of certificates between the leaf and the trusted certificate. */
 const depthMax = 10;
 
 /** Object identifiers, DER-encoded, in hexadecimal. */
@@ -150,10 +148,7 @@ export function parseChainCertificate(certificate: X509Certificate): ChainCertif
   };
 }
 
-/**
- * Trusted certificates. A chain may end at any of them: a root, an intermediate authority, or the
- * certificate itself.
- */
+/** Trusted certificates. A chain may end at any of them: a root CA, an intermediate CA, or the leaf itself. */
 export class TrustedCertificates {
   readonly #bySubject = new Map<string, ChainCertificate[]>();
 
@@ -168,9 +163,8 @@ export class TrustedCertificates {
   }
 
   /**
-   * Returns what is wrong with a certificate, in Go's words, or undefined when it is trusted.
-   * @param presented  certificates that the other side sent with it, in any order; may include the
-   * certificate itself
+   * Returns Go's error message for an invalid certificate, or undefined if it is trusted.
+   * @param presented  the certificates that the peer sent with it, in any order; may include the leaf itself
    */
   fault(
     leaf: X509Certificate,
@@ -206,8 +200,8 @@ class ChainSearch {
   }
 
   /**
-   * Why no chain from `at` ends at a trusted certificate; undefined when there is one.
-   * @param below  the authorities already in the chain
+   * Returns why no chain leads from `at` to a trusted certificate; undefined if one does.
+   * @param below  the CAs already in the chain
    */
   up(at: ChainCertificate, below: ReadonlySet<ChainCertificate>): string | undefined {
     let fault: string = chainError.unknown;
@@ -244,7 +238,7 @@ class ChainSearch {
   }
 }
 
-/** Why a certificate cannot be used now for this purpose, whoever signed it. */
+/** Returns why a certificate is not valid now for this usage, regardless of its issuer. */
 function whyUnusable(
   link: ChainCertificate,
   { usage, nowMs }: { readonly usage: CertificateUsage; readonly nowMs: number },
@@ -296,7 +290,7 @@ export function opensslErrorToGoText(code: unknown, certificate: X509Certificate
   return chainError.unknown;
 }
 
-/** A peer's certificate with those it sent along. In Node's socket, each refers to the next. */
+/** A peer's certificate and the chain sent with it, which Node links through `issuerCertificate`. */
 export function peerCertificateChain(certificate: X509Certificate): X509Certificate[] {
   const all: X509Certificate[] = [];
   for (let at = certificate.issuerCertificate; at !== undefined && all.length < 2 * depthMax; at = at.issuerCertificate)

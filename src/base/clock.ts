@@ -1,7 +1,4 @@
-/**
- * The interface for time. Timers use the monotonic clock; the wall clock is for people, ids and
- * certificates.
- */
+/** The interface for time. Timers use the monotonic clock; the wall clock is for display, ids and certificates. */
 export interface Clock {
   /** Milliseconds since an arbitrary moment, with fractions; never decreases. */
   mono(): number;
@@ -12,8 +9,8 @@ export interface Clock {
   /** Runs `fn` every `ms` until cancelled. Missed runs are not repeated. */
   every(ms: number, fn: () => void): Timer;
   /**
-   * Runs `fn` after the I/O of the current turn. Use it to split long work, and to handle
-   * everything that arrives in one turn together.
+   * Runs `fn` after the I/O of the current event loop turn. Use it to split long work, and to batch everything that
+   * arrives in one turn.
    */
   defer(fn: () => void): void;
 }

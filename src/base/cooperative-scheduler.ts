@@ -1,13 +1,14 @@
 /**
- * Spreads long work over several turns of the event loop. Work is a generator that yields about
- * every tenth of a millisecond. Only one piece of work runs at a time, in order of arrival, so that
- * only one keeps intermediate results in memory. All together have a limited time per turn.
+ * Spreads long tasks over several turns of the event loop. A task is a generator that yields about every 0.1 ms. Tasks
+ * run one at a time, in order of arrival, so that only one holds intermediate results in memory. They share a time
+ * budget per turn.
  */
 import type { Clock } from './clock.ts';
 import { Queue } from './queue.ts';
 
 /**
- * Nothing may block the event loop for more than 5 ms, and other long work runs in the same turn.
+ * Nothing may block the event loop for more than 5 ms, and other long work runs in the same turn, hence this small
+ * budget.
  */
 const turnMsDefault = 2;
 
@@ -16,9 +17,9 @@ export type CooperativeTask = Generator<undefined, void, undefined>;
 export class CooperativeScheduler {
   readonly #clock: Pick<Clock, 'mono' | 'defer'>;
   readonly #turnMs: number;
-  /** Unfinished work; the first one continues in the next turn. */
+  /** Unfinished tasks; the first one resumes in the next turn. */
   readonly #waiting = new Queue<CooperativeTask>();
-  /** When this turn's time is over; undefined when no work has run in it. */
+  /** When this turn's time budget ends; undefined if no task has run in this turn. */
   #untilMs: number | undefined;
   #closed = false;
 
@@ -28,8 +29,7 @@ export class CooperativeScheduler {
   }
 
   /**
-   * Starts the work at once, and finishes it if it is short, unless other work has used up this
-   * turn's time.
+   * Starts the task immediately, unless this turn's time budget is used up. A short task finishes before this returns.
    */
   run(work: CooperativeTask): void {
     if (this.#closed) return;
@@ -54,7 +54,7 @@ export class CooperativeScheduler {
     if (this.#waiting.length === 0) return;
     this.#beginTurn();
     do {
-      // The work may add further work before it is done.
+      // A task may queue further tasks while it runs.
       if (!this.#advance(this.#waiting.head as CooperativeTask)) return;
       this.#waiting.shift();
     } while (this.#waiting.length > 0 && this.#hasTime);
@@ -64,9 +64,7 @@ export class CooperativeScheduler {
     return this.#clock.mono() < (this.#untilMs as number);
   }
 
-  /**
-   * Runs at least one step. @returns false when this turn's time was over before the work was done
-   */
+  /** Runs at least one step. @returns false if the time budget ran out before the task finished */
   #advance(work: CooperativeTask): boolean {
     do if (work.next().done === true) return true;
     while (this.#hasTime);

@@ -1,10 +1,9 @@
 /**
- * CRC-32C (Castagnoli, reflected polynomial 0x82f63b78), eight bytes a step. Node's own
- * `zlib.crc32` is the other polynomial.
+ * CRC-32C (Castagnoli, reflected polynomial 0x82f63b78), eight bytes per step. Node's `zlib.crc32` uses a different
+ * polynomial.
  *
- * Worked example: `crc32c(0, utf8('123456789'))` is 0xe3069283. Values chain: the checksum of `a`
- * followed by `b` is `crc32c(crc32c(0, a), b)`; this is how etcd's WAL runs one value through all
- * records.
+ * Example: `crc32c(0, utf8('123456789'))` is 0xe3069283. Checksums can be chained: that of `a` followed by `b` is
+ * `crc32c(crc32c(0, a), b)`. etcd's WAL chains one checksum through all records this way.
  */
 
 const tables = makeCrc32cTables(8);

@@ -1,7 +1,6 @@
 /**
- * Makes `instanceof` work for objects of another copy of the same class. A program may import one
- * part of the package and require another, and a test runner may load it again for each file. Call
- * this in a static block.
+ * Makes `instanceof` work across copies of the same class. A program may `import` one part of the package and `require`
+ * another, and a test runner may reload it for each file. Call this in a static block.
  */
 export function enableCrossCopyInstanceof(type: { readonly prototype: object }, name: string): void {
   const mark = Symbol.for(`tsetcd.${name}`);

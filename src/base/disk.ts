@@ -1,11 +1,10 @@
 /**
- * The interface for the disk. Reads and plain writes are synchronous (a cached page costs a
- * microsecond). Everything that may wait for the device goes through a `DiskThread`, so that the
- * event loop never waits. Only brief jobs on a fast device may be an exception (`submit`).
+ * The interface for the disk. Reads and plain writes are synchronous (a cached page costs a microsecond). Every
+ * operation that may wait for the device goes through a `DiskThread`, so that the event loop never blocks. The only
+ * exception is a brief job on a fast device (see `submit`).
  *
- * Durability: file contents are durable after `sync`; created, renamed and deleted names after
- * `syncDir` of their directory. Errors are thrown as `DiskError` with the errno. A failed sync is
- * never retried (rule F-1).
+ * Durability: file contents are durable after `sync`; created, renamed and deleted names after `syncDir` of their
+ * directory. Errors are thrown as `DiskError` with the errno. A failed sync is never retried (rule F-1).
  */
 export interface Disk {
   /** Also creates missing parents, each with `mode`. */
@@ -36,8 +35,8 @@ export interface Disk {
 }
 
 /**
- * Size of a store from which a transfer or a new index keeps its segments out of the system's page
- * cache. The rows of a smaller store are probably there already, and are worth having there.
+ * From this store size on, transfers and index rebuilds bypass the OS page cache. The rows of a smaller store are
+ * probably cached already, and are worth keeping there.
  */
 export const pageCacheBypassBytesMin = 1024 * 1024 * 1024;
 
@@ -66,18 +65,18 @@ export interface DiskFile {
    */
   read(into: Uint8Array, position: number): number;
   /**
-   * Runs `pass`, which reads towards the end of the file while that does not change. Its `read` keeps
-   * the file out of the system's page cache.
+   * Runs `pass`, which reads sequentially through the file while the file does not change. The `read` function that it
+   * receives bypasses the OS page cache.
    */
   onePass?<T>(pass: (read: DiskFile['read']) => T): T;
-  /** Whether parts of the file take no space on the disk. They read as zeros. */
+  /** Whether the file is sparse. Holes read as zeros. */
   hasHoles?(): boolean;
   /** Writes all of `bytes` at `position`. Not durable until a sync. */
   write(bytes: Uint8Array, position: number): void;
   truncate(bytes: number): void;
   /** Reserves disk space and grows the file with zeros up to `bytes`. */
   allocate(bytes: number): void;
-  /** Runs fdatasync on the calling thread; only for start, stop and brief jobs. */
+  /** Runs fdatasync on the calling thread; only for startup, shutdown and brief jobs. */
   sync(): void;
   /**
    * Takes the kernel's exclusive lock on this open file, as etcd does for WAL segments. Returns
@@ -94,7 +93,7 @@ export interface DiskLock {
 interface FilePosition {
   readonly file: DiskFile;
   readonly position: number;
-  /** Nobody reads these bytes soon, so the system need not keep them in memory. Only a hint. */
+  /** A hint that these bytes will not be read soon, so the OS need not cache them. */
   readonly uncached?: boolean;
 }
 
@@ -112,13 +111,13 @@ export type DiskOp =
 
 export interface DiskThread {
   /**
-   * Queues a job: runs `ops` in order, after all earlier jobs of this thread. Calls `done` on the
-   * event loop, in the order of submission, with the first error (the rest of that job is skipped)
-   * and the duration of its syncs in milliseconds.
+   * Queues a job: runs `ops` in order, after all earlier jobs of this thread. Calls `done` on the event loop, in
+   * submission order, with the first error (the rest of that job is skipped) and the duration of the job's syncs in
+   * milliseconds.
    *
-   * @param brief  the job only writes a few kilobytes, rarely with zeros behind them, and syncs, and there is nothing else to do
-   * meanwhile. If the thread is idle and its device fast, such a job may run on the calling thread,
-   * which saves two wake-ups; `done` is still called after `submit` has returned
+   * @param brief  the job only writes a few kilobytes (rarely followed by zeros) and syncs, and the caller has nothing
+   * else to do meanwhile. If the thread is idle and the device is fast, such a job may run on the calling thread, which
+   * saves two wake-ups. `done` is still called after `submit` has returned
    */
   submit(ops: readonly DiskOp[], done: (error: DiskError | undefined, syncMs: number) => void, brief?: boolean): void;
   /** Number of jobs that are not done. */

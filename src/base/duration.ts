@@ -41,16 +41,13 @@ export function parseDurationOrError(text: string): number | string {
   return ns > nsMax ? `time: invalid duration ${quoted}` : (sign * ns) / 1e6;
 }
 
-/** Milliseconds, or undefined when the text is no duration. */
+/** Returns milliseconds, or undefined if the text is not a valid duration. */
 export function parseDuration(text: string): number | undefined {
   const ms = parseDurationOrError(text);
   return typeof ms === 'string' ? undefined : ms;
 }
 
-/**
- * Formats milliseconds like Go: below a second in the largest suitable unit, from there on as
- * `XhYmZs`.
- */
+/** Formats milliseconds like Go: in the largest suitable unit below one second, otherwise as `XhYmZs`. */
 export function formatDuration(ms: number): string {
   const ns = BigInt(Math.round(ms * 1e6));
   if (ns === 0n) return '0s';

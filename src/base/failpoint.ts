@@ -5,13 +5,13 @@
  */
 export interface FailpointController {
   /**
-   * Called when the code reaches a point. Returns the value from the point's terms, if they have
-   * one; may block or end the process.
+   * Called when the code reaches a failpoint. Returns the value that the failpoint is configured to return, if any; may
+   * block or exit the process.
    */
   hit(name: string): string | undefined;
   /**
-   * Like `hit`, for asynchronous code: waits if the terms say so, then calls `next`; at once when
-   * the point is disabled.
+   * Like `hit`, for asynchronous code: waits if the failpoint is configured to, then calls `next`. A disabled failpoint
+   * calls `next` immediately.
    */
   pass(name: string, next: (value: string | undefined) => void): void;
 }

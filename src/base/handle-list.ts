@@ -1,7 +1,4 @@
-/**
- * A list whose elements are often added and removed, for which a `Set` is inefficient
- * (int-map.ts).
- */
+/** A list for frequent insertion and removal, where a `Set` is inefficient (see int-map.ts). */
 import { IntMap } from './int-map.ts';
 
 export class HandleList<T> {
@@ -12,7 +9,7 @@ export class HandleList<T> {
     return this.#table.size;
   }
 
-  /** @returns the element's number, for `delete` */
+  /** @returns a handle for `delete` */
   add(item: T): number {
     const number = this.#next++;
     this.#table.set(number, item);
@@ -24,7 +21,7 @@ export class HandleList<T> {
     return this.#table.delete(number);
   }
 
-  /** A copy, in the order of addition. */
+  /** A copy, in insertion order. */
   items(): T[] {
     return this.#table.values();
   }

@@ -1,17 +1,15 @@
 /**
- * A map from integers to values, for entries that are added and removed many thousand times a
- * second.
+ * A map from integers to values, for entries that are added and removed thousands of times per second.
  *
- * With such use, a `Map` often replaces its inner table, and in V8 each old table refers to the
- * next one. Once one of them is in the old generation, all later ones and their former content stay
- * in memory until a full collection. Minor collections then copy megabytes of finished calls, and
- * take 10 ms instead of 0.1. This class changes its arrays in place.
+ * Under such churn, a `Map` often replaces its internal table, and in V8 each old table references the next one. Once
+ * one of them reaches the old generation, all later tables and their former contents stay in memory until a full GC.
+ * Minor GCs then copy megabytes of finished calls, and take 10 ms instead of 0.1. This class updates its arrays in
+ * place.
  *
- * Uses open addressing with linear probing. A removal moves the following entries back, so that no
- * deletion marks remain.
+ * Uses open addressing with linear probing. A removal shifts the following entries back, so there are no tombstones.
  */
 const bitsMin = 5;
-/** Smaller tables never shrink, since their size changes with every turn. */
+/** Smaller tables never shrink, since their load changes in every event loop turn. */
 const shrinksFromBits = 9;
 
 export class IntMap<T> {

@@ -15,9 +15,8 @@ export interface Log {
   named(name: string): Log;
   readonly debugEnabled: boolean;
   /**
-   * Whether a line with this level and message would be dropped, because of its level or because
-   * there are too many equal ones. Ask this before building expensive fields; if it returns true,
-   * do not log the line.
+   * Whether a line with this level and message would be dropped, because of its level or because it repeats too often.
+   * Check this before building expensive fields; if it returns true, do not log the line.
    */
   drops(level: 'info' | 'warn', message: string): boolean;
 }
@@ -33,7 +32,7 @@ export const silentLog: Log = {
   drops: () => true,
 };
 
-/** When a log file is replaced, and what happens to old ones. */
+/** When a log file is rotated, and how old files are kept. */
 export interface LogRotation {
   /** Largest size of a file. */
   readonly bytesMax: number;

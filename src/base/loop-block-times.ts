@@ -2,10 +2,10 @@
 import type { Clock } from './clock.ts';
 
 /**
- * `requests`: what arrived on a connection. `apply`: committed entries. `raft`: consensus, together
- * with the entries that it applies in the same turn. `store`: commits, checkpoints and rewrites.
- * `mvcc`: long reads, compactions, watchers. `member`: long answers, and regular duties. `gc`:
- * garbage collections, which also interrupt the others.
+ * `requests`: handling data from a connection. `apply`: committed entries. `raft`: consensus, including the entries
+ * that it applies in the same turn. `store`: commits, checkpoints and rewrites. `mvcc`: long reads, compactions,
+ * watchers. `member`: large responses and periodic tasks. `gc`: garbage collections, which also interrupt the other
+ * kinds.
  */
 export type EventLoopWorkKind = 'requests' | 'apply' | 'raft' | 'store' | 'mvcc' | 'member' | 'gc';
 

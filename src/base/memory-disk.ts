@@ -149,7 +149,7 @@ export class MemoryDisk implements Disk {
   }
 }
 
-/** Opens a file in memory. `add` gets the node of a file that did not exist. */
+/** Opens a file in memory. If the file is created, `add` is called with its node. */
 export function openMemoryFile(
   path: string,
   known: MemoryFileNode | undefined,
@@ -226,7 +226,7 @@ class MemoryFile implements RetainableFile {
   }
 }
 
-/** Runs jobs at once and reports them in a later turn, as the thread of a real disk does. */
+/** Runs jobs immediately, but reports their completion in a later turn, like a real disk thread. */
 export class MemoryDiskThread implements DiskThread {
   readonly #disk: Disk;
   readonly #clock: Pick<Clock, 'defer'>;
@@ -270,7 +270,7 @@ export class MemoryDiskThread implements DiskThread {
   }
 }
 
-/** A file of a disk without file descriptors. */
+/** A file on a simulated disk, which has no file descriptors. */
 export interface RetainableFile extends DiskFile {
   /**
    * A reference for a thread, which keeps the file open until its job is done.

@@ -110,7 +110,7 @@ export class MetricsRegistry {
   readonly #metrics = new Map<string, Metric>();
   readonly #collectors: (() => void)[] = [];
 
-  /** Called before each reading, to update gauges. */
+  /** Registers a function that updates gauges before each scrape. */
   onCollect(fn: () => void): void {
     this.#collectors.push(fn);
   }
@@ -128,8 +128,8 @@ export class MetricsRegistry {
   }
 
   /**
-   * Registers a metric whose value is computed when it is read. `kind` is what other programs
-   * expect: some of etcd's totals are gauges.
+   * Registers a metric whose value is computed at scrape time. `kind` must match etcd, which exposes some totals as
+   * gauges.
    */
   read(name: string, kind: 'counter' | 'gauge', help: string, value: () => number): void {
     this.#add(name, kind, help, (out) => out.push(formatSample(name, '', value())));
@@ -186,7 +186,7 @@ export class MetricsRegistry {
     return f;
   }
 
-  /** Registers a summary that is computed when it is read: quantile → value. */
+  /** Registers a summary that is computed at scrape time: quantile → value. */
   summary(
     name: string,
     help: string,

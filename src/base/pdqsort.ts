@@ -1,16 +1,14 @@
 /**
- * Pattern-defeating quicksort (Orson Peters), with the constants and steps of Go's `sort.Sort`. The
- * sort is not stable: the order of equal elements depends on the exact steps. To return the same
- * order as etcd, these must be the same.
+ * Pattern-defeating quicksort (Orson Peters), with the constants and steps of Go's `sort.Sort`. The sort is not stable:
+ * the order of equal elements depends on the exact steps, so these must match Go's to return the same order as etcd.
  *
- * Runs of up to 12 elements are sorted by insertion. For longer ones, a pivot is chosen. If the run
- * looked sorted, a few insertions are tried. If the pivot equals the element before the run, all
- * equal elements are separated; otherwise the run is partitioned, and both parts are sorted. After
- * a bad partition, three elements are swapped; after too many, heapsort finishes the run, so the
- * worst case is n·log n.
+ * Runs of up to 12 elements use insertion sort. For longer ones, a pivot is chosen. If the run looked sorted, a few
+ * insertions are tried. If the pivot equals the element before the run, all equal elements are separated; otherwise the
+ * run is partitioned, and both parts are sorted. After a bad partition, three elements are swapped; after too many,
+ * heapsort finishes the run, so the worst case is n·log n.
  *
- * A million elements take a second, so the algorithm is a generator that can be spread over several
- * turns of the event loop.
+ * A million elements take a second, so the algorithm is a generator that can be spread over several turns of the event
+ * loop.
  */
 
 /** Runs up to this length are sorted by insertion. */
@@ -23,12 +21,12 @@ const swapsDescending = 12;
 const repairsMax = 5;
 /** Shorter runs are not repaired. */
 const repairMin = 50;
-/** Comparisons between two pauses, which take about 0.1 ms. */
+/** Comparisons between two yields; this many take about 0.1 ms. */
 const comparisonsPerStep = 4096;
 
 type Steps<T = void> = Generator<undefined, T, undefined>;
 
-/** Sorts the list without a pause. */
+/** Sorts the list synchronously. */
 export function pdqsort<T>(list: T[], less: (a: T, b: T) => boolean): void {
   const steps = pdqsortIncrementally(list, less);
   while (steps.next().done !== true);
@@ -146,7 +144,7 @@ class Sorter<T> {
     }
   }
 
-  /** Moves elements below the pivot to `[from, middle)`, and the others behind. */
+  /** Moves elements less than the pivot to `[from, middle)`, and the others after them. */
   *#partition(from: number, to: number, pivot: number): Steps<{ readonly middle: number; readonly already: boolean }> {
     this.#swap(from, pivot);
     let i = from + 1;

@@ -17,7 +17,7 @@ export interface ReplaceFileOptions {
   readonly durable?: boolean;
 }
 
-/** Synchronous. Nobody may have `path` open: Windows would refuse the rename. @throws what the disk throws */
+/** Synchronous. `path` must not be open: Windows would refuse the rename. @throws errors of the disk */
 export function replaceFile(
   disk: ReplaceFileDisk,
   path: string,

@@ -1,7 +1,6 @@
 /**
- * Completes short host names by the search list in `resolv.conf`. c-ares, which Node uses for DNS,
- * does not do that, but people use short names that their machine completes (`etcd-0.etcd` in
- * Kubernetes). Follows Go's resolver (net/dnsclient_unix.go, `nameList`):
+ * Expands short host names with the search list in `resolv.conf`. c-ares, which Node uses for DNS, does not do that,
+ * but short names are common (`etcd-0.etcd` in Kubernetes). Follows Go's resolver (net/dnsclient_unix.go, `nameList`):
  *
  *     search a.local local     etcd-0.etcd  →  etcd-0.etcd.a.local., etcd-0.etcd.local.,
  *                                              etcd-0.etcd.
@@ -14,7 +13,7 @@ const ndotsMax = 15;
 
 export interface ResolvConf {
   readonly servers: readonly string[];
-  /** Without dots at the end. */
+  /** The search domains, without trailing dots. */
   readonly search: readonly string[];
   readonly ndots: number;
 }

@@ -1,20 +1,20 @@
-/** Figures of the JavaScript runtime, for metrics. */
+/** The interface through which a member reads metrics of the JavaScript runtime. */
 import type { Histogram } from './metrics.ts';
 import type { EventLoopBlockTimes } from './loop-block-times.ts';
 
-/** Figures of the JavaScript runtime. */
+/** Garbage collection, event loop and heap metrics. */
 export interface JsRuntimeMetrics {
   readonly version: string;
   readonly gc: Readonly<Record<'minor' | 'major' | 'incremental', Histogram>>;
-  /** What blocked the event loop for how long. */
+  /** How long each kind of work blocked the event loop. */
   readonly turns: EventLoopBlockTimes;
-  /** Delays of the event loop since the last reading, in seconds. */
+  /** Event loop delays since the last scrape, in seconds. */
   loopDelay(): {
     readonly quantiles: readonly (readonly [number, number])[];
     readonly sum: number;
     readonly count: number;
   };
-  /** Share of time in which the event loop was busy, since the last reading. */
+  /** The fraction of time that the event loop was busy since the last scrape. */
   loopUtilization(): number;
   /**
    * Approximate number of bytes ever allocated on the heap, including freed ones; never decreases.

@@ -1,8 +1,8 @@
 import type { Clock } from './clock.ts';
 
 /**
- * Resolves after `ms`, or as soon as the signal is aborted. Removes its listener, since a service
- * calls this for years.
+ * Resolves after `ms`, or as soon as the signal is aborted. Always removes its abort listener, which would otherwise
+ * leak in a long-running service.
  */
 export function sleep(clock: Pick<Clock, 'after'>, ms: number, signal?: AbortSignal): Promise<void> {
   if (signal?.aborted === true) return Promise.resolve();

@@ -1,6 +1,6 @@
 /**
- * The content of a file in memory. Pages that were never written take no memory: they read as
- * zeros, or as the content of the file below, if there is one.
+ * The content of a file in memory. Pages that were never written take no memory: they read as zeros, or come from the
+ * underlying file (`below`), if there is one.
  */
 import type { DiskFile } from './disk.ts';
 
@@ -11,7 +11,7 @@ export class SparseBytes {
   readonly below: DiskFile | undefined;
   readonly #pages = new Map<number, Uint8Array>();
   #length: number;
-  /** From this position on, the content of the file below no longer counts. */
+  /** From this position on, the content of the underlying file is ignored. */
   #belowEnd: number;
 
   constructor(below?: DiskFile) {

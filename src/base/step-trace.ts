@@ -26,7 +26,7 @@ export interface SlowRequestTrace {
   readonly everyStep?: boolean;
 }
 
-/** Numbers the traces of this process. */
+/** The counter for trace ids in this process. */
 let traces = 0;
 
 /** Logs a trace if it took longer than `slowTraceThresholdMs`. */

@@ -1,4 +1,4 @@
-/** The certificates and client checks of one side: towards clients, or towards peers. */
+/** The TLS settings for either client or peer connections. */
 export interface TlsInfo {
   /** Paths; empty: none. */
   readonly certFile: string;

@@ -1,7 +1,6 @@
 /**
- * Spreads calls over the endpoints' channels, and avoids those that just failed. The client
- * connects to all endpoints at once, so that no call waits for an absent member while another could
- * answer.
+ * Balances calls over the endpoints, and avoids those that failed recently. The client connects to all endpoints at
+ * once, so that no call waits for an unreachable member while another is available.
  */
 import { Code, errors, RpcError } from '../api/status.ts';
 import type { Channel } from '../wire/channel.ts';
@@ -21,11 +20,11 @@ export interface BalancerEndpoint {
   readonly channel: Channel;
   pending: number;
   failures: number;
-  /** The slot gets no calls until then, on the monotonic clock. */
+  /** The endpoint gets no calls until this time, on the monotonic clock. */
   restsUntil: number;
-  /** When the slot last began to connect, on the monotonic clock. */
+  /** When the last connection attempt began, on the monotonic clock. */
   dialledAt: number;
-  /** What was last published about its connection. */
+  /** The connection state last published on the diagnostics channel. */
   reported?: ConnectionChange['state'];
 }
 
@@ -69,10 +68,9 @@ export class EndpointBalancer {
   }
 
   /**
-   * Chooses the slot for the next call: a connected one, or else the first to connect. Slots in
-   * `avoid` are used only when no other is left.
-   * @throws RpcError  unsent: when none of them can be reached, or `deadline` (of
-   * `performance.now`) passes before.
+   * Chooses the endpoint for the next call: a connected one, or else the first to connect. Endpoints in `avoid` are
+   * used only when no other is left.
+   * @throws RpcError with `unsent` if none can be reached, or if `deadline` (in `performance.now` time) passes first
    */
   pick(
     avoid: ReadonlySet<BalancerEndpoint> | undefined,
@@ -116,7 +114,7 @@ export class EndpointBalancer {
     return this.#slots.some((s) => s.channel.ready);
   }
 
-  /** Whether an untried slot is worth a try: a connected one, or any when none is connected. */
+  /** Whether an untried endpoint is worth trying: a connected one, or any if none is connected. */
   hasUntriedEndpoint(tried: ReadonlySet<BalancerEndpoint>): boolean {
     const others = this.#slots.filter((s) => !tried.has(s));
     return others.some((s) => s.channel.ready) || (others.length > 0 && !this.connected);
@@ -132,13 +130,13 @@ export class EndpointBalancer {
     slot.failures++;
   }
 
-  /** The slot's member gives no sign of life, but its connection is still open. */
+  /** Records that the endpoint's member is unresponsive although its connection is still open. */
   hangs(slot: BalancerEndpoint): void {
     publishConnectionState(slot, 'disconnected');
     slot.restsUntil = performance.now() + cooldownMsMax;
   }
 
-  /** For streams, whose success the balancer does not see. */
+  /** Publishes the connection state for streams, whose success the balancer does not observe. */
   reportWhenConnected(slot: BalancerEndpoint): void {
     if (!connectionDiagnosticsChannel.hasSubscribers || slot.reported === 'connected') return;
     slot.channel.connect().then(

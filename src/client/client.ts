@@ -34,7 +34,7 @@ import type { SchemaOutput, StandardSchema } from './view/parse.ts';
 import { View, type ViewOptions } from './view/view.ts';
 import { WatchClient, type Watcher } from './watch.ts';
 
-/** Text is encoded as UTF-8. */
+/** A key or value. Strings are encoded as UTF-8. */
 export type Bytes = string | Uint8Array;
 
 /**
@@ -73,9 +73,9 @@ function formatJson(key: Bytes, value: unknown): string {
   return text;
 }
 
-/** Longest pause of `update` after another writer was faster, ms. */
+/** Maximum backoff of `update` after a write conflict, ms. */
 const conflictPauseMsMax = 50;
-/** Longest attempt to revoke the lease of a failed put, ms. */
+/** Timeout for revoking the lease of a failed put, ms. */
 const revokeMs = 1000;
 
 /** @throws TypeError */
@@ -84,7 +84,7 @@ export function checkTtl(seconds: unknown): void {
     throw new TypeError(`a ttl must be a whole number of seconds, not ${String(seconds)}`);
 }
 
-/** @throws TypeError for a session in place of a client, and other mistakes */
+/** @throws TypeError if the argument is not a client, for example a session */
 export function checkClient(client: Client, what: string): void {
   const given = client as Partial<Client> & { readonly client?: unknown };
   if (typeof given?.call === 'function' && typeof given.txn === 'function') return;
@@ -93,50 +93,45 @@ export function checkClient(client: Client, what: string): void {
   );
 }
 
-/**
- * Selects keys: the given key alone (default), every key with that prefix, or a range that starts
- * there.
- */
+/** Selects keys: only the given key (default), every key with that prefix, or a range that starts at the key. */
 export interface KeyRangeOptions {
-  /** All keys that begin with the given one. */
+  /** Selects all keys that have the given key as a prefix. */
   readonly prefix?: boolean | undefined;
-  /** The end of the range, exclusive. */
+  /** Selects the range from the given key up to, but not including, this one. */
   readonly end?: Bytes | undefined;
-  /** The given key and all keys after it. */
+  /** Selects the given key and all keys after it. */
   readonly fromKey?: boolean | undefined;
 }
 
-/** What `get` reads, and how. */
+/** The options of `Client.get` and the other read methods. */
 export interface GetOptions extends KeyRangeOptions, CallOptions {
-  /**
-   * The highest number of pairs to return; `more` in the answer says whether others were left out.
-   */
+  /** The maximum number of key-value pairs to return. `more` in the response is true if there are more. */
   readonly limit?: number | undefined;
-  /** Reads the store as it was at this revision; 0 or absent: as it is now. */
+  /** Reads the keys as of this revision. Default (or 0): the current revision. */
   readonly revision?: number | undefined;
   /**
-   * Such as `{ by: 'MOD', order: 'DESCEND' }`. `by` is KEY, VERSION, CREATE, MOD or VALUE. Default:
-   * by key, ascending.
+   * The sort order, such as `{ by: 'MOD', order: 'DESCEND' }`. `by` is KEY, VERSION, CREATE, MOD or VALUE. Default: by
+   * key, ascending.
    */
   readonly sort?: { readonly by: keyof typeof SortTarget; readonly order: 'ASCEND' | 'DESCEND' } | undefined;
-  /** Reads the member's own state without asking the leader. Faster, but the result may be old. */
+  /** Reads the member's local state without contacting the leader. Faster, but the result may be stale. */
   readonly serializable?: boolean | undefined;
   /** Returns keys without their values. */
   readonly keysOnly?: boolean | undefined;
-  /** Returns only `count`, without pairs. */
+  /** Returns only `count`, without any keys. */
   readonly countOnly?: boolean | undefined;
 }
 
-/** How a key is written. */
+/** The options of `Client.put` and `op.put`. */
 export interface PutOptions extends CallOptions {
-  /** The key is deleted when this lease ends. */
+  /** Attaches the key to this lease. The key is deleted when the lease expires or is revoked. */
   readonly lease?: bigint | undefined;
   /**
-   * The key is deleted after this many seconds (a whole number), by a lease of its own. Only for
-   * `client.put`: in a transaction, use `lease`.
+   * Deletes the key after this many seconds (an integer), by attaching it to a new lease. Only for `client.put`: in a
+   * transaction, use `lease`.
    */
   readonly ttl?: number | undefined;
-  /** Returns the pair before the change as `prevKv`. */
+  /** Returns the previous key-value pair as `prevKv`. */
   readonly prevKv?: boolean | undefined;
   /** Keeps the value, and changes only the lease. The key must exist. */
   readonly ignoreValue?: boolean | undefined;
@@ -144,31 +139,31 @@ export interface PutOptions extends CallOptions {
   readonly ignoreLease?: boolean | undefined;
 }
 
-/** Which keys to delete, and what to return. */
+/** The options of `Client.delete` and `op.delete`. */
 export interface DeleteOptions extends KeyRangeOptions, CallOptions {
-  /** Returns the deleted pairs as `prevKvs`. */
+  /** Returns the deleted key-value pairs as `prevKvs`. */
   readonly prevKv?: boolean | undefined;
 }
 
-/** Which changes a watch delivers, and from which revision on. */
+/** The options of `Client.watch`. */
 export interface WatchClientOptions extends KeyRangeOptions {
-  /** Ends the watch, as `cancel` does. */
+  /** Cancels the watch when aborted. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * The first revision to deliver; default: the next change. If it is already compacted, the watch
-   * ends with an error.
+   * The first revision to deliver. Default: the next change. If it has been compacted, the watch fails with a
+   * `WatchCanceledError`.
    */
   readonly startRevision?: number | undefined;
-  /** Adds the pair before the change to each event, as `prevKv`. */
+  /** Adds the previous key-value pair to each event, as `prevKv`. */
   readonly prevKv?: boolean | undefined;
   /**
-   * Delivers a batch without events every ten minutes while nothing changes. Its `revision` says up
-   * to where all changes were delivered.
+   * Delivers a progress notification (a batch without events) every ten minutes while nothing changes. All changes up
+   * to its `revision` have been delivered.
    */
   readonly progressNotify?: boolean | undefined;
-  /** Does not deliver writes. */
+  /** Filters out put events. */
   readonly noPut?: boolean | undefined;
-  /** Does not deliver deletions. */
+  /** Filters out delete events. */
   readonly noDelete?: boolean | undefined;
 }
 
@@ -258,7 +253,7 @@ function rangeRequest(
 }
 
 /**
- * Operations of a transaction.
+ * Builds the operations of a transaction, for `Txn.then` and `Txn.else`.
  *
  *   client.txn().then(op.put('a', '1'), op.delete('b'), op.get('c/', { prefix: true })).commit()
  */
@@ -282,7 +277,7 @@ export const op = {
   putJson(key: Bytes, value: unknown, o: PutOptions = {}): MessageInit<RequestOp> {
     return op.put(key, formatJson(key, value), o);
   },
-  /** Reads a key or a range; the answer is in `responses[n].responseRange`. */
+  /** Reads a key or a range. The result is in `responses[n].responseRange`. */
   get(key: Bytes, o: GetOptions = {}): MessageInit<RequestOp> {
     return { requestRange: rangeRequest(key, o) };
   },
@@ -312,40 +307,44 @@ const operators = {
 } as const;
 
 /**
- * Conditions of a transaction. For a key that does not exist, the version and all revisions are 0.
+ * Builds the conditions of a transaction, for `Txn.if`. For a key that does not exist, the version and all revisions
+ * are 0.
  *
  *   client.txn().if(compare.version('a', '=', 0)).then(op.put('a', '1')).commit() // only if it is new
  */
 export const compare = {
-  /** The number of writes since the key was created. */
+  /** Compares the key's version: the number of writes since it was created. */
   version: (key: Bytes, is: Operator, version: number): MessageInit<Compare> => ({
     key: argumentToBytes(key),
     result: parseOperator(is),
     target: CompareTarget.VERSION,
     version: checkNumber(version, 'version'),
   }),
-  /** The revision at which the key was created. */
+  /** Compares the revision at which the key was created. */
   createRevision: (key: Bytes, is: Operator, createRevision: number): MessageInit<Compare> => ({
     key: argumentToBytes(key),
     result: parseOperator(is),
     target: CompareTarget.CREATE,
     createRevision: checkNumber(createRevision, 'createRevision'),
   }),
-  /** The revision of the key's last write: `kv.modRevision` from an earlier read. */
+  /**
+   * Compares the revision of the key's last write. Pass `kv.modRevision` from an earlier read to check that the key is
+   * unchanged.
+   */
   modRevision: (key: Bytes, is: Operator, modRevision: number): MessageInit<Compare> => ({
     key: argumentToBytes(key),
     result: parseOperator(is),
     target: CompareTarget.MOD,
     modRevision: checkNumber(modRevision, 'modRevision'),
   }),
-  /** The key's value, compared byte by byte. */
+  /** Compares the key's value, byte by byte. */
   value: (key: Bytes, is: Operator, value: Bytes): MessageInit<Compare> => ({
     key: argumentToBytes(key),
     result: parseOperator(is),
     target: CompareTarget.VALUE,
     value: argumentToBytes(value, 'value'),
   }),
-  /** The key's lease; `0n` for none. */
+  /** Compares the id of the key's lease; `0n` means no lease. */
   lease: (key: Bytes, is: Operator, lease: bigint): MessageInit<Compare> => ({
     key: argumentToBytes(key),
     result: parseOperator(is),
@@ -373,10 +372,9 @@ export class Txn {
   }
 
   /**
-   * Adds operations for when all conditions hold. Because of this method's name, JavaScript treats
-   * a transaction as a promise: do not `await` it or return it from an async function before
-   * `commit`, or a TypeError follows.
-   * @throws TypeError for functions
+   * Adds operations that run if all conditions hold. Because of this method's name, JavaScript treats a transaction as
+   * a promise: awaiting it or returning it from an async function before `commit` throws a TypeError.
+   * @throws TypeError if an argument is a function
    */
   then(...operations: readonly MessageInit<RequestOp>[]): this {
     const [, reject] = operations as readonly unknown[];
@@ -390,13 +388,13 @@ export class Txn {
     return this;
   }
 
-  /** Adds operations for when some condition does not hold. */
+  /** Adds operations that run if any condition fails. */
   else(...operations: readonly MessageInit<RequestOp>[]): this {
     this.#else = [...this.#else, ...checkTxnParts(operations)];
     return this;
   }
 
-  /** The request as it is sent. */
+  /** The request that `commit` sends. */
   get request(): {
     compare: readonly MessageInit<Compare>[];
     success: readonly MessageInit<RequestOp>[];
@@ -406,8 +404,8 @@ export class Txn {
   }
 
   /**
-   * Sends the transaction. `succeeded` says whether all conditions held; `responses` has one answer
-   * for each operation.
+   * Sends the transaction. In the result, `succeeded` is true if all conditions held, and `responses` has one entry for
+   * each operation that ran.
    */
   commit(options: CallOptions = {}): Promise<ClientTxnResponse> {
     validateOptions(options, callOptionSchema, 'commit');
@@ -416,16 +414,16 @@ export class Txn {
 }
 
 /**
- * A client of an etcd or tsetcd cluster. Open watches and kept leases keep the process running
- * until they end or the client is closed; an idle client does not.
+ * A client for an etcd or tsetcd cluster. Create one with `connect`. Open watches and lease keepalives keep the process
+ * running until they end or the client is closed; an idle client does not.
  */
 export class Client {
-  /** Carries the calls. Kits such as `withNamespace` insert their own layer here. */
+  /** The layer that sends the calls. Wrappers such as `withNamespace` insert their own layer here. */
   readonly connection: CallLayer;
   readonly #watches: WatchClient;
   readonly #leases: LeaseKeeper;
 
-  /** Opens its own connection for options, or uses an existing layer. */
+  /** Opens a connection with the given options, or uses an existing layer. Most programs call `connect` instead. */
   constructor(options: ClientOptions | CallLayer) {
     if (typeof options !== 'object' || options === null || !('call' in options || 'connect' in options))
       throw new TypeError('create a client with connect({ endpoints })');
@@ -434,7 +432,7 @@ export class Client {
     this.#leases = new LeaseKeeper(this.connection);
   }
 
-  /** The endpoints in use. They can be replaced at any time; calls to the old ones may finish. */
+  /** The endpoints in use. Assign to replace them at any time; calls in progress on the old ones may finish. */
   get endpoints(): readonly string[] {
     return this.connection.endpoints;
   }
@@ -451,7 +449,11 @@ export class Client {
     if (urls.length > 0) this.endpoints = urls;
   }
 
-  /** Calls any method of etcd's gRPC API, with failover. */
+  /**
+   * Calls any unary method of etcd's gRPC API, with failover. `rpc` lists the methods.
+   *
+   *   const status = await client.call(rpc.Maintenance.status, {});
+   */
   call: CallLayer['call'] = async (method, request, options) => {
     const fresh = this.#watches.unconfirmed();
     const answer = await this.connection.call(method, request, options);
@@ -471,7 +473,7 @@ export class Client {
   }
 
   /**
-   * All pairs whose keys begin with a prefix, sorted by key; `''` for every key.
+   * Returns all key-value pairs under a prefix, sorted by key. The prefix `''` selects every key.
    *
    *   for (const { key, value } of await client.list('config/')) show(String(key), value);
    */
@@ -480,8 +482,7 @@ export class Client {
   }
 
   /**
-   * All pairs whose keys begin with a prefix, as a Map from the full key to its value, both as
-   * text.
+   * Returns all keys under a prefix, as a Map from the full key to its value, both as strings.
    *
    *   const config = await client.listText('config/');
    *   config.get('config/colour') // 'blue'
@@ -491,7 +492,8 @@ export class Client {
   }
 
   /**
-   * All keys that begin with a prefix, as a Map from the full key to its value parsed as JSON. `T` is not checked.
+   * Returns all keys under a prefix, as a Map from the full key to its value parsed as JSON. `T` is not checked at run
+   * time.
    * @throws SyntaxError that names the first key whose value is not valid JSON
    */
   async listJson<T = unknown>(
@@ -502,36 +504,36 @@ export class Client {
   }
 
   /**
-   * Reads a prefix, and keeps it current in memory until the view or the client is closed.
+   * Loads a prefix into memory, and keeps it up to date until the view or the client is closed.
    *
    *   const config = await client.view('config/', { schema: z.number() });
    *   config.get('config/workers'); // number | undefined
    *
-   * @throws EtcdError if the first read fails
+   * @throws EtcdError if the initial read fails
    */
   view<S extends StandardSchema<unknown>>(
     prefix: Bytes,
     options: Omit<ViewOptions<SchemaOutput<S>>, 'schema' | 'parse'> & { readonly schema: S },
   ): Promise<View<SchemaOutput<S>>>;
-  /** The same with a parse function, or with values as text. */
+  /** Without a schema, values are converted by `options.parse`, or are strings by default. */
   view<T = string>(prefix: Bytes, options?: ViewOptions<T>): Promise<View<T>>;
   async view<T>(prefix: Bytes, options: ViewOptions<T> = {}): Promise<View<T>> {
     return View.open(this, toRequestKeyRange(argumentToBytes(prefix, 'prefix'), { prefix: true }), options);
   }
 
-  /** Reads one key; undefined when it does not exist. */
+  /** Returns one key with its value, lease and revisions, or undefined if it does not exist. */
   async getOne(key: Bytes, options: GetOptions = {}): Promise<KeyValue | undefined> {
     return (await this.get(key, options)).kvs[0];
   }
 
-  /** The value as bytes; undefined when the key does not exist. */
+  /** Returns a key's value as bytes, or undefined if the key does not exist. */
   async getBytes(key: Bytes, options: GetOptions = {}): Promise<Buffer | undefined> {
     return (await this.getOne(key, options))?.value;
   }
 
   /**
-   * The value parsed as JSON; undefined when the key does not exist. `T` is not checked.
-   * @throws SyntaxError when the value is not JSON
+   * Returns a key's value parsed as JSON, or undefined if the key does not exist. `T` is not checked at run time.
+   * @throws SyntaxError if the value is not valid JSON
    */
   async getJson<T = unknown>(key: Bytes, options: GetOptions = {}): Promise<T | undefined> {
     const kv = await this.getOne(key, options);
@@ -547,7 +549,7 @@ export class Client {
     return this.put(key, formatJson(key, value), options);
   }
 
-  /** The value as text; undefined when the key does not exist. */
+  /** Returns a key's value as a string, or undefined if the key does not exist. */
   async getText(key: Bytes, options: GetOptions = {}): Promise<string | undefined> {
     const kv = await this.getOne(key, options);
     return kv === undefined ? undefined : Buffer.from(kv.value).toString('utf8');
@@ -591,13 +593,14 @@ export class Client {
   }
 
   /**
-   * Replaces a value by what `change` makes of it. If somebody else writes the key in between, `change` runs again with the new value, so
-   * it should have no side effects. It gets undefined for a key that does not exist. The key keeps its lease.
+   * Atomically replaces a value with the result of `change`, which receives undefined if the key does not exist. If
+   * another client writes the key in between, `change` runs again with the new value, so it should have no side
+   * effects. The key keeps its lease.
    *
    *   const count = await client.update('visits', (old = '0') => String(Number(old) + 1));
    *
    * @returns the value that was written
-   * @throws the error of `change`; EtcdError. A write whose outcome is unknown is not repeated.
+   * @throws any error from `change`, or EtcdError. A write whose outcome is unknown is not retried.
    */
   async update(
     key: Bytes,
@@ -617,7 +620,7 @@ export class Client {
   }
 
   /**
-   * Deletes a key or a range of keys. `deleted` in the answer is their number.
+   * Deletes a key or a range of keys. `deleted` in the response is the number of deleted keys.
    *
    *   await client.delete('config/', { prefix: true });
    */
@@ -644,8 +647,8 @@ export class Client {
   }
 
   /**
-   * Discards the history before a revision, which can then no longer be read or watched. With
-   * `physical`, resolves once the old revisions are removed from the database.
+   * Compacts the history before a revision. Earlier revisions can then no longer be read or watched. With `physical`,
+   * resolves only after they are removed from the database.
    */
   async compact(revision: number, options: CallOptions & { readonly physical?: boolean } = {}): Promise<void> {
     validateOptions(options, { ...callOptionSchema, physical: true }, 'compact');
@@ -657,9 +660,9 @@ export class Client {
   }
 
   /**
-   * Watches a key or a range of keys, from now on or from `startRevision`. The watch survives lost
-   * connections and members without missing a change. It delivers everything that this client
-   * writes after this call; to see the changes of others from a known moment on, wait for `ready`.
+   * Watches a key or a range of keys, from now on or from `startRevision`. The watch survives lost connections and
+   * member failures without missing a change. It delivers everything that this client writes after this call. To be
+   * sure of seeing other clients' changes from a given moment on, await `ready`.
    *
    *   const watcher = client.watch('config/', { prefix: true });
    *   await watcher.ready;
@@ -704,8 +707,8 @@ export class Client {
   }
 
   /**
-   * Creates a lease. Keys written with its id are deleted when it ends.
-   * @param ttlSeconds  a whole number, at least 1; the server may grant more
+   * Creates a lease. Keys attached to it are deleted when it expires or is revoked.
+   * @param ttlSeconds  an integer, at least 1; the server may grant a longer TTL
    */
   async grantLease(ttlSeconds: number, id?: bigint, options: CallOptions = {}): Promise<LeaseGrantResponse> {
     if (typeof ttlSeconds !== 'number' || Number.isNaN(ttlSeconds))
@@ -714,13 +717,13 @@ export class Client {
     return this.call(rpc.Lease.leaseGrant, { TTL: ttlSeconds, ID: id }, options);
   }
 
-  /** Ends a lease and deletes its keys. */
+  /** Revokes a lease and deletes its keys. */
   async revokeLease(id: bigint, options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'revokeLease');
     await this.call(rpc.Lease.leaseRevoke, { ID: leaseId(id) }, options);
   }
 
-  /** The remaining time of a lease, in seconds; with `keys`, also the keys attached to it. */
+  /** Returns the remaining TTL of a lease, in seconds. With `keys`, also returns the keys attached to it. */
   async leaseTimeToLive(
     id: bigint,
     options: CallOptions & { readonly keys?: boolean } = {},
@@ -729,38 +732,36 @@ export class Client {
     return this.call(rpc.Lease.leaseTimeToLive, { ID: leaseId(id), keys: options.keys }, options);
   }
 
-  /** The ids of all leases. */
+  /** Returns the ids of all leases. */
   async leases(options: CallOptions = {}): Promise<bigint[]> {
     validateOptions(options, callOptionSchema, 'leases');
     return (await this.call(rpc.Lease.leaseLeases, {}, options)).leases.map((l) => l.ID);
   }
 
-  /**
-   * Renews a lease until `stop` is called. `onLost` of the result is called when the lease is gone.
-   */
+  /** Keeps a lease alive until `stop` is called on the result. Set its `onLost` to be notified if the lease is lost. */
   keepLease(id: bigint, ttlSeconds: number): KeptLease {
     return this.#leases.keep(leaseId(id), ttlSeconds);
   }
 
-  /** Renews a lease once. @throws LeaseExpiredError when the lease is gone */
+  /** Renews a lease once. @throws LeaseExpiredError if the lease has expired or was revoked */
   async keepLeaseOnce(id: bigint, options: CallOptions = {}): ReturnType<LeaseKeeper['once']> {
     validateOptions(options, callOptionSchema, 'keepLeaseOnce');
     return this.#leases.once(leaseId(id), options);
   }
 
-  /** The members of the cluster, learners included. */
+  /** Returns the members of the cluster, including learners. */
   async members(options: CallOptions = {}): Promise<Member[]> {
     validateOptions(options, callOptionSchema, 'members');
     return (await this.call(rpc.Cluster.memberList, { linearizable: true }, options)).members;
   }
 
-  /** The status of one member. To ask a certain one, make a client with only its endpoint. */
+  /** Returns the status of one member. To query a specific member, create a client with only its endpoint. */
   async status(options: CallOptions = {}): Promise<StatusResponse> {
     validateOptions(options, callOptionSchema, 'status');
     return this.call(rpc.Maintenance.status, {}, options);
   }
 
-  /** The active alarms: a member's database is full (`NOSPACE`) or damaged (`CORRUPT`). */
+  /** Returns the active alarms: a member's database is full (`NOSPACE`) or corrupt (`CORRUPT`). */
   async alarms(options: CallOptions = {}): Promise<{ memberId: bigint; alarm: 'NOSPACE' | 'CORRUPT' }[]> {
     validateOptions(options, callOptionSchema, 'alarms');
     const { alarms } = await this.call(
@@ -775,8 +776,8 @@ export class Client {
   }
 
   /**
-   * Ends all calls, watches and renewals, and closes the connections. `using client = connect()`
-   * calls it at the end of the block (TypeScript 5.2, Node 24).
+   * Cancels all calls, watches and keepalives, and closes the connections. `using client = connect()` calls this at the
+   * end of the block (TypeScript 5.2, Node 24).
    */
   close(): void {
     this.#watches.close();
@@ -795,8 +796,8 @@ export class Client {
 }
 
 /**
- * The first revision that the receiver of this answer has not seen, or has written itself;
- * undefined for calls whose answers tell no revision.
+ * The first revision that the caller has not yet read according to this response, or the revision that it wrote.
+ * Undefined for calls whose responses imply no revision.
  */
 function firstUnseenRevision(path: string, answer: unknown): number | undefined {
   const { header, deleted, responses = [] } = answer as Partial<ClientDeleteResponse & ClientTxnResponse>;

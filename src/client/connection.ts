@@ -16,20 +16,18 @@ import { retryRoundsMax, retryBackoffMs, isWriteRequest, isCallRetryable, isAuth
 import { allowManyAbortListeners, combineAbortSignals } from './signals.ts';
 
 /**
- * How long a login waits for one member before it asks the next one, too, ms. A member that hangs,
- * or is cut off from the others, accepts the call and checks no password. Every call of the client
- * waits for the login, renewals of leases included.
+ * How long a login waits for one member before it also tries the next, ms. A hung or partitioned member accepts the
+ * call but never checks the password, and all of the client's calls wait for the login, including lease keepalives.
  */
 const loginHedgeDelayMs = 2000;
 /**
- * Number of timeouts in a row after which the login is repeated. A token of etcd contains a raft
- * index: a cluster that was restored since answers no call with that token until it has reached the
- * index again.
+ * Number of consecutive timeouts after which the client logs in again. An etcd token contains a raft index. After a
+ * restore, the cluster blocks all calls with that token until it reaches the index again.
  */
 const consecutiveTimeoutsMax = 3;
-/** Shortest time between two such logins, ms: each one costs a cluster that is only busy much work. */
+/** Minimum interval between such logins, ms. Logins are expensive, and the cluster may merely be busy. */
 const reloginIntervalMsMin = 30_000;
-/** Maximum duration of such a login, ms. */
+/** Timeout of such a login, ms. */
 const reloginTimeoutMs = 1000;
 const authService = '/etcdserverpb.Auth/';
 
@@ -38,7 +36,7 @@ export class FailoverConnection implements CallLayer {
   readonly #balancer: EndpointBalancer;
   #token: string | undefined;
   #login: Promise<void> | undefined;
-  /** Whether the token is from an earlier process, and no call with it was answered yet. */
+  /** Whether the token was stored by an earlier process, and no call that uses it has had a response yet. */
   #isStored: boolean;
   /** How many calls in a row have timed out. */
   #unanswered = 0;
@@ -184,8 +182,8 @@ export class FailoverConnection implements CallLayer {
           throw unreachableError(this.endpoints, reachTimeoutMs, error.status);
         if (attempt >= retryRoundsMax || !isCallRetryable(error, write, this.#balancer.size)) throw failure;
         if (slot !== undefined) tried.add(slot);
-        // No slot means that all were tried. Do not wait for an absent member when one that refused
-        // may accept the call a moment later.
+        // Without `slot`, all endpoints were tried. Do not wait for an unreachable member, since one that refused may
+        // accept the call a moment later.
         if (slot === undefined || !this.#balancer.hasUntriedEndpoint(tried)) {
           tried.clear();
           await this.#pause(deadline, options, error, slot, timeoutMs);
@@ -195,10 +193,9 @@ export class FailoverConnection implements CallLayer {
   }
 
   /**
-   * Sends a call to a member. A member that hangs gets no further calls for a while, and a read is
-   * sent to another one too: the first answer counts.
-   * @param elsewhere  sends it to another member; undefined for writes, which must not be done
-   * twice
+   * Sends a call to a member. If the member hangs, it gets no further calls for a while, and a read is also sent to
+   * another member: the first response wins.
+   * @param elsewhere  sends the call to another member; undefined for writes, which must not be applied twice
    */
   async #callEndpoint<Req, Res>(
     slot: BalancerEndpoint,
@@ -265,7 +262,7 @@ export class FailoverConnection implements CallLayer {
   }
 
   /**
-   * The error for the caller. When the time ran out in the search for a member, it names the
+   * Builds the caller's error. If the deadline passed while looking for a reachable member, the error lists the
    * endpoints that were tried.
    */
   #failure(error: RpcError, slot: BalancerEndpoint | undefined, timeoutMs: number | undefined): EtcdError {
@@ -304,7 +301,7 @@ export class FailoverConnection implements CallLayer {
 
   /**
    * Reports that a stream failed, so that the next one uses another endpoint.
-   * @param hangs  the member gives no sign of life, although its connection is still open
+   * @param hangs  the member is unresponsive although its connection is still open
    */
   streamFailed(slot: BalancerEndpoint, hangs = false): void {
     if (hangs) this.#balancer.hangs(slot);
@@ -350,7 +347,7 @@ export class FailoverConnection implements CallLayer {
       return;
     this.#renewedMs = now;
     const renewed = this.#loginOnce(now + reloginTimeoutMs).catch(() => undefined);
-    // The process may end with this call, and the next one would take the same token.
+    // Wait for the new token: the process may exit after this call, and the next process would load the old one.
     if (this.#isStored) await renewed;
   }
 
@@ -426,7 +423,7 @@ export class FailoverConnection implements CallLayer {
       throw (
         failure ?? new EtcdError(new RpcError(channelClosedStatus, { unsent: true }), this.#endpointName(undefined))
       );
-    // Members that were silent get no calls for a while.
+    // Members that did not respond get no calls for a while.
     for (const slot of tried) if (slot !== answer.slot) this.#balancer.failed(slot);
     this.#token = answer.token;
     if (answer.token !== '') tokens?.save(answer.token);
@@ -459,8 +456,8 @@ function hasValidUnicode(request: unknown): boolean {
 }
 
 /**
- * The error of a call that its caller aborted, by hand or by `AbortSignal.timeout`; the code tells
- * which.
+ * The error for a call that its caller aborted. The status code distinguishes an explicit abort from
+ * `AbortSignal.timeout`.
  */
 function abortedCallError(signal: AbortSignal, endpoint: string, unsent: boolean): EtcdError {
   const reason: unknown = signal.reason;
@@ -472,7 +469,7 @@ function abortedCallError(signal: AbortSignal, endpoint: string, unsent: boolean
   );
 }
 
-/** Adds the reason why no member could be reached to the error of a deadline that passed. */
+/** Adds the connection failure as the cause of a DeadlineExceeded error. */
 function withCause(error: RpcError, unreachable: RpcError | undefined): RpcError {
   if (error.code !== Code.DeadlineExceeded || unreachable === undefined) return error;
   return new RpcError(error.status, { cause: unreachable, unsent: error.unsent });

@@ -17,9 +17,9 @@ export interface CallTrace {
 
 /** The message of the channel `tsetcd.connection`. A change is published when a call or a stream notices it. */
 export interface ConnectionChange {
-  /** The endpoint, as the client was given it. */
+  /** The endpoint, as it was passed to the client. */
   readonly endpoint: string;
-  /** `disconnected` also stands for a member that no longer answers on an open connection. */
+  /** The new state. `disconnected` also covers a member that stopped responding on an open connection. */
   readonly state: 'connected' | 'disconnected';
 }
 

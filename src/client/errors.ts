@@ -3,17 +3,16 @@ import { Code, errors, RpcError, type ErrorName, type Status } from '../api/stat
 import { enableCrossCopyInstanceof } from '../base/cross-copy-instanceof.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
 
-/** Why a call failed, where etcd has no name for the reason. */
+/** Reasons for a failed call that are not in etcd's error table. */
 type WireReason =
   /** No member could be reached; nothing was sent. */
   | 'unreachable'
-  /** The connection was lost during the call: a write may have been done or not. */
+  /** The connection was lost during the call. A write may or may not have been applied. */
   | 'connectionLost'
-  /** `close` of the client was called. */
+  /** The client was closed. */
   | 'clientClosed'
   /**
-   * The request or the answer exceeds the size limit of the client (`sendBytesMax`,
-   * `receiveBytesMax`) or of the member.
+   * The request or response exceeds the size limit of the client (`sendBytesMax`, `receiveBytesMax`) or of the member.
    */
   | 'messageTooLarge'
   /** The server does not know the method: it is older, or it is a proxy. */
@@ -23,12 +22,12 @@ type WireReason =
   /** An error in the connection or the server: see the server's log. */
   | 'internal';
 /**
- * A name that a program can switch on, such as `permissionDenied`, `compacted` or `unreachable`.
+ * Why a call failed, as a name that a program can switch on, such as `permissionDenied`, `compacted` or `unreachable`.
  */
 export type ErrorReason = ErrorName | WireReason | 'unknown';
 
 /**
- * A call that failed. `reason` says why, by etcd's name where it has one:
+ * The error of a failed call. `reason` identifies the cause, by etcd's name for it where there is one:
  *
  *   if (error instanceof EtcdError && error.reason === 'permissionDenied') …
  */
@@ -37,7 +36,7 @@ export class EtcdError extends RpcError {
     enableCrossCopyInstanceof(this, 'EtcdError');
   }
 
-  /** The name to switch on, such as `compacted`. */
+  /** The cause as a name to switch on, such as `compacted`. */
   readonly reason: ErrorReason;
   /** The endpoint that returned the last error. */
   readonly endpoint: string;
@@ -113,8 +112,8 @@ export function unreachableError(endpoints: readonly string[], ms: number, cause
 }
 
 /**
- * Why a watch was refused. The server says it as text:
- * `rpc error: code = PermissionDenied desc = etcdserver: permission denied`.
+ * Parses why a watch was refused. The server sends the status as text: `rpc error: code = PermissionDenied desc =
+ * etcdserver: permission denied`.
  */
 export function parseWatchCancelReason(cancelReason: string): ErrorReason {
   const [, codeName, text = cancelReason] = /code = (\w+) desc = (.*)$/s.exec(cancelReason) ?? [];
@@ -123,7 +122,7 @@ export function parseWatchCancelReason(cancelReason: string): ErrorReason {
 }
 const byMessage = new Map(Object.entries(errors).map(([name, { message }]) => [message, name as ErrorName]));
 
-/** The watch ended: its revision was compacted, or the server refused it. */
+/** The server cancelled a watch: its revision was compacted, or the watch was refused. */
 export class WatchCanceledError extends Error {
   static {
     enableCrossCopyInstanceof(this, 'WatchCanceledError');
@@ -131,7 +130,7 @@ export class WatchCanceledError extends Error {
 
   /** Always `watch-canceled`. */
   readonly code = 'watch-canceled';
-  /** `compacted`, `permissionDenied`, … */
+  /** Why the watch was cancelled, such as `compacted` or `permissionDenied`. */
   readonly reason: ErrorReason;
   /**
    * The oldest revision that can still be watched, when a compaction ended the watch; otherwise 0.
@@ -146,7 +145,7 @@ export class WatchCanceledError extends Error {
   }
 }
 
-/** The lease is gone: expired or revoked. */
+/** A lease has expired or was revoked. Also reports a lost session, lock or leadership. */
 export class LeaseExpiredError extends Error {
   static {
     enableCrossCopyInstanceof(this, 'LeaseExpiredError');

@@ -1,8 +1,8 @@
 import { RpcError } from '../api/status.ts';
 
 /**
- * The error of a follower that does not know its leader's error. An etcd leader returns such an
- * error while authentication is enabled, since followers forward the request without its login.
+ * What a follower returns when it does not recognise the leader's error. With etcd, this happens while authentication
+ * is enabled, because followers forward the promotion without the caller's credentials.
  */
 const unknownPromoteErrorText = 'member promote: unknown error';
 

@@ -1,20 +1,20 @@
 /**
- * Notices members that hang. A member that was stopped, or whose machine lost its network, closes
- * no connection: its calls would wait until the pings give up the connection. A member that is only
- * slow still answers a call that asks for nothing, and keeps its calls.
+ * Detects hung members. A member that was suspended, or whose machine lost its network, does not close its connections,
+ * so calls to it would wait until the keepalive pings time out. A member that is merely slow still responds to an empty
+ * probe, and keeps its calls.
  */
 import { Maintenance, type MethodDef } from '../api/gen/methods.ts';
 import { Code, RpcError } from '../api/status.ts';
 import type { BalancerEndpoint } from './balancer.ts';
 
-/** How long a call waits before its member is asked for a sign of life, ms. */
+/** How long a call waits before its member is probed, ms. */
 const probeAfterMs = 2000;
-/** How long the member has to give that sign, ms. */
+/** How long the member has to respond to the probe, ms. */
 const probeTimeoutMs = 3000;
 
 /**
- * Every gRPC server answers this call at once, even if only that it does not know the method. Both
- * messages are treated as empty.
+ * Every gRPC server responds to this call immediately, if only with Unimplemented. Request and response are treated as
+ * empty.
  */
 const livenessProbeMethod: MethodDef = {
   ...Maintenance.status,
@@ -22,21 +22,18 @@ const livenessProbeMethod: MethodDef = {
   response: Maintenance.status.request,
 } as MethodDef;
 
-/** Pending requests for a sign of life. */
+/** Liveness probes in progress. */
 const pendingProbes = new WeakMap<BalancerEndpoint, Promise<boolean>>();
 
-/**
- * Asks a member for a sign of life over its open connection. @returns false if nothing has come over
- * it within three seconds
- */
+/** Probes a member over its open connection. @returns false if no data arrives on it within three seconds */
 export function probeEndpointLiveness(slot: BalancerEndpoint): Promise<boolean> {
   let alive = pendingProbes.get(slot);
   if (alive === undefined) {
     const { bytesRead } = slot.channel;
     alive = slot.channel
       .unary(livenessProbeMethod, {}, { timeoutMs: probeTimeoutMs })
-      // A refusal is a sign of life, and a lost connection ends the waiting calls by itself. Over a slow
-      // link, the sign may still wait behind a large answer.
+      // An error response proves that the member is alive, and a lost connection fails the waiting calls anyway. On a
+      // slow link, the probe's response may be queued behind a large one.
       .then(
         () => true,
         (error: unknown) =>

@@ -1,8 +1,8 @@
 /**
- * Tries several sources in turn until one answers. Starts the next attempt when one fails or is
- * silent for `nextMs`; earlier ones may still answer. The first answer ends all other attempts.
- * @param attempt  resolves with undefined when the next one shall be asked; a rejection ends all
- * @returns undefined when nobody answered
+ * Hedged requests: tries several sources in order until one responds. The next attempt starts when one fails or takes
+ * longer than `nextMs`; earlier ones keep running. The first result cancels all other attempts.
+ * @param attempt  resolves with undefined to try the next source; a rejection cancels all attempts
+ * @returns undefined if no source responded
  */
 export function hedgeAttempts<T>(
   count: number,

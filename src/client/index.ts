@@ -29,24 +29,25 @@ function withDefaultPort(endpoint: string): string {
 }
 
 /**
- * Makes a client. It connects when it is first used. Without endpoints, it uses the member on this
- * machine.
+ * Creates a client. It connects on first use. The default endpoint is `127.0.0.1:2379`.
  *
  *   connect()
  *   connect('10.0.0.1,10.0.0.2')
  *   connect({ endpoints: ['https://10.0.0.1:2379'], tls: { caFile: 'ca.crt' }, username: 'app', password: 'secret' })
  *
- * @throws TypeError for unknown options; Node's own error for certificates that cannot be read
+ * @throws TypeError for unknown options, or Node's own error if a certificate file cannot be read
  */
 export function connect(options: ConnectOptions | string | readonly string[] = {}): Client {
   return new Client(resolveClientOptions(options));
 }
 
 /**
- * Reports for every member whether it runs, and how many more may fail:
- * `(await clusterHealth('10.0.0.1')).faultTolerance`. It distinguishes a member that is gone from one that
- * only refuses this client, or that its peers can reach and this machine cannot.
- * @throws EtcdError when no endpoint lists the members
+ * Checks every member, and reports how many more can fail. It distinguishes a member that is down from one that only
+ * rejects this client, or that its peers can reach but this machine cannot.
+ *
+ *   const { members, faultTolerance } = await clusterHealth('10.0.0.1');
+ *
+ * @throws EtcdError if no endpoint returns the member list
  */
 export function clusterHealth(
   options: ConnectOptions | string | readonly string[] = {},
@@ -142,7 +143,7 @@ export { Code, errors, RpcError, type ErrorName, type Status } from '../api/stat
  * `await client.call(rpc.Maintenance.status, {})`. The fields are those of etcd's protos.
  */
 export * as rpc from '../api/gen/methods.ts';
-/** The kinds of events: `PUT` for a write, `DELETE` for a deletion. */
+/** The event types: `PUT` for a write, `DELETE` for a deletion. */
 export { Event_EventType as EventType } from '../api/gen/mvccpb.ts';
 export type { Event, KeyValue } from './responses.ts';
 export { prefixEnd, utf8Text } from '../base/bytes.ts';

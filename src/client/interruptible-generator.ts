@@ -1,8 +1,8 @@
 import { combineAbortSignals } from './signals.ts';
 
 /**
- * Makes a generator that can be left while it waits. A plain async generator answers `return` only
- * after the pending `next`, which may wait forever; this one aborts a signal that ends the wait.
+ * Creates an async generator that can be closed while it waits. A plain one handles `return` only after the pending
+ * `next`, which may wait forever; this one aborts a signal that ends the wait.
  */
 export function interruptibleGenerator<T>(
   signal: AbortSignal | undefined,

@@ -15,31 +15,31 @@ import { retryRoundsMax, isCallRetryable } from './retry.ts';
 /** Pause before the stream is opened again, ms. */
 const resumeMs = 500;
 /**
- * After this long without an answer, ms, renewals continue on another endpoint: a machine that lost
- * its power closes no connection. The old stream stays open until one of them answers, since the
- * cluster may only be slow. Doubled each time that all endpoints were silent.
+ * After this long without a response, keepalives move to another endpoint, ms: a machine that lost power does not close
+ * its connections. The old stream stays open until either one responds, since the cluster may merely be slow. The
+ * timeout doubles each time that all endpoints have timed out.
  */
 const responseTimeoutMs = 2000;
 /** Pause before a single renewal is tried again, ms. */
 const renewOnceRetryMs = 50;
 /**
- * Renewals that are due within this time are sent now, ms. A program with thousands of leases then
- * looks through them a few times a second, not once for each.
+ * Renewals that are due within this window are sent now, ms. A program with thousands of leases then scans them a few
+ * times per second, not once per lease.
  */
 const renewalBatchWindowMs = 100;
 
-/** A lease that is being renewed. */
+/** A lease that is being kept alive, returned by `Client.keepLease`. */
 export class KeptLease {
-  /** The lease. */
+  /** The lease id. */
   readonly id: bigint;
   /** Called after each renewal; the response has the TTL in seconds. */
   onRenewed: ((response: LeaseKeepAliveResponse) => void) | undefined;
-  /** Called once, when the lease is gone or could not be renewed within its TTL. */
+  /** Called once if the lease expires, is revoked, or cannot be renewed within its TTL. */
   onLost: ((error: LeaseExpiredError) => void) | undefined;
   readonly #keeper: LeaseKeeper;
   /** When the next renewal is due, on the monotonic clock. @internal */
   nextAt: number;
-  /** When the lease ends unless it is renewed, on the monotonic clock. */
+  /** When the lease expires unless it is renewed, in ms on the monotonic clock. */
   deadline: number;
   /** A third of the TTL, ms: the interval of renewals. @internal */
   everyMs: number;
@@ -54,14 +54,14 @@ export class KeptLease {
   }
 
   /**
-   * Reports the lease as lost if its time is over. Timers do that too, but later than other code
-   * when the process was paused. @internal
+   * Reports the lease as lost if its deadline has passed. The timer does that too, but after the process was paused,
+   * other code may run first. @internal
    */
   check(): void {
     if (this.#keeper.clock.mono() >= this.deadline) this.#keeper.expire(this);
   }
 
-  /** Stops renewing; the lease then runs out by itself. */
+  /** Stops renewing the lease, which then expires after its TTL. */
   stop(): void {
     this.#keeper.remove(this);
   }
@@ -72,9 +72,9 @@ interface KeepAliveStream {
   readonly stream: ClientStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   readonly slot: BalancerEndpoint;
   /**
-   * When the unanswered renewals of each lease were sent, in order. Another one is sent only after a
-   * third of the TTL: a member that is behind with thousands of them would never catch up otherwise.
-   * Over a slow link, answers may take longer than that.
+   * The send times of each lease's unanswered renewals, in order. Another renewal is sent only after a third of the
+   * TTL; otherwise a member with a backlog of thousands would never catch up. On a slow link, responses may take longer
+   * than that.
    */
   readonly sentAt: Map<bigint, number[]>;
   /** When the last answer came. */
@@ -93,10 +93,10 @@ export class LeaseKeeper {
   readonly clock: LeaseClock;
   readonly #connection: CallLayer;
   readonly #leases = new Map<bigint, Set<KeptLease>>();
-  /** The open streams: the one in use, and those that were silent before it was opened. */
+  /** The open streams: the current one, and earlier ones that timed out. */
   readonly #streams = new Set<KeepAliveStream>();
   #currentStream: KeepAliveStream | undefined;
-  /** How many streams in a row were silent. */
+  /** How many streams in a row have timed out. */
   #timeoutCount = 0;
   #opening = false;
   #timer: Timer | undefined;
@@ -126,10 +126,9 @@ export class LeaseKeeper {
   }
 
   /**
-   * Renews once, over a stream of its own. Retries while members are away, as etcd's client does;
-   * renewing twice does no harm.
-   * @throws LeaseExpiredError when the lease does not exist; EtcdError when the time is up, with
-   * the last failure as cause
+   * Renews a lease once, over a dedicated stream. Retries while members are unreachable, as etcd's client does;
+   * renewing twice is harmless.
+   * @throws LeaseExpiredError if the lease does not exist; EtcdError on timeout, with the last failure as its cause
    */
   async once(id: bigint, options: CallOptions = {}): Promise<LeaseKeepAliveResponse> {
     const began = performance.now();
@@ -262,7 +261,7 @@ export class LeaseKeeper {
     this.#wakeBy(next);
   }
 
-  /** Renews a lease, unless that was asked for within the last `everyMs` and is still unanswered. */
+  /** Renews a lease, unless a renewal sent within the last `everyMs` is still unanswered. */
   #send(id: bigint, everyMs = Infinity): void {
     if (this.#currentStream === undefined) return;
     const { stream, sentAt } = this.#currentStream;
@@ -274,7 +273,7 @@ export class LeaseKeeper {
     stream.send({ ID: id });
   }
 
-  /** Whether the member has answered nothing for too long, and there is another one to ask. */
+  /** Whether the member has not responded for too long, and another endpoint is available. */
   #isUnresponsive(now: number): boolean {
     const { length } = this.#connection.endpoints;
     if (this.#currentStream === undefined || length < 2) return false;
@@ -301,8 +300,8 @@ export class LeaseKeeper {
       stream.onEnd = () => this.#onEnd(line);
       for (const id of this.#leases.keys()) this.#send(id);
     } catch {
-      // A kit has its own keeper over the client's connection. When that connection is closed, the
-      // keeper has to notice it here.
+      // A wrapper client has its own keeper on the shared connection. This is where that keeper notices that the
+      // connection was closed.
       if (this.#connection.closed) this.close();
       // No member could be reached, or the login failed. The next tick retries until the leases
       // expire.
@@ -315,7 +314,7 @@ export class LeaseKeeper {
     this.#keepOnly(line);
     this.#timeoutCount = 0;
     line.heardAt = this.clock.mono();
-    // The lease was renewed before the answer came, at the earliest when the request was sent.
+    // The lease was renewed at some time between request and response, so assume the earlier one.
     const sent = line.sentAt.get(m.ID);
     const renewedAt = sent?.shift() ?? line.heardAt;
     if (sent?.length === 0) line.sentAt.delete(m.ID);
@@ -342,7 +341,7 @@ export class LeaseKeeper {
       return;
     }
     this.#connection.streamFailed(line.slot);
-    // Renewals continue on another stream already.
+    // Renewals have already moved to another stream.
     if (this.#currentStream !== undefined && this.#currentStream !== line) return;
     this.#currentStream = undefined;
     this.#connection.forgetToken();

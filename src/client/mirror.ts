@@ -1,6 +1,6 @@
 /**
- * Copies a prefix: first all pairs as of one revision, then every later change, without a gap and
- * without repeats.
+ * Mirrors a prefix: first all key-value pairs at one revision (the base), then every later change, without gaps or
+ * duplicates.
  *
  *   const source = new Syncer(client, { prefix: 'app/' });
  *   for await (const page of source.base()) …
@@ -17,9 +17,9 @@ import { responseRevision } from './revision.ts';
 /** Pairs per page, as in etcd's client. */
 const pageLimit = 1000;
 
-/** What is copied. */
+/** The options of a `Syncer`. */
 export interface SyncerOptions {
-  /** Default: empty, for every key. */
+  /** The prefix to mirror. Default: empty, which selects every key. */
   readonly prefix?: Bytes | undefined;
   /** The revision at which the base is read. 0 (default): the current one. */
   readonly revision?: number | undefined;
@@ -28,8 +28,8 @@ export interface SyncerOptions {
 const syncerOptions = { prefix: true, revision: 'number' } as const satisfies OptionSchema<SyncerOptions>;
 
 /**
- * Copies a prefix: first all pairs as of one revision, then every later change, without a gap and
- * without repeats.
+ * Mirrors a prefix: first all key-value pairs at one revision (the base), then every later change, without gaps or
+ * duplicates.
  *
  *   const source = new Syncer(client, { prefix: 'app/' });
  *   for await (const page of source.base()) …
@@ -57,8 +57,8 @@ export class Syncer {
   }
 
   /**
-   * Pages of pairs sorted by key, all as of one revision.
-   * @throws EtcdError with the reason `compacted` when that revision is compacted meanwhile
+   * Yields pages of key-value pairs, sorted by key, all at one revision.
+   * @throws EtcdError with the reason `compacted` if that revision is compacted meanwhile
    */
   async *base(): AsyncGenerator<RangeResponse, void, void> {
     let key = this.#key;
@@ -77,7 +77,7 @@ export class Syncer {
     }
   }
 
-  /** Every change after the base. @throws TypeError while the revision of the base is unknown */
+  /** Watches every change after the base. @throws TypeError if the revision of the base is not known yet */
   updates(): Watcher {
     if (this.#revision === 0)
       throw new TypeError('read the initial snapshot first, or specify a revision to watch from');

@@ -25,8 +25,15 @@ export interface TokenStore {
 }
 
 /**
- * TLS settings. Give certificates as PEM, as file names (read again for each new connection), or as
- * a function that is called for each new connection.
+ * TLS settings: an object with the fields below, or a function that returns `ca`, `cert` and `key` and is called for
+ * each new connection.
+ *
+ * - `caFile`, `certFile`, `keyFile`: PEM files, which are read again for each new connection.
+ * - `ca`, `cert`, `key`: the same as PEM strings or bytes.
+ * - `serverName`: the name to verify in the server's certificate. Default: the endpoint's host.
+ * - `insecureSkipVerify`: does not verify the server's certificate.
+ *
+ * Without a CA, the system's CAs are used. Give both a certificate and its key, or neither.
  *
  *   tls: { caFile: 'ca.crt', certFile: 'client.crt', keyFile: 'client.key' }
  *   tls: () => ({ ca: vault.ca, cert: vault.cert, key: vault.key })
@@ -82,58 +89,58 @@ function pem(given: PemMaterial): TlsMaterial {
   return { ca: bytesOf('ca'), cert: bytesOf('cert'), key: bytesOf('key') };
 }
 
-/** The options of a client. */
+/** The options of the `Client` constructor. `connect` takes `ConnectOptions`, which have more defaults. */
 export interface ClientOptions {
   /** `host:port`, `http://…`, `https://…` or `unix://…`; at least one. */
   readonly endpoints: readonly string[];
   /** The user to log in as, with `password`. */
   readonly username?: string | undefined;
-  /** The password, or a function that is called at each login. If the cluster refuses its result, it is called once more, with the refused password. */
+  /**
+   * The password, or a function that returns it and is called at each login. If the cluster rejects the result, the
+   * function is called once more, with the rejected password.
+   */
   readonly password?: string | ((refused?: string) => string | Promise<string>) | undefined;
-  /** A token from elsewhere (JWT). Used instead of username and password. */
+  /** An existing auth token, such as a JWT. Used instead of username and password. */
   readonly token?: string | undefined;
   /** Stores the token of the last login, which is reused until the cluster rejects it. */
   readonly tokens?: TokenStore | undefined;
-  /** If given, endpoints without a scheme use TLS, too. */
+  /** TLS settings. If given, endpoints without a scheme also use TLS. */
   readonly tls?: ChannelTls | undefined;
-  /** Default 2 s, as in etcdctl. */
+  /** The timeout for connecting to an endpoint. Default 2 s, as in etcdctl. */
   readonly connectTimeoutMs?: number | undefined;
-  /** The timeout of unary calls that have none of their own. Default: none. */
+  /** The timeout of unary calls that do not set `timeoutMs`. Default: none. */
   readonly requestTimeoutMs?: number | undefined;
   /**
-   * How long a call looks for a reachable member before it fails with the reason. A call that was
-   * sent may take longer. Default: none; with `connect` 10 s.
+   * How long a call waits for a reachable member before it fails. It does not limit a call that has been sent. Default:
+   * 10 s with `connect`, otherwise none.
    */
   readonly reachTimeoutMs?: number | undefined;
   /**
-   * Interval of pings while calls are open, ms. When a ping is not answered, the connection is
-   * closed, and watches continue elsewhere. Values below 10 s count as 10 s, since servers close
-   * connections that are pinged too often. 0 disables pings. Default: none; with `connect` 10 s.
+   * The interval of keepalive pings while calls are open, in ms. If a ping gets no response, the connection is closed
+   * and watches resume on another endpoint. Values below 10 s are raised to 10 s, since servers close connections that
+   * ping too often. 0 disables pings. Default: 10 s with `connect`, otherwise none.
    */
   readonly keepaliveMs?: number | undefined;
-  /** How long to wait for the answer to a ping. Default 6 s; with `connect` 10 s. */
+  /** How long to wait for the response to a ping. Default: 10 s with `connect`, otherwise 6 s. */
   readonly keepaliveTimeoutMs?: number | undefined;
   /**
    * Also pings while no call is open. By default, an etcd server allows that only every two hours.
    */
   readonly keepaliveWithoutCalls?: boolean | undefined;
-  /**
-   * Gives up an endpoint that refuses the connection at once, instead of retrying for
-   * `connectTimeoutMs`.
-   */
+  /** Gives up immediately on an endpoint that refuses the connection, instead of retrying for `connectTimeoutMs`. */
   readonly failFast?: boolean | undefined;
-  /** The largest request. Default 2 MiB, as in etcd's client. */
+  /** The maximum request size in bytes. Default 2 MiB, as in etcd's client. */
   readonly sendBytesMax?: number | undefined;
-  /** The largest answer. Default 2^31 − 1. */
+  /** The maximum response size in bytes. Default 2^31 − 1. */
   readonly receiveBytesMax?: number | undefined;
   /**
-   * Metadata for every call. With `hasleader: 'true'`, calls and watches fail with `noLeader` when
-   * their member knows no leader; by default, watches continue at another member.
+   * gRPC metadata for every call. With `hasleader: 'true'`, calls and watches fail with `noLeader` when their member
+   * has no leader; by default, watches move to another member.
    */
   readonly metadata?: Readonly<Record<string, string>> | undefined;
-  /** Opens the connection to one endpoint. For tests; `connect` sets it. */
+  /** Opens the connection to one endpoint. Only tests need to set this; `connect` provides it. */
   readonly connect?: ChannelFactory | undefined;
-  /** The time by which leases are renewed. `tsetcd/testing` sets it. @internal */
+  /** The clock for lease keepalives. `tsetcd/testing` sets it. @internal */
   readonly leaseClock?: LeaseClock | undefined;
   /**
    * How calls are distributed over the endpoints. Default: round-robin. `least-pending` chooses the
@@ -166,9 +173,12 @@ export const clientOptionSchema = {
 
 /** The options of `connect`. */
 export interface ConnectOptions extends Omit<ClientOptions, 'endpoints' | 'tls'> {
-  /** Default: the member on this machine. */
+  /**
+   * The endpoints, as an array or a comma-separated string: `host:port`, `http://…`, `https://…` or `unix://…`. The
+   * port defaults to 2379. Default: `127.0.0.1:2379`.
+   */
   readonly endpoints?: readonly string[] | string | undefined;
-  /** If given, endpoints without a scheme use TLS, too. */
+  /** TLS settings. If given, endpoints without a scheme also use TLS. */
   readonly tls?: TlsOptions | undefined;
 }
 

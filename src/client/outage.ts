@@ -1,4 +1,4 @@
-/** Lets a wait that has begun continue while no member can be reached. */
+/** Helpers that keep an ongoing wait alive while no member is reachable. */
 import { Code, RpcError } from '../api/status.ts';
 import { sleepOrCancel } from './connection.ts';
 

@@ -1,16 +1,15 @@
 /**
  * Decides which watches of a stream a progress notification covers.
  *
- * A notification means "every watch has received everything up to this revision", but only for the
- * watches that existed when etcd made it. etcd queues notifications behind events, and confirmations
- * in another queue, so the confirmation of a newer watch can overtake one:
+ * A notification means "every watch has received everything up to this revision", but only for the watches that existed
+ * when etcd generated it. etcd queues notifications behind events, but watch confirmations in a separate queue, so the
+ * confirmation of a newer watch can overtake a notification:
  *
  *   sent       progress request, create W from revision 3
  *   received   W created, notification 9 (made before W existed), events 3 to 9 of W
  *
- * Notifications do not name their request, and etcd ignores a request while a watch is catching up.
- * It answers in order, though, and no request twice, which gives a lower limit for the request that
- * a notification answers.
+ * Notifications do not identify their request, and etcd ignores a request while a watch is catching up. But it responds
+ * in order, and at most once per request, which gives a lower bound for the request that a notification answers.
  */
 import { compareVersions } from '../base/version.ts';
 
@@ -24,7 +23,7 @@ export function sendsProgressAfterEvents(version: string): boolean {
   return !isBetween('3.0.0', '3.4.25') && !isBetween('3.5.0', '3.5.8');
 }
 
-/** Where a watch stands among the progress requests of its stream. */
+/** A watch's position relative to the progress requests of its stream. */
 export interface WatchProgressPosition {
   /** The number of requests that were sent before the watch. */
   readonly requestsBefore: number;
@@ -36,7 +35,7 @@ export interface WatchProgressPosition {
 export class WatchProgressTracker {
   /** The number of requests sent. */
   sent = 0;
-  /** No further answer can arrive for this many of the first requests. */
+  /** The number of earliest requests for which no response can arrive any more. */
   #settled = 0;
 
   /** Records a response of a watch: it was queued behind the answers to all earlier requests. */
@@ -46,7 +45,7 @@ export class WatchProgressTracker {
 
   /** Records a notification. @param watches  all confirmed watches of the stream */
   notified(revision: number, watches: Iterable<WatchProgressPosition>): void {
-    // One that was made before a watch existed cannot have a later revision than its confirmation.
+    // A notification generated before a watch existed cannot have a later revision than that watch's confirmation.
     for (const watch of watches) if (revision > watch.confirmedAt) this.responded(watch);
     this.#settled++;
   }

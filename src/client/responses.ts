@@ -1,6 +1,6 @@
 /**
- * The types of answers. Bytes from the wire are Buffers, so that `String(kv.key)` is text, and each
- * answer has a header.
+ * Response types. Bytes from the wire are Buffers, so that `String(kv.key)` returns the text, and every response has a
+ * header.
  */
 import type {
   DeleteRangeResponse,
@@ -20,36 +20,59 @@ export type WithBuffers<T> = T extends Uint8Array
     : T extends object
       ? { [K in keyof T]: WithBuffers<T[K]> }
       : T;
-/** An answer with its header: `revision`, `memberId`, `clusterId`, `raftTerm`. */
+/** A response with its header: `revision`, `memberId`, `clusterId`, `raftTerm`. */
 type ResponseWithHeader<T> = WithBuffers<Omit<T, 'header'>> & { header: ResponseHeader };
 
 /**
- * A key with its value, lease and revisions. Key and value are Buffers: `String(kv.key)`,
- * `kv.value.toString('hex')`.
+ * A key-value pair with its metadata.
+ *
+ * - `key`, `value`: Buffers. Convert them with `String(kv.key)` or `kv.value.toString('hex')`.
+ * - `createRevision`: the revision at which the key was created.
+ * - `modRevision`: the revision of the key's last write.
+ * - `version`: the number of writes since the key was created.
+ * - `lease`: the id of the key's lease, as a bigint; `0n` if it has none.
  */
 export type KeyValue = WithBuffers<mvccpb.KeyValue>;
-/** A change of a key. After a deletion, `kv` has only the key and the revision. */
+/** A change to a key, delivered by a watch. */
 export interface Event {
   /** `EventType.PUT` or `EventType.DELETE`. */
   type: mvccpb.Event_EventType;
-  /** The pair after the change; after a deletion, only its key and revision. */
+  /** The key-value pair after the change. For a deletion, only the key and `modRevision` are set. */
   kv: KeyValue;
-  /** The pair before the change; only with the option `prevKv`. */
+  /** The previous key-value pair; only with the option `prevKv`. */
   prevKv: KeyValue | undefined;
 }
 /**
- * `kvs` are the pairs; `count` is the number of keys that match, ignoring `limit`; `more` is true
- * when `limit` left some out; `header.revision` is the revision that was read.
+ * The result of `Client.get`.
+ *
+ * - `kvs`: the keys that were found, each a `KeyValue`.
+ * - `count`: the number of matching keys, regardless of `limit`.
+ * - `more`: true if `limit` cut the result short.
+ * - `header`: the store's `revision` at the time of the read, with `memberId`, `clusterId` and `raftTerm`.
  */
 export type ClientGetResponse = ResponseWithHeader<RangeResponse>;
-/** `header.revision` is the revision of the write; `prevKv` is the pair before it, if requested. */
+/**
+ * The result of `Client.put`.
+ *
+ * - `header.revision`: the revision of the write.
+ * - `prevKv`: the previous `KeyValue`, if requested.
+ */
 export type ClientPutResponse = ResponseWithHeader<PutResponse>;
-/** `deleted` is the number of deleted keys; `prevKvs` are the deleted pairs, if requested. */
+/**
+ * The result of `Client.delete`.
+ *
+ * - `deleted`: the number of deleted keys.
+ * - `prevKvs`: the deleted keys, each a `KeyValue`, if requested.
+ * - `header.revision`: the store's revision after the deletion.
+ */
 export type ClientDeleteResponse = ResponseWithHeader<DeleteRangeResponse>;
 /**
- * `succeeded` says whether all conditions held. `responses` has an answer for each operation:
- * `responses[0].responseRange?.kvs` for `op.get`.
+ * The result of `Txn.commit`.
+ *
+ * - `succeeded`: true if all conditions held.
+ * - `responses`: one entry for each operation that ran, such as `responses[0].responseRange?.kvs` for `op.get`.
+ * - `header.revision`: the store's revision after the transaction.
  */
 export type ClientTxnResponse = ResponseWithHeader<TxnResponse>;
-/** Events as they came over the wire. */
+/** etcd's `WatchResponse` message as it was received, with keys and values as Buffers. */
 export type ClientWatchResponse = ResponseWithHeader<WatchResponse>;

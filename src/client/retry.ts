@@ -1,7 +1,7 @@
 /**
- * Decides which calls may be repeated. A write is repeated only when it was certainly not sent
- * (`unsent`) or the server rejected it; a read after any Unavailable. If nobody knows whether a
- * write was done, the caller decides (guarantee G-KV-16).
+ * Decides which calls may be retried. A write is retried only if it was certainly not sent (`unsent`) or the server
+ * rejected it; a read after any Unavailable. If the outcome of a write is unknown, the caller decides (guarantee
+ * G-KV-16).
  */
 import type { MethodDef } from '../api/gen/methods.ts';
 import { Auth, Cluster, Election, KV, Lease, Lock, Maintenance } from '../api/gen/methods.ts';
@@ -66,7 +66,7 @@ export function isCallRetryable(error: unknown, write: boolean, endpoints: numbe
   return !write || error.unsent;
 }
 
-/** After these errors, nobody knows whether a write that was sent took effect, or still will. */
+/** After these errors, a write that was sent may have been applied, or may still be applied later. */
 const ambiguousWriteErrors: ReadonlySet<Code> = new Set([
   Code.Canceled,
   Code.DeadlineExceeded,
@@ -80,9 +80,9 @@ export const mayWriteHaveApplied = (error: unknown): boolean =>
   error instanceof RpcError && !error.unsent && ambiguousWriteErrors.has(error.code);
 
 /**
- * Whether the call was refused because of its token, or because users or roles changed meanwhile,
- * and may be repeated. With a password: after another login. When a certificate names the user:
- * unchanged. With a token from the caller: never.
+ * Whether the call failed because of its token, or because users or roles changed meanwhile, and may be retried. With a
+ * password, it is retried after a new login; with certificate authentication, as it is; with a token from the caller,
+ * never.
  */
 export function isAuthErrorRetryable(error: unknown, credentials: 'password' | 'token' | 'none'): boolean {
   if (!(error instanceof RpcError)) return false;

@@ -1,7 +1,6 @@
 /**
- * Puts the fragments of watch messages together. A server that catches up sends 1000 revisions as
- * one message of many fragments, which may be a gigabyte, so each revision is passed on as soon as
- * it is complete.
+ * Reassembles fragmented watch responses. A server that is catching up sends 1000 revisions as one response of many
+ * fragments, possibly a gigabyte in total, so each revision is passed on as soon as it is complete.
  */
 export class WatchFragmentAssembler<T> {
   readonly #revisionOf: (item: T) => number;
@@ -39,7 +38,7 @@ export class WatchFragmentAssembler<T> {
     return [...before, ...items.slice(0, end)];
   }
 
-  /** Forgets the incomplete revision, which a new watch begins again. */
+  /** Discards the incomplete revision, which a reopened watch receives again from its start. */
   clear(): void {
     this.#partial = [];
   }

@@ -1,4 +1,4 @@
-/** When a key was changed and by which user. Members of tsetcd know this, etcd does not. */
+/** When a key was changed and by which user. tsetcd records this; etcd does not. */
 import { History } from '../api/gen/tsetcdpb.ts';
 import { Code, RpcError } from '../api/status.ts';
 import type { CallLayer } from './layers/layer.ts';

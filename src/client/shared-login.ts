@@ -8,8 +8,8 @@ import { hedgeAttempts } from './hedge.ts';
 import type { ClientOptions } from './options.ts';
 
 /**
- * How long to wait for one member before the next one is asked, too, ms. A member that is cut off
- * from the others or hangs accepts the call, and checks no password.
+ * How long to wait for one member before also trying the next, ms. A partitioned or hung member accepts the call but
+ * never checks the password.
  */
 const hedgeDelayMs = 1000;
 
@@ -18,10 +18,7 @@ export interface SharedLoginResult {
   readonly client: ClientOptions;
   /** Why the login was refused. The client then calls without credentials. */
   readonly refused?: string | undefined;
-  /**
-   * Whether nobody answered the login, which takes a majority. The client then calls without
-   * credentials.
-   */
+  /** Whether no member responded to the login, which needs a quorum. The client then calls without credentials. */
   readonly unanswered?: boolean | undefined;
 }
 
@@ -53,7 +50,7 @@ export async function loginToAnyMember(options: ClientOptions, timeoutMs: number
   return token === undefined ? { client: stranger, unanswered } : { client: { ...stranger, token } };
 }
 
-/** Returns undefined when the member does not answer the question. */
+/** Returns undefined if the member neither accepts nor rejects the login. */
 async function loginToMember(
   options: ClientOptions,
   timeoutMs: number,

@@ -8,8 +8,8 @@ export interface CombinedAbortSignal {
 }
 
 /**
- * Not `AbortSignal.any`: in Node 20, each use leaves memory on the source signals, and a session's
- * signal may live for months.
+ * Avoids `AbortSignal.any`: in Node 20, each use leaks memory on the source signals, and a session's signal may live
+ * for months.
  */
 export function combineAbortSignals(...signals: readonly (AbortSignal | undefined)[]): CombinedAbortSignal {
   const any = new AbortController();

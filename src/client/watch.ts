@@ -37,22 +37,22 @@ const queueBytesMax = 64 * 1024 * 1024;
 const eventBytes = 200;
 
 /**
- * Watches that may await the server's confirmation; further ones are sent later. A stream handles
- * each message more slowly the more of them are unsent.
+ * Maximum number of watches awaiting the server's confirmation; further ones are sent later. A stream's cost per
+ * message grows with the number of unsent messages.
  */
 const pendingCreatesMax = 256;
 
 /** How long a member may take to report its version, ms. */
 const versionTimeoutMs = 5000;
 
-/** Logins in a row that may fail to help before a watch ends. */
+/** Maximum number of consecutive re-logins before a refused watch fails. */
 const authRetriesMax = 10;
 
 const resumable: ReadonlySet<Code> = new Set([Code.Unavailable, Code.OK, Code.Internal, Code.Unknown]);
 
 /**
- * Metadata with which a member that knows no leader ends its watches. Without it, a member that is
- * cut off from the others keeps them, but nothing more arrives.
+ * With this metadata, a member without a leader cancels its watches. Otherwise a partitioned member keeps them open,
+ * but delivers nothing.
  */
 const requireLeader: CallOptions = { metadata: { hasleader: 'true' } };
 
@@ -87,19 +87,22 @@ export interface WatchBatch {
   /** The changes, in order; empty for a progress notification. */
   readonly events: readonly Event[];
   /**
-   * The store's revision at this batch. In a progress notification: a revision up to which this watch
-   * has delivered every event.
+   * The store's revision at this batch. For a progress notification, the watch has delivered every event up to this
+   * revision.
    */
   readonly revision: number;
-  /** The server's answer as received. */
+  /** The server's response as received. */
   readonly raw: ClientWatchResponse;
 }
 
-/** An open watch: iterate over it, or set the callbacks. */
+/**
+ * An open watch, returned by `Client.watch`. Iterate over it with `for await`, or set its callbacks. Leaving the loop
+ * cancels the watch.
+ */
 export class Watcher implements AsyncIterable<WatchBatch> {
   /** The request that was sent to the server. */
   readonly request: MessageInit<WatchCreateRequest>;
-  /** All events before this revision were delivered. 0 until known. */
+  /** The next revision to deliver: all earlier events have been delivered. 0 until known. */
   nextRevision: number;
   /**
    * Set once the server has confirmed the watch; changes when the watch is opened again. @internal
@@ -109,7 +112,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   onBatch: ((batch: WatchBatch) => void) | undefined;
   /** Called once when the watch ends: with undefined after `cancel`, otherwise with the error. */
   onEnd: ((error: Error | undefined) => void) | undefined;
-  /** Called with the server's answer each time the watch is opened, also after a reconnect. */
+  /** Called with the server's response each time the watch is created, including after a reconnect. */
   onCreated: ((response: WatchResponse) => void) | undefined;
   /** Called when the watch has lost its stream, or is paused. `onCreated` follows when it is back. @internal */
   onInterrupted: (() => void) | undefined;
@@ -122,13 +125,13 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   overlap: boolean;
   /** Whether a member has ever confirmed the watch. @internal */
   confirmed = false;
-  /** When the watch was created: the search for a member is limited by this. @internal */
+  /** When the watch was created; the timeout for reaching a member counts from here. @internal */
   readonly since = performance.now();
   /** Its position on the current stream, once confirmed there. @internal */
   origin: WatchProgressPosition = { requestsBefore: 0, confirmedAt: 0 };
   /**
-   * Earlier events are repeats. Unlike `nextRevision`, progress notifications do not move it, so that
-   * a wrong one makes the watch drop nothing.
+   * Events before this revision are duplicates. Unlike `nextRevision`, it is not advanced by progress notifications, so
+   * that a wrong notification cannot make the watch drop events.
    * @internal
    */
   repeatsBefore = 0;
@@ -172,7 +175,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
     return this.#paused;
   }
 
-  /** Ends the watch. */
+  /** Cancels the watch. */
   cancel(): void {
     this.#hub.remove(this);
     this.end(undefined);
@@ -188,18 +191,17 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   }
 
   /**
-   * Asks the server for a progress notification: every watch of the client then gets a batch without
-   * events. etcd ignores the request while a watch is catching up. Before 3.4.25 and 3.5.8 its answer
-   * proves nothing, so the batch has the revision that the watch was already known to have reached.
+   * Requests a progress notification: every watch of this client then receives a batch without events. etcd ignores the
+   * request while a watch is catching up. Before etcd 3.4.25 and 3.5.8, the response is unreliable, so the batch
+   * carries the revision that the watch was already known to have reached.
    */
   requestProgress(): void {
     this.#hub.requestProgress();
   }
 
   /**
-   * Resolves once the server has confirmed the watch: all later changes, by anybody, are delivered.
-   * Also resolves when the watch is cancelled before that; rejects when the server refuses the
-   * watch.
+   * Resolves once the server has confirmed the watch; from then on, all changes by any client are delivered. Also
+   * resolves if the watch is cancelled first. Rejects if the server refuses the watch.
    */
   get ready(): Promise<void> {
     return this.#ready.promise;
@@ -240,7 +242,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
     let events = this.#assembler.take(response.events as Event[], response.fragment);
     const last = events.at(-1)?.kv.modRevision;
     if (response.fragment && last === undefined) return;
-    // The server is further than the events that have arrived, so a program must not continue there.
+    // The header's revision is ahead of the events received so far, so a program must not resume from it.
     let revision = response.fragment && last !== undefined ? last : responseRevision(response);
     // After a reconnect, the server may repeat events. Only whole revisions are ever delivered, so
     // drop everything up to the last one.
@@ -495,7 +497,7 @@ export class WatchClient {
       });
       return version === undefined || sendsProgressAfterEvents(version) ? 'ordered' : 'unordered';
     } catch (error) {
-      // The old versions report theirs to anybody, so a member that refuses is a newer one.
+      // The old versions report their version without a login, so a member that refuses must be newer.
       const isRefused =
         error instanceof RpcError && error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded;
       return isRefused ? 'ordered' : 'unknown';
@@ -559,8 +561,8 @@ export class WatchClient {
     watcher.origin = { requestsBefore: this.#progress?.requests.sent ?? 0, confirmedAt: Infinity };
     const { nextRevision, overlap } = watcher;
     const startRevision = overlap && nextRevision > 1 ? nextRevision - 1 : nextRevision;
-    // Without progress notifications, a watch of keys that nobody changes would begin again where it first
-    // began, and end with an error when that is compacted by then.
+    // Without progress notifications, a watch on idle keys would resume from its original start revision, and fail if
+    // that has been compacted.
     const more = { fragment: this.#connection.wantsFragments, ...watcher.request, progressNotify: true };
     this.#stream?.send({ createRequest: { ...more, startRevision, watchId: 0 } });
   }
@@ -574,7 +576,7 @@ export class WatchClient {
         try {
           opened = await this.#connection.stream(WatchRpc.watch, this.#options);
         } catch (error) {
-          // A login may reach nobody but a learner, while the voters are away.
+          // While the voters are down, a login may reach only a learner.
           if (error instanceof RpcError && isCallRetryable(error, false, this.#connection.endpoints.length)) {
             this.#failUnconnectedWatches(error.status);
             await sleepOrCancel(this.#nextPause(), this.#abort.signal).catch(() => undefined);
@@ -712,11 +714,11 @@ export class WatchClient {
 
   #fail(watcher: Watcher, m: WatchResponse): void {
     this.#byId.delete(watcher.id);
-    // Until it is cancelled, a watch that a compaction ended keeps the server from answering any
-    // progress request on this stream.
+    // Until the client cancels it, a watch that failed on a compaction prevents the server from answering progress
+    // requests on this stream.
     if (m.compactRevision !== 0) this.#stream?.send({ cancelRequest: { watchId: m.watchId } });
     if (watcher.overlap && m.compactRevision !== 0 && m.compactRevision <= watcher.nextRevision) {
-      // Only the extra revision, which nobody wants, is compacted.
+      // Only the extra overlap revision is compacted, and its events would be dropped anyway.
       watcher.overlap = false;
       watcher.interrupted();
       this.#create(watcher);

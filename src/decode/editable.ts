@@ -16,7 +16,7 @@ export interface EditableValue {
   readonly ending: string;
   /** Why the value cannot be edited; absent when it can. */
   readonly readOnly?: string;
-  /** Converts the edited text back to bytes. @throws DecodeError */
+  /** Converts the edited text back to bytes. @throws ProtoDecodeError */
   bytesOf(text: string): Uint8Array;
 }
 

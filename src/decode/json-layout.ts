@@ -1,7 +1,4 @@
-/**
- * Changes the whitespace of a JSON text. Works on the text itself, so that long numbers keep all
- * their digits.
- */
+/** Reformats the whitespace of JSON. Works on the text itself, so that long numbers keep all their digits. */
 
 /**
  * Longest text that indenting may produce, in characters. Deeply nested JSON could grow a
@@ -104,7 +101,7 @@ function punctuationAt(text: string, at: number): number {
   return isPunctuation(c) ? c : quote;
 }
 
-/** The usual whitespace between two kinds of tokens in a text. */
+/** The most common whitespace between each two kinds of tokens in a text. */
 class WhitespaceStyle {
   readonly #counts = new Map<number, Map<string, number>>();
 
@@ -145,10 +142,10 @@ class WhitespaceStyle {
 }
 
 /**
- * Gives an edited JSON text the whitespace of the original. Unchanged parts keep their own; new
- * parts get what is usual in the original at such places. So a one-line value stays on one line,
- * although it was edited with one item per line.
- * @param laidOut  the original with the whitespace that was shown for editing
+ * Reformats edited JSON in the style of the original. Unchanged parts keep their whitespace; new parts get the
+ * whitespace most common in the original between such tokens. So a one-line value stays on one line, although it was
+ * edited with one item per line.
+ * @param laidOut  the original as it was formatted for editing
  */
 export function restoreJsonWhitespace(original: string, laidOut: string, changed: string): string {
   if (changed === laidOut) return original;
@@ -177,8 +174,7 @@ export function restoreJsonWhitespace(original: string, laidOut: string, changed
   let out = original.slice(0, end);
   let from = skipJsonWhitespace(changed, thereEnd);
   const kept = { before, sign: punctuationAt(original, at), blank: original.slice(end, at) };
-  // Go one character into the unchanged end: it may be the rest of a number that got new digits at
-  // its front.
+  // Include the first character of the unchanged suffix: it may be the rest of a number that got new leading digits.
   while (there < laidOut.length && there <= laidOut.length - tail) pass();
 
   const blanks = new WhitespaceStyle(original);

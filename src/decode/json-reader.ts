@@ -13,7 +13,7 @@ const blanks = /\s*/y;
 const plain = /[^"\\\0-\x1f]*/y;
 const escape = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
 
-/** Decides what values become, and words the errors. */
+/** Builds the parsed values and the error objects. */
 export interface JsonBuilder<Value, Fields extends Value> {
   readonly depthMax: number;
   string(text: string): Value;
@@ -22,7 +22,7 @@ export interface JsonBuilder<Value, Fields extends Value> {
   list(items: Value[]): Value;
   object(line: number): Fields;
   addField(to: Fields, field: { readonly name: string; readonly value: Value; readonly line: number }): void;
-  /** Quotes a piece of the text for a message. */
+  /** Quotes an excerpt of the text for an error message. */
   excerpt(text: string): string;
   syntaxError(cause: string, line: number): Error;
   limitError(cause: string, line: number): Error;

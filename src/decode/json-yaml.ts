@@ -9,7 +9,7 @@ const [comma, quote, brace] = [0x2c, 0x22, 0x7b];
 /** Strings that need no quotes in any version of YAML. */
 const plainScalar = /^[A-Za-z_/](?:[\w./@-]|:(?=\S)| (?=\S))*$/;
 const reservedWords = /^(?:y|n|yes|no|on|off|true|false|null)$/i;
-/** Characters that YAML programs treat differently: as line ends, as whitespace, or as errors. */
+/** Characters that YAML parsers disagree on: they may count as line breaks, whitespace or errors. */
 const unusual = /[\u007f-\u00a0\u2028\u2029\ufeff\ufffe\uffff]/g;
 /**
  * Strings that a YAML block can hold: no control characters except tabs, and no whitespace or empty

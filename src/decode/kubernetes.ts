@@ -28,7 +28,7 @@ export function isKubernetesProtobuf(value: Uint8Array): boolean {
   return value.length >= magicPrefix.length && magicPrefix.equals(value.subarray(0, magicPrefix.length));
 }
 
-/** What the prefix of a value says that an API server has encrypted at rest. */
+/** The information in the prefix of a value that an API server has encrypted at rest. */
 export interface KubernetesEncryptionInfo {
   readonly provider: string;
   /** The name of the key, or of the KMS plugin. */

@@ -1,7 +1,6 @@
 /**
- * Decodes a program's own messages with its `.proto` file. The file may come from anybody who opens
- * the page, so it is only parsed as text: no name in it becomes code, or a property of anything but
- * the result.
+ * Decodes an application's protobuf messages with its `.proto` file. Any user of the console can supply the file, so it
+ * is only parsed as text: no name in it becomes code, or a property of any object but the result.
  */
 import { ProtoDecodeError, ProtoReader } from '../api/proto-io.ts';
 import { asBuffer } from '../base/bytes.ts';
@@ -14,7 +13,7 @@ const depthMax = 100;
 /** Number of message names that an error lists. */
 const namesMax = 20;
 
-/** The schema lacks something, or the value does not match it. */
+/** The schema is incomplete, or the value does not match it. */
 export class ProtoSchemaError extends Error {}
 
 const scalars: ReadonlySet<string> = new Set([
@@ -177,7 +176,7 @@ export function listProtoMessageTypes(schema: string): string[] {
   return [...parse(schema).messages.keys()];
 }
 
-/** @param type  the full name of a message. @throws ProtoSchemaError, DecodeError */
+/** @param type  the full name of a message. @throws ProtoSchemaError, ProtoDecodeError */
 export function decodeProto(value: Uint8Array, schema: string, type: string): unknown {
   return createProtoDecoder(schema, type)(value);
 }

@@ -1,8 +1,8 @@
-/** Writes YAML that every program reads with the same meaning. */
+/** Writes YAML that all parsers interpret in the same way. */
 import { Document, parseAllDocuments, parseDocument, Scalar, visit } from 'yaml';
 import { YamlConverter } from './yaml-content.ts';
 
-/** Unicode line ends, spaces and marks that YAML programs treat differently. */
+/** Unicode line breaks, spaces and marks that YAML parsers disagree on. */
 const ambiguousChars = /[\u0085\u00a0\u2028\u2029\ufeff]/g;
 /**
  * Strings that are always quoted. Strings of whitespace alone are among them, since YAML's blocks
@@ -44,9 +44,7 @@ export function jsonToYaml(json: string): string {
   return stringifyYamlDocument(doc);
 }
 
-/**
- * Parses YAML: maps become `Map`, integers `bigint`, several documents a list. @throws DecodeError
- */
+/** Parses YAML: maps become `Map`, integers `bigint`, several documents a list. @throws ProtoDecodeError */
 export function parseYaml(text: string): unknown {
   // The library's own check of keys, and its conversion of aliases, take quadratic time.
   const docs = parseAllDocuments(text, { intAsBigInt: true, merge: true, uniqueKeys: false, prettyErrors: false });

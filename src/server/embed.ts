@@ -27,22 +27,19 @@ import type { RunningServer } from './server-types.ts';
 
 /** The options of `startMember`. */
 export interface StartMemberOptions {
-  /** The data directory; by default, data is in memory. */
+  /** The data directory. By default, data is kept in memory. */
   readonly dataDir?: string | undefined;
-  /**
-   * Also listens for clients on a TCP port: `true` for a free one on 127.0.0.1, a port number
-   * there, or a URL.
-   */
+  /** Also listens for clients on TCP: `true` for a free port on 127.0.0.1, a port number on that address, or a URL. */
   readonly listen?: boolean | number | string | undefined;
   /** The member's name; default `embedded`. */
   readonly name?: string | undefined;
   /** Other flags of `tsetcd server`, without dashes: `{ 'max-txn-ops': 256 }`. */
   readonly flags?: Readonly<Record<string, string | number | boolean>> | undefined;
-  /** The member's log; by default, there is none. `output` is `stderr` or a file path. */
+  /** Enables logging, which is off by default. `output` is `stderr` or a file path. */
   readonly log?: { readonly level?: LogLevel | undefined; readonly output?: string | undefined } | undefined;
   /**
-   * Called when the member's disk fails; it acknowledges nothing afterwards. By default, the
-   * process ends with an uncaught error.
+   * Called if the member's disk fails; the member acknowledges nothing afterwards. By default, the process exits with
+   * an uncaught error.
    */
   readonly onFatal?: ((error: Error) => void) | undefined;
 }
@@ -57,11 +54,11 @@ export interface EmbeddedMember {
   readonly endpoints: readonly string[];
   /** The member's id; commands print it in hexadecimal. */
   readonly memberId: bigint;
-  /** The id of its cluster. */
+  /** The id of the member's cluster. */
   readonly clusterId: bigint;
-  /** The member's metrics in Prometheus' text format. */
+  /** Returns the member's metrics in the Prometheus text format. */
   metrics(): string;
-  /** Stops the member and closes everything. */
+  /** Stops the member and releases all its resources. */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
@@ -95,13 +92,13 @@ const knownOptions = {
 } satisfies OptionSchema<StartMemberOptions>;
 
 /**
- * Starts a member in this process; resolves once it serves.
+ * Starts a member in this process. Resolves once it is ready to serve requests.
  *
  *   await using member = await startMember({ listen: true });
  *   await member.client.put('a', '1');
  *   connect({ endpoints: member.endpoints });
  *
- * @throws the reason why it cannot start
+ * @throws the startup error if the member cannot start
  */
 export async function startMember(options: StartMemberOptions = {}): Promise<EmbeddedMember> {
   validateOptions(options, knownOptions, 'startMember');

@@ -262,8 +262,8 @@ export function compileGoTemplate(text: string): OutputTemplate {
 }
 
 /**
- * If the template has a single range over `.kvs` and uses no other pairs outside it, each pair can
- * be printed as soon as it is read.
+ * If the template has a single range over `.kvs` and does not use `.kvs` elsewhere, each key-value pair can be printed
+ * as soon as it is read.
  */
 function perKeyValueRenderer(nodes: readonly Node[]): OutputTemplate['pairs'] {
   const fieldsOf = (node: Node): readonly string[] => {

@@ -25,7 +25,7 @@ type Step =
     };
 
 interface Path {
-  /** Whether the path begins at the whole answer rather than at the current item of the range. */
+  /** Whether the path starts at the root of the response rather than at the current item of the range. */
   readonly absolute: boolean;
   readonly steps: readonly Step[];
 }

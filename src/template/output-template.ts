@@ -3,10 +3,10 @@ import { stringifyDecodedJson, type JsonTree } from '../decode/json-text.ts';
 
 export interface OutputTemplate {
   whole(answer: JsonTree): string;
-  /** For expressions that can print pairs one by one, so that only one is in memory. */
+  /** Set if the expression can print key-value pairs one by one, so that only one needs to be in memory. */
   readonly pairs:
     | {
-        /** The text before the pairs. `head`: the answer without pairs. */
+        /** The text before the key-value pairs. `head` is the response without them. */
         before(head: JsonTree): string;
         /** The text for one pair; undefined to skip it. */
         pair(kv: JsonTree, head: JsonTree): string | undefined;
@@ -21,10 +21,7 @@ export function formatJsonTree(v: JsonTree): string {
   return typeof v === 'string' ? v : stringifyDecodedJson(v);
 }
 
-/**
- * Compares two values with `==`, `!=`, `<`, `<=`, `>` or `>=`. Only numbers and texts have an
- * order.
- */
+/** Compares two values with `==`, `!=`, `<`, `<=`, `>` or `>=`. Only numbers and strings are ordered. */
 export function compareJsonTrees(a: JsonTree, operator: string, b: JsonTree): boolean {
   const numeric = (v: JsonTree): v is number | bigint => typeof v === 'number' || typeof v === 'bigint';
   const comparable = (numeric(a) && numeric(b)) || (typeof a === 'string' && typeof b === 'string');

@@ -1,4 +1,4 @@
-/** One member of a test cluster. Its disk outlives its starts and stops. */
+/** One member of a test cluster. Its disk persists across restarts. */
 import { silentLog } from '../base/log.ts';
 import { MemoryDisk } from '../base/memory-disk.ts';
 import type { Clock } from '../base/clock.ts';
@@ -27,7 +27,7 @@ export class TestClusterMember {
   state: 'stopped' | 'starting' | 'serving' = 'stopped';
   isIsolated = false;
   server: RunningServer | undefined;
-  /** Why its last start failed, or why it has ended by itself. */
+  /** Why its last start failed, or why it stopped unexpectedly. */
   failure: Error | undefined;
   readonly #options: TestMemberOptions;
 
@@ -42,7 +42,7 @@ export class TestClusterMember {
     return this.server !== undefined && !this.isIsolated;
   }
 
-  /** Resolves when the member talks to its peers. @throws why it cannot start */
+  /** Resolves once the member communicates with its peers. @throws the startup error */
   start(): Promise<void> {
     const { config, listen, clock, leaseClock } = this.#options;
     let own: RunningServer | undefined;
@@ -77,7 +77,7 @@ export class TestClusterMember {
     });
   }
 
-  /** Cuts the member off at once, so that its peers see a crash. */
+  /** Disconnects the member immediately, so that its peers see a crash. */
   stop(): Promise<void> | undefined {
     const { server } = this;
     this.server = undefined;
@@ -88,7 +88,7 @@ export class TestClusterMember {
     return server?.stop();
   }
 
-  /** Lets one heartbeat interval pass for raft, without waiting for it. */
+  /** Advances raft by one heartbeat interval immediately. */
   tick(): void {
     this.server?.raft.tick();
     this.server?.member.loop.wake();

@@ -1,6 +1,6 @@
 /**
- * The time by which the leases of a test cluster expire, and by which its clients renew them. It runs like real time, and can skip ahead.
- * Raft keeps the real clock: a member takes a jump of its own clock for a suspended process.
+ * The clock by which a test cluster's leases expire and its clients renew them. It runs in real time, but can skip
+ * ahead. Raft keeps the real clock, because a member interprets a jump of its own clock as a process suspension.
  */
 import type { Timer } from '../base/clock.ts';
 import { timerMsMax } from '../wire/channel-options.ts';

@@ -1,6 +1,6 @@
 /**
- * Real members on disks in memory, connected in memory. They keep etcd's default timeouts, so that a busy machine causes no elections.
- * Where a test would wait for such a timeout, the cluster makes raft tick faster instead.
+ * Real members with in-memory disks and an in-memory network. They keep etcd's default timeouts, so that a busy machine
+ * does not cause elections. Where a test would wait for such a timeout, the cluster makes raft tick faster instead.
  */
 import { type AddressInfo, createServer } from 'node:net';
 import type { RaftRequest } from '../api/proposal.ts';
@@ -40,11 +40,11 @@ const knownOptions = {
 } as const satisfies OptionSchema<ClusterOptions>;
 
 /**
- * Starts a cluster in this process; resolves once all members serve.
+ * Starts a cluster in this process. Resolves once all members are ready to serve requests.
  *
  *   await using cluster = await startCluster({ members: 3 });
  *
- * @throws TypeError for wrong options; the reason why a member cannot start
+ * @throws TypeError for invalid options, or the startup error of a member
  */
 export function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   return TestCluster.start(options);
@@ -52,7 +52,7 @@ export function startCluster(options: ClusterOptions = {}): Promise<TestCluster>
 
 /** A cluster for tests. Members are named `m1`, `m2` and so on. Each action resolves when the cluster has settled after it. */
 export class TestCluster {
-  /** A client of the whole cluster, without sockets. It does not reach isolated members. */
+  /** An in-process client for the whole cluster. It cannot reach isolated members. */
   readonly client: Client;
   /** The names of the members. */
   readonly members: readonly string[];
@@ -116,7 +116,7 @@ export class TestCluster {
     }
   }
 
-  /** The name of the leader. @throws Error if there is none, since a majority is stopped or isolated */
+  /** The name of the leader. @throws Error if there is no leader because a majority is stopped or isolated */
   get leader(): string {
     const leader = this.#leader;
     if (leader === undefined) throw new Error('the cluster has no leader: start or heal a majority of its members');
@@ -124,8 +124,9 @@ export class TestCluster {
   }
 
   /**
-   * Makes another client, which is closed with the cluster. With `member`, it talks only to that member, and shares its isolation: this is
-   * how a test cuts one of its own processes off. The other options are those of `connect`.
+   * Creates another client, which is closed with the cluster. With `member`, the client connects only to that member
+   * and is isolated together with it, which lets a test partition one of its own components. The other options are
+   * those of `connect`.
    */
   connect(
     options: { readonly member?: string | undefined } & Omit<
@@ -153,7 +154,7 @@ export class TestCluster {
     return client;
   }
 
-  /** Stops a member as a crash does: without a handover. It keeps its data. */
+  /** Stops a member as if it had crashed, without transferring leadership. The member keeps its data. */
   stop(member: string): Promise<void> {
     return this.#act(() => {
       const stopped = this.#find(member).stop();
@@ -167,7 +168,10 @@ export class TestCluster {
     return this.#act(() => (this.#find(member).state === 'stopped' ? this.#find(member).start() : undefined));
   }
 
-  /** Cuts a member off from its peers and from `client`. Its port, and clients that `connect` has made for it, still reach it. */
+  /**
+   * Partitions a member from its peers and from `client`. It stays reachable on its port, and for clients that
+   * `connect` created for it.
+   */
   isolate(member: string): Promise<void> {
     return this.#act(() => {
       this.#find(member).isIsolated = true;
@@ -175,14 +179,14 @@ export class TestCluster {
     });
   }
 
-  /** Ends the isolation of a member; without a name, of all. */
+  /** Reconnects an isolated member, or all of them if no name is given. */
   heal(member?: string): Promise<void> {
     return this.#act(() => {
       for (const m of member === undefined ? this.#members : [this.#find(member)]) m.isIsolated = false;
     });
   }
 
-  /** Forces an election, which this member wins; without a name, any member but the leader. */
+  /** Forces an election that this member wins. Without a name, any member other than the current leader wins. */
   elect(member?: string): Promise<void> {
     return this.#act(async () => {
       const leader = this.#find(this.leader);
@@ -196,7 +200,7 @@ export class TestCluster {
     });
   }
 
-  /** Discards the history before the current revision. */
+  /** Compacts the history up to the current revision. */
   compact(): Promise<void> {
     return this.#act(async () => {
       const { member } = this.#find(this.leader).server ?? {};
@@ -205,7 +209,10 @@ export class TestCluster {
     });
   }
 
-  /** Breaks the connections of all clients. Calls under way fail or are repeated; watches and leases reconnect. */
+  /**
+   * Drops the connections of all clients. Calls in progress fail or are retried; watches and lease keepalives
+   * reconnect.
+   */
   dropConnections(): Promise<void> {
     return this.#act(() => {
       for (const channel of this.#channels) channel.drop();
@@ -214,8 +221,9 @@ export class TestCluster {
   }
 
   /**
-   * Lets time pass for leases. Those that run out are revoked, with their keys. Clients from `client` and `connect` keep renewing theirs
-   * meanwhile, or lose them if they are cut off. Clients on ports do not notice the time, so their leases expire.
+   * Advances the clock for leases. Leases that expire are revoked, and their keys deleted. `client` and the clients
+   * from `connect` keep renewing their leases meanwhile, unless they are partitioned. Clients connected over TCP do not
+   * see the time jump, so their leases expire.
    */
   advanceTime(ms: number): Promise<void> {
     return this.#act(async () => {
@@ -228,7 +236,7 @@ export class TestCluster {
     });
   }
 
-  /** Stops all members and closes all clients. No timer or socket stays. */
+  /** Stops all members and closes all clients. No timers or sockets remain. */
   close(): Promise<void> {
     return (this.#closing ??= this.#queue.then(async () => {
       for (const client of this.#clients) client.close();
@@ -250,7 +258,10 @@ export class TestCluster {
     return leaders.length === 1 ? leaders[0] : undefined;
   }
 
-  /** Whether nothing is left to wait for: a majority has a leader and has applied all that is committed, and no other member has one. */
+  /**
+   * Whether the cluster has settled: a majority has a leader and has applied all committed entries, and no member
+   * outside that majority has a leader.
+   */
   get #isSettled(): boolean {
     const leader = this.#leader?.server?.member;
     const hasQuorum =

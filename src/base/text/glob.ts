@@ -1,7 +1,7 @@
 /**
- * Patterns for keys: `?` matches one character, `*` any number except slashes, `**` any number,
- * `[a-z]` and `[!a-z]` one of a set; `\` escapes the next character. All possible positions in the
- * pattern are tracked at the same time, so that no pattern takes long.
+ * Glob patterns for keys: `?` matches one character, `*` any sequence without slashes, `**` any sequence, `[a-z]` and
+ * `[!a-z]` one character of a set; `\` escapes the next character. Matching tracks all possible pattern positions at
+ * once instead of backtracking, so no pattern is slow.
  */
 interface GlobToken {
   readonly kind: 'one' | 'many';
@@ -61,7 +61,7 @@ function expandWildcards(tokens: readonly GlobToken[], places: Set<number>): Set
   return places;
 }
 
-/** The literal beginning of the pattern, with which every match begins. */
+/** The literal prefix of the pattern, which all matches share. */
 export function globLiteralPrefix(pattern: string): string {
   let out = '';
   for (let i = 0; i < pattern.length; i++) {

@@ -1,10 +1,7 @@
 /** How Go writes bytes as text in its messages. */
 import { asBuffer } from '../bytes.ts';
 
-/**
- * Go's one-letter escapes, by byte. Without quotes, whose escapes differ between strings and
- * characters.
- */
+/** Go's one-letter escapes, by byte. Excludes quotes, whose escapes differ between strings and characters. */
 export const goEscapes: Readonly<Record<number, string>> = {
   7: '\\a',
   8: '\\b',
@@ -19,9 +16,8 @@ export const goEscapes: Readonly<Record<number, string>> = {
 const escapesInStrings: Readonly<Record<number, string>> = { ...goEscapes, 34: '\\"' };
 
 /**
- * Printable are letters, marks, numbers, punctuation, symbols and the normal space, but no other
- * whitespace. Created when first needed, since V8 collects all these characters when it compiles
- * the expression.
+ * Matches letters, marks, numbers, punctuation, symbols and the space, but no other whitespace. Created lazily, since
+ * V8 enumerates all these characters when it compiles the expression.
  */
 let printableCharacter: RegExp | undefined;
 

@@ -12,7 +12,7 @@ const uint64Max = 2n ** 64n - 1n;
 /** An invalid number. */
 export class NumberParseError extends Error {}
 
-/** Returns what `parse` does; throws what `refused` makes of the reason when a number is invalid. */
+/** Returns the result of `parse`. If a number is invalid, throws the error that `refused` creates from the reason. */
 export function mapNumberParseError<T>(parse: () => T, refused: (why: string) => Error): T {
   try {
     return parse();
@@ -42,7 +42,7 @@ export function parseBool(text: string): boolean {
   return parseGoBool(text) ?? fail('ParseBool', text, 'invalid syntax');
 }
 
-/** Converts a counter to a JavaScript number, limited to the exact range as in the protocol. */
+/** Converts a counter to a JavaScript number, clamped to the safe integer range as in the protobuf decoder. */
 export const counter = (value: bigint): number => clampToSafeInteger(Number(value));
 
 /** Parses durations like `1h2m3.5s` to milliseconds. @throws NumberParseError */

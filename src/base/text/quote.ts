@@ -21,7 +21,7 @@ export function isValidUtf8(b: Uint8Array): boolean {
 }
 
 /**
- * For people: printable text, and JSON, unchanged; everything else quoted, including text that
+ * Formats bytes for display. Printable text and JSON stay unchanged; everything else is quoted, including text that
  * begins with a quote and could be mistaken for quoted text.
  */
 export function quoteIfUnprintable(bytes: Uint8Array): string {
@@ -69,8 +69,9 @@ export function bytesToArgument(bytes: Uint8Array): string {
 }
 
 /**
- * Control characters except tab and newline, DEL, and the C1 controls in UTF-8; or, in the group, a
- * character that only contains bytes of the C1 range. Such a byte on its own is a control, too.
+ * Matches control characters except tab and newline, DEL, and the C1 controls in UTF-8. The capture group matches other
+ * multi-byte characters, so that their bytes in the C1 range are left alone; on its own, such a byte is a control
+ * character.
  */
 const controls =
   /[\0-\x08\x0b-\x1f\x7f-\x9f]|\xc2[\x80-\x9f]|([\xc3-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3})/g;

@@ -4,8 +4,8 @@
 const separator = /(?<=[\da-f]|^0[xbo])_(?=[\da-f])/gi;
 
 /**
- * An integer without a sign; undefined if the text is none. With base 0, a prefix gives the base:
- * `0x`, `0b`, `0o` or `0`.
+ * Parses an unsigned integer; undefined if the text is not one. With base 0, a prefix selects the base: `0x`, `0b`,
+ * `0o` or `0`.
  */
 export function parseGoUint(text: string, base = 0): bigint | undefined {
   if (base === 16) return /^[\da-f]+$/i.test(text) ? BigInt(`0x${text}`) : undefined;
@@ -28,7 +28,7 @@ export function parseGoBool(text: string): boolean | undefined {
   return /^(0|f|F|false|FALSE|False)$/.test(text) ? false : undefined;
 }
 
-/** Limits counts and sizes to the largest exact number, which means "without limit". */
+/** Clamps counts and sizes to the safe integer range. The maximum means "no limit". */
 export function clampToSafeInteger(n: number): number {
   return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, n));
 }

@@ -9,7 +9,7 @@ const dayMs = 86_400_000;
 
 export const localTimeZone: TimeZone = (epochMs) => -new Date(epochMs).getTimezoneOffset() * minuteMs;
 
-/** The abbreviations that `date` prints, by their offset in hours. Some stand for several zones. */
+/** The abbreviations that `date` prints, by their offset in hours. Some are ambiguous. */
 const abbreviations: readonly (readonly [hours: number, names: string])[] = [
   [-10, 'HST'],
   [-9, 'AKST HDT'],

@@ -24,7 +24,7 @@ export class TimeParseError extends Error {
 }
 
 const dayMs = 86_400_000;
-/** No form is longer. Bounds the work of the patterns. */
+/** No valid format is longer. Bounds the cost of the regular expressions. */
 const textCharsMax = 200;
 /** The 29th of February recurs within this many years. */
 const yearsBackMax = 8;
@@ -76,7 +76,7 @@ export function parseTime(given: string, nowMs: number): PointInTime {
   throw new TimeParseError(code, `${quoted} was ${code} when the clocks changed: add a time zone, such as ${example}`);
 }
 
-/** Removes what is copied along with a time, and rewrites compact forms. */
+/** Strips extra text that is often pasted with a time, and expands compact formats. */
 function normalize(text: string): string {
   return (
     text
@@ -181,6 +181,6 @@ function candidateDays({ year, month, day, daysAgo }: DateFields, zone: TimeZone
   if (month === undefined) return (daysAgo === undefined ? [0, 1, 2] : [daysAgo]).map((n) => today - n * dayMs);
   const thisYear = new Date(today).getUTCFullYear();
   const years = year === undefined ? Array.from({ length: yearsBackMax + 1 }, (_, n) => thisYear - n) : [year];
-  // `Date` takes the 31st of February for the 3rd of March.
+  // `Date` rolls 31 February over to 3 March.
   return years.map((y) => Date.UTC(y, month - 1, day)).filter((ms) => new Date(ms).getUTCMonth() === month - 1);
 }

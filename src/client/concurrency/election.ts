@@ -1,6 +1,5 @@
 /**
- * Elections with the key layout of etcd's clients, so that programs with either library can compete
- * in one.
+ * Leader election with the key layout of etcd's Go client, so that both libraries can take part in the same election.
  */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
@@ -28,8 +27,7 @@ import {
 import { responseRevision } from '../revision.ts';
 
 /**
- * Leader election under a prefix. The owner of the oldest key is the leader, and that key's value
- * is what the leader proclaims.
+ * Leader election under a prefix. The owner of the oldest key is the leader, and that key holds the leader's value.
  *
  *   const election = new Election(session, 'scheduler');
  *   await election.campaign('10.0.0.7'); // until elected
@@ -55,16 +53,15 @@ export class Election {
   }
 
   /**
-   * The create revision of this candidate's key: a fencing token that grows with each leader. 0
-   * when not elected.
+   * The create revision of this candidate's key: a fencing token that increases with each leader. 0 when not elected.
    */
   get revision(): number {
     return this.#held?.revision ?? 0;
   }
 
   /**
-   * Fires when the leadership is lost: the session ended, or somebody deleted the key. Before
-   * `campaign` and after `resign` it is already aborted, without having fired.
+   * Fires when leadership is lost: the session ended, or the key was deleted. Before `campaign` and after `resign`, the
+   * signal reads as aborted, but no abort event is dispatched.
    */
   get lost(): AbortSignal {
     return this.#held?.lost ?? AbortSignal.abort(new LeaseExpiredError('not elected'));
@@ -137,8 +134,8 @@ export class Election {
   }
 
   /**
-   * Gives up the leadership or the candidacy. When no member answers, it rejects, and the others
-   * can be elected as soon as one does.
+   * Resigns as leader or withdraws as a candidate. If no member responds, this rejects, and another candidate can be
+   * elected as soon as a member responds again.
    */
   async resign(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'resign');
@@ -175,22 +172,19 @@ export class Election {
     return this.resign();
   }
 
-  /** The leader's key and value; undefined when there is no leader. */
+  /** Returns the leader's key and value, or undefined if there is no leader. */
   async leader(options: CallOptions = {}): Promise<KeyValue | undefined> {
     validateOptions(options, callOptionSchema, 'leader');
     return (await getElectionLeader(this.#session.client, this.#prefix, options)).kvs[0];
   }
 
-  /**
-   * Yields each leader and each value it proclaims, in order of revision, beginning with the
-   * current one.
-   */
+  /** Yields the current leader, then each new leader and each proclaimed value, in revision order. */
   observe(options: WaitOptions = {}): AsyncGenerator<KeyValue, void, void> {
     return observe(this.#session.client, this.#prefix, options);
   }
 }
 
-/** Reads the leader's pair: the one with the lowest create revision under the prefix. */
+/** Reads the leader's key: the one with the lowest create revision under the prefix. */
 export function getElectionLeader(
   client: Client,
   prefix: Uint8Array,
@@ -199,7 +193,7 @@ export function getElectionLeader(
   return client.get(prefix, { ...options, prefix: true, sort: { by: 'CREATE', order: 'ASCEND' }, limit: 1 });
 }
 
-/** Observes an election without being a candidate. `prefix` must end in a slash. */
+/** Like `Election.observe`, but needs no session. `prefix` must end in a slash. */
 export function observe(
   client: Client,
   prefix: Uint8Array,
@@ -212,7 +206,7 @@ export function observe(
   });
 }
 
-/** A leader's pair, and the header of the answer that contained it. */
+/** A leader's key-value pair, and the header of the response that contained it. */
 export interface LeaderObservation {
   readonly kv: KeyValue;
   readonly header: ResponseHeader | undefined;
@@ -267,7 +261,7 @@ async function* responses(
       }
       if (!deposed) return;
     } catch (error) {
-      // No member was reachable, or the history was compacted meanwhile: read who leads now.
+      // No member was reachable, or the history was compacted meanwhile: read the current leader again.
       if (isUnreachableError(error)) continue;
       if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
     }

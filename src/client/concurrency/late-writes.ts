@@ -1,7 +1,7 @@
 /**
- * Keys that appear after their writer has given them up. A member that hung, or was cut off, may
- * carry out a write when it comes back. The key of a lock or an election would then block everybody
- * else for as long as its session lives.
+ * Cleans up keys whose write is applied after the writer gave up on it. A member that was hung or partitioned may apply
+ * a write when it recovers. A lock or election key created that way would block all other clients for as long as its
+ * session lives.
  */
 import { compare, op } from '../client.ts';
 import { mayWriteHaveApplied } from '../retry.ts';
@@ -10,18 +10,15 @@ import type { Session } from './session.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { deleteAbandonedKey } from './wait-queue.ts';
 
-/**
- * How long a late write is expected, ms. TCP repeats what a machine has not acknowledged for about
- * this long.
- */
+/** How long to watch for a late write, ms. TCP retransmits unacknowledged data for about this long. */
 const lateMsMax = 15 * 60_000;
 
 /** The keys of each session that are watched for late writes. */
 const monitoredKeys = new WeakMap<Session, Set<string>>();
 
 /**
- * Passes on the result of a write that creates a session's own key. If the write fails and nobody
- * knows whether it was done, the key is deleted whenever it appears.
+ * Returns the result of a write that creates a session's own key. If the write fails with an unknown outcome, the key
+ * is deleted whenever it appears.
  */
 export async function withLateWriteCleanup<T>(session: Session, key: Uint8Array, write: Promise<T>): Promise<T> {
   try {
@@ -46,7 +43,7 @@ async function deleteIfWrittenLate(session: Session, key: Uint8Array): Promise<v
   try {
     for await (const { events } of client.watch(key, { noDelete: true, signal }))
       for (const { kv } of events) {
-        // Most keys that appear are those of later owners, and gone again soon.
+        // Most keys that appear belong to later owners, which soon delete them.
         if (
           kv === undefined ||
           (await client.getOne(key, { keysOnly: true, signal }))?.createRevision !== kv.createRevision
@@ -59,7 +56,7 @@ async function deleteIfWrittenLate(session: Session, key: Uint8Array): Promise<v
         releaseLocalLock(session, key, me);
       }
   } catch {
-    // The session or the client ended, or the key may not be watched.
+    // The session or the client was closed, or the user has no permission to watch the key.
   } finally {
     release();
     clearTimeout(timer);

@@ -1,7 +1,6 @@
 /**
- * The key of a lock or an election contains its session's lease id, so two owners with the same
- * session and name would share one key. Within this process, they take turns before they ask the
- * store.
+ * The key of a lock or an election contains its session's lease id, so two owners with the same session and name would
+ * share one key. They therefore take an in-process lock before they contact the cluster.
  */
 import type { CallOptions } from '../../wire/channel.ts';
 import type { LockKeyMonitor } from './lock-key-monitor.ts';
@@ -13,7 +12,7 @@ interface LocalLock {
   readonly owner: object;
   /** Undefined until the store has granted the lock. */
   held: LockKeyMonitor | undefined;
-  /** Called when the turn ends or the store grants the lock, so that waiting owners check again. */
+  /** Called when the local lock is released or the cluster grants the lock, so that waiting owners check again. */
   readonly waiting: Set<() => void>;
 }
 
@@ -27,7 +26,7 @@ function sessionLocalLocks(session: Session): Map<string, LocalLock> {
 
 const localLockName = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
 
-/** Whether another owner with this session has the turn. */
+/** Whether another owner with this session holds the local lock. */
 export function isLocalLockTaken(session: Session, key: Uint8Array, owner: object): boolean {
   const turn = sessionLocalLocks(session).get(localLockName(key));
   return turn !== undefined && turn.owner !== owner && turn.held?.gone !== true;
@@ -50,8 +49,8 @@ export async function verifyLocalLockTaken(
 }
 
 /**
- * Waits for the turn, in order of arrival. Resolves at once when `isLocalLockTaken` is false, or when
- * `owner` already has the turn.
+ * Waits for the local lock, in order of arrival. Resolves immediately if `isLocalLockTaken` is false, or if `owner`
+ * already holds it.
  * @throws the signal's reason
  */
 export async function acquireLocalLock(
@@ -75,8 +74,8 @@ export async function acquireLocalLock(
 }
 
 /**
- * Waits for the turn to delete a key that was created late, at `revision`. Returns false if an
- * owner with this session has got the lock by that key: it deletes the key itself.
+ * Waits for the local lock in order to delete a key that a late write created at `revision`. Returns false if an owner
+ * with this session has acquired the lock with that key, since that owner deletes the key itself.
  * @throws the signal's reason
  */
 export async function acquireLocalLockForCleanup(
@@ -97,7 +96,7 @@ export async function acquireLocalLockForCleanup(
   return true;
 }
 
-/** Records the key that the store granted to the owner of the turn. */
+/** Records the key with which the holder of the local lock acquired the cluster's lock. */
 export function setLocalLockKey(session: Session, key: Uint8Array, held: LockKeyMonitor): void {
   const turn = sessionLocalLocks(session).get(localLockName(key));
   if (turn === undefined || turn.held === held) return;
@@ -114,9 +113,8 @@ export function releaseLocalLock(session: Session, key: Uint8Array, owner: objec
 }
 
 /**
- * Ends the turn of an owner that no longer wants its key, once `remove` has deleted the key: the
- * next owner uses the same one. Returns false if no member has answered yet; this then continues in
- * the background.
+ * Releases the local lock only after `remove` has deleted the key, because the next owner uses the same key. Returns
+ * false if no member has responded yet; the deletion then continues in the background.
  */
 export function releaseLocalLockAfterDelete(
   session: Session,
@@ -133,7 +131,7 @@ export function releaseLocalLockAfterDelete(
   );
 }
 
-/** Resolves when the turn changes or a signal fires. */
+/** Resolves when the local lock changes state or a signal fires. */
 function waitForLockChange({ waiting }: LocalLock, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
   return new Promise((resolve) => {
     const look = (): void => {

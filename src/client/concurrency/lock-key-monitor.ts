@@ -1,7 +1,7 @@
 /**
- * Watches whether the key of a held lock still exists. It is deleted with its session's lease, but
- * somebody may also delete it by hand, or restore a backup without it. The next in the queue then
- * owns the lock, and the previous holder must learn of that.
+ * Watches whether the key of a held lock still exists. Normally it is deleted with its session's lease, but an operator
+ * may also delete it, or restore a backup without it. The next waiter then owns the lock, and the previous holder must
+ * be notified.
  */
 import type { Client } from '../client.ts';
 import type { Session, WaitOptions } from './session.ts';
@@ -13,7 +13,7 @@ import { allowManyAbortListeners } from '../signals.ts';
 
 export class LockKeyMonitor {
   readonly key: Uint8Array;
-  /** The create revision. A key of the same name with another one is not ours. */
+  /** The create revision. A key with the same name but a different create revision is not ours. */
   readonly revision: number;
   readonly #session: Session;
   readonly #lost = new AbortController();
@@ -33,14 +33,14 @@ export class LockKeyMonitor {
     }
   }
 
-  /** Fires when the key is gone, for whatever reason. */
+  /** Fires when the key is deleted, for whatever reason. */
   get lost(): AbortSignal {
     // Reading the session's signal checks its deadline, which a paused process may have missed.
     if (this.#session.lost.aborted && !this.gone) this.#lose();
     return this.#lost.signal;
   }
 
-  /** Whether the key is known to be lost or given up. */
+  /** Whether the key is known to be lost or released. */
   get gone(): boolean {
     return this.#lost.signal.aborted;
   }
@@ -52,8 +52,8 @@ export class LockKeyMonitor {
   }
 
   /**
-   * Deletes the key on purpose, so that its deletion does not count as a loss.
-   * @throws what `remove` throws; the key is then still held
+   * Deletes the key without reporting its deletion as a lost lock.
+   * @throws errors from `remove`; the key is then still held
    */
   async giveUp(remove: () => Promise<unknown>): Promise<void> {
     this.#leaving = true;
@@ -66,9 +66,8 @@ export class LockKeyMonitor {
   }
 
   /**
-   * Marks the key as given up. The signal then reads as aborted, but calls no listener: listeners
-   * react to a lost lock, for example by ending the process, and must not do so after a successful
-   * run.
+   * Marks the key as released. The signal then reads as aborted, but calls no listener: listeners react to a lost lock,
+   * for example by exiting the process, and must not do so after a successful run.
    */
   end(): void {
     const reason = new LeaseExpiredError('the lock was released');
@@ -112,7 +111,7 @@ export class LockKeyMonitor {
         // The client was closed; the session reports that too.
         return;
       } catch (error) {
-        // The session decides how long the lock outlasts an outage.
+        // The session's TTL decides how long the lock survives an outage.
         if (isUnreachableError(error)) continue;
         if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) {
           this.#end(new LeaseExpiredError("the lock's key can no longer be watched", { cause: error }));
@@ -124,7 +123,7 @@ export class LockKeyMonitor {
         if (kvs[0]?.createRevision !== this.revision) this.#end(new LeaseExpiredError("the lock's key was deleted"));
         from = responseRevision({ header }) + 1;
       } catch {
-        // No answer. The watch asks again, and the session's own timeout still applies.
+        // No response. The watch retries, and the session's own timeout still applies.
       }
     }
   }

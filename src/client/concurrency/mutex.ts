@@ -32,21 +32,20 @@ import {
 } from './wait-queue.ts';
 
 /**
- * What follows the prefix in this lock's keys. A lock named `jobs/nightly` has its keys below those
- * of the lock `jobs`; they must not block `jobs`.
+ * Matches the part of this lock's keys after the prefix. The keys of a lock `jobs/nightly` are also under the prefix of
+ * the lock `jobs`, but must not block it.
  */
 const waiterSuffixPattern = /^[0-9a-f]+$/;
 
 /**
- * A lock that one `Mutex` at a time holds, in order of arrival. Make one `Mutex` for each task;
- * they may share a session.
+ * A distributed lock, granted in order of arrival. Create one `Mutex` for each task; they may share a session.
  *
  *   const mutex = new Mutex(session, 'jobs/nightly');
  *   await mutex.lock();
  *   mutex.lost.addEventListener('abort', () => process.exit(1));
  *   try { … } finally { await mutex.unlock(); }
  *
- * `withLock` does all that in one call.
+ * `withLock` does all this in one call.
  */
 export class Mutex {
   readonly #session: Session;
@@ -64,26 +63,23 @@ export class Mutex {
     this.key = lockWaiterKey(this.#prefix, session.lease);
   }
 
-  /**
-   * The create revision of this holder's key: a fencing token that grows with each holder. 0 when
-   * not locked.
-   */
+  /** The create revision of this holder's key: a fencing token that increases with each holder. 0 when not locked. */
   get revision(): number {
     return this.#held?.revision ?? 0;
   }
 
   /**
-   * Fires when the lock is lost: the session ended, or somebody deleted the key. Before `lock` and
-   * after `unlock` it is already aborted, without having fired.
+   * Fires when the lock is lost: the session ended, or the key was deleted. Before `lock` and after `unlock`, the
+   * signal reads as aborted, but no abort event is dispatched.
    */
   get lost(): AbortSignal {
     return this.#held?.lost ?? AbortSignal.abort(new LeaseExpiredError('not locked'));
   }
 
   /**
-   * Waits for the lock.
-   * @throws LeaseExpiredError when the session is lost meanwhile; the signal's reason when aborted.
-   * Both give up the place in the queue.
+   * Waits until the lock is acquired.
+   * @throws LeaseExpiredError if the session is lost meanwhile, or the signal's reason if aborted. In both cases the
+   * caller leaves the wait queue.
    */
   async lock(options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'lock');
@@ -105,8 +101,8 @@ export class Mutex {
           signal,
           places: waiterSuffixPattern,
         });
-        // This holder's own key may have expired with its lease just before its turn. Then it does
-        // not hold the lock.
+        // This waiter's own key may have expired with its lease just before it reached the front of the queue. It then
+        // does not hold the lock.
         const own = await this.#session.client.getOne(this.key, { signal });
         if (own === undefined || own.createRevision !== revision)
           throw new LeaseExpiredError('mutex: session is expired');
@@ -123,7 +119,7 @@ export class Mutex {
     }
   }
 
-  /** Takes the lock if nobody holds or awaits it. Returns whether it did. */
+  /** Acquires the lock if it is free and has no waiters. Returns whether it was acquired. */
   async tryLock(options: WaitOptions = {}): Promise<boolean> {
     validateOptions(options, waitOptionSchema, 'tryLock');
     options.signal?.throwIfAborted();
@@ -157,15 +153,15 @@ export class Mutex {
     return false;
   }
 
-  /** A condition for transactions: they succeed only while this lock is held. */
+  /** Returns a transaction condition that is true only while this lock is held. */
   isOwner(): ReturnType<typeof compare.createRevision> {
     // Without the lock, compare with a revision that no key has. 0 would match a missing key.
     return compare.createRevision(this.key, '=', this.#held?.revision ?? -1);
   }
 
   /**
-   * Gives up the lock. Does nothing if this Mutex does not hold it. When no member answers, it
-   * rejects, and the lock becomes free as soon as one does.
+   * Releases the lock. Does nothing if this Mutex does not hold it. If no member responds, this rejects, and the lock
+   * is released as soon as a member responds again.
    */
   async unlock(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'unlock');
@@ -193,7 +189,7 @@ export class Mutex {
     );
   }
 
-  /** Deletes the key, and lets the next owner with this session have its turn. */
+  /** Deletes the key, and passes the local lock to the next owner with this session. */
   #leave(): Promise<boolean> {
     return releaseLocalLockAfterDelete(this.#session, this.key, this, (options) =>
       deleteWaiterKey(this.#session.client, this.key, undefined, options),
@@ -204,7 +200,7 @@ export class Mutex {
     return this.unlock();
   }
 
-  /** Forgets a lock that was held under this revision and is lost. */
+  /** Forgets the held lock if its create revision differs from this one, which means that it was lost. */
   #forget(revision: number): void {
     if (this.#held?.revision !== revision) this.#held = undefined;
   }

@@ -8,9 +8,9 @@ import type { KeptLease } from '../lease.ts';
 /** Default TTL of a session, as in etcd's clients. */
 const sessionTtlSeconds = 60;
 
-/** The options of a new session. */
+/** The options of `Session.create`. */
 export interface SessionOptions extends CallOptions {
-  /** How long the session's keys remain after its process died, seconds. Default 60. */
+  /** The lease's TTL in seconds: how long the session's keys outlive a crashed process. Default 60. */
   readonly ttlSeconds?: number | undefined;
   /** An existing lease to use instead of a new one. */
   readonly lease?: bigint | undefined;
@@ -23,20 +23,17 @@ const sessionOptions = {
 } as const satisfies OptionSchema<SessionOptions>;
 
 /**
- * A lease that is renewed for as long as the process lives. The keys written with it are deleted
- * when the session ends. Locks and elections need a session.
+ * A lease that is kept alive for as long as the process runs. Keys attached to it are deleted when the session ends.
+ * Locks and elections need a session.
  *
  *   const session = await Session.create(client, { ttlSeconds: 10 });
  *   await client.put('online/7', '', { lease: session.lease });
  *   await session.close();
  */
 export class Session {
-  /** The client that made the session. */
+  /** The client that created the session. */
   readonly client: Client;
-  /**
-   * The lease that the session renews: pass it to `put`, and the key is deleted when the session
-   * ends.
-   */
+  /** The id of the session's lease. Pass it to `put` to have a key deleted when the session ends. */
   readonly lease: bigint;
   readonly #kept: KeptLease;
   readonly #lost = new AbortController();
@@ -51,7 +48,7 @@ export class Session {
     this.#kept.onLost = () => this.#lost.abort(new LeaseExpiredError('session lease expired'));
   }
 
-  /** Makes a session with a new lease, or with an existing one. */
+  /** Creates a session with a new lease, or with the existing one in `options.lease`. */
   static async create(client: Client, options: SessionOptions = {}): Promise<Session> {
     checkClient(client, 'a Session');
     validateOptions(options, sessionOptions, 'Session.create');
@@ -61,7 +58,7 @@ export class Session {
     if (options.lease !== undefined) return new Session(client, options.lease, ttlSeconds);
     const began = performance.now();
     const granted = await client.grantLease(ttlSeconds, undefined, { timeoutMs, signal, metadata });
-    // The lease began before its answer came.
+    // The TTL started running before the response arrived.
     const left = granted.TTL - (performance.now() - began) / 1000;
     return new Session(client, granted.ID, Math.max(1, left));
   }
@@ -75,20 +72,19 @@ export class Session {
     return this.#lost.signal;
   }
 
-  /** Whether `close` was called, so that the session ended on purpose. */
+  /** Whether the session was ended by `close`, rather than lost. */
   get closed(): boolean {
     return this.#closed;
   }
 
-  /** Stops renewing, and lets the lease expire by itself. */
+  /** Stops renewing the lease without revoking it, so that it expires after its TTL. */
   orphan(): void {
     this.#kept.stop();
     this.#lost.abort(new LeaseExpiredError('session lease is no longer renewed'));
   }
 
   /**
-   * Ends the lease, which deletes the session's keys. If the client is already closed, the lease
-   * expires by itself.
+   * Revokes the lease, which deletes the session's keys. If the client is already closed, the lease is left to expire.
    */
   async close(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'close');
@@ -115,13 +111,13 @@ export function checkSession(session: Session, what: string): void {
     throw new TypeError(`${what} needs a session: const session = await Session.create(client)`);
 }
 
-/** Options of functions that wait. */
+/** The options of functions that wait, such as `Mutex.lock`. */
 export interface WaitOptions {
-  /** Ends the wait, which then rejects with the signal's reason. */
+  /** Aborts the wait, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Reports a lease that the member does not know as a lost session. */
+/** Rethrows a `leaseNotFound` error as a `LeaseExpiredError`, and other errors unchanged. */
 export function rethrowAsLeaseExpired(error: unknown): never {
   if (error instanceof EtcdError && error.reason === 'leaseNotFound')
     throw new LeaseExpiredError('session lease expired', { cause: error });

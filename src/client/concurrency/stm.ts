@@ -9,14 +9,14 @@ import { sleepOrCancel } from '../connection.ts';
 import { EtcdError } from '../errors.ts';
 import { responseRevision } from '../revision.ts';
 
-/** Reads and writes keys inside `stm`. Reads include the function's own writes. */
+/** Reads and writes keys inside `stm`. Reads see the transaction's own writes. */
 export interface StmView {
   /**
-   * The value as text. For values that are not UTF-8, use `getBytes`; writing the text back
-   * unchanged still keeps the original bytes.
+   * Returns the value as a string. For values that are not UTF-8, use `getBytes`; writing the string back unchanged
+   * still preserves the original bytes.
    */
   get(key: Bytes): Promise<string | undefined>;
-  /** The value as bytes; undefined when the key does not exist. */
+  /** Returns the value as bytes, or undefined if the key does not exist. */
   getBytes(key: Bytes): Promise<Uint8Array | undefined>;
   /** Writes a key, when the transaction commits. */
   put(key: Bytes, value: Bytes): void;
@@ -24,18 +24,18 @@ export interface StmView {
   delete(key: Bytes): void;
 }
 
-/** Attempts before `stm` gives up because others keep changing its keys. */
+/** Maximum number of attempts before `stm` gives up on conflicts. */
 const stmAttemptsMax = 1000;
 /**
- * Longest pause before another attempt, ms. It grows with each attempt, so that competing
- * transactions get out of each other's way.
+ * Maximum backoff between attempts, ms. The backoff grows with each attempt, so that competing transactions stop
+ * conflicting.
  */
 const stmPauseMsMax = 100;
 
 /**
- * Runs `fn` as an atomic transaction. `fn` chooses its keys while it runs, and reads them all as of
- * one revision. If somebody changed one of them before the commit, `fn` runs again, so it must have
- * no other effects.
+ * Runs `fn` as an atomic transaction (software transactional memory). `fn` chooses its keys as it runs, and reads them
+ * all at one revision. If another client changes one of them before the commit, `fn` runs again, so it must have no
+ * side effects.
  */
 export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, options: CallOptions = {}): Promise<T> {
   checkClient(client, 'stm');

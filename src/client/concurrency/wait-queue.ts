@@ -1,7 +1,6 @@
 /**
- * Queues for locks and elections. Each participant writes a key under a common prefix, attached to
- * its lease. The key with the lowest create revision owns the lock; the others wait for those
- * before them, as in etcd's clients.
+ * Wait queues for locks and elections. Each participant writes a key under a common prefix, attached to its lease. The
+ * key with the lowest create revision owns the lock; the others wait for their predecessors, as in etcd's Go client.
  */
 import {
   RangeRequest_SortOrder as SortOrder,
@@ -25,7 +24,7 @@ import { responseRevision } from '../revision.ts';
 export const lockWaiterKey = (prefix: Uint8Array, lease: bigint): Uint8Array =>
   Buffer.concat([prefix, utf8Bytes(lease.toString(16))]);
 
-/** The owner: the pair with the lowest create revision under the prefix. */
+/** Reads the owner: the key with the lowest create revision under the prefix. */
 const ownerOp = (prefix: Uint8Array): MessageInit<RequestOp> => ({
   requestRange: {
     key: prefix,
@@ -37,11 +36,11 @@ const ownerOp = (prefix: Uint8Array): MessageInit<RequestOp> => ({
 });
 
 /**
- * Writes the session's own key under the prefix unless it exists, and reads the owner in the same
- * transaction. The resulting revision is unique in the queue.
+ * Writes the session's own key under the prefix unless it exists, and reads the owner in the same transaction. The
+ * resulting revision is unique in the queue.
  *
- * Keys that somebody restored or copied in one transaction share their create revision, and each
- * would count as the oldest. A session that finds its key so goes to the end of the queue.
+ * Keys that were restored or copied in one transaction share a create revision, so each would count as the oldest. A
+ * session whose key shares its revision therefore moves to the end of the queue.
  */
 export async function joinLockQueue(
   session: Pick<Session, 'client' | 'lease'>,
@@ -75,9 +74,9 @@ export async function joinLockQueue(
 }
 
 /**
- * Deletes a session's key in a queue, but never a later key of the same name: a member that hung
- * may carry out the deletion after the session has taken the lock again.
- * @param created  the key's create revision; read first when unknown
+ * Deletes a session's key from a queue, but never a later key of the same name: a hung member may apply the deletion
+ * after the session has acquired the lock again.
+ * @param created  the key's create revision; if unknown, it is read first
  */
 export async function deleteWaiterKey(
   client: Client,
@@ -94,24 +93,19 @@ export async function deleteWaiterKey(
     .commit(options);
 }
 
-/**
- * How long to wait until an unwanted key is deleted, ms. Deleting it then continues in the
- * background.
- */
+/** How long to wait for the deletion of an abandoned key, ms. After that, the deletion continues in the background. */
 export const waiterKeyDeleteTimeoutMs = 1000;
-/** Pause before an unwanted key is deleted again, ms. */
+/** Delay before retrying the deletion of an abandoned key, ms. */
 const retryDelayMs = 500;
 
-/**
- * After these errors, nobody knows whether the key is still there, and another attempt may succeed.
- */
+/** After these errors, the key may still exist, and a retry may succeed. */
 const transientErrors: ReadonlySet<Code> = new Set([Code.Unavailable, Code.DeadlineExceeded, Code.ResourceExhausted]);
 export const isRetryableDeleteError = (error: unknown): boolean =>
   error instanceof RpcError && transientErrors.has(error.code);
 
 /**
- * Deletes a key that its owner no longer wants. If it stayed, it would block everybody behind it
- * for as long as the session lives, so this continues until a member answers or the session ends.
+ * Deletes an abandoned key, which would otherwise block all later waiters for as long as the session lives. Retries
+ * until a member responds or the session ends.
  */
 export async function deleteAbandonedKey(
   { client, lost }: Session,

@@ -8,7 +8,7 @@ import { Session, type WaitOptions } from './session.ts';
 
 /** The options of `withLock`. */
 export interface LockOptions extends WaitOptions {
-  /** How long others wait for the lock after its holder died, seconds. Default 10. */
+  /** How long the lock stays held after its holder crashes, in seconds. Default 10. */
   readonly ttlSeconds?: number | undefined;
 }
 
@@ -16,18 +16,18 @@ const lockOptions = { ...waitOptionSchema, ttlSeconds: true } as const satisfies
 const defaultTtlSeconds = 10;
 
 /**
- * Waits for a lock, runs `work`, and gives up the lock, also when `work` fails. Meanwhile nobody
- * else runs under this lock, neither in this process nor in another. If its session expires while
- * it waits, as in a long outage, it queues again with a new one.
+ * Acquires a lock, runs `work`, and releases the lock, even if `work` fails. Meanwhile no other caller holds the lock,
+ * in this process or in another. If the session expires while waiting, as in a long outage, it rejoins the queue with a
+ * new session.
  *
  *   const total = await withLock(client, 'jobs/nightly', async (lock) => {
  *     await report({ signal: lock.lost }); // stop when the lock is lost
  *     await client.txn().if(lock.isOwner()).then(op.put('reports/last', 'today')).commit(); // or write only as its owner
  *   });
  *
- * @returns what `work` returns
- * @throws the error of `work`; LeaseExpiredError when the lock was lost before `work` ended:
- * another process may have started the same work
+ * @returns the result of `work`
+ * @throws any error from `work`, or LeaseExpiredError if the lock was lost before `work` finished: another process may
+ * have started the same work
  */
 export async function withLock<T>(
   client: Client,
@@ -40,7 +40,7 @@ export async function withLock<T>(
   if (typeof work !== 'function')
     throw new TypeError('withLock needs a function: withLock(client, name, async (lock) => { … })');
   const { signal, ttlSeconds = defaultTtlSeconds } = options;
-  // Ending the lease deletes the lock's key. When no member answers, both expire by themselves.
+  // Revoking the lease deletes the lock's key. If no member responds, the lease expires instead.
   const close = (session: Session): Promise<void> =>
     session.close({ timeoutMs: ttlSeconds * 1000 }).catch(() => undefined);
   // Only the first call fails for an unreachable cluster, so that a wrong endpoint is reported.
@@ -60,7 +60,7 @@ export async function withLock<T>(
       continue;
     }
     try {
-      // Taken before the work, which may unlock.
+      // Read before `work` runs, since `work` may call `unlock`.
       const { lost } = lock;
       const result = await work(lock);
       lost.throwIfAborted();

@@ -20,16 +20,19 @@ import { loginToAnyMember } from '../shared-login.ts';
 import { findSuspectedSilentMembers, memberSilenceMsMax } from './silent-members.ts';
 import { canonicalEndpointAddress, type ProbeOptions, type EndpointProbe, probeEndpoint } from './endpoint-probe.ts';
 
-/** Longest wait for one answer, ms. */
+/** Timeout of one probe, ms. */
 const probeTimeoutMsDefault = 3_000;
 /**
- * How long to wait for answers before the peer URLs of the other members are tried as well, ms: a
- * machine that drops what is sent to it would take two full waits.
+ * How long to wait for responses before also probing the peer URLs of the remaining members, ms. Otherwise a machine
+ * that drops packets would cost two full timeouts.
  */
 const graceMs = 500;
-/** How long a missing connection between two members is given to come back, ms. */
+/** How long two disconnected members are given to reconnect, ms. */
 const reconnectMs = 1_000;
-/** Pause between two readings that show whether the leader hears a member, ms: some heartbeats. */
+/**
+ * Interval between the two metrics scrapes that show whether the leader receives data from a member, ms: a few
+ * heartbeats.
+ */
 const metricsSampleGapMs = 250;
 /** Maximum number of addresses that are checked; a longer list is a mistake. */
 const addressesMax = 64;
@@ -41,14 +44,17 @@ const proxyStatus = {
 
 /** The options of `clusterHealth`. */
 export interface HealthOptions {
-  /** Longest wait for one answer, ms; default 3000. Two such waits may follow each other. */
+  /** The timeout of one probe, in ms. Default 3000. A check may take two timeouts in a row. */
   readonly timeoutMs?: number | undefined;
   /** The members, if already known; otherwise they are read from the endpoints. */
   readonly members?: readonly Member[] | undefined;
-  /** Ignores answers from other clusters. Default: the cluster that the members were read from. */
+  /**
+   * The expected cluster id; responses from other clusters are ignored. Default: the cluster that returned the member
+   * list.
+   */
   readonly clusterId?: bigint | undefined;
   /**
-   * Reports a missing connection also for members that were just started, and may connect soon.
+   * Also reports missing connections of members that have just started and may connect soon.
    * @internal
    */
   readonly withYoung?: boolean | undefined;
@@ -63,14 +69,14 @@ export interface ClusterHealth {
   /** The leader's member id; 0 when no member knows a leader. */
   readonly leader: bigint;
   /**
-   * How many more voters may fail, whichever they are, before the cluster can no longer write;
-   * negative when it cannot already.
+   * How many more voters can fail, in the worst case, without the cluster losing its quorum. Negative if the quorum is
+   * already lost.
    */
   readonly faultTolerance: number;
   /** @deprecated Use `faultTolerance`. */
   readonly spare: number;
   /**
-   * Given endpoints whose answer comes from no member of this cluster, or does not say from which.
+   * The given endpoints whose response does not come from a member of this cluster, or does not identify the member.
    */
   readonly unknownEndpoints: readonly Pick<MemberHealth, 'endpoint' | 'why' | 'status'>[];
   /** @deprecated Use `unknownEndpoints`. */
@@ -122,7 +128,7 @@ export async function checkCluster(options: ClientOptions, more: HealthOptions =
   return annotateForeignClusters(computeClusterHealth(known.members, visits, knocks, later), known.members, others);
 }
 
-/** Says of a member that does not answer whether another cluster does so in its place. */
+/** For each member that does not respond, notes whether another cluster responds at its address. */
 function annotateForeignClusters(
   health: ClusterHealth,
   members: readonly Member[],
@@ -147,8 +153,8 @@ const memberIdsKey = (members: readonly Member[]): string =>
     .join();
 
 /**
- * Computes the result from answers that were already collected.
- * @param later  answers of a moment later, as in `classifyMembers`
+ * Computes the result from observations that were already collected.
+ * @param later  observations made a moment later, as in `classifyMembers`
  */
 export function computeClusterHealth(
   members: readonly Member[],
@@ -188,7 +194,7 @@ function belongsToCluster(clusterId: bigint | undefined, { status }: EndpointPro
   return clusterId === undefined || told === 0n || told === clusterId;
 }
 
-/** @param each  receives each visit at once */
+/** @param each  called with each probe result as soon as it is available */
 function probeAllMembers(
   members: readonly Member[],
   looking: ProbeOptions,

@@ -4,15 +4,17 @@
 import { faultTolerance } from './fault-tolerance.ts';
 
 /**
- * - `serves`: it answers and knows a leader.
- * - `cut-off`: it answers, but knows no leader: it takes no writes, and its data may be old. Or it leads
- *   a cluster of its own, since it was rescued or forced to go on alone while the others were away.
- * - `refuses`: it answers, but refuses this client: login, certificate or TLS.
- * - `unreachable`: it cannot be reached from here, but it runs: its peers are connected to it, or
- *   its peer port accepts connections.
- * - `unknown`: it does not answer, and nothing shows whether it runs.
- * - `unstarted`: it was added, and has never started.
- * - `gone`: it answers nowhere, and no peer is connected to it.
+ * The state of a member, as seen from this client.
+ *
+ * - `serves`: it responds and has a leader.
+ * - `cut-off`: it responds, but has no leader, so it accepts no writes and its data may be stale. Or it leads a
+ * separate cluster, because it was rescued or forced to form a new cluster while the others were down.
+ * - `refuses`: it responds, but rejects this client's login, certificate or TLS settings.
+ * - `unreachable`: it cannot be reached from here, but it is running: its peers are connected to it, or its peer port
+ * accepts connections.
+ * - `unknown`: it does not respond, and there is no evidence of whether it is running.
+ * - `unstarted`: it was added, but has never started.
+ * - `gone`: it is down. It responds at no address, and no peer is connected to it.
  */
 export type MemberState = 'serves' | 'cut-off' | 'refuses' | 'unreachable' | 'unknown' | 'unstarted' | 'gone';
 
@@ -39,20 +41,14 @@ export interface MemberOverview {
   readonly status?: MemberStatus | undefined;
   /** Why there is no status. */
   readonly unreachable?: string | undefined;
-  /**
-   * What `presenceOf` found. Without it, a member that answers counts as present, and one that does
-   * not as gone.
-   */
+  /** The result of `classifyMembers`. If absent, a member counts as up if it responds, and as down otherwise. */
   readonly presence?: MemberState | undefined;
   readonly takesPart?: boolean | undefined;
-  /** Ids of running members with which it has no connection. */
+  /** Ids of running members to which this member has no connection. */
   readonly apartFrom?: readonly string[] | undefined;
 }
 
-/**
- * A problem that the console and `doctor` report. Its kind is the key under which the console finds
- * text and remedy.
- */
+/** A problem that the console and `doctor` report. The console looks up its description and remedy by `kind`. */
 export interface HealthFinding {
   readonly kind:
     | 'no-leader'
@@ -74,14 +70,14 @@ export interface HealthFinding {
   readonly detail?: string | undefined;
 }
 
-/** Shares and sizes from which a warning is given. */
+/** Warning thresholds. */
 export const quotaWarningRatio = 0.8;
 const fragmentedRatio = 0.5;
 const fragmentedBytes = 64 * 1024 * 1024;
 /** Log entries by which a member may lag behind the leader without a warning. */
 export const raftLagWarningEntries = 5_000;
 
-/** Whether a member leads a cluster of its own, while others that list it have another leader. */
+/** Whether a member leads a separate cluster, while the members that still list it have a different leader. */
 export const leadsOwnCluster = <Id>(member: {
   readonly id: Id;
   readonly presence?: MemberState | undefined;
@@ -106,7 +102,7 @@ export function diagnoseClusterHealth(members: readonly MemberOverview[], leader
   if (leader === '') findings.push({ kind: 'no-leader', severe: true });
   else if (missing > 0 && spare <= 0) findings.push({ kind: 'quorum-at-risk', severe: true });
   for (const m of away) {
-    // A learner has no vote that could be missing.
+    // A learner that is down does not affect the quorum.
     const isMissing = !m.learner && (m.presence === undefined || m.takesPart === false);
     findings.push({ kind: 'unreachable', severe: isMissing, member: m.id, detail: m.unreachable });
   }
@@ -117,7 +113,7 @@ export function diagnoseClusterHealth(members: readonly MemberOverview[], leader
   for (const { id, apartFrom = [] } of members)
     for (const other of apartFrom)
       if (id < other) findings.push({ kind: 'apart', severe: false, member: id, detail: other });
-  // A member that runs tells its client URLs only when it has caught up.
+  // A running member publishes its client URLs only after it has caught up.
   for (const m of members)
     if (m.clientUrls.length === 0 && m.takesPart !== true)
       findings.push({ kind: 'unstarted', severe: false, member: m.id });

@@ -1,4 +1,4 @@
-/** Checks one endpoint as a client would, and finds out why it does not serve. */
+/** Probes one endpoint as a client would, and diagnoses why it is not serving. */
 import type { X509Certificate } from 'node:crypto';
 import { request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http';
 import { request as httpsRequest } from 'node:https';
@@ -35,7 +35,10 @@ export interface ProbeFailure {
   readonly instead?: string | undefined;
   /** It accepts connections but never answers: the process hangs. */
   readonly hangs?: boolean | undefined;
-  /** HTTP was answered, but a call was not. Behind a load balancer, they may have reached two members. */
+  /**
+   * An HTTP request got a response, but a gRPC call did not. Behind a load balancer, they may have reached different
+   * members.
+   */
   readonly isCallUnanswered?: boolean | undefined;
 }
 
@@ -59,27 +62,23 @@ export interface EndpointProbe {
   readonly given: boolean;
   readonly trouble?: ProbeFailure | undefined;
   readonly status?: StatusResponse | undefined;
-  /**
-   * The least by which the member's clock differs from this machine's; absent when it sent no time.
-   */
+  /** The smallest possible skew between the member's clock and this machine's; absent if the member sent no time. */
   readonly clockAheadMs?: number | undefined;
   readonly certificate?: CertValidityPeriod | undefined;
   /** Present even when the login is refused, since members serve their metrics without a login. */
   readonly metrics?: ScrapedMetrics | undefined;
   /** How long the member that sent the metrics has been running, by its own clock, ms. */
   readonly upMs?: number | undefined;
-  /** Ids of the members that it knows; read of leaders only, when several members claim to be one. */
+  /** The ids in its member list. Fetched only from leaders, and only if several members claim leadership. */
   readonly knownMembers?: readonly bigint[] | undefined;
 }
 
-/**
- * The longest HTTP answer that is read. The metrics of a busy member take some hundred kilobytes.
- */
+/** Maximum size of an HTTP response. The metrics of a busy member take a few hundred kilobytes. */
 const bodyBytesMax = 16 * 1024 * 1024;
 
 export interface ProbeOptions {
   readonly client: ClientOptions;
-  /** Longest wait for one answer, ms. */
+  /** Timeout of one probe, ms. */
   readonly lookMs: number;
   /** Looks up a host name; rejects when it has no address. */
   readonly lookup: (host: string) => Promise<unknown>;
@@ -109,7 +108,7 @@ export async function probeEndpoint(endpoint: string, given: boolean, looking: P
   // Nothing listens there. Without this, the call would retry until its timeout.
   if (first.trouble?.kind === 'refused') stop.abort();
   const answer = await status;
-  // A member that has just lost its peers holds calls back, while its metrics are from before. Read
+  // A member that has just lost its peers blocks calls, and the metrics scraped earlier do not show that yet. Scrape
   // them again.
   const isOld = first.code === 200 && answer instanceof RpcError && answer.code === Code.DeadlineExceeded;
   const http = isOld ? await probeHttp(target, '/metrics', looking) : first;
@@ -183,8 +182,8 @@ async function diagnoseProbeFailure(
 }
 
 /**
- * Where the member with this peer URL serves clients, by the list that members show each other; if it
- * is known there by another URL, where any of them does.
+ * Finds the client URL of the member with this peer URL, in the member list that is served on the peer port. If no
+ * member is listed under this URL, returns the client URL of any member.
  */
 function findClientUrl(target: ChannelTarget, list: string): string | undefined {
   const members = [...list.matchAll(/"peerURLs":\[([^\]]*)\][^\]]*"clientURLs":\["([^"\\]+)"/g)];
@@ -211,8 +210,7 @@ export function probeHttp(
     return Promise.resolve({ trouble: classifyConnectionError(error as Error, target.secure, lookMs) });
   }
   const where = target.unix ? { socketPath: target.address } : splitTcpAddress(target.address);
-  // The timeout starts after the system's certificate authorities are loaded, which takes long on a
-  // busy machine.
+  // Start the timeout after loading the system's CA certificates, which is slow on a busy machine.
   const options: RequestOptions = { ...where, path, agent: false, signal: AbortSignal.timeout(lookMs) };
   const beganMs = Date.now();
   let certificate: CertValidityPeriod | undefined;
@@ -270,8 +268,8 @@ async function readText(response: IncomingMessage): Promise<string> {
 }
 
 /**
- * The `Date` header has whole seconds, and was written at some time between request and answer.
- * Returns only the part of the difference that is certain.
+ * The `Date` header has a resolution of one second, and was written at some time between request and response. Returns
+ * only the part of the skew that is certain.
  */
 function estimateClockSkewMs({ headers }: IncomingMessage, beganMs: number, endedMs: number): number | undefined {
   const date = Date.parse(headers.date ?? '');

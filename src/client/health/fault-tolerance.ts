@@ -1,16 +1,16 @@
 /**
- * Computes how many members may fail. Raft elects only a member that reaches a majority itself: two
- * members that reach each other only through a third one cannot go on without it.
+ * Computes how many members can fail. Raft elects only a member that is directly connected to a majority, so two
+ * members that are connected only through a third one cannot continue without it.
  */
 import { majoritySize } from '../../base/majority.ts';
 
 /**
- * Up to so many voters, each choice of those that may fail is examined. Of more, which hardly anybody
- * runs, it only counts how many reach all others: at least that many less one may fail.
+ * Up to this many voters, every combination of failures is examined. Larger clusters are rare and get a lower bound:
+ * the number of voters that are connected to all others, minus one.
  */
 const votersMax = 13;
 
-/** A voter that runs, and the members with which it has no connection. */
+/** A running voter, and the members to which it has no connection. */
 export interface VoterConnectivity {
   readonly id?: bigint | string | undefined;
   readonly apartFrom?: readonly (bigint | string)[] | undefined;
@@ -24,8 +24,8 @@ export interface QuorumParticipant extends VoterConnectivity {
 }
 
 /**
- * How many more voters may fail, whichever they are, before the cluster can no longer write; negative
- * when it cannot already. Members in an unknown state count as failed.
+ * How many more voters can fail, in the worst case, without the cluster losing its quorum; negative if it is already
+ * lost. Members in an unknown state count as failed.
  */
 export function faultTolerance(members: readonly QuorumParticipant[]): number {
   const voters = members.filter((m) => !m.learner);
@@ -35,8 +35,8 @@ export function faultTolerance(members: readonly QuorumParticipant[]): number {
 }
 
 /**
- * How many of these voters may fail, whichever they are, before none of the others reaches a
- * majority; -1 when none does now.
+ * How many of these voters can fail, in the worst case, while some voter is still connected to a majority; -1 if none
+ * is now.
  */
 function tolerableFailures(voters: readonly VoterConnectivity[], majority: number): number {
   if (voters.length > votersMax) {
@@ -48,13 +48,13 @@ function tolerableFailures(voters: readonly VoterConnectivity[], majority: numbe
   return failures - 1;
 }
 
-/** Whether nobody may reach a majority any more after so many failures. */
+/** Whether this many failures can leave no voter connected to a majority. */
 function canLoseQuorum(voters: readonly VoterConnectivity[], majority: number, failures: number): boolean {
   const reachOf = (v: VoterConnectivity): readonly VoterConnectivity[] => voters.filter((o) => !isDisconnected(v, o));
   const able = voters.map(reachOf).filter((reach) => reach.length >= majority);
   const [first] = able;
   if (first === undefined) return true;
-  // Each failure takes at most one of these, and one voter from the reach of the others.
+  // Each failure removes at most one of these candidates, and one connection from each of the others.
   if (able.filter((reach) => reach.length >= majority + failures).length > failures) return false;
   return first.some((lost) =>
     canLoseQuorum(

@@ -1,6 +1,6 @@
 /**
- * Lists the members of a cluster, even if the first endpoint is cut off from the others: such a
- * member accepts the call, but cannot check the caller's token.
+ * Lists the members of a cluster, even if the first endpoint is partitioned from the others. Such a member accepts the
+ * call, but cannot verify the caller's token.
  */
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Cluster } from '../../api/gen/methods.ts';
@@ -10,7 +10,7 @@ import { hedgeAttempts } from '../hedge.ts';
 import type { ClientOptions } from '../options.ts';
 import { claimsLeadership, reportsHavingLeader, type Observation } from './observation.ts';
 
-/** How long to wait for one endpoint before the next one is asked, too, ms. */
+/** How long to wait for one endpoint before also trying the next, ms. */
 const hedgeDelayMs = 1000;
 
 export interface ClusterMemberList {
@@ -65,8 +65,8 @@ export async function fetchMemberList(options: ClientOptions, timeoutMs: number)
 }
 
 /**
- * Lists the members once more if one that was visited is cut off: the first list may be from that
- * one, which has not heard of later changes. Undefined when none is, or nobody else of the cluster answers.
+ * Fetches the member list again if a probed member is partitioned, since the first list may have come from that member
+ * and be stale. Undefined if no member is partitioned, or no other member responds.
  */
 export async function refetchMembersIfPartitioned(
   options: ClientOptions,

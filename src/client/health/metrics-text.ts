@@ -18,11 +18,11 @@ export interface QuantileOptions {
   readonly least?: number;
   /** Counts only the series whose labels match. */
   readonly labels?: RegExp;
-  /** An earlier reading: only the increase since then counts. */
+  /** An earlier scrape: only the increase since then is counted. */
   readonly before?: ScrapedMetrics | undefined;
 }
 
-/** All samples of one reading, by name. */
+/** All samples of one scrape, by name. */
 export class ScrapedMetrics {
   readonly #samples = new Map<string, MetricSample[]>();
 
@@ -67,8 +67,8 @@ export class ScrapedMetrics {
   }
 
   /**
-   * Counts the observations of a histogram that were above `border`, since an earlier reading.
-   * Buckets have fixed bounds, so the next one from `border` on is taken, and returned.
+   * Counts the observations of a histogram above `border` since an earlier scrape. Buckets have fixed bounds, so the
+   * first bound at or above `border` is used, and returned.
    */
   above(
     name: string,

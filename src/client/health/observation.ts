@@ -1,4 +1,4 @@
-/** What was seen at one endpoint, and of which member it tells. */
+/** The result of probing one endpoint, and helpers that identify the member behind it. */
 import type { ScrapedMetrics } from './metrics-text.ts';
 import type { EndpointProbe } from './endpoint-probe.ts';
 
@@ -7,7 +7,7 @@ export type Observation = Pick<
   'endpoint' | 'address' | 'status' | 'metrics' | 'trouble' | 'upMs' | 'knownMembers'
 >;
 
-/** Failures in which nothing answered. All other failures were reported by a running member. */
+/** Failures without any response. All other failures were reported by a running member. */
 const noResponseKinds: ReadonlySet<string> = new Set(['refused', 'silent', 'unknown-name']);
 export const didEndpointRespond = ({ status, trouble }: Pick<EndpointProbe, 'status' | 'trouble'>): boolean =>
   status !== undefined || (trouble !== undefined && !noResponseKinds.has(trouble.kind));
@@ -23,11 +23,11 @@ export function memberIdFromMetrics(metrics: ScrapedMetrics | undefined): bigint
   return id === undefined ? undefined : BigInt(`0x${id}`);
 }
 
-/** Whether the member says that it is the leader itself. */
+/** Whether the member reports itself as the leader. */
 export const claimsLeadership = ({ status }: Pick<EndpointProbe, 'status'>): boolean =>
   status !== undefined && status.leader !== 0n && status.leader === status.header?.memberId;
 
-/** Undefined when the member does not tell. */
+/** Undefined if neither the status nor the metrics show it. */
 export function reportsHavingLeader({ status, metrics }: Pick<Observation, 'status' | 'metrics'>): boolean | undefined {
   if (status !== undefined) return status.leader !== 0n;
   const leader = metrics?.sum('etcd_server_has_leader');
@@ -44,9 +44,9 @@ export function metricsIfSameMember({
     : undefined;
 }
 
-/** How long two members need to connect with each other after a start, ms; a busy machine included. */
+/** How long two members need to connect after startup, even on a busy machine, ms. */
 const connectMs = 10_000;
 
-/** Whether the member had the time to connect with all others. */
+/** Whether the member has been up long enough to connect to all its peers. */
 export const hadTimeToConnectPeers = ({ upMs }: Pick<Observation, 'upMs'>): boolean =>
   upMs !== undefined && upMs > connectMs;

@@ -2,7 +2,7 @@
 import type { MetricSample } from './metrics-text.ts';
 import { hadTimeToConnectPeers, observedMemberId, type Observation, memberIdFromMetrics } from './observation.ts';
 
-/** What was seen together with the metrics of this member. */
+/** The observations that include this member's metrics. */
 const observationsWithMetrics = (id: bigint, sightings: readonly Observation[]): readonly Observation[] =>
   sightings.filter((s) => s.metrics !== undefined && (memberIdFromMetrics(s.metrics) ?? observedMemberId(s)) === id);
 
@@ -10,8 +10,8 @@ const peerConnectionSamples = (seen: readonly Observation[]): readonly MetricSam
   seen.flatMap((s) => s.metrics?.all('etcd_network_active_peers') ?? []);
 
 /**
- * Whether one member says that it is connected with another one: undefined when it does not tell.
- * Members name a peer in their metrics only once they were connected with it.
+ * Whether one member reports a connection to another; undefined if it reports nothing. A peer appears in a member's
+ * metrics only after their first connection.
  */
 function reportsConnection(from: bigint, to: bigint, sightings: readonly Observation[]): boolean | 'never' | undefined {
   const own = observationsWithMetrics(from, sightings);
@@ -22,11 +22,11 @@ function reportsConnection(from: bigint, to: bigint, sightings: readonly Observa
 }
 
 /**
- * Whether two members have no connection. One that only one of them can open is enough for both, and
- * only that one calls it active; so neither may say that there is one.
+ * Whether two members are disconnected. A connection that only one side can open serves both, and only that side
+ * reports it as active. So they count as disconnected only if neither reports a connection.
  */
 function areDisconnected(a: bigint, b: bigint, sightings: readonly Observation[]): boolean {
-  // A member that knows its leader hears it.
+  // A member that has a leader is receiving messages from it.
   if (
     sightings.some(
       (s) =>
@@ -39,8 +39,8 @@ function areDisconnected(a: bigint, b: bigint, sightings: readonly Observation[]
 }
 
 /**
- * Sets the leader of learners to 0 that have lost it. A learner never asks for an election, so it
- * names its last leader for ever, also after the majority is gone.
+ * Sets the leader to 0 for learners that have lost it. A learner never starts an election, so it reports its last
+ * leader forever, even after the quorum is lost.
  */
 export function clearStaleLearnerLeaders(sightings: readonly Observation[]): readonly Observation[] {
   const hasLost = (learner: bigint, leader: bigint): boolean => {
@@ -62,8 +62,8 @@ export function clearStaleLearnerLeaders(sightings: readonly Observation[]): rea
 }
 
 /**
- * The members with which each one has no connection, while both have one with others. Members that
- * have lost everybody are left out: they are down or cut off.
+ * For each member, finds the peers that it is disconnected from although both are connected to others. Members without
+ * any connection are left out: they are down or partitioned.
  */
 export function findBrokenPeerLinks(
   ids: readonly bigint[],

@@ -28,7 +28,7 @@ const closed: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'nothing listens there (connection refused)',
   ENOENT: 'the socket does not exist',
 };
-/** Errors after which nobody knows whether the machine runs: a firewall causes these, too. */
+/** Errors that do not show whether the machine is up, since a firewall causes them too. */
 const inconclusiveErrorCodes: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'no answer',
   EHOSTUNREACH: 'no route to host',
@@ -36,8 +36,8 @@ const inconclusiveErrorCodes: Readonly<Record<string, string>> = {
 };
 
 /**
- * What a failed connection says. A name may have several addresses, and this machine no network for
- * some of them: then the others count.
+ * Interprets a connection error. If a name has several addresses and this machine has no network for some of them, the
+ * other addresses decide.
  */
 export function portStateFromError(error: NodeJS.ErrnoException): Pick<PeerPortProbe, 'door' | 'why'> {
   const errors = error instanceof AggregateError ? (error.errors as NodeJS.ErrnoException[]) : [error];
@@ -90,7 +90,7 @@ export async function probePeerPort(url: string, looking: ProbeOptions): Promise
   });
 }
 
-/** Presents the client's certificate if it has one, since members log every handshake without. */
+/** Presents the client's certificate if it has one, since members log every handshake that lacks one. */
 function probeTlsContext({ client }: ProbeOptions): { secureContext?: ClientTlsContext['context'] } {
   try {
     return {

@@ -1,11 +1,11 @@
 /**
- * Finds out which members of a cluster are running. Everything that removes, replaces or forces a
- * member asks here first.
+ * Determines which members of a cluster are running. Every operation that removes or replaces a member, or forces a new
+ * cluster, checks here first.
  *
- * A member that does not answer may still run: its name may have no address here, it may require a
- * login or a certificate, or a firewall may block this machine. So the evidence is, in this order:
- * the member's own answer; a refusal, which only a running member can send; its peers' connections
- * with it; whether anything listens at its peer URLs. Only when all of them say no, it is `gone`.
+ * A member that does not respond may still be running: its name may not resolve here, it may require a login or a
+ * certificate, or a firewall may block this machine. So the evidence is, in this order: the member's own response; a
+ * rejection, which only a running member can send; its peers' connections to it; whether its peer URLs accept
+ * connections. It is `gone` only if all of these are negative.
  */
 import type { Member, StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import type { MemberState } from './cluster-health.ts';
@@ -25,38 +25,37 @@ import {
 import { findSilentMembers } from './silent-members.ts';
 import { canonicalEndpointAddress } from './endpoint-probe.ts';
 
-/** A member, and whether it runs. */
+/** The health of one member. */
 export interface MemberHealth {
-  /** Its id; commands print it in hexadecimal. */
+  /** The member's id. Commands print it in hexadecimal. */
   readonly id: bigint;
-  /** Its name; empty when it was never started. */
+  /** The member's name; empty if it has never started. */
   readonly name: string;
-  /** Whether it is a learner, which has no vote. */
+  /** Whether the member is a learner (non-voting). */
   readonly learner: boolean;
-  /** Whether it serves clients, or how far it can be reached. */
+  /** The member's state. */
   readonly presence: MemberState;
-  /** False only when it certainly does not run. */
+  /** False only if the member is certainly not running. */
   readonly mayLive: boolean;
   /**
-   * Whether it takes part in the cluster now, and so counts towards a majority; undefined when
-   * unknown.
+   * Whether the member currently participates in the cluster, and so counts towards the quorum; undefined if unknown.
    */
   readonly takesPart: boolean | undefined;
   /**
-   * Whether it accepts connections without ever answering. It may serve behind a broken proxy, but
-   * the cluster must not rely on it.
+   * Whether the member accepts connections but never responds. It may be healthy behind a broken proxy, but the cluster
+   * must not rely on it.
    */
   readonly hangs?: boolean | undefined;
   /**
-   * Ids of running members with which it has no connection. They reach each other only through
-   * others, which the cluster therefore needs.
+   * The ids of running members to which this member has no connection. The cluster then depends on the members that are
+   * connected to both.
    */
   readonly apartFrom?: readonly bigint[] | undefined;
-  /** Why it does not serve, as text; empty when it does. */
+  /** Why the member is not serving, in words; empty if it is. */
   readonly why: string;
-  /** The endpoint at which it answers this client. */
+  /** The endpoint at which the member responds to this client. */
   readonly endpoint?: string | undefined;
-  /** The status it reports, when it answers. */
+  /** The member's status, if it responds. */
   readonly status?: StatusResponse | undefined;
 }
 
@@ -64,23 +63,23 @@ export interface MemberHealth {
 function isConnectedToPeers(id: bigint, sightings: readonly Observation[]): boolean | undefined {
   const views = sightings.flatMap((s) => {
     const source = memberIdFromMetrics(s.metrics) ?? observedMemberId(s);
-    // Status and metrics may come from two members, of which only one is cut off.
+    // Status and metrics may come from different members, of which only one is partitioned.
     const leads = reportsHavingLeader(metricsIfSameMember(s) === undefined ? { metrics: s.metrics } : s) === true;
     if (source === id) return observedMemberId(s) === id ? [] : [{ active: leads, leads }];
     const series =
       s.metrics?.all('etcd_network_active_peers').filter((m) => m.labels.includes(`Remote="${id.toString(16)}"`)) ?? [];
     return series.length === 0 ? [] : [{ active: series.some((m) => m.value > 0), leads }];
   });
-  // A member that is cut off has lost the others, whether they run or not: only those that know a
-  // leader can tell that another one is away.
+  // A partitioned member has no connection to the others, whether they are running or not. So only members that have a
+  // leader can show that another one is down.
   const informed = views.filter((v) => v.leads);
   const others = sightings.some((s) => reportsHavingLeader(s) === true) ? [] : views.filter((v) => v.active);
   return informed.length + others.length === 0 ? undefined : [...informed, ...others].some((v) => v.active);
 }
 
 /**
- * Whether a member leads a cluster of its own: it was rescued, or forced to go on alone, while the others
- * were down or out of reach. It does not know them any more, and they have another leader.
+ * Whether a member leads a separate cluster, because it was rescued or forced to form a new cluster while the others
+ * were down or unreachable. It no longer lists them, and they have a different leader.
  */
 function hasDiverged(leader: Observation, members: readonly Member[], sightings: readonly Observation[]): boolean {
   const { knownMembers } = leader;
@@ -95,8 +94,8 @@ function hasDiverged(leader: Observation, members: readonly Member[], sightings:
 }
 
 /**
- * @param later  what was seen a moment later: only a connection that is still missing then is lost. A
- * member that was just started has none yet. It also shows whether the leader hears a member
+ * @param later  observations made a moment later. A connection counts as lost only if it is still missing then, since a
+ * member that has just started has none yet. They also show whether the leader receives data from a member
  */
 export function classifyMembers(
   members: readonly Member[],
@@ -137,7 +136,7 @@ export function classifyMembers(
       return as('refuses', leads ?? seen, at.trouble?.text ?? '');
     }
     const isUnheard = unheard.includes(m.ID);
-    // etcd's peers report a hung process as connected, since its system still accepts connections.
+    // etcd peers report a hung process as connected, since its OS still accepts connections.
     if (seen !== false && perhaps.some((s) => s.trouble?.hangs === true))
       return {
         ...as('unknown', isUnheard ? false : undefined, 'it accepts connections, but does not answer'),
@@ -191,8 +190,8 @@ function classifyByPeerPort(
 }
 
 /**
- * Whether a learner may get its vote, or a member be removed in favour of this one: not when it is
- * down, cut off or hangs, since the cluster would wait for it from then on.
+ * Whether it is safe to promote this learner, or to remove another member in favour of this one. It is not if this
+ * member is down, partitioned or hung, since the quorum would then depend on it.
  */
 export const canCountOnForQuorum = (m: MemberHealth | undefined): boolean =>
   m?.takesPart !== false && m?.hangs !== true;

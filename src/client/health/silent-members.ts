@@ -1,24 +1,27 @@
 /**
- * Finds members that have fallen silent although their peers still report a connection. An etcd keeps
- * the connection with a machine that has lost its power or its network for up to a quarter of an hour.
- * A member that takes part answers every heartbeat, so the leader's count of its bytes keeps rising.
+ * Finds members that have stopped responding although their peers still report a connection. etcd keeps the connection
+ * to a machine that lost power or network for up to 15 minutes. A live member responds to every heartbeat, so the
+ * leader's count of bytes received from it keeps rising.
  */
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import type { ScrapedMetrics } from './metrics-text.ts';
 import { observedMemberId, type Observation, memberIdFromMetrics } from './observation.ts';
 
-/** How long a member may send nothing to the leader although nothing is wrong with it, ms. */
+/** The longest time that a healthy member may send nothing to the leader, ms. */
 export const memberSilenceMsMax = 3_000;
 
 const peerReceivedBytesMetric = 'etcd_network_peer_received_bytes_total';
 
-/** The metrics of the leader; undefined if it shows none, or several members claim to lead. */
+/** The leader's metrics; undefined if there are none, or several members claim leadership. */
 function findLeaderMetrics(sightings: readonly Observation[]): ScrapedMetrics | undefined {
   const leading = sightings.flatMap(({ metrics }) => (metrics?.sum('etcd_server_is_leader') === 1 ? [metrics] : []));
   return new Set(leading.map(memberIdFromMetrics)).size === 1 ? leading[0] : undefined;
 }
 
-/** Tells whether the leader has received something from a member; undefined if the readings cannot tell. */
+/**
+ * Returns a check for whether the leader received data from a member between two scrapes; undefined if the scrapes do
+ * not show it.
+ */
 function leaderReceivedFrom(
   first: readonly Observation[],
   later: readonly Observation[],
@@ -36,8 +39,8 @@ function leaderReceivedFrom(
 }
 
 /**
- * The members that only a reported connection speaks for: they do not answer here, and the leader has
- * received nothing from them between the two readings. While there are any, read the metrics again, for
+ * Finds members whose only evidence of life is a reported connection: they do not respond to this client, and the
+ * leader received nothing from them between the two scrapes. While there are any, the caller should scrape again, for
  * up to `memberSilenceMsMax`.
  */
 export function findSuspectedSilentMembers(
@@ -50,12 +53,15 @@ export function findSuspectedSilentMembers(
     first.some((s) => (s.metrics?.sum('etcd_network_active_peers', `Remote="${id.toString(16)}"`) ?? 0) > 0);
   const isMet = (id: bigint): boolean =>
     first.some((s) => observedMemberId(s) === id || memberIdFromMetrics(s.metrics) === id);
-  // A member without client URLs is still joining, and may be busy with the data of the others.
+  // A member without client URLs is still joining, and may be busy receiving the cluster's data.
   const started = members.filter((m) => m.clientURLs.length > 0).map((m) => m.ID);
   return started.filter((id) => hears?.(id) === false && isConnected(id) && !isMet(id));
 }
 
-/** The doubted members, if the leader has heard others meanwhile: otherwise no heartbeat may have been due. */
+/**
+ * Returns the suspected members, but only if the leader received data from others meanwhile. Otherwise no heartbeat may
+ * have been due.
+ */
 export function findSilentMembers(
   members: readonly Member[],
   first: readonly Observation[],

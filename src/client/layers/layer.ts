@@ -1,7 +1,7 @@
 /**
- * The interface below a client: a `Connection`, or a layer over one that changes requests and
- * answers (namespace, ordering, leasing). All parts of the client library use it, so that a layer
- * affects reads, writes, watches, leases, locks and elections alike.
+ * The interface below a client: a `FailoverConnection`, or a layer on top of one that changes requests and responses
+ * (namespace, ordering, leasing). All parts of the client library use it, so that a layer affects reads, writes,
+ * watches, leases, locks and elections alike.
  */
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
@@ -9,7 +9,7 @@ import type { CallOptions, ClientStream } from '../../wire/channel.ts';
 import type { BalancerEndpoint } from '../balancer.ts';
 import type { LeaseClock } from '../options.ts';
 
-/** Carries the calls of a client: its connection, or a layer that changes them. */
+/** Sends a client's calls: either its connection, or a wrapper around the connection that changes them. */
 export interface CallLayer {
   /** The endpoints in use. */
   endpoints: readonly string[];
@@ -22,12 +22,12 @@ export interface CallLayer {
   ): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }>;
   /**
    * Reports that a stream failed, so that the next one uses another endpoint.
-   * @param hangs  the member gives no sign of life, although its connection is still open
+   * @param hangs  the member is unresponsive although its connection is still open
    * @internal
    */
   streamFailed(slot: BalancerEndpoint, hangs?: boolean): void;
   /**
-   * The etcd version of the member behind a stream. Absent where the member is part of this program.
+   * The etcd version of the member behind a stream. Absent for an in-process member.
    * @throws RpcError
    * @internal
    */
@@ -39,15 +39,13 @@ export interface CallLayer {
    * credentials, when a retry would fail the same way.
    */
   forgetToken(): boolean;
-  /** How long a new call or watch looks for a reachable member; without it, forever. */
+  /** How long a new call or watch waits for a reachable member, in ms. Default: forever. */
   readonly reachTimeoutMs?: number | undefined;
   /** Whether the server should send large event batches in fragments. */
   readonly wantsFragments?: boolean | undefined;
-  /**
-   * Whether the metadata of its calls says what a member does that knows no leader (`hasleader`).
-   */
+  /** Whether the connection's metadata sets `hasleader`, which controls how a member without a leader handles calls. */
   readonly choosesLeader?: boolean | undefined;
-  /** The time by which leases are renewed; default: the real one. @internal */
+  /** The clock for lease keepalives; default: real time. @internal */
   readonly leaseClock?: LeaseClock | undefined;
   /** Whether `close` was called. */
   readonly closed: boolean;
@@ -55,10 +53,7 @@ export interface CallLayer {
   close(): void;
 }
 
-/**
- * A layer that changes nothing: the base class of those that do. Closing it closes the layer below,
- * too.
- */
+/** The base class of layers, which forwards everything unchanged. Closing it also closes the layer below. */
 export abstract class PassThroughLayer implements CallLayer {
   protected readonly below: CallLayer;
 

@@ -1,13 +1,12 @@
 /**
- * Linearizable reads without a round trip. The client takes ownership of a key that it reads, and
- * answers further reads from memory for as long as it owns the key. Before a key is written, its
- * owner has to give it up, so all writers must use the same leasing prefix.
+ * Linearizable reads without a round trip. The client takes ownership of a key that it reads, and serves further reads
+ * from memory for as long as it owns the key. The owner must release a key before it can be written, so all writers
+ * must use the same leasing prefix.
  *
- * The key `PREFIX + key` marks the owner: it is attached to the lease of the owner's session.
- * Another client that wants to write `key` stores the value `REVOKE` there and waits until the
- * owner deletes the mark. The layout is that of etcd's leasing package, so programs with either
- * library can share a prefix. Ranges, reads at a revision, transactions and other requests go to
- * the members; what they write follows the same rule.
+ * The leasing key `PREFIX + key` marks the owner, and is attached to the lease of the owner's session. Another client
+ * that wants to write `key` stores the value `REVOKE` there and waits until the owner deletes the leasing key. The
+ * layout is that of etcd's leasing package, so both libraries can share a prefix. Ranges, reads at a revision,
+ * transactions and other requests go to the members; their writes follow the same rule.
  */
 import {
   type Compare,
@@ -40,8 +39,8 @@ import { responseRevision } from '../revision.ts';
 /** Maximum number of keys owned at a time: each costs a watch here, and a key in the store. */
 const ownedMax = 4096;
 /**
- * How long a key is not taken again after another client wanted it, as in etcd's client: it is
- * probably being written.
+ * How long to wait before reacquiring a key that another client revoked, as in etcd's client: the key is probably being
+ * written.
  */
 const reacquireCooldownMs = 2000;
 /**
@@ -63,7 +62,7 @@ interface OwnedKey {
    * unknown.
    */
   changing: number;
-  /** A write of this client ended without a known result: read the key again. */
+  /** A write by this client had an unknown outcome, so the key must be read again. */
   stale: boolean;
 }
 
@@ -76,11 +75,9 @@ export class LeasingLayer extends PassThroughLayer {
   readonly #prefix: Uint8Array;
   readonly #client: Client;
   readonly #owned = new Map<string, OwnedKey>();
-  /**
-   * Keys that are being taken. A write by this client meanwhile makes the value just read useless.
-   */
+  /** Keys that are being acquired. A concurrent write by this client invalidates the value that was read. */
   readonly #acquiring = new Set<PendingAcquisition>();
-  /** From a key to the time when it may be taken again. */
+  /** Maps a key to the time when it may be acquired again. */
   readonly #cooldowns = new Map<string, number>();
   #session: Promise<Session> | undefined;
   /** The session that owns the keys, once it exists. */
@@ -109,7 +106,7 @@ export class LeasingLayer extends PassThroughLayer {
     return answer as Res;
   }
 
-  /** Gives up all keys. */
+  /** Releases all keys. */
   async release(): Promise<void> {
     this.#released = true;
     this.#forgetAll();
@@ -151,7 +148,7 @@ export class LeasingLayer extends PassThroughLayer {
     const { key } = r;
     if (key === undefined || key.length === 0 || !isPlainGet(r)) return undefined;
     const id = bytesToLatin1(key);
-    // A process that was paused may ask before its timers have noticed that the session is over.
+    // After the process was paused, a read may run before the timers notice that the session has expired.
     const owned = this.#owner?.lost.aborted === false ? this.#owned.get(id) : undefined;
     if (owned !== undefined && owned.changing === 0 && !owned.stale) return this.#responseFromCache(owned, r);
     if (r.serializable === true || this.#released || owned?.changing) return undefined;
@@ -203,7 +200,7 @@ export class LeasingLayer extends PassThroughLayer {
       .call(
         KV.txn,
         {
-          // Not a key that has a lease: it could be deleted without its owner being asked.
+          // Never acquire a key that has a lease: it could expire without its owner being notified.
           compare: [
             { key: leasingKey, target: CompareTarget.CREATE, result: CompareResult.EQUAL, createRevision: 0 },
             { key, target: CompareTarget.LEASE, result: CompareResult.EQUAL, lease: 0n },
@@ -214,7 +211,7 @@ export class LeasingLayer extends PassThroughLayer {
         left(),
       )
       .catch((error: unknown) => {
-        // The session is lost and will soon notice. Until then, the members answer.
+        // The lease is lost, which the session will soon notice. Until then, reads go to the members.
         if (error instanceof EtcdError && error.reason === 'leaseNotFound') return undefined;
         throw error;
       });
@@ -271,8 +268,7 @@ export class LeasingLayer extends PassThroughLayer {
         success: [{ requestDeleteRange: { key: leasingKey } }],
       })
       .catch(() => {
-        // No member answered. The writer is waiting and asks again when nothing happens, so try
-        // again.
+        // No member responded. A writer is waiting for the release, so retry.
         if (!this.#released && !this.below.closed) setTimeout(() => this.#releaseKey(key, revision), 200).unref();
       });
   }
@@ -291,8 +287,8 @@ export class LeasingLayer extends PassThroughLayer {
   // ---- writes
 
   /**
-   * Sends the request as a transaction that succeeds only if nobody else owns the written keys.
-   * Until then, asks the owners to give them up.
+   * Sends the request as a transaction that succeeds only if no other client owns the written keys. While it fails,
+   * asks the owners to release them.
    */
   async #write(
     request: MessageInit<TxnRequest>,
@@ -325,8 +321,7 @@ export class LeasingLayer extends PassThroughLayer {
           if (owned.changing === 1 && !owned.stale) known.push([id, owned]);
           owned.changing--;
           owned.stale = true;
-          // Without an answer, it is unknown whether the write was done, so the cached values are,
-          // too.
+          // Without a response, the write may or may not have been applied, so the cached values are unreliable.
           if (!certain) this.#lose(id, owned);
         }
       }
@@ -341,9 +336,8 @@ export class LeasingLayer extends PassThroughLayer {
   }
 
   /**
-   * The condition that a write needs. For one key: nobody has taken it since this client did. For a
-   * range: nobody owns a key in it, not even this client, since a comparison cannot tell owners
-   * apart.
+   * The condition that guards a write. For one key: no other client has acquired it since this client did. For a range:
+   * no client owns a key in it, not even this one, since a comparison cannot distinguish owners.
    */
   #unownedCondition({ key, end }: KeySpan): MessageInit<Compare> {
     const owned = end.length === 0 ? this.#owned.get(bytesToLatin1(key)) : undefined;
@@ -371,8 +365,8 @@ export class LeasingLayer extends PassThroughLayer {
   }
 
   /**
-   * Asks the owners of the keys in a refused write to give them up, and waits for that. Gives up
-   * this client's own keys where the write covers a range.
+   * Asks the owners of the keys in a failed write to release them, and waits until they have. If the write covers a
+   * range, also releases this client's own keys in it.
    */
   async #revoke(refused: TxnResponse, spans: readonly KeySpan[], left: () => CallOptions): Promise<void> {
     const session = await this.#session;
@@ -546,14 +540,14 @@ function txnWriteSpans(txn: MessageInit<TxnRequest>): KeySpan[] {
   return out;
 }
 
-/** Copies a pair, so that the cache does not keep the whole answer in memory. */
+/** Copies a key-value pair, so that the cache does not keep the whole response in memory. */
 function copyKeyValue(kv: KeyValue): KeyValue {
   return { ...kv, key: copyBytes(kv.key), value: copyBytes(kv.value) };
 }
 
 /**
- * A client that answers reads of the keys it owns from memory. All programs that write these keys
- * must use the same `prefix`.
+ * Returns a client that caches the keys it reads, and serves linearizable reads of them from memory. Ownership of
+ * cached keys is recorded under `prefix`. All programs that write these keys must use leasing with the same `prefix`.
  */
 export function withLeasing(client: Client, prefix: Bytes): Client & { readonly connection: LeasingLayer } {
   checkClient(client, 'withLeasing');

@@ -1,12 +1,11 @@
 /**
- * A namespace: adds a prefix to every key that a client sends, and removes it from every key that
- * it receives.
+ * A namespace: adds a prefix to every key that a client sends, and removes it from every key that it receives.
  *
  *   const inside = withNamespace(client, 'tenant-7/');
  *   await inside.put('a', '1'); // writes tenant-7/a
  *
- * Ranges stay inside: "from this key on" ends at the end of the prefix. Names of locks and
- * elections get the prefix, too.
+ * Ranges stay within the namespace: an open-ended range stops at the end of the prefix. Lock and election names are
+ * prefixed too.
  */
 import type {
   Compare,
@@ -43,8 +42,8 @@ import { type CallLayer, PassThroughLayer } from './layer.ts';
 const zeroKey = new Uint8Array(1);
 
 /**
- * How the messages of one method change; absent functions change nothing. Answers are changed in
- * place, since nobody else uses them.
+ * Translates the messages of one method; a missing function leaves the message unchanged. Responses are modified in
+ * place, since they are not shared.
  */
 interface Translation {
   readonly request?: (request: never) => unknown;
@@ -283,8 +282,10 @@ class NamespaceStream<Req, Res> implements ClientStream<Req, Res> {
 }
 
 /**
- * A client that puts `prefix` before every key. It shares the connection of `client`: closing one
- * closes both.
+ * Returns a client that adds `prefix` to every key that it sends, and removes it from every key that it receives. It
+ * shares the connection of `client`: closing one closes both.
+ *
+ *   await withNamespace(client, 'tenant-7/').put('a', '1'); // writes tenant-7/a
  */
 export function withNamespace(client: Client, prefix: Bytes): Client {
   checkClient(client, 'withNamespace');

@@ -1,6 +1,6 @@
 /**
- * Reads that never go back in time. A member that lags may answer a serializable read with old
- * data; this layer discards an answer that is older than one already seen, and asks other members.
+ * Monotonic reads. A lagging member may return stale data for a serializable read. This layer discards a response that
+ * is older than one already seen, and tries other members.
  */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import { KV, type MethodDef } from '../../api/gen/methods.ts';
@@ -16,7 +16,7 @@ const triesPerEndpoint = 5;
 /** Pause after all endpoints were asked, so that a lagging member can catch up. */
 const pauseMs = 20;
 
-/** No member has reached a revision that this client has already seen. */
+/** Thrown by a `withOrdering` client if no member has reached the latest revision that the client has seen. */
 export class OrderViolationError extends Error {
   /** Always `order-violation`. */
   readonly code = 'order-violation';
@@ -53,7 +53,7 @@ export class OrderingLayer extends PassThroughLayer {
         left === Infinity ? options : { ...options, timeoutMs: Math.max(1, left) },
       );
       const revision = responseRevision(answer as { readonly header?: ResponseHeader });
-      // Only reads can be behind; a transaction that wrote something cannot, so do not repeat it.
+      // Only reads can be stale. A transaction that wrote something cannot be, so it is never retried.
       if (revision >= mustReach || !orderCheckedPaths.has(method.path)) {
         this.#seen = Math.max(this.#seen, revision);
         return answer;
@@ -66,8 +66,7 @@ export class OrderingLayer extends PassThroughLayer {
 }
 
 /**
- * A client whose reads never return data older than an earlier read returned. It shares the
- * connection of `client`.
+ * Returns a client whose reads never return older data than an earlier read did. It shares the connection of `client`.
  */
 export function withOrdering(client: Client): Client {
   checkClient(client, 'withOrdering');

@@ -7,11 +7,11 @@ import { waitForKeyEvent, createKeyIfAbsent, withAbortReason } from './keys.ts';
 import { responseRevision } from '../revision.ts';
 
 /**
- * A barrier that processes wait at until it is released.
+ * A barrier that blocks processes until it is released.
  *
  *   const barrier = new Barrier(client, 'maintenance');
  *   await barrier.hold();
- *   await barrier.release(); // whoever is in barrier.wait() goes on
+ *   await barrier.release(); // all calls of barrier.wait() resolve
  */
 export class Barrier {
   readonly #client: Client;
@@ -24,9 +24,8 @@ export class Barrier {
   }
 
   /**
-   * Closes the barrier. With a session, it also opens when the session ends; without one, only by
-   * `release`.
-   * @throws Error when it is already closed
+   * Holds the barrier until `release` is called or, if a session is given, until that session ends.
+   * @throws Error if the barrier is already held
    */
   async hold(options: CallOptions & { readonly session?: Session | undefined } = {}): Promise<void> {
     validateOptions(options, { ...callOptionSchema, session: true }, 'hold');
@@ -37,13 +36,13 @@ export class Barrier {
     if (revision === undefined) throw new Error('barrier: held already');
   }
 
-  /** Opens the barrier: everybody who waits goes on. */
+  /** Releases the barrier, so that all waiting processes continue. */
   async release(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'release');
     await this.#client.delete(this.#key, options);
   }
 
-  /** Resolves once the barrier is open. @throws the signal's reason */
+  /** Resolves once the barrier is not held. @throws the signal's reason */
   async wait(options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'wait');
     return withAbortReason(options.signal, async () => {

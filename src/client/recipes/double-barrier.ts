@@ -1,9 +1,9 @@
 /**
- * A double barrier: a given number of processes begin together and end together. The keys are those
- * of etcd's Go recipe:
+ * A double barrier: a fixed number of processes start together and finish together. The keys are those of etcd's Go
+ * recipe:
  *
- *   job/waiters/17…    one of the processes, on its session's lease
- *   job/ready          written when all are there, deleted by the last to leave
+ *   job/waiters/17…    one of the processes, attached to its session's lease
+ *   job/ready          written when all have entered, deleted by the last to leave
  */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes } from '../../base/bytes.ts';
@@ -17,7 +17,7 @@ import { combineAbortSignals } from '../signals.ts';
 import { waitForKeyEvent, createKeyIfAbsent, keyWithPrefix, uniqueTimestampName, withAbortReason } from './keys.ts';
 import { responseRevision } from '../revision.ts';
 
-/** The barrier already had its full number of processes. */
+/** Thrown by `DoubleBarrier.enter` if the barrier already has its full number of processes. */
 export class BarrierFullError extends Error {
   /** Always `barrier-full`. */
   readonly code = 'barrier-full';
@@ -25,11 +25,11 @@ export class BarrierFullError extends Error {
 }
 
 /**
- * A given number of processes begin together and end together.
+ * A barrier that lets a fixed number of processes start together and finish together.
  *
  *   const barrier = new DoubleBarrier(session, 'job', 3);
- *   await barrier.enter(); // until three are there
- *   await barrier.leave(); // until all three are done
+ *   await barrier.enter(); // waits until three have entered
+ *   await barrier.leave(); // waits until all three are done
  */
 export class DoubleBarrier {
   readonly #session: Session;
@@ -51,8 +51,8 @@ export class DoubleBarrier {
 
   /**
    * Resolves once all processes have entered.
-   * @throws BarrierFullError; LeaseExpiredError; the signal's reason. After each of these, the
-   * process no longer counts as entered.
+   * @throws BarrierFullError, LeaseExpiredError or the signal's reason. In each case, the process no longer counts as
+   * entered.
    */
   async enter(options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'enter');

@@ -42,8 +42,8 @@ type Listener = (
 ) => boolean;
 
 /**
- * Lets `grpc` resolve names of this scheme through the client. Keep the client open for as long as
- * such names are used.
+ * Registers a grpc-js name resolver, so that `etcd:///SERVICE` resolves to the service's registered endpoints. Keep the
+ * client open for as long as such names are used.
  *
  *   import * as grpc from '@grpc/grpc-js';
  *   registerGrpcResolver(grpc, client);

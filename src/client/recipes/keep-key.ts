@@ -41,7 +41,7 @@ export async function recreateKeyWhenDeleted(
         .then(op.put(key, value, { lease }));
       revision = responseRevision(await write.commit({ signal }).catch(rethrowAsLeaseExpired));
     } catch (error) {
-      // The lease was revoked, and its next renewal may be far away.
+      // The lease was revoked, which the session would not notice until its next renewal.
       if (error instanceof LeaseExpiredError) session.orphan();
       // A user who may only write the key cannot watch it. Each attempt is logged by the member.
       await sleepOrCancel(error instanceof WatchCanceledError ? watchRefusedDelayMs : retryMs, signal).catch(

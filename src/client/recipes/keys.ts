@@ -12,13 +12,13 @@ import { WatchCanceledError } from '../errors.ts';
 import { retryWhileUnreachable, isClusterOutageError } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
 
-/** Longest pause before a retry after another process was faster, ms. */
+/** Maximum backoff after a conflict with another process, ms. */
 const pauseMsMax = 50;
 
 export const keyWithPrefix = (prefix: Bytes, text: string): Uint8Array =>
   Buffer.concat([argumentToBytes(prefix, 'name'), utf8Bytes(text)]);
 
-/** The time of day in nanoseconds. The names only have to differ. */
+/** The current time in nanoseconds. The names only need to be unique, not accurate. */
 export function uniqueTimestampName(): string {
   return String(BigInt(Date.now()) * 1_000_000n + (process.hrtime.bigint() % 1_000_000n));
 }
@@ -44,10 +44,7 @@ export async function createKeyIfAbsent(
   return succeeded ? responseRevision({ header }) : undefined;
 }
 
-/**
- * Deletes a pair if it is unchanged since it was read. Returns false when another process was
- * faster.
- */
+/** Deletes a key if it is unchanged since it was read. Returns false if another process changed or deleted it first. */
 export async function deleteIfUnchanged(client: Client, kv: KeyValue, options: CallOptions = {}): Promise<boolean> {
   const { succeeded } = await client
     .txn()
@@ -71,8 +68,8 @@ export async function withAbortReason<T>(signal: AbortSignal | undefined, run: (
 }
 
 /**
- * Repeats a write until it is answered. When a member fails during a write, nobody knows whether it
- * was done: `write` is then called with `again`, and must have the same effect as if called once.
+ * Retries a write until it is acknowledged. If a member fails during a write, the outcome is unknown: `write` is then
+ * called with `again` set, and must be idempotent.
  * @throws other errors of `write`; the signal's reason
  */
 export function retryWriteUntilAcked<T>(write: (again: boolean) => Promise<T>, signal: AbortSignal): Promise<T> {

@@ -9,7 +9,7 @@ import { type SessionLoopOptions, runSessionLoop } from './sessions.ts';
 
 /** The options of `runAsLeader`. */
 export interface LeaderOptions extends SessionLoopOptions {
-  /** What observers of the election see while this process leads. Default: `HOSTNAME:PID`. */
+  /** The value that observers of the election see while this process is the leader. Default: `HOSTNAME:PID`. */
   readonly value?: Bytes | undefined;
 }
 
@@ -20,18 +20,20 @@ const knownOptions = {
 } as const satisfies OptionSchema<LeaderOptions>;
 
 /**
- * Campaigns in the election `name`, and runs `job` while this process is the leader. When the leadership is lost, the job's signal fires;
- * once the job has ended, the process campaigns again. Outages are waited out, also those that make the job throw. The signal also
- * fires when the job ends, to stop any work that it has left running.
+ * Campaigns in the election `name`, and runs `job` while this process is the leader. When leadership is lost, the job's
+ * signal fires; once the job has returned, the process campaigns again. It waits out cluster outages, including those
+ * that make the job throw. The signal also fires when the job returns, to stop any work that it left running.
  *
  *   await runAsLeader(client, 'scheduler', async (signal, token) => {
  *     while (!signal.aborted) await scheduleNext({ signal, fencingToken: token });
  *   });
  *
- * The fencing token grows with each new leader. Send it with writes to other systems, so that they can refuse a former leader.
- * Resigns and resolves when the job returns while it still leads, or when `options.signal` has fired and the job has ended.
+ * The fencing token increases with each new leader. Send it with writes to other systems, so that they can reject a
+ * former leader. The function resigns and resolves when the job returns while still the leader, or when
+ * `options.signal` has fired and the job has returned.
  *
- * @throws the job's error, if it still led and the error is not an outage; EtcdError when the cluster refuses the candidate
+ * @throws the job's error, if the process was still the leader and the error is not an outage, or EtcdError if the
+ * cluster rejects the candidate
  */
 export async function runAsLeader(
   client: Client,

@@ -5,7 +5,7 @@ import { utf8Text } from '../../base/bytes.ts';
 export class Message {
   /** The content as bytes. */
   readonly value: Uint8Array;
-  /** The revision at which the message was written; it grows from message to message. */
+  /** The revision at which the message was written. It increases from message to message. */
   readonly revision: number;
 
   /** @internal */
@@ -20,8 +20,8 @@ export class Message {
   }
 
   /**
-   * The content parsed as JSON. `T` is not checked.
-   * @throws SyntaxError when the content is not JSON
+   * Parses the content as JSON. `T` is not checked at run time.
+   * @throws SyntaxError if the content is not valid JSON
    */
   json<T = unknown>(): T {
     return JSON.parse(this.text) as T;

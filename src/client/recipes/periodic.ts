@@ -13,21 +13,18 @@ import { combineAbortSignals } from '../signals.ts';
 import { retryWriteUntilAcked } from './keys.ts';
 import { type SessionLoopOutcome, runSessionLoop } from './sessions.ts';
 
-/**
- * Longest single sleepOrCancel, ms: Node's timers last at most 24 days, and the clock may be adjusted
- * meanwhile.
- */
+/** Maximum length of one sleep, ms: Node's timers last at most 24 days, and the clock may be adjusted meanwhile. */
 const sleepMsMax = 60_000;
 
-/** How often a task runs. */
+/** The options of `runPeriodically`. */
 export interface PeriodicOptions extends WaitOptions {
-  /** The interval between the times at which runs are due. Runs never overlap. */
+  /** The interval between scheduled runs, in ms. Runs never overlap. */
   readonly everyMs: number;
-  /** How long the others wait for a process that died, seconds. Default 10. */
+  /** How long the other processes wait before taking over from a crashed one, in seconds. Default 10. */
   readonly ttlSeconds?: number | undefined;
   /**
-   * Called when a run fails; the next run is made when it is due. Without it, `runPeriodically`
-   * rejects with the error.
+   * Called when a run fails; the next run then starts on schedule. Without this callback, `runPeriodically` rejects
+   * with the error.
    */
   readonly onError?: ((error: unknown) => void) | undefined;
 }
@@ -39,22 +36,20 @@ const knownOptions = {
   onError: 'function',
 } as const satisfies OptionSchema<PeriodicOptions>;
 
-/** What the task receives at each run. */
+/** The argument that a periodic task receives at each run. */
 export interface PeriodicRun {
-  /**
-   * Fires when another process may start the task, or when this one should end: stop working then.
-   */
+  /** Fires when the task must stop: another process may take over, or this one was asked to stop. */
   readonly signal: AbortSignal;
-  /** When the run was due; this may be a while ago. */
+  /** The time for which the run was scheduled, which may be a while ago. */
   readonly due: Date;
-  /** A fencing token that grows each time another process takes over. */
+  /** A fencing token that increases each time another process takes over. */
   readonly revision: number;
 }
 
 /**
- * Runs a task at intervals, on one of all the processes that call this, until the signal fires. The
- * first run is due at once. A run that is interrupted is not repeated. After a time without any
- * process there is one run, not one for each that was missed. While no member answers, it waits.
+ * Runs a task periodically on one of the processes that call this function, until the signal fires. The first run is
+ * due immediately. An interrupted run is not repeated. If runs were missed because no process was up, only one run
+ * makes up for them. During a cluster outage, the function waits.
  *
  * @throws the task's error, unless `onError` is given
  */
@@ -105,8 +100,7 @@ async function runWhileHeld(
     const due = Number.isNaN(next) || next < now - everyMs ? now : Math.min(next, now + everyMs);
     for (let left = due - now; left > 0; left = due - Date.now())
       await sleepOrCancel(Math.min(left, sleepMsMax), signal);
-    // Repeated when its answer is lost: otherwise the next process might believe that the run was
-    // done.
+    // Retried if the response is lost. Otherwise the next process might assume that the run took place.
     const begin = (): Promise<{ readonly succeeded: boolean }> =>
       client
         .txn()

@@ -1,10 +1,10 @@
 /**
- * A queue that returns the lowest priority number first, and equal ones in order of arrival. Its
- * items are those of etcd's Go recipe:
+ * A queue that returns the lowest priority number first, and equal priorities in order of arrival. Its keys are those
+ * of etcd's Go recipe:
  *
- *   jobs/00005/0000000000000017    priority, number
+ *   jobs/00005/0000000000000017    priority, sequence number
  *   __jobs/00005                   written with each item of that priority, so that two writers
- *                                  never take one number
+ *                                  never get the same sequence number
  */
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
@@ -16,7 +16,10 @@ import { responseRevision } from '../revision.ts';
 
 const priorityMax = 65_535;
 
-/** A queue that returns the lowest priority number first, and equal ones in order of arrival. */
+/**
+ * A distributed queue that returns the item with the lowest priority number first, and items of equal priority in order
+ * of arrival.
+ */
 export class PriorityQueue extends QueueConsumer {
   constructor(client: Client, name: Bytes) {
     super(client, name, 'KEY');
@@ -24,8 +27,8 @@ export class PriorityQueue extends QueueConsumer {
 
   /**
    * Adds an item after those of the same priority.
-   * @param priority  0 to 65535, lowest first.
-   * @throws TypeError for others
+   * @param priority  0 to 65535, lowest first
+   * @throws TypeError for any other priority
    */
   async enqueue(value: Bytes, priority: number, options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'enqueue');

@@ -27,18 +27,19 @@ import {
 import { Message } from './message.ts';
 import { responseRevision } from '../revision.ts';
 
-/** An item that returns to the queue unless `done` is called. */
+/** An item returned by `Queue.take`. It goes back to the queue unless `done` is called. */
 export class TakenItem extends Message {
   readonly #end: (back: boolean) => Promise<void>;
 
+  /** @internal */
   constructor(value: Uint8Array, revision: number, end: (back: boolean) => Promise<void>) {
     super(value, revision);
     this.#end = end;
   }
 
   /**
-   * Removes the item for good.
-   * @throws LeaseExpiredError when the session was lost: another process may have the item by now
+   * Acknowledges the item, which removes it permanently.
+   * @throws LeaseExpiredError if the session was lost: another process may have taken the item by now
    */
   done(): Promise<void> {
     return this.#end(false);
@@ -51,7 +52,7 @@ export class TakenItem extends Message {
 }
 
 export abstract class QueueConsumer {
-  /** The client that the queue was made with. */
+  /** The client that the queue uses. */
   readonly client: Client;
   protected readonly prefix: Uint8Array;
   readonly #taken: Uint8Array;
@@ -68,9 +69,9 @@ export abstract class QueueConsumer {
   }
 
   /**
-   * Removes and returns the first item; waits when there is none. The item is lost if this process
-   * dies while working on it, or if the connection breaks while it is removed; `take` loses none.
-   * @throws the signal's reason; EtcdError
+   * Removes and returns the first item, waiting for one if the queue is empty. The item is lost if this process crashes
+   * while handling it, or if the connection breaks during the removal; use `take` to avoid that.
+   * @throws the signal's reason or EtcdError
    */
   async dequeue(options: WaitOptions = {}): Promise<Message> {
     validateOptions(options, waitOptionSchema, 'dequeue');
@@ -82,8 +83,9 @@ export abstract class QueueConsumer {
   }
 
   /**
-   * Takes the first item, which returns to the queue if the session ends before `done` is called.
-   * @throws the signal's reason; LeaseExpiredError
+   * Claims the first item, waiting for one if the queue is empty. The item returns to the queue if the session ends
+   * before `done` is called.
+   * @throws the signal's reason or LeaseExpiredError
    */
   async take(session: Session, options: WaitOptions = {}): Promise<TakenItem> {
     checkSession(session, 'take');
@@ -93,8 +95,8 @@ export abstract class QueueConsumer {
       const kv = await withAbortReason(signal, () => this.#first({ signal }, true)).finally(release);
       const name = kv.key.subarray(this.prefix.length);
       const [taken, taker] = [Buffer.concat([this.#taken, name]), Buffer.concat([this.#taker, name])];
-      // A unique mark by which a retry recognises its own earlier write whose answer was lost.
-      // Otherwise the item would stay with this session, and nobody would work on it.
+      // A unique token, by which a retry recognises its own earlier write whose response was lost. Otherwise this
+      // session would keep the item without ever processing it.
       const mark = `${uniqueTimestampName()}-${Math.random()}`;
       const move = (): Promise<ClientTxnResponse> =>
         this.client

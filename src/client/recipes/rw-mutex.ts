@@ -17,8 +17,8 @@ import { combineAbortSignals } from '../signals.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 
 /**
- * A lock for many readers or one writer. Each object is one holder: to read several times at once,
- * make one for each.
+ * A distributed read-write lock: many readers or one writer. Each object is one holder, so create one for each
+ * concurrent reader.
  */
 export class RWMutex {
   readonly #session: Session;
@@ -31,7 +31,7 @@ export class RWMutex {
     this.#prefix = keyWithPrefix(name, '/');
   }
 
-  /** A fencing token that grows with each holder. 0 when not locked. */
+  /** A fencing token that increases with each holder. 0 when not locked. */
   get revision(): number {
     return this.#held?.revision ?? 0;
   }
@@ -42,20 +42,20 @@ export class RWMutex {
   }
 
   /**
-   * Waits for the lock as the only holder, to write.
-   * @throws LeaseExpiredError when the session is lost meanwhile; the signal's reason. Both give up
-   * the place in the queue.
+   * Waits until the exclusive (write) lock is acquired.
+   * @throws LeaseExpiredError if the session is lost meanwhile, or the signal's reason if aborted. In both cases the
+   * caller leaves the wait queue.
    */
   lock(options: WaitOptions = {}): Promise<void> {
     return this.#acquire('write/', '', options);
   }
 
-  /** Waits for the lock together with other readers. @throws like `lock` */
+  /** Waits until a shared (read) lock is acquired. @throws the same errors as `lock` */
   readLock(options: WaitOptions = {}): Promise<void> {
     return this.#acquire('read/', 'write/', options);
   }
 
-  /** Gives up the lock, as `Mutex.unlock` does. */
+  /** Releases the lock, as `Mutex.unlock` does. */
   async unlock(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'unlock');
     const held = this.#held;
@@ -71,7 +71,7 @@ export class RWMutex {
     this.#held = undefined;
   }
 
-  /** A condition for transactions: they succeed only while this lock is held. */
+  /** Returns a transaction condition that is true only while this lock is held. */
   isOwner(): ReturnType<typeof compare.createRevision> {
     return compare.createRevision(this.#held?.key ?? this.#prefix, '=', this.#held?.revision ?? -1);
   }
@@ -94,8 +94,8 @@ export class RWMutex {
       )
         key = keyWithPrefix(this.#prefix, kind + uniqueTimestampName());
       await waitForEarlierWaiters(client, keyWithPrefix(this.#prefix, before), revision, { signal });
-      // This holder's own key may have expired with its lease just before its turn. Then it does
-      // not hold the lock.
+      // This waiter's own key may have expired with its lease just before it reached the front of the queue. It then
+      // does not hold the lock.
       if ((await client.getOne(key, { signal }))?.createRevision !== revision)
         throw new LeaseExpiredError('session is expired');
       this.#held = new LockKeyMonitor(this.#session, key, revision);

@@ -16,24 +16,24 @@ import { keyWithPrefix } from './keys.ts';
 import { responseRevision } from '../revision.ts';
 import type { View, ViewOptions } from '../view/view.ts';
 
-/** How long the endpoint of a dead process is still found, seconds. */
+/** How long an endpoint stays registered after its process crashes, in seconds. */
 const ttlSecondsDefault = 10;
 /** Pause before a lost registration is tried again, ms. */
 const retryDelayMs = 1000;
 
 /** An address at which a service can be reached. */
 export interface ServiceEndpoint {
-  /** `host:port`. */
+  /** The address, as `host:port`. */
   readonly address: string;
   /** Any JSON value; null when there is none. */
   readonly metadata: unknown;
 }
 
-/** How an endpoint is registered. */
+/** The options of `registerService`. */
 export interface RegistrationOptions extends WaitOptions {
   /** Any JSON value; `listService` and `watchService` return it. */
   readonly metadata?: unknown;
-  /** How long the endpoint is still found after its process died, seconds. Default 10. */
+  /** How long the endpoint stays registered after its process crashes, in seconds. Default 10. */
   readonly ttlSeconds?: number | undefined;
 }
 
@@ -50,8 +50,8 @@ export interface Registration {
 }
 
 /**
- * Registers an endpoint until `close` is called or the process dies. Registers again by itself when
- * somebody deleted its key, or when the lease expired, for example after a long outage.
+ * Registers an endpoint of a service until `close` is called or the process exits. Re-registers automatically if the
+ * key is deleted or the lease expires, for example after a long outage.
  */
 export async function registerService(
   client: Client,
@@ -100,7 +100,10 @@ export async function registerService(
   };
 }
 
-/** The endpoints of a service, sorted by address. Keys with other content are ignored, as in Go. */
+/**
+ * Returns the endpoints of a service, sorted by address. Keys that do not hold a valid registration are ignored, as in
+ * etcd's Go client.
+ */
 export async function listService(
   client: Client,
   service: string,
@@ -112,10 +115,7 @@ export async function listService(
   return kvs.flatMap(({ key, value }) => parseEndpoint(service, String(key), String(value)));
 }
 
-/**
- * Yields all endpoints of a service: first the present ones, then the new list after each change,
- * until the signal fires.
- */
+/** Yields the current endpoints of a service, then the full list again after each change, until the signal fires. */
 export function watchService(
   client: Client,
   service: string,
@@ -155,14 +155,14 @@ async function* follow(
 export interface Service {
   /** The registered endpoints, sorted by address. During an outage, the last known ones. */
   readonly endpoints: readonly ServiceEndpoint[];
-  /** The next endpoint, round robin; undefined while there is none. */
+  /** Returns the next endpoint in round-robin order, or undefined if there is none. */
   pick(): ServiceEndpoint | undefined;
-  /** Stops following the changes. */
+  /** Stops watching for changes. */
   close(): void;
 }
 
 /**
- * Follows the endpoints of a service until it is closed, or the signal fires.
+ * Keeps the endpoints of a service up to date in memory, until the result is closed or the signal fires.
  *
  *   const web = await discoverService(client, 'web');
  *   await fetch(`http://${web.pick()?.address}/`);
@@ -184,7 +184,7 @@ export async function discoverService(client: Client, service: string, options: 
   };
 }
 
-/** A key with other content has no endpoint, rather than its last valid one. */
+/** A key with an invalid value yields no endpoint, rather than its last valid one. */
 function viewService(
   client: Client,
   service: string,

@@ -1,22 +1,22 @@
-/** The loop of the recipes that outlive their sessions. */
+/** The retry loop of recipes that continue with a new session after losing one. */
 import type { Client } from '../client.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { isClusterOutageError, sleepBeforeOutageRetry } from '../outage.ts';
 import { Session } from '../concurrency/session.ts';
 
 const ttlSecondsDefault = 10;
-/** Longest attempt to revoke a session's lease, ms. Otherwise it expires by itself. */
+/** Timeout for revoking a session's lease, ms. If revoking fails, the lease is left to expire. */
 const closeMs = 1000;
 
 /** Options of functions that run until they are stopped. */
 export interface SessionLoopOptions {
-  /** Stops it: the function resolves once its work has ended. */
+  /** Stops the function, which resolves once its running work has finished. */
   readonly signal?: AbortSignal | undefined;
-  /** How long the others wait for a process that died, seconds. Default 10. */
+  /** How long the other processes wait before taking over from a crashed one, in seconds. Default 10. */
   readonly ttlSeconds?: number | undefined;
 }
 
-/** `again`: with a new session. `error`: of the caller's own code, to be thrown whatever it is. */
+/** `again`: run again with a new session. `error`: an error from the caller's code, which is always rethrown. */
 export type SessionLoopOutcome = 'done' | 'again' | { readonly error: unknown };
 
 /**

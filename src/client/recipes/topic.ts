@@ -1,12 +1,11 @@
 /**
- * Publish and subscribe. The store keeps each subscriber's position, so that it can continue after
- * a restart:
+ * Publish and subscribe. Each subscriber's position is stored, so that it can resume after a restart:
  *
- *   news/messages/17…      a message; its place in the order is its revision
- *   news/positions/NAME    the revision up to which a subscriber has dealt with them, in decimal
+ *   news/messages/17…      a message; messages are ordered by revision
+ *   news/positions/NAME    the revision up to which a subscriber has processed messages, in decimal
  *
- * Each message is a key of its own, so that a compaction removes none that a subscriber has yet to
- * read. Messages stay until `trim`, or until their `ttl` ends.
+ * Each message is a separate key, so that compaction never removes an unread one. Messages stay until `trim` is called
+ * or their `ttl` expires.
  */
 import {
   RangeRequest_SortOrder as SortOrder,
@@ -30,7 +29,7 @@ import { responseRevision } from '../revision.ts';
 /** Messages that `trim` deletes in one transaction; members accept 128 operations by default. */
 const trimBatch = 100;
 
-/** How a topic is read. */
+/** The options of `Topic.subscribe`. */
 export interface SubscribeOptions extends WaitOptions {
   /**
    * Where a new subscriber begins: with the next message (`now`, the default), or with the oldest
@@ -41,7 +40,10 @@ export interface SubscribeOptions extends WaitOptions {
 
 const subscribeOptions = { ...waitOptionSchema, from: true } as const satisfies OptionSchema<SubscribeOptions>;
 
-/** Another process has subscribed with the same name, and continues where this one stopped. */
+/**
+ * Thrown by `Topic.subscribe` if another process has subscribed under the same name. That process resumes where this
+ * one stopped.
+ */
 export class SupersededError extends Error {
   /** Always `superseded`. */
   readonly code = 'superseded';
@@ -49,8 +51,8 @@ export class SupersededError extends Error {
 }
 
 /**
- * Messages for subscribers that may be away. Each subscriber gets every message, in order, and
- * continues where it stopped.
+ * Durable publish and subscribe. Each subscriber receives every message in order, and resumes where it stopped after
+ * being offline.
  */
 export class Topic {
   readonly #client: Client;
@@ -64,9 +66,7 @@ export class Topic {
     this.#positions = keyWithPrefix(name, '/positions/');
   }
 
-  /**
-   * Publishes a message. @param options  `ttl`: seconds until the message is deleted, read or not
-   */
+  /** Publishes a message. With `ttl`, it is deleted after that many seconds, even if unread. */
   async publish(value: Bytes, options: CallOptions & { readonly ttl?: number | undefined } = {}): Promise<void> {
     validateOptions(options, { ...callOptionSchema, ttl: true }, 'publish');
     const { ttl, ...call } = options;
@@ -81,8 +81,8 @@ export class Topic {
   }
 
   /**
-   * Yields each message in order. Asking for the next one marks the last as processed. A message is
-   * repeated only if the process died while working on it. Ends when the signal fires.
+   * Yields each message in order, until the signal fires. Requesting the next message marks the previous one as
+   * processed. A message is redelivered only if the process crashed while handling it.
    * @throws SupersededError
    */
   subscribe(subscriber: string, options: SubscribeOptions = {}): AsyncGenerator<Message, void, void> {
@@ -133,8 +133,8 @@ export class Topic {
   }
 
   /**
-   * Deletes the messages that every subscriber has processed; without subscribers, deletes nothing.
-   * @returns their number
+   * Deletes the messages that every subscriber has processed. Without subscribers, deletes nothing.
+   * @returns the number of deleted messages
    */
   async trim(options: CallOptions = {}): Promise<number> {
     validateOptions(options, callOptionSchema, 'trim');

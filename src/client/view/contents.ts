@@ -1,6 +1,6 @@
 /**
- * The keys of a view. A change has two steps: `parse` may take turns and changes nothing; `apply` is synchronous, so readers never see a
- * part of a revision.
+ * The keys of a view. A change has two steps: `parse` may be asynchronous and changes nothing; `apply` is synchronous,
+ * so readers never see a partial revision.
  */
 import { isUtf8 } from 'node:buffer';
 import { InvalidValueError, isPromise, type ParseValue } from './parse.ts';
@@ -11,7 +11,7 @@ export interface KeyChange<T> {
   readonly key: string;
   /** The new value; undefined if the key was deleted. */
   readonly value: T | undefined;
-  /** The value before; undefined if the key is new. */
+  /** The previous value; undefined if the key is new. */
   readonly previous: T | undefined;
 }
 
@@ -40,7 +40,7 @@ export class ViewContents<T> {
     this.#parse = parse;
   }
 
-  /** The values, sorted by key. Later changes leave the array alone. */
+  /** The values, sorted by key. Later changes do not modify the returned array. */
   get sorted(): readonly (readonly [string, T])[] {
     return (this.#sorted ??= [...this.values].sort(([a], [b]) => (a < b ? -1 : 1)));
   }

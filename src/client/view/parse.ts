@@ -1,6 +1,6 @@
 /** Turns stored bytes into the typed values of a view. */
 
-/** A validator of any library that implements Standard Schema: zod, valibot, arktype and others. */
+/** A schema from any library that implements Standard Schema, such as zod, valibot or arktype. */
 export interface StandardSchema<T> {
   /** The interface that the standard defines. */
   readonly '~standard': {
@@ -8,7 +8,7 @@ export interface StandardSchema<T> {
   };
 }
 
-/** The type of the values that a schema accepts. */
+/** The type of the values that a schema produces, such as `number` for `z.number()`. */
 export type SchemaOutput<S extends StandardSchema<unknown>> =
   Extract<Awaited<ReturnType<S['~standard']['validate']>>, { readonly issues?: undefined }> extends {
     readonly value: infer T;
@@ -33,7 +33,7 @@ export type ParseValue<T> = (text: string, key: string, bytes: Buffer) => T | Pr
 /** A stored value that a view's schema or parse function has rejected. `cause` is the parser's error, or the schema's issues. */
 export class InvalidValueError extends Error {
   override readonly name = 'InvalidValueError';
-  /** The key that has the value. */
+  /** The key whose value is invalid. */
   readonly key: string;
 
   /** @internal */

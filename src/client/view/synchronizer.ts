@@ -1,15 +1,16 @@
 /**
- * Keeps the contents of a view equal to the store: reads the prefix once, then applies its watch, one revision at a time.
+ * Keeps a view in sync with the store: reads the prefix once, then applies watch events one revision at a time.
  *
- * A watch is silent about writes elsewhere, so it cannot tell that the view is current. One read can: if no key of the prefix was modified
- * after the view's revision, and their number is the same, the contents also hold for the read's revision. This works with every etcd, and
- * through proxies. It is used after each reconnect, and while somebody waits for a revision.
+ * A watch does not report writes outside the prefix, so it cannot prove that the view is current. A single read can: if
+ * no key in the prefix was modified after the view's revision, and the key count is the same, the contents are also
+ * valid at the read's revision. This works with every etcd version, and through proxies. It is used after each
+ * reconnect, and while a caller waits for a revision.
  *
- * After a reconnect, the cluster may be one that was restored from a backup, where the same revisions stand for other changes. So the view
- * opens its watch again only if the store still has its contents at its revision.
+ * After a reconnect, the cluster may have been restored from a backup, so that the same revisions denote different
+ * changes. The view therefore resumes its watch only if the store's contents at the view's revision still match.
  *
- * Whatever else goes wrong (a compaction, a restored cluster, a refused watch) has one remedy: read the prefix again, and apply the
- * differences as one change.
+ * All other failures (a compaction, a restored cluster, a refused watch) are handled in one way: read the prefix again,
+ * and apply the differences as one change.
  */
 import { KV } from '../../api/gen/methods.ts';
 import { Event_EventType as EventType } from '../../api/gen/mvccpb.ts';
@@ -27,9 +28,12 @@ const pageKeys = 1000;
 /** Pauses between attempts to read the prefix, and between checks that the view is current, ms. They double up to the maximum. */
 const pauseMs = 10;
 const pauseMsMax = 1000;
-/** The store has changes that the watch has not delivered for this long, ms: they will not come, as after a restore. */
+/**
+ * If the watch has not delivered a change in the store after this long, it is assumed that it never will (as after a
+ * restore), ms.
+ */
 const watchLagMsMax = 5000;
-/** A member that knows no leader refuses the read at once, and the next one is asked. */
+/** With this metadata, a member without a leader rejects the read immediately, and the next member is tried. */
 const requireLeader = { hasleader: 'true' };
 
 export interface KeyRange {
@@ -141,7 +145,9 @@ export class ViewSynchronizer<T> {
     return this.revision < this.#currentAt || this.#events.isAwaited();
   }
 
-  /** Whether the store has the view's contents at its revision, as far as the number of keys and the newest of them show. */
+  /**
+   * Whether the store matches the view at the view's revision, judging by the key count and the highest mod revision.
+   */
   async #tryResume(): Promise<boolean> {
     let newest = 0;
     for (const modRevision of this.#modRevisions.values()) newest = Math.max(newest, modRevision);
@@ -213,7 +219,7 @@ export class ViewSynchronizer<T> {
     watcher.onInterrupted = () => {
       this.#currentAt = Infinity;
       this.#events.setStale(true);
-      // Not at once: the client first records that the member has failed.
+      // Deferred, so that the client first records the member's failure.
       queueMicrotask(() => watcher.cancel());
     };
     watcher.onCreated = () => void this.check();
@@ -237,7 +243,7 @@ export class ViewSynchronizer<T> {
         type === EventType.DELETE ? ({ kind: 'delete', key } as const) : this.#contents.parse(key, kv.value);
       if (update !== undefined) updates.push(isPromise(update) ? await update : update);
       if (events[i + 1]?.kv.modRevision === kv.modRevision) continue;
-      // A comparison may have passed this revision: the key that it created was gone again by then.
+      // `check` may have advanced past this revision, if the key created here had been deleted again by then.
       if (kv.modRevision > this.revision) this.#advance(updates, kv.modRevision);
       updates = [];
     }

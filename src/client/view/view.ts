@@ -8,19 +8,22 @@ import { ViewContents, type KeyChange, type ViewKeyUpdate } from './contents.ts'
 import { ViewSynchronizer, type KeyRange, type ViewSource } from './synchronizer.ts';
 import { type InvalidValueError, type ParseValue, createSchemaParser, type StandardSchema } from './parse.ts';
 
-/** How a view reads its values, and whom it notifies. Without `schema` and `parse`, values are text. */
+/** The options of `Client.view`. Without `schema` or `parse`, values are strings. */
 export interface ViewOptions<T> {
-  /** Values are parsed as JSON, and validated with this schema of zod, valibot, arktype or another Standard Schema library. */
+  /**
+   * Parses values as JSON and validates them with this schema (zod, valibot, arktype or another Standard Schema
+   * library).
+   */
   readonly schema?: StandardSchema<T> | undefined;
   /** Instead of a schema: converts a value, or throws if it is invalid. */
   readonly parse?: ParseValue<T> | undefined;
-  /** Called after each change, but not for the first read. The view shows `change.revision` during the call. */
+  /** Called after each change, but not for the initial read. During the call, the view is at `change.revision`. */
   readonly onChange?: ((change: ViewChange<T>) => void) | undefined;
-  /** Called for each invalid value, also during the first read. Default: a process warning. */
+  /** Called for each invalid value, including during the initial read. Default: emits a process warning. */
   readonly onInvalid?: ((error: InvalidValueError) => void) | undefined;
   /** Called when `stale` changes, and with the cause after each failed attempt to recover. */
   readonly onStale?: ((stale: boolean, cause?: Error) => void) | undefined;
-  /** Closes the view. */
+  /** Closes the view when aborted. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -33,7 +36,7 @@ const knownOptions = {
   onStale: 'function',
 } as const satisfies OptionSchema<ViewOptions<unknown>>;
 
-/** One or more whole transactions, as they changed a view. */
+/** A change to a view, caused by one or more complete transactions. */
 export interface ViewChange<T> {
   /** The revision after the change. */
   readonly revision: number;
@@ -42,8 +45,9 @@ export interface ViewChange<T> {
 }
 
 /**
- * The keys of a prefix in memory, kept current by a watch. Reads are synchronous, and always show one revision. A key whose value becomes
- * invalid keeps its last valid value. The view recovers from lost connections and compactions by itself.
+ * An in-memory copy of a prefix, kept up to date by a watch. Create one with `Client.view`. Reads are synchronous, and
+ * always reflect a single revision. A key whose value becomes invalid keeps its last valid value. The view recovers
+ * automatically from lost connections and compactions.
  *
  *   const limits = await client.view('limits/', { schema: z.object({ max: z.number() }) });
  *   limits.get('limits/uploads')?.max;
@@ -100,7 +104,10 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
     return this.#synchronizer.revision;
   }
 
-  /** Whether the view may lack changes: from the loss of its connection until it has caught up, and after `close`. */
+  /**
+   * Whether the view may be missing changes. True from the loss of its connection until it has caught up, and after
+   * `close`.
+   */
   get stale(): boolean {
     return this.#stale;
   }
@@ -115,7 +122,10 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
     return this.#contents.invalid;
   }
 
-  /** The last valid value of a key, given with its prefix; undefined if the key does not exist, or has never been valid. */
+  /**
+   * Returns the last valid value of a key, or undefined if the key does not exist or has never been valid. Pass the
+   * full key, including the prefix.
+   */
   get(key: string): T | undefined {
     if (typeof key !== 'string') throw new TypeError(`the key must be a string, not ${typeof key}`);
     return this.#contents.values.get(key);
@@ -167,7 +177,7 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
     });
   }
 
-  /** Stops following the store. The values stay readable. */
+  /** Stops updating the view. The values remain readable. */
   close(): void {
     this.#closed.abort();
     this.#releaseSignal();
@@ -223,7 +233,10 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
   }
 }
 
-/** An error of a listener is an uncaught exception, as with any event. It must not look like a failure of the watch. */
+/**
+ * Rethrows a listener's error as an uncaught exception, as for any event listener, so that it is not mistaken for a
+ * watch failure.
+ */
 function callListener(call: () => void): void {
   try {
     call();
