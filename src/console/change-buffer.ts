@@ -6,9 +6,7 @@ import type { Event } from '../api/gen/mvccpb.ts';
 import { asBuffer, utf8Bytes } from '../base/bytes.ts';
 import { idToHex, toJsonBytes, type WireRange } from './bytes.ts';
 import type { FeedKeyChange, FeedChangeBatch } from './protocol.ts';
-
-/** Length of a value's beginning, bytes. */
-const previewBytes = 160;
+import { previewValue } from './values.ts';
 
 function eventToChange({ kv, type }: Event): FeedKeyChange | undefined {
   if (kv === undefined) return undefined;
@@ -19,15 +17,8 @@ function eventToChange({ kv, type }: Event): FeedKeyChange | undefined {
     version: kv.version,
     lease: kv.lease === 0n ? '' : idToHex(kv.lease),
     size: kv.value.length,
-    preview: toJsonBytes(valuePreview(kv.value)),
+    preview: previewValue(kv.value),
   };
-}
-
-/** The first bytes of a value. A text is not cut within a character. */
-function valuePreview(value: Uint8Array): Uint8Array {
-  let end = Math.min(previewBytes, value.length);
-  if (end < value.length) while (end > 0 && ((value[end] ?? 0) & 0xc0) === 0x80) end--;
-  return value.subarray(0, end);
 }
 
 /** Collects changes up to a limit, and counts the others. */

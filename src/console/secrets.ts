@@ -6,11 +6,17 @@ import type { JsonBytes } from './protocol.ts';
 
 export const secretMask = '••••••••';
 
-const word = '(?:pass(?:word|wd|phrase)|secret|token|credentials?|(?:api|access|private|secret|signing)[-_.]?key)';
+const word =
+  '(?:pass(?:word|wd|phrase)|(?<![a-z])(?:pass|pwd)|secret|token|credentials?|(?:api|access|private|secret|signing)[-_.]?key)';
 /** `db/password`, `token.txt`, `tls.key`, and all keys below `secrets/`. */
 const secretKey = new RegExp(`${word}s?(?:\\.\\w+)?$|(?:${word}s|secret|credentials)[/:]|\\.key$`, 'i');
-/** A line of YAML, INI or an environment file. Its value runs to the end of the line. */
-const secretLine = new RegExp(`^([ \\t]*(?:- |export )?[\\w.-]*${word}[ \\t]*[:=][ \\t]*)\\S.*`, 'gim');
+/** A block scalar of YAML: the lines that are indented further than the second group of `secretLine`. */
+const blockScalar = '[|>][-+\\d]*[ \\t]*(?:[\\r\\n]+\\2[ \\t].*)+';
+/** A line of YAML, INI or an environment file. Its value runs to the end of the line or block. */
+const secretLine = new RegExp(
+  `^(([ \\t]*)(?:- |export )?[\\w.-]*${word}[ \\t]*[:=][ \\t]*)(?:${blockScalar}|\\S.*)`,
+  'gim',
+);
 /** A field of JSON. Objects, booleans and null are no secrets. */
 const secretField = new RegExp(`(${word}"\\s*:\\s*)(?:"(?:[^"\\\\]|\\\\.)+(?:"|$)|\\d[\\d.e+-]*)`, 'gi');
 /** A parameter of a URL or connection string, and the password before a URL's host. */

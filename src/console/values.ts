@@ -2,8 +2,20 @@
 import { isUtf8 } from 'node:buffer';
 import { stringifyDecodedJson } from '../decode/json-text.ts';
 import { decodeKubernetes, isKubernetesProtobuf } from '../decode/kubernetes.ts';
-import { BadRequest } from './bytes.ts';
-import type { ServerDecodedFormat, ValueKind } from './protocol.ts';
+import { BadRequest, toJsonBytes } from './bytes.ts';
+import type { JsonBytes, ServerDecodedFormat, ValueKind } from './protocol.ts';
+
+/** Bytes of a value that fill a table cell or a line of the live view. */
+const previewBytes = 160;
+
+/** Returns the beginning of a value. A truncated text ends with `…`, by which `maskSecrets` recognises a partial URL. */
+export function previewValue(value: Uint8Array): JsonBytes {
+  if (value.length <= previewBytes) return toJsonBytes(value);
+  let end = previewBytes;
+  while (end > 0 && ((value[end] ?? 0) & 0xc0) === 0x80) end--;
+  const head = toJsonBytes(value.subarray(0, end));
+  return typeof head === 'string' ? `${head}…` : head;
+}
 
 export function detectValueKind(value: Uint8Array): ValueKind {
   if (isKubernetesProtobuf(value)) return 'kubernetes';

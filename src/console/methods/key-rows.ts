@@ -13,7 +13,7 @@ import {
 } from '../bytes.ts';
 import type { ConsoleResponse, KeyRow } from '../protocol.ts';
 import { readRangePages, readRangeWithStaleFallback } from '../reads.ts';
-import { detectValueKind } from '../values.ts';
+import { detectValueKind, previewValue } from '../values.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
 import { type ConsoleRequest, mapWithConcurrency, requireArrayField, requireUintField } from './request.ts';
 
@@ -25,8 +25,6 @@ const rangesMax = 1_000;
 /** Rows whose details one request may ask for: more than fit on a screen. */
 const detailsMax = 200;
 const callsAtOnce = 8;
-/** Bytes of a value that fill a table cell. */
-const previewBytes = 160;
 
 export async function handleKeyRows({ access, ask, signal }: ConsoleRequest<'rows'>): Promise<ConsoleResponse<'rows'>> {
   const ranges = mergeOverlappingRanges(requireArrayField(ask.ranges, 'ranges', rangesMax).map(parseWireRange));
@@ -60,22 +58,15 @@ export async function handleKeyRows({ access, ask, signal }: ConsoleRequest<'row
 
 function toKeyRow({ key, value, modRevision, lease }: KeyValue): KeyRow {
   const kind = detectValueKind(value);
-  // A streaming decoder leaves out a character that the cut divides.
-  const preview = kind === 'text' ? decodeHead(value) : '';
   return {
     key: toJsonBytes(key),
     modRevision,
     lease: lease === 0n ? '' : idToHex(lease),
     size: value.length,
     kind,
-    preview,
+    preview: kind === 'text' ? (previewValue(value) as string) : '',
   };
 }
-
-const decodeHead = (value: Uint8Array): string =>
-  value.length <= previewBytes
-    ? Buffer.from(value).toString()
-    : `${new TextDecoder().decode(value.subarray(0, previewBytes), { stream: true })}…`;
 
 /** Seconds left, by lease. The table is useful without them, so those that cannot be read are left out. */
 async function fetchTtls(

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { maskSecrets, secretMask } from '../../../src/console/secrets.ts';
+import { previewValue } from '../../../src/console/values.ts';
 
 it.each([
   'db/password',
@@ -20,6 +21,9 @@ it.each([
   ['user: a\n  db_password: correct horse\nport: 1', 'user: a\n  db_password: *\nport: 1'],
   ['export API_KEY=abc\r\nA=1', 'export API_KEY=*\r\nA=1'],
   ['{"url":"postgres://app:b@db:5432/x?token=c&d=e"}', '{"url":"postgres://app:*@db:5432/x?token=*&d=e"}'],
+  ['db:\n  password: |-\n    one\n\n    two\n  port: 1', 'db:\n  password: *\n  port: 1'],
+  ['DB_PASS=b\nBYPASS=1', 'DB_PASS=*\nBYPASS=1'],
+  ['Server=db;Pwd=b;Port=1', 'Server=db;Pwd=*;Port=1'],
   ['host=db password=b port=1', 'host=db password=* port=1'],
   ['-----BEGIN EC PRIVATE KEY-----\nabc', '*'],
 ])('the secrets in %j are masked', (value, masked) => {
@@ -33,4 +37,9 @@ it.each([
   ['config', 'http://db:5432/x'],
 ])('%s with %j is left alone', (key, value) => {
   expect(maskSecrets(key, value)).toBe(value);
+});
+
+it('a password in a URL is masked where the preview truncates it', () => {
+  const preview = previewValue(Buffer.from(`${'x'.repeat(135)} postgres://app:correcthorsebattery@db/x`));
+  expect(maskSecrets('config', preview)).toMatch(new RegExp(`//app:${secretMask}…$`));
 });
