@@ -55,6 +55,9 @@ const isUnchanged = ({ now, then }: KeyVersions): boolean =>
     ? now === then
     : now.lease === then.lease && equalBytes(now.value, then.value);
 
+const isNextVersion = (now: KeyValue, then: KeyValue | undefined): boolean =>
+  now.version === (then?.version ?? 0) + 1 && now.createRevision === (then?.createRevision ?? now.modRevision);
+
 /** Decides what becomes of one key that differs in its value or its lease. Without a change, it is skipped. */
 async function restoreKey(
   { key, now, then }: KeyVersions,
@@ -92,21 +95,29 @@ export async function* planRollback(
   }
 }
 
+/** Distinguishes the writes of a plan from those of others. */
+export interface PlanWrites {
+  /** The plan wrote nothing after this revision; infinite if that is unknown. */
+  readonly lastRevision: number;
+  /** Whether an undo wrote this revision: such a write does not count as somebody else's. */
+  readonly isUndoRevision: (revision: number) => boolean;
+}
+
 /**
  * Inverts a plan that was applied, perhaps in part. A change that was not made yields nothing. One
  * whose keys somebody else has written since, even with the same value, or that cannot be restored,
  * yields a conflict.
- * @param isUndoRevision  whether an undo wrote this revision: such a write does not count as somebody else's
  */
 export async function* invertPlan(
   caller: RpcCaller,
   plan: AsyncIterable<ReversibleChange> | Iterable<ReversibleChange>,
-  isUndoRevision: (revision: number) => boolean,
+  { lastRevision, isUndoRevision }: PlanWrites,
 ): AsyncGenerator<ReversibleChange | KeyConflict, void> {
   const leases = new LeaseReuseChecker(caller);
   const isOwnWrite = ({ now, then }: KeyVersions): boolean =>
     now === undefined ||
-    (now.version === (then?.version ?? 0) + 1 && now.createRevision === (then?.createRevision ?? now.modRevision)) ||
+    // A key that somebody has deleted and created again has version 1, too.
+    (isNextVersion(now, then) && now.modRevision <= lastRevision) ||
     isUndoRevision(now.modRevision);
   for await (const { batch } of batchChanges(plan)) {
     const found = await new BatchedKeyReader(caller).find(batch.flatMap((c) => c.operations.map(requestOpKey)));

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { bytesToLatin1, compareBytes, emptyBytes, hasPrefix, prefixEnd, utf8Bytes } from '../base/bytes.ts';
 import type { SortedKeyValues } from '../bulk/key-value-diff.ts';
+import { isLockKey } from '../bulk/lock-key.ts';
 import { type KeyConflict, modRevisionGuard, planWrite, type ReversibleChange } from '../bulk/planned-change.ts';
 import { planCopyOrMove } from '../bulk/transfer.ts';
 import { BatchedKeyReader, type RpcCaller } from '../bulk/txn-splitter.ts';
@@ -104,7 +105,7 @@ function parseDeletion(batch: DeleteBatch): BatchPlanner {
 function parseCopyOrMove(batch: CopyMoveBatch): BatchPlanner {
   const [from, to] = [parseJsonBytes(batch.from, 'the first name'), parseJsonBytes(batch.to, 'the second name')];
   const { one } = batch;
-  if (from.length === 0 || to.length === 0) throw new BadRequest('a name has at least one character');
+  if (from.length === 0 || to.length === 0) throw new BadRequest('a name must not be empty');
   if (one ? compareBytes(from, to) === 0 : hasPrefix(from, to) || hasPrefix(to, from))
     throw new BadRequest(one ? 'both names are the same' : 'neither name may begin with the other');
   const options = { move: batch.what === 'move', overwrite: batch.overwrite === true };
@@ -154,11 +155,14 @@ function parseImport(batch: ImportBatch): BatchPlanner {
         const renamed = entries.map((entry) => ({ ...entry, key: replaceKeyPrefix(entry.key, prefixes) }));
         const found = await reader.find(renamed.map(({ key }) => key));
         for (const [i, entry] of renamed.entries()) {
-          const action = chooseImportAction(entry, found[i], overwrite);
+          const now = found[i];
+          const action = chooseImportAction(entry, now, overwrite);
           if (action === 'unchanged') continue;
           if (action === 'in the way') context.onNote?.('exists');
+          // Without its lease, a lock would be held forever.
+          else if (now !== undefined && isLockKey(now)) context.onNote?.('lock');
           else if (entry.lease !== 0n) context.onNote?.('hasLease');
-          else yield planWrite(entry.key, found[i], { value: entry.value });
+          else yield planWrite(entry.key, now, { value: entry.value });
         }
       }
     } finally {

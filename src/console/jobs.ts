@@ -42,6 +42,8 @@ export class Job {
   /** How many changes of the plan were sent. An undo leaves the keys of later ones to others. */
   cursor = 0;
   done = 0;
+  /** It wrote nothing after this revision. Unknown until all its changes were answered. */
+  lastRevision = Infinity;
   /** Whether the next page of its user offers to finish or undo it. */
   isOffered = false;
   /** The keys that it skipped, in latin1. An undo skips them, too. */

@@ -16,9 +16,16 @@ import { BadRequest, parseJsonBytes, parseWireRange, toJsonBytes } from '../byte
 import { ClusterMismatchError, isConnectedToOtherCluster } from '../cluster-identity.ts';
 import { type Job, type JobSpec, stateAfterRun } from '../jobs.ts';
 import { KeyDiffCollector } from '../key-diffs.ts';
-import type { ConsoleResponse, JsonBytes, KeyBatchOperation, PlanNote } from '../protocol.ts';
+import type {
+  AccessRange,
+  ConsoleParams,
+  ConsoleResponse,
+  JsonBytes,
+  KeyBatchOperation,
+  PlanNote,
+} from '../protocol.ts';
 import { readCurrentRevision } from '../reads.ts';
-import { type ConsoleRequest, requireStringField, requireUintField } from './request.ts';
+import { type ConsoleRequest, requireArrayField, requireStringField, requireUintField } from './request.ts';
 import { resolveUserPermissions } from './users.ts';
 
 /** Keys that a plan names. */
@@ -62,8 +69,24 @@ function movedKeyName(batch: KeyBatchOperation, key: Uint8Array): Uint8Array {
   return Buffer.concat([parseJsonBytes(batch.to, 'the second name'), rest]);
 }
 
-export async function handleApplyBatch(request: ConsoleRequest<'carryOut'>): Promise<undefined> {
-  const { access, ask, clock, cluster, runs, send, signal } = request;
+/** Converts the request with which pages of earlier releases undo a deletion. Such a page may outlive an upgrade. */
+function upgradeRequest(ask: ConsoleParams<'carryOut'>): { ask: ConsoleParams<'carryOut'>; except: Uint8Array[] } {
+  const {
+    what,
+    ranges = [],
+    except,
+  } = (ask.batch ?? {}) as { what?: string; ranges?: AccessRange[]; except?: unknown };
+  if (what !== 'restore') return { ask, except: [] };
+  return {
+    ask: { ...ask, batch: { what: 'delete', ranges }, back: true },
+    except: requireArrayField(except ?? [], 'skipped keys', skippedMax).map((key) => parseJsonBytes(key, 'a key')),
+  };
+}
+
+export async function handleApplyBatch(received: ConsoleRequest<'carryOut'>): Promise<undefined> {
+  const { access, clock, cluster, runs, send, signal } = received;
+  const { ask, except } = upgradeRequest(received.ask);
+  const request = { ...received, ask };
   const { batch } = ask;
   const ranges = parseBatch(batch).writes;
   const revision = requireUintField(ask.revision, 'the revision');
@@ -71,9 +94,11 @@ export async function handleApplyBatch(request: ConsoleRequest<'carryOut'>): Pro
   const id = requireStringField(ask.id ?? randomUUID(), 'the id');
   const spec = { id, user: effectiveUserName(access), plan: planId(batch, revision), cluster, batch, revision, ranges };
   const what = ask.back === true ? 'back' : batch.what;
-  await runs.run({ ...spec, what, page: signal, clock, send }, async (run) =>
-    runJob(request, await findOrAddJob(request, { ...spec, time: clock.wall() }), run),
-  );
+  await runs.run({ ...spec, what, page: signal, clock, send }, async (run) => {
+    const job = await findOrAddJob(request, { ...spec, time: clock.wall() });
+    for (const key of except) job.skipped.add(bytesToLatin1(key));
+    await runJob(request, job, run);
+  });
   return undefined;
 }
 
@@ -84,7 +109,7 @@ async function findOrAddJob({ access, ask, runs, signal }: ConsoleRequest<'carry
     job.undoneAt > spec.revision && rangesOverlap(job.spec.ranges, spec.ranges);
   if (!isUndo && runs.jobs.all.some(isUndoneSince))
     throw new BadRequest(
-      'Keys were brought back after you had been asked: nothing was changed. Close this and look again.',
+      'An undo has restored keys since this preview. Nothing was changed: close this dialog and try again.',
       'outdated',
     );
   const known = runs.jobs.find(spec.user, spec.plan);
@@ -129,10 +154,13 @@ async function runJob(request: ConsoleRequest<'carryOut'>, job: Job, run: BatchR
   };
   const context = { access, clock, signal, revision: job.spec.revision };
   const plan = isUndo
-    ? invertPlan(caller, listSentChanges(job, context), (revision) => runs.jobs.isUndoRevision(revision))
+    ? invertPlan(caller, listSentChanges(job, context), {
+        lastRevision: job.lastRevision,
+        isUndoRevision: (revision) => runs.jobs.isUndoRevision(revision),
+      })
     : parseBatch(job.spec.batch).plan(context);
   const changes = omitConflicts(plan, ({ key }) => {
-    if (!isUndo) throw new BadRequest('a key is in the way that has another value');
+    if (!isUndo) throw new BadRequest('a destination key exists with a different value');
     skipped.push(key);
   });
   const { state: before, isOffered: wasOffered } = job;
@@ -148,6 +176,7 @@ async function runJob(request: ConsoleRequest<'carryOut'>, job: Job, run: BatchR
       if (!isLast) await report();
     }
     if (writer.refusal !== undefined) throw writer.refusal;
+    if (!isUndo) job.lastRevision = writer.header?.revision ?? job.lastRevision;
     isReported = await report(true);
     // It can be tried again when the later changes of its keys are undone.
     if (isUndo && lost > 0 && countDone() === 0) written = 'none';

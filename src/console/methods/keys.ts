@@ -50,7 +50,7 @@ export async function handleLeaseTtl({
 export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<ConsoleResponse<'save'>> {
   const { access, ask } = request;
   const name = parseJsonBytes(ask.key, 'the key');
-  if (name.length === 0) throw new BadRequest('a key has at least one character');
+  if (name.length === 0) throw new BadRequest('the key must not be empty');
   const value = parseJsonBytes(ask.value, 'the value');
   const expected = requireUintField(ask.expected, 'the expected revision');
   const { client } = access;
@@ -90,5 +90,7 @@ export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<Co
 function recordSave({ access, ask, clock, cluster, runs }: ConsoleRequest<'save'>, written: number): void {
   const [batch, revision] = [{ what: 'put', key: ask.key } as const, written - 1];
   const spec = { id: randomUUID(), user: effectiveUserName(access), plan: planId(batch, revision), batch, revision };
-  runs.jobs.addDone({ ...spec, cluster, time: clock.wall(), ranges: parseBatch(batch).writes }).done = 1;
+  const job = runs.jobs.addDone({ ...spec, cluster, time: clock.wall(), ranges: parseBatch(batch).writes });
+  job.done = 1;
+  job.lastRevision = written;
 }

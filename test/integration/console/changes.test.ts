@@ -65,6 +65,14 @@ describe('saved values', () => {
     expect((await visitor.ask('recent', {})).changes[1]).toMatchObject({ id: first.id, state: 'done' });
   });
 
+  it('are not deleted by an undo after somebody else has created the key again', async () => {
+    const created = await save('k', 'on');
+    await visitor.member.client.delete('k');
+    await put({ k: 'on' });
+    expect(await undo(created)).toMatchObject({ done: 0, lostKeys: ['k'] });
+    expect(await all()).toEqual({ k: 'on' });
+  });
+
   it('are listed to their user only, and without an undo after a compaction', async () => {
     expect(await save('k', '1')).toMatchObject({ isCompacted: false });
     const authorization = `Bearer ${visitor.served.invite({ ...visitor.access, user: 'ann' })}`;
@@ -118,6 +126,23 @@ describe('an import', () => {
     expect(await all()).toEqual({ 'p/B': 'old', 'p/C': '3' });
   });
 
+  it('is undone except for the keys that somebody else has created again', async () => {
+    const batch = file('a.env', 'A=1\nB=2\n');
+    await apply(batch, await preview(batch));
+    await visitor.member.client.delete('A');
+    await put({ A: '1' });
+    expect(await undo(await newest())).toMatchObject({ done: 1, lostKeys: ['A'] });
+    expect(await all()).toEqual({ A: '1' });
+  });
+
+  it('does not detach a held lock from its lease', async () => {
+    const { ID: lease } = await visitor.member.client.grantLease(600);
+    const lock = `lock/${lease.toString(16)}`;
+    await visitor.member.client.put(lock, 'a', { lease });
+    const batch = file('a.json', JSON.stringify({ [lock]: 'a' }), { overwrite: true });
+    expect(await preview(batch)).toMatchObject({ total: 0, notes: { lock: 1 } });
+  });
+
   it('writes nothing when the revision of its preview is compacted', async () => {
     const batch = file('a.yaml', 'k: mine', { overwrite: true });
     const plan = await preview(batch);
@@ -134,6 +159,14 @@ describe('an import', () => {
   ])('of a bad file %s is refused', async (name, content, message) => {
     await expect(preview(file(name, content))).rejects.toThrow(message);
   });
+});
+
+it('a page of an earlier release can undo its deletion', async () => {
+  const revision = await put({ 'd/a': '1', 'd/b': '2' });
+  await visitor.member.client.delete('d/', { prefix: true });
+  const batch = { what: 'restore', ranges: [{ start: 'd/', end: 'd0' }], except: ['d/b'] };
+  expect((await visitor.post('carryOut', { batch, revision })).text).toContain('"done":1');
+  expect(await all()).toEqual({ 'd/a': '1' });
 });
 
 it('a comparison counts all keys, and names the first ones without their prefix', async () => {

@@ -72,7 +72,8 @@ function findHunks(base: string[], edited: string, side: Hunk['side']): Hunk[] {
     if (!added) at += value.length;
     if (!added && !removed) continue;
     const last = hunks.at(-1);
-    if (last?.to === from) hunks[hunks.length - 1] = { ...last, to: at, lines: added ? value : last.lines };
+    if (last?.to === from)
+      hunks[hunks.length - 1] = { ...last, to: at, lines: added ? last.lines.concat(value) : last.lines };
     else hunks.push({ side, from, to: at, lines: added ? value : [] });
   }
   return hunks;
