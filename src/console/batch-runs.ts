@@ -149,7 +149,7 @@ export class BatchRun {
 
   /** The error of a change that was stopped while its page is there. */
   get refusal(): Error {
-    return new BadRequest('This was stopped in another tab, or its keys are being brought back.');
+    return new BadRequest('This was stopped in another tab, or is being undone.');
   }
 }
 

@@ -26,7 +26,7 @@ async function listVisibleJobs(visitor: VisitorContext, isWanted: (job: Job) => 
   const jobs = runs.jobs.of(effectiveUserName(access)).filter(isWanted);
   if (jobs.length === 0) return [];
   const { roots, unsure } = await resolveUserPermissions(access, signal);
-  if (unsure === true) throw new BadRequest('the cluster does not say now what you may read');
+  if (unsure === true) throw new BadRequest('your permissions cannot be read at the moment: try again');
   const readable = roots.map(parseWireRange);
   const isVisible = await mapWithConcurrency(jobs, checksAtOnce, async ({ spec }) => {
     const isReadable = parseBatch(spec.batch).reads.every((range) => rangesCover(readable, range));

@@ -46,7 +46,7 @@ export async function revokeLeaseIfUnchanged(
     TTL < 0 ||
     (keys.length === question.keyCount &&
       firstLeaseKeys(keys).every((key, i) => equalBytes(key, seen[i] ?? new Uint8Array())));
-  if (!isSame) throw new BadRequest('this lease has other keys now: close this, look at them, and try again');
+  if (!isSame) throw new BadRequest('this lease has other keys now: close this dialog, check them, and try again');
   await access.client.revokeLease(id, { timeoutMs: clusterCallTimeoutMs });
 }
 

@@ -204,7 +204,7 @@ export const englishTexts = {
     checking: 'Checking…',
     back: 'Back to editing',
     unsaved: 'Your changes are not saved.',
-    sent: 'Your changes may be stored already: closing this does not take them back.',
+    sent: 'Your changes may already be saved: closing this dialog does not undo them.',
     discard: 'Discard them',
     save: 'Save',
     saved: 'Saved',
@@ -212,8 +212,8 @@ export const englishTexts = {
     noName: 'The key must not be empty.',
     exists: 'This key already exists. Nothing was written.',
     conflict: (rev: number) =>
-      `Somebody changed this key at revision ${rev}, after you had begun. Nothing was written. What saving changes now:`,
-    deleted: 'Somebody deleted this key after you had begun. Nothing was written.',
+      `Somebody changed this key at revision ${rev}, while you were editing. Nothing was written. Saving now would make this change:`,
+    deleted: 'Somebody deleted this key while you were editing. Nothing was written.',
     expired:
       'This key no longer exists: its lease expired, or somebody deleted it. Nothing was written. If you create it again, it stays until it is deleted.',
     merge: 'Merge',
@@ -368,8 +368,7 @@ export const englishTexts = {
     },
     'disarm-corrupt': {
       label: 'Clear the alarm',
-      about:
-        'Tells the cluster that the data of all members agree again. Replace the member with the wrong data first.',
+      about: 'Lets the cluster accept writes again. Replace the member with the corrupt data first.',
     },
     'add-member': {
       label: 'Add',
@@ -389,7 +388,7 @@ export const englishTexts = {
 
   batch: {
     compacted:
-      'The history was compacted since you began, so that it is not known any more what has changed. Close this and begin again.',
+      'The history was compacted since the preview, so concurrent changes cannot be detected. Close this dialog and start again.',
     more: (n: string) => `and ${n} more`,
     progress: (done: number, total: number) => `${formatThousands(done)} of ${formatThousands(total)}…`,
     stop: 'Stop',
@@ -400,15 +399,15 @@ export const englishTexts = {
     interrupted: {
       delete: (n: number) =>
         n === 0
-          ? 'The deletion stopped. Keys may be gone.'
-          : `The deletion stopped halfway: ${plural(n, 'key')} deleted, perhaps more.`,
-      copy: (n: number) => `The copy stopped halfway: ${plural(n, 'key')} copied, perhaps more.`,
-      move: (n: number) => `The renaming stopped halfway: ${plural(n, 'key')} renamed, perhaps more.`,
-      rollback: (n: number) => `The restore stopped halfway: ${plural(n, 'key')} restored, perhaps more.`,
-      import: (n: number) => `The import stopped halfway: ${plural(n, 'key')} imported, perhaps more.`,
+          ? 'The deletion was interrupted. Keys may be gone.'
+          : `The deletion was interrupted: ${plural(n, 'key')} deleted, perhaps more.`,
+      copy: (n: number) => `The copy was interrupted: ${plural(n, 'key')} copied, perhaps more.`,
+      move: (n: number) => `The rename was interrupted: ${plural(n, 'key')} renamed, perhaps more.`,
+      rollback: (n: number) => `The restore was interrupted: ${plural(n, 'key')} restored, perhaps more.`,
+      import: (n: number) => `The import was interrupted: ${plural(n, 'key')} imported, perhaps more.`,
       put: () => 'The key may be saved.',
     },
-    notBack: 'The undo stopped halfway: not all keys are back.',
+    notBack: 'The undo was interrupted: not all keys are restored.',
     finished: {
       delete: (n: number) => `${plural(n, 'key')} deleted`,
       copy: (n: number) => `${plural(n, 'key')} copied.`,
@@ -418,17 +417,17 @@ export const englishTexts = {
       put: () => 'The key was saved.',
     },
     notFinished:
-      'The history was compacted meanwhile, so this cannot be finished here. Begin again for the remaining keys.',
+      'The history was compacted meanwhile, so this cannot be finished here. Start again for the remaining keys.',
     notUndone: 'The history was compacted meanwhile, so this cannot be undone.',
     /** Changes that another page has begun. */
     elsewhere: {
-      delete: (n: number) => `Another page deletes keys: ${formatThousands(n)} so far.`,
-      copy: (n: number) => `Another page copies keys: ${formatThousands(n)} so far.`,
-      move: (n: number) => `Another page renames keys: ${formatThousands(n)} so far.`,
-      rollback: (n: number) => `Another page restores keys: ${formatThousands(n)} so far.`,
-      import: (n: number) => `Another page imports keys: ${formatThousands(n)} so far.`,
-      put: () => 'Another page saves a key.',
-      back: (n: number) => `Another page takes a change back: ${plural(n, 'key')} so far.`,
+      delete: (n: number) => `Another tab is deleting keys: ${formatThousands(n)} so far.`,
+      copy: (n: number) => `Another tab is copying keys: ${formatThousands(n)} so far.`,
+      move: (n: number) => `Another tab is renaming keys: ${formatThousands(n)} so far.`,
+      rollback: (n: number) => `Another tab is restoring keys: ${formatThousands(n)} so far.`,
+      import: (n: number) => `Another tab is importing keys: ${formatThousands(n)} so far.`,
+      put: () => 'Another tab is saving a key.',
+      back: (n: number) => `Another tab is undoing a change: ${plural(n, 'key')} so far.`,
     },
   },
 
@@ -459,8 +458,7 @@ export const englishTexts = {
     kinds: { added: 'created', changed: 'changed', removed: 'deleted' },
     planned: { added: 'to create', changed: 'to change', removed: 'to delete' },
     tooLarge: 'The values are too large to show here.',
-    undone: (done: number, skipped: number) =>
-      `Undone for ${plural(done, 'key')}.${skipped === 0 ? '' : ` Skipped ${plural(skipped, 'key')}: changed since, lease expired, or part of a lock.`}`,
+    undone: (n: number) => `Undone for ${plural(n, 'key')}.`,
     notes: {
       ended: (n: number) => `Skips ${plural(n, 'key')} whose lease has expired.`,
       foreign: (n: number) => `Skips ${plural(n, 'key')} whose lease also has keys that you may not read.`,
@@ -511,20 +509,19 @@ export const englishTexts = {
     title: 'Delete',
     about: (n: number) => `Deletes ${plural(n, 'key')}. This can be undone until the cluster compacts its history.`,
     type: (word: string) => `Type ${word} to delete them all`,
-    left: (n: number) => `Somebody changed ${plural(n, 'key')} meanwhile: left alone.`,
+    left: (n: number) => `Skipped ${plural(n, 'key')} that somebody else has changed.`,
     undo: 'Undo',
-    first: 'Not all deleted keys are back: finish the undo, or close it',
+    first: 'The undo is not complete: finish it, or close it',
     undoing: (n: number) => `${plural(n, 'key')} restored so far…`,
     back: (n: number) => `${plural(n, 'key')} brought back.`,
-    compacted: 'The history was compacted meanwhile: the deleted values are gone.',
-    notBack: (n: number) =>
-      `${plural(n, 'key')} could not be: written again meanwhile, without their lease, or part of a lock.`,
+    compacted: 'The history was compacted meanwhile: the deleted values cannot be restored.',
+    notBack: (n: number) => `Skipped ${plural(n, 'key')}: changed since, lease expired, or part of a lock.`,
   },
 
   transfer: {
     copy: {
       button: 'Copy',
-      about: 'The values stay as they are. A copy goes when the lease of its original ends.',
+      about: 'The values stay as they are. A copy has the lease of its original, and expires with it.',
       planned: (n: number) => `${plural(n, 'key')} will be written:`,
       halfway: (done: number, total: number) =>
         `Not finished. Copied so far: ${formatThousands(done)} of ${plural(total, 'key')}, perhaps more.`,
@@ -538,16 +535,16 @@ export const englishTexts = {
     },
     newName: 'New name',
     newPrefix: 'New prefix',
-    nothing: 'There is nothing to do: the keys are there already, or gone.',
+    nothing: 'Nothing to do: the keys already exist at the destination, or were deleted.',
     conflicts: (n: number) =>
-      `${plural(n, 'key')} of that name ${n === 1 ? 'is' : 'are'} there with another value. Nothing was written.`,
+      `${plural(n, 'destination key')} already ${n === 1 ? 'exists' : 'exist'} with a different value. Nothing was written.`,
     overwrite: 'Overwrite',
-    left: (n: number) => `Somebody changed ${plural(n, 'key')} meanwhile: left alone. Do it again to include them.`,
+    left: (n: number) =>
+      `Skipped ${plural(n, 'key')} that somebody else has changed. Repeat the action to include them.`,
     goOn: 'Resume',
-    goBack: 'Take it back',
-    returned: (n: number) => `Not finished. Taken back so far: ${plural(n, 'key')}, perhaps more.`,
-    notBack: (n: number) =>
-      `Somebody changed ${plural(n, 'key')} meanwhile: left as they are. All others are as they were before.`,
+    goBack: 'Undo',
+    returned: (n: number) => `Not finished. Undone so far: ${plural(n, 'key')}, perhaps more.`,
+    notBack: (n: number) => `Skipped ${plural(n, 'key')} that somebody else has changed. All others are restored.`,
   },
 
   findings: {

@@ -43,7 +43,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await expect.poll(() => dialog.locator('.names li').allTextContents()).toEqual(['shop/a', 'shop/b']);
     await at.client.put('shop/b', 'newer');
     await dialog.getByRole('button', { name: 'Delete' }).click();
-    await dialog.getByText('left alone').waitFor();
+    await dialog.getByText('that somebody else has changed').waitFor();
     await dialog.getByRole('button', { name: 'Close' }).last().click();
     expect(await all()).toEqual({ 'shop/b': 'newer', other: '3' });
     await page.getByText('1 key deleted').waitFor();
@@ -76,7 +76,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await put({ one: 'unseen' });
     await page.locator('.main').getByRole('button', { name: 'Delete' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
-    await page.getByRole('dialog').getByText('left alone').waitFor();
+    await page.getByRole('dialog').getByText('that somebody else has changed').waitFor();
     expect(await all()).toEqual({ one: 'unseen' });
     await at.done(opened);
   });
@@ -88,7 +88,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     const dialog = page.getByRole('dialog');
     const remove = async (): Promise<void> => {
       await dialog.getByRole('button', { name: 'Delete' }).click();
-      await dialog.getByText('left alone').waitFor();
+      await dialog.getByText('that somebody else has changed').waitFor();
       await dialog.getByRole('button', { name: 'Close' }).last().click();
     };
     await expect.poll(() => page.getByTestId('value').textContent()).toBe('seen');
@@ -116,7 +116,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     const { header } = await at.client.put('other', '');
     await at.client.compact(header?.revision ?? 0);
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
-    await page.getByText('Close this and begin again').waitFor();
+    await page.getByText('Close this dialog and start again').waitFor();
     expect(Object.keys(await all())).toEqual(['old/a', 'old/b', 'other']);
     await at.done(opened);
   });
@@ -129,10 +129,10 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await page.getByRole('menuitem', { name: 'Rename…' }).click();
     await page.getByLabel('New name').fill('to');
     await page.getByRole('dialog').getByRole('button', { name: 'Rename', exact: true }).click();
-    await page.getByText('is there with another value').waitFor();
+    await page.getByText('already exists with a different value').waitFor();
     await put({ to: 'unseen' });
     await page.getByRole('button', { name: 'Overwrite' }).click();
-    await page.getByRole('dialog').getByText('left alone').waitFor();
+    await page.getByRole('dialog').getByText('that somebody else has changed').waitFor();
     expect(await all()).toEqual({ from: '1', to: 'unseen' });
     await at.done(opened);
   });
@@ -150,7 +150,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await page.getByLabel('New prefix').fill('test/');
     const copy = page.getByRole('dialog').getByRole('button', { name: 'Copy', exact: true });
     await copy.click();
-    await page.getByText('there with another value').waitFor();
+    await page.getByText('with a different value').waitFor();
     await expect.poll(() => page.getByRole('dialog').locator('.names li').allTextContents()).toEqual(['test/a']);
     await page.getByRole('button', { name: 'Overwrite' }).click();
     await page.getByText('3 keys will be written').waitFor();
@@ -220,7 +220,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await dialog.getByText('Not finished. Renamed so far').waitFor();
     const { count } = await at.client.get('to/', { prefix: true, countOnly: true });
     expect(count).toBeGreaterThan(0);
-    await press('Take it back');
+    await press('Undo');
     await dialog.waitFor({ state: 'detached' });
     expect(Object.keys(await all())).toEqual(names);
     await at.done(opened);

@@ -102,7 +102,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await page.getByRole('button', { name: 'Save' }).click();
     await dialogOf(page).getByText('Whether anything was changed is not known').waitFor();
     await page.keyboard.press('Escape');
-    await dialogOf(page).getByText('Your changes may be stored already').waitFor();
+    await dialogOf(page).getByText('Your changes may already be saved').waitFor();
     expect(await at.client.getText('slow')).toBe('new');
     await at.done(opened);
   });

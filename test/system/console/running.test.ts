@@ -110,7 +110,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
     outer.lose('/api/carryOut');
     await first.page.context().close();
     const { page, problems } = await openPage(browser, address.href);
-    const bar = page.locator('.undo', { hasText: 'Another page deletes keys' });
+    const bar = page.locator('.undo', { hasText: 'Another tab is deleting keys' });
     await bar.filter({ hasText: 'many/' }).waitFor();
     await bar.getByRole('button', { name: 'Stop' }).click();
     await bar.waitFor({ state: 'detached' });
@@ -132,7 +132,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
     await beginDeletion(first.page);
     await first.page.context().close();
     const { page, problems } = await openPage(browser, address.href);
-    const bar = page.locator('.undo', { hasText: 'The deletion stopped halfway' });
+    const bar = page.locator('.undo', { hasText: 'The deletion was interrupted' });
     await bar.filter({ hasText: 'many/' }).waitFor(patient);
     inner.delayMs = 0;
     const left = await count(client);
@@ -155,7 +155,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
     page.removeAllListeners('dialog').on('dialog', (dialog) => void dialog.accept());
     await page.reload();
     const bar = page.locator('.undo', { hasText: 'many/' });
-    await bar.getByText('The deletion stopped halfway').waitFor(patient);
+    await bar.getByText('The deletion was interrupted').waitFor(patient);
     inner.delayMs = 0;
     await bar.getByRole('button', { name: 'Finish' }).click();
     await bar.getByText('6,000 keys deleted').waitFor(patient);
@@ -183,7 +183,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
     await first.page.context().close();
     const { page, problems } = await openPage(browser, address.href);
     const bar = page.locator('.undo', { hasText: 'many/ → moved/' });
-    await bar.getByText('The renaming stopped halfway').waitFor(patient);
+    await bar.getByText('The rename was interrupted').waitFor(patient);
     inner.delayMs = 0;
     expect(await count(client)).toBeLessThan(all);
     await bar.getByRole('button', { name: 'Undo' }).click();

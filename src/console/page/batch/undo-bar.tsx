@@ -155,8 +155,8 @@ function OfferBar({ change, undoesAtOnce, onBegun, onClose }: OfferBarProps): JS
   const textOf = (): string => {
     const { done, lost } = state ?? { done: 0, lost: 0 };
     if (busy) return formatBatchProgress(state, undoing ? t.remove.undoing(done) : t.batch.soFar(done));
-    if (isBack && batch.what !== 'delete' && batch.what !== 'move') return t.changes.undone(done, lost);
-    if (isBack) return t.remove.back(done) + (lost > 0 ? ` ${t.remove.notBack(lost)}` : '');
+    const undone = batch.what === 'delete' || batch.what === 'move' ? t.remove.back : t.changes.undone;
+    if (isBack) return undone(done) + (lost > 0 ? ` ${t.remove.notBack(lost)}` : '');
     if (isOver) return t.batch.finished[batch.what](done) + (lost > 0 ? ` ${t.remove.left(lost)}` : '');
     if (undoing) return t.batch.notBack;
     return change.state === 'done'
