@@ -148,6 +148,8 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   };
   times.idMs = () => member.newestIdMs;
   times.clock.peerClocks = () => transport.peerClocks?.() ?? [];
+  if (transport.peerClocks !== undefined)
+    times.clock.voterCount = () => member.cluster.members().filter(({ isLearner }) => !isLearner).length;
   const fenced = side?.transport ?? server.fencingTransport;
   const fence = fenced && fenceMember(parts, member, fenced);
   undo.push(() => fence?.close());

@@ -11,6 +11,8 @@ export const clockSkewToleranceMs = 5000;
 export class ClusterClock {
   /** See `PeerTransport.peerClocks`. Replaced when the member is created. */
   peerClocks: () => readonly number[] = () => [];
+  /** The number of voting members, including those whose clocks are unknown. Replaced like `peerClocks`. */
+  voterCount: () => number = () => 1;
   readonly #clock: Pick<Clock, 'wall'>;
   /** The result of `seconds`, and the time on the clock here for which it was computed. */
   #seconds = 0;
@@ -25,7 +27,9 @@ export class ClusterClock {
     const wallMs = this.#clock.wall();
     if (wallMs !== this.#wallMs) {
       this.#wallMs = wallMs;
-      this.#seconds = Math.max(0, Math.floor((findMajorityClock([wallMs, ...this.peerClocks()]) ?? 0) / 1000));
+      // A member that is cut off is no majority: its proposals wait, and are committed when it is back.
+      const majorityMs = findMajorityClock([wallMs, ...this.peerClocks()], this.voterCount());
+      this.#seconds = Math.max(0, Math.floor((majorityMs ?? 0) / 1000));
     }
     return this.#seconds;
   }
@@ -37,9 +41,10 @@ export class ClusterClock {
   }
 }
 
-/** The first of these times that most of them are close to. */
-function findMajorityClock(clocksMs: readonly number[]): number | undefined {
+/** The first of these times that most of them are close to. Missing ones, up to `countMin`, count against it. */
+function findMajorityClock(clocksMs: readonly number[], countMin = 0): number | undefined {
+  const count = Math.max(clocksMs.length, countMin);
   return clocksMs.find(
-    (ms) => 2 * clocksMs.filter((other) => Math.abs(other - ms) <= clockSkewToleranceMs).length > clocksMs.length,
+    (ms) => 2 * clocksMs.filter((other) => Math.abs(other - ms) <= clockSkewToleranceMs).length > count,
   );
 }

@@ -307,6 +307,20 @@ describe('a member of a cluster', () => {
     expect([stamp(life), ...ago(life, 10)]).toEqual([right, undefined]);
   });
 
+  it('stamps no time while it knows the clocks of too few voters, so that its own does not hold back later ones', () => {
+    const life = among(0, 0, 0);
+    const { clock } = life.times;
+    clock.voterCount = () => 3;
+    clock.peerClocks = () => [];
+    life.clock.isWrongBy = 3_600_000;
+    life.write('ann');
+    expect([stamp(life), life.times.of(63).time]).toEqual([0, 0]);
+    life.clock.isWrongBy = 0;
+    clock.peerClocks = () => [life.clock.wall()];
+    life.write('ann');
+    expect(life.times.of(64).time).toBe(right);
+  });
+
   it('stamps no time if there is no majority, and says why it does not answer', () => {
     const life = among(3_600_000, 0);
     expect([stamp(life), life.times.of(62).time]).toEqual([0, 0]);
