@@ -580,8 +580,9 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     // A new leader may have replaced the end of the log by fewer entries.
     if (applied >= this.#raft.lastIndex) return false;
     if (applied < this.#lateUpTo) return true;
-    // After the process was suspended, entries may be applied before the next message from the leader arrives.
-    return !this.isLeader && this.clock.wall() - this.#leaderHeardWallMs > this.config.electionMs;
+    // After the process was suspended, entries may be applied before the leader or a quorum is heard again.
+    if (this.isLeader) return this.#mayBeDeposed();
+    return this.clock.wall() - this.#leaderHeardWallMs > this.config.electionMs;
   }
 
   /** Timestamp in the newest request id, Unix ms. */

@@ -624,8 +624,20 @@ it('what a follower applies after a pause is old also before it hears its leader
   expect(member.isLate).toBe(false);
   runFor(3000);
   expect(member.isLate).toBe(true);
+  // The loop of this member was not started. That of a running leader has just ticked.
+  Object.defineProperty(member.loop, 'lastTickMs', { value: clock.mono() });
   follow(1n);
   expect(member.isLate).toBe(false);
+});
+
+it('what a leader applies after a pause is old: the others may have committed it long ago', () => {
+  follow(1n);
+  raft.lastIndex = 20;
+  runFor(100);
+  expect(member.isLate).toBe(false);
+  const resumedMs = clock.mono() + 20_000;
+  clock.mono = () => resumedMs;
+  expect(member.isLate).toBe(true);
 });
 
 it('what a heartbeat commits after a pause is old, too', () => {
