@@ -41,7 +41,12 @@ export function contentOf(name: StoredStore): StoredContent {
 /** The files of a data directory by their path in it, such as `member/snap/db/index.ckpt`. */
 export function filesOf(
   name:
-    StoredStore | 'layout-2-killed' | `index-${3 | 4 | 5 | 6}-long-keys` | 'index-4-versions' | 'index-3-unplaced-dead',
+    | StoredStore
+    | 'layout-2-killed'
+    | 'stamped-entries-killed'
+    | `index-${3 | 4 | 5 | 6}-long-keys`
+    | 'index-4-versions'
+    | 'index-3-unplaced-dead',
 ): Map<string, Buffer> {
   const tar = gunzipSync(readFileSync(join(top, `${name}.tar.gz`)));
   const files = new Map<string, Buffer>();

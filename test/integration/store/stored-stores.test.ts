@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import * as rpc from '../../../src/api/gen/methods.ts';
 import type { MemoryDisk } from '../../../src/base/memory-disk.ts';
+import { fetchRevisionTimesAndUsers } from '../../../src/client/revision-metadata.ts';
 import { startMember } from '../../../src/server/embed.ts';
 import { type Backend, type BucketName, bucketNames } from '../../../src/store/backend.ts';
 import { readKeyValueFields } from '../../../src/store/revlog/format.ts';
@@ -187,6 +188,38 @@ describe.each(storedStores)('the store %s', (name) => {
         for (const [user, roles] of Object.entries(content.users))
           expect((await client.call(rpc.Auth.userGet, { name: user })).roles).toEqual(roles);
         expect((await client.put('written-now', 'yes')).header!.revision).toBe(content.revision + 1);
+      } finally {
+        await member.close();
+      }
+    } finally {
+      rmSync(top, { recursive: true, force: true });
+    }
+  });
+});
+
+describe('a data directory whose entries have times', () => {
+  // Revision 5 was stamped with 30, by a clock that was set back.
+  it.each([
+    ['as it was left', undefined, [10, 20, 40, 40, 50]],
+    ['without its file of times, from the WAL alone', 'member/revision-times', [undefined, undefined, 40, 40, 50]],
+  ])('opens with the times of its revisions: %s', async (_, lost, seconds) => {
+    const top = mkdtempSync(join(tmpdir(), 'tsetcd-stored-'));
+    try {
+      for (const [path, bytes] of filesOf('stamped-entries-killed')) {
+        mkdirSync(dirname(join(top, path)), { recursive: true, mode: 0o700 });
+        if (path !== lost) writeFileSync(join(top, path), bytes, { mode: 0o600 });
+      }
+      const member = await startMember({ dataDir: top, name: 'sample' });
+      try {
+        const { kvs } = await member.client.get('key');
+        expect(kvs.map((kv) => [Buffer.from(kv.value).toString(), kv.modRevision])).toEqual([['50', 6]]);
+        const revisions = [2, 3, 4, 5, 6];
+        const found = await fetchRevisionTimesAndUsers(member.client, Buffer.from('key'), revisions, {
+          timeoutMs: 5000,
+        });
+        expect(revisions.map((revision) => found.get(revision)?.time?.getTime())).toEqual(
+          seconds.map((one) => (one === undefined ? undefined : (1_700_000_000 + one) * 1000)),
+        );
       } finally {
         await member.close();
       }
