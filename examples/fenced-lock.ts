@@ -1,10 +1,10 @@
 /**
- * A lock that protects something outside the store. A process may be paused while it holds a lock, lose it, and wake up believing that it holds
- * it still; so each owner carries a number that only grows (the create revision of its key), and what is protected refuses lower ones.
+ * A lock that protects an external resource. A process can be paused, lose the lock, and resume without noticing. Each holder
+ * therefore gets an increasing fencing token (the create revision of its key), and the resource rejects lower tokens.
  */
 import { Mutex, Session, type Client } from 'tsetcd';
 
-/** Runs `work` while holding the lock; `lost` fires when the lock may belong to somebody else. */
+/** Runs `work` while holding the lock; `lost` fires when another process may hold it. */
 export async function withLock<T>(
   client: Client,
   name: string,
@@ -16,17 +16,17 @@ export async function withLock<T>(
     await mutex.lock();
     return await work(mutex.revision, session.lost);
   } finally {
-    // Gives up the lock too: its key hangs on the session's lease.
+    // Also releases the lock, because its key is attached to the session's lease.
     await session.close();
   }
 }
 
-/** Whatever the lock protects: it remembers the highest number it has seen. */
+/** The protected resource. It remembers the highest fencing token that it has seen. */
 export class FencedRegister {
   value = '';
   #fence = 0;
 
-  /** @throws Error for an owner whose time is over */
+  /** @throws Error if the token belongs to a former lock holder */
   write(fence: number, value: string): void {
     if (fence < this.#fence) throw new Error(`fenced off: ${fence} comes after ${this.#fence}`);
     this.#fence = fence;

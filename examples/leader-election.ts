@@ -1,7 +1,7 @@
-/** One of several processes leads; the others wait, and anybody can see who it is. */
+/** Leader election: one process leads, the others wait, and any client can observe the leader. */
 import { Election, runAsLeader, Session, type Client, utf8Text } from 'tsetcd';
 
-/** Takes part until `signal` fires, and lets another process lead each time that `lead` returns. `lead` must end when `lost` fires. */
+/** Campaigns until `signal` fires, and resigns each time `lead` returns. `lead` must return when `lost` fires. */
 export async function takePart(
   client: Client,
   election: string,
@@ -12,7 +12,7 @@ export async function takePart(
   while (!signal.aborted) await runAsLeader(client, election, lead, { value: name, ttlSeconds: 5, signal });
 }
 
-/** Each leader, in order, until `signal` fires. */
+/** Yields each leader in order, until `signal` fires. */
 export async function* leaders(
   client: Client,
   election: string,

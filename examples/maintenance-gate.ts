@@ -1,7 +1,7 @@
-/** A gate that is shut while somebody repairs what is behind it: everybody else waits there. */
+/** A barrier that blocks other processes during maintenance. */
 import { Barrier, Session, type Client } from 'tsetcd';
 
-/** Keeps others out during `repair`; should this process die, the gate opens by itself. */
+/** Blocks other processes during `repair`. If this process dies, the barrier is released automatically. */
 export async function maintain(client: Client, gate: string, repair: () => Promise<void>): Promise<void> {
   const session = await Session.create(client, { ttlSeconds: 10 });
   try {
@@ -12,7 +12,7 @@ export async function maintain(client: Client, gate: string, repair: () => Promi
   }
 }
 
-/** Before each piece of work. @throws when the gate stays shut for longer than `patienceMs` */
+/** Call before each unit of work. @throws if the barrier is held for longer than `patienceMs` */
 export async function pass(client: Client, gate: string, patienceMs: number): Promise<void> {
   await new Barrier(client, gate).wait({ signal: AbortSignal.timeout(patienceMs) });
 }

@@ -1,6 +1,6 @@
 /**
- * Several locks at once. Everybody takes them in the same order, so that nobody waits for somebody who waits for it; all of them hang on one
- * session, so that losing one means losing all. What is written is guarded by every lock in one transaction.
+ * Holding several locks at once. All processes acquire them in the same order, which prevents deadlock. The locks share one
+ * session, so losing one means losing all. The transaction checks that every lock is still held before it writes.
  */
 import { Mutex, op, Session, type Client } from 'tsetcd';
 

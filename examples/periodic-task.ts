@@ -1,4 +1,4 @@
-/** A report that is made once every so often, whichever of several processes is alive. */
+/** A periodic report, created by one of several processes. */
 import { runPeriodically, type Client } from 'tsetcd';
 
 export async function reports(
@@ -10,7 +10,7 @@ export async function reports(
   const onError = (error: unknown): void => console.error('the report failed; the next is made when it is due:', error);
   await runPeriodically(client, 'tasks/report', { everyMs, signal, onError }, async ({ due, signal: lost }) => {
     const text = await make(due);
-    // Another process may be at it by now.
+    // If the session was lost, another process may have taken over the task.
     lost.throwIfAborted();
     await client.put(`reports/${due.toISOString()}`, text);
   });

@@ -1,7 +1,7 @@
-/** A table outside the store, which many may read at once and one may change. */
+/** A read-write lock for an external table: many concurrent readers, or one writer. */
 import { RWMutex, Session, type Client } from 'tsetcd';
 
-/** `use` must stop when `lost` fires: from then on others may have the table. */
+/** `use` must stop when `lost` fires, because another process may then hold the lock. */
 export async function withTable<T>(
   client: Client,
   how: 'read' | 'write',

@@ -1,4 +1,4 @@
-/** Service registration: an instance is found for as long as its process lives, and for the lease's TTL after it has died. */
+/** Service registration: an instance stays registered while its process runs, and expires one lease TTL after it dies. */
 import { discoverService, registerService, type Client, type Registration } from 'tsetcd';
 
 export interface Instance {
@@ -6,12 +6,12 @@ export interface Instance {
   readonly address: string;
 }
 
-/** Registers until `close`; again by itself when the lease was lost, as after a long partition. */
+/** Registers an instance until `close`. It registers again automatically if its lease expires, for example after a long partition. */
 export function register(client: Client, service: string, instance: Instance, ttlSeconds = 10): Promise<Registration> {
   return registerService(client, service, instance.address, { metadata: { id: instance.id }, ttlSeconds });
 }
 
-/** Returns a lookup of the instances' addresses by their ids, which is current until `signal` fires. */
+/** Returns a lookup of instance addresses by ID, which stays up to date until `signal` fires. */
 export async function openDirectory(
   client: Client,
   service: string,

@@ -1,4 +1,4 @@
-/** A load test from several machines: all begin at once, and nobody counts before the last has ended. */
+/** A load test on several machines: all start at the same time, and none returns until all have finished. */
 import { DoubleBarrier, Session, type Client } from 'tsetcd';
 
 export async function together<T>(client: Client, name: string, machines: number, run: () => Promise<T>): Promise<T> {

@@ -1,16 +1,16 @@
-/** Work that is shared out: each job is done by one worker, and again by another when that one dies over it. */
+/** A work queue: each job is processed by one worker, and retried by another if that worker dies. */
 import { PriorityQueue, Session, type Client } from 'tsetcd';
 
 export interface Job {
   readonly name: string;
 }
 
-/** Urgent jobs go first. Plain first in, first out is `new Queue(client, 'jobs')`, whose `enqueue` takes the value alone. */
+/** Enqueues a job; urgent jobs are processed first. For plain FIFO order, use `new Queue(client, 'jobs')`, whose `enqueue` takes only the value. */
 export async function order(client: Client, job: Job, urgent = false): Promise<void> {
   await new PriorityQueue(client, 'jobs').enqueue(JSON.stringify(job), urgent ? 1 : 5);
 }
 
-/** Works until `signal` fires, or the session is lost: then others have its job. */
+/** Processes jobs until `signal` fires or the session is lost. A lost session returns the current job to the queue. */
 export async function work(client: Client, handle: (job: Job) => Promise<void>, signal: AbortSignal): Promise<void> {
   const session = await Session.create(client, { ttlSeconds: 10 });
   const jobs = new PriorityQueue(client, 'jobs');
@@ -23,7 +23,7 @@ export async function work(client: Client, handle: (job: Job) => Promise<void>, 
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {
-    // What was taken and is not done goes back.
+    // Closing the session returns an unfinished job to the queue.
     await session.close();
   }
 }
