@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Rehearses backup-and-restore.md: a snapshot of three members, all of them lost, three new ones from the snapshot.
+# Rehearses backup-and-restore.md: takes a snapshot, loses all three members, and restores three new ones.
 . "$(dirname "$0")/lib.sh"
 
 step 'a cluster with data'
@@ -16,12 +16,12 @@ BACKUPS=$work/backups
 tsetcd backup run --to "$BACKUPS"
 etcdctl put after/backup lost >/dev/null
 
-step 'a damaged backup is refused'
+step 'a truncated backup is rejected'
 head -c $(($(wc -c <"$work/backup.db") - 100)) "$work/backup.db" >"$work/short.db"
 if etcdutl snapshot restore "$work/short.db" --data-dir "$work/never" 2>"$work/refusal"; then fail 'a short file was restored'; fi
 tail -n 1 "$work/refusal"
 
-step 'everything stops'
+step 'kill all members'
 for name in a b c; do stop "$name" KILL; done
 
 step 'restore on every member, from the same file'
@@ -48,7 +48,7 @@ now=$(etcdctl put config/21 'value 21' -w json | sed 's/.*"revision":\([0-9]*\).
 [ "$(etcdctl endpoint hashkv --cluster -w json | grep -o '"hash":[0-9]*' | sort -u | wc -l)" -eq 1 ] || fail 'members differ'
 typed 'endpoint hashkv'
 
-step 'a member from a copy of the db of another one'
+step 'restore from a copy of the store'
 mean a
 stop a KILL
 typed 'cp -r'

@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
-# Rehearses grow.md: one member becomes three in one step, with a kill on the way, and three become five by hand, while clients write.
+# Rehearses grow.md: grows from one member to three with --join, killing one during its join, then to five step by step, while clients write.
 . "$(dirname "$0")/lib.sh"
 
 step 'one member'
 place a b c d e
 start_all a
 
-step 'the first member is known by a URL that others reach'
+step 'give the first member a reachable peer URL'
 mean a
 ID=$(id_of a)
 typed 'member update'
 
-step 'two join at once, and one of them is killed on the way'
+step 'two members join at once; one is killed during its join'
 load
 for name in b c; do
   mean "$name"
@@ -22,18 +22,18 @@ stop b KILL
 mean b
 serve 'tsetcd server --name'
 voters() { [ "$(etcdctl member list | grep -c ', started, .*, false$')" = "$1" ]; }
-retry 'three votes' voters 3
+retry 'three voters' voters 3
 ETCDCTL_ENDPOINTS=$(endpoints a b c)
 retry 'everyone to be healthy' typed 'endpoint health'
 
-# add NAME MEMBER…: one more beside the members that are there.
+# add NAME MEMBER…: adds NAME to the cluster of these members.
 add() {
   local name=$1
   shift
   step "add $name by hand"
   mean "$name"
-  # Refused as "unhealthy cluster" until all members have known each other for five seconds.
-  retry "a cluster that takes $name" typed 'member add'
+  # Refused as "unhealthy cluster" until all members have been connected for five seconds.
+  retry "the cluster to accept $name" typed 'member add'
   CLUSTER=$(cluster "$@" "$name")
   serve 'etcd --name'
   ID=$(etcdctl member list | awk -F ', ' -v url="$PEER" '$4 == url { print $1 }')

@@ -1,6 +1,6 @@
-# Shared by the rehearsals beside it: members on free ports of this machine, in a folder that goes away at the end. What the page of a rehearsal
-# has one type is typed here from the page itself, and all of it must have been.
-# They use the programs `etcd`, `etcdctl` and `etcdutl` of the PATH, whichever those are.
+# Helpers for the rehearsal scripts. Members listen on free local ports, and keep their data in a temporary directory that is removed on exit.
+# A script reads its commands from the runbook page, and fails unless it has run every code block of that page.
+# The scripts use whichever `etcd`, `etcdctl` and `etcdutl` are in the PATH.
 # shellcheck shell=bash disable=SC2034
 set -euo pipefail
 
@@ -26,7 +26,7 @@ finish() {
   local status=$?
   trap - EXIT
   if [ "$status" -eq 0 ] && [ "$(sort -u "$work/typed" | wc -l | tr -d ' ')" != "$(blocks | tail -n 1 | cut -f 1)" ]; then
-    echo "not all of $page was typed, only the blocks" $(sort -nu "$work/typed") >&2
+    echo "not all code blocks of $page were run, only these:" $(sort -nu "$work/typed") >&2
     status=1
   fi
   if [ "$status" -ne 0 ]; then
@@ -52,7 +52,7 @@ fail() {
   exit 1
 }
 
-# blocks: the code blocks of the page, each line behind the number of its block.
+# blocks: prints the page's code blocks, each line prefixed with the number of its block.
 blocks() {
   awk '/^    / && (code || blank) {
     if (!code) { code = 1; n++; match($0, /^ +/); indent = RLENGTH }
@@ -60,7 +60,7 @@ blocks() {
   } { code = 0; blank = $0 == "" }' "$page"
 }
 
-# block TEXT: the first block with that text in it.
+# block TEXT: prints the first block that contains TEXT.
 block() {
   local n
   n=$(blocks | grep -F -e "$1" | head -n 1 | cut -f 1)
@@ -69,7 +69,7 @@ block() {
   blocks | sed -n "s/^$n"$'\t//p'
 }
 
-# typed TEXT: types the block with that text.
+# typed TEXT: runs the block that contains TEXT.
 typed() {
   local code
   code=$(block "$1")
@@ -77,7 +77,7 @@ typed() {
   eval "$code"
 }
 
-# serve TEXT [FLAG…]: types the block that runs the member that is meant, in the background; its log is $work/NAME.log.
+# serve TEXT [FLAG…]: runs the block that starts the current member, in the background; its log is $work/NAME.log.
 serve() {
   local code
   code=$(block "$1")
@@ -87,13 +87,13 @@ serve() {
   pid[$NAME]=$!
 }
 
-# mean NAME: what the pages call the member that is meant is this one.
+# mean NAME: makes this the current member, by setting the variables that the pages use.
 mean() {
   NAME=$1 ONE=${client[$1]} PEER=${peer[$1]} DIR=$work/$1
   FLAGS="--name $NAME --data-dir $DIR --listen-client-urls $ONE --advertise-client-urls $ONE --listen-peer-urls $PEER --initial-advertise-peer-urls $PEER ${common[*]}"
 }
 
-# A port that nobody listens on, below those that the system gives to outgoing connections.
+# Prints an unused port below the ephemeral port range.
 free_port() {
   local p
   while :; do
@@ -103,7 +103,7 @@ free_port() {
   echo "$p"
 }
 
-# place NAME…: gives each its URLs.
+# place NAME…: assigns a client URL and a peer URL to each member.
 place() {
   local name
   for name in "$@"; do
@@ -132,7 +132,7 @@ endpoints() {
   )
 }
 
-# start NAME [FLAG…]: a member in the background; its log is $work/NAME.log.
+# start NAME [FLAG…]: starts a member in the background; its log is $work/NAME.log.
 start() {
   local name=$1
   shift
@@ -143,7 +143,7 @@ start() {
   pid[$name]=$!
 }
 
-# start_all NAME…: a new cluster of these members, and waits until it serves.
+# start_all NAME…: bootstraps a cluster of these members, and waits until it serves.
 start_all() {
   local name
   for name in "$@"; do start "$name" --initial-cluster "$(cluster "$@")" --initial-cluster-token "${token:-rehearsal}"; done
@@ -152,21 +152,21 @@ start_all() {
   for name in "$@"; do healthy "$name"; done
 }
 
-# stop NAME [SIGNAL]: ends a member and waits for its end.
+# stop NAME [SIGNAL]: stops a member and waits until it has exited.
 stop() {
   kill "-${2:-TERM}" "${pid[$1]}"
   wait "${pid[$1]}" 2>/dev/null || true
   unset "pid[$1]"
 }
 
-# at NAME COMMAND…: the command talks to this member alone. (etcdctl refuses --endpoints beside ETCDCTL_ENDPOINTS.)
+# at NAME COMMAND…: runs the command against this member only. (etcdctl rejects --endpoints while ETCDCTL_ENDPOINTS is set.)
 at() {
   local name=$1
   shift
   ETCDCTL_ENDPOINTS=${client[$name]} "$@"
 }
 
-# retry WHAT COMMAND…: until the command succeeds, three minutes at most.
+# retry WHAT COMMAND…: repeats the command until it succeeds, for at most three minutes.
 retry() {
   local what=$1 end=$((SECONDS + 180))
   shift
@@ -179,10 +179,10 @@ retry() {
 # healthy NAME: waits until the member answers and knows a leader.
 healthy() { retry "$1 to be healthy" at "$1" etcdctl endpoint health; }
 
-# id_of NAME: the member id in hex, as `etcdctl member` wants it.
+# id_of NAME: the member id in hex, as `etcdctl member` expects it.
 id_of() { etcdctl member list | awk -F ', ' -v name="$1" '$3 == name { print $1 }'; }
 
-# leader: the name of the member that leads.
+# leader: prints the leader's name.
 leader() {
   local name
   for name in "$@"; do
@@ -194,7 +194,7 @@ leader() {
   return 1
 }
 
-# want KEY VALUE [FLAG…]: the key has that value.
+# want KEY VALUE [FLAG…]: fails unless the key has that value.
 want() {
   local key=$1 value=$2 seen
   shift 2
@@ -202,7 +202,7 @@ want() {
   [ "$seen" = "$value" ] || fail "$key is '$seen' instead of '$value'"
 }
 
-# load: writes one key after the other from now on, by the endpoints of now; what was acknowledged stands in $work/written.
+# load: starts writing keys in the background, through the current endpoints; acknowledged keys are listed in $work/written.
 load() {
   : >"$work/written"
   (
@@ -215,7 +215,7 @@ load() {
   pid[load]=$!
 }
 
-# loaded NAME…: ends the load; each of these members must have every write that was acknowledged.
+# loaded NAME…: stops the load, and checks that these members have every acknowledged write.
 loaded() {
   local name
   stop load

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Rehearses move-from-etcd.md: a cluster of etcd members becomes one of tsetcd members, one at a time, and one member goes back again.
-# OLD is the folder of etcd's programs; `tsetcd` is in the PATH.
+# Rehearses move-from-etcd.md: migrates three etcd members to tsetcd, one at a time, and one of them back to etcd.
+# OLD is the directory with etcd's binaries; `tsetcd` must be in the PATH.
 . "$(dirname "$0")/lib.sh"
-: "${OLD:?the folder of the etcd programs}"
+: "${OLD:?the directory with the etcd binaries}"
 
-step 'three members of etcd, with users, leases and history'
+step 'three etcd members, with users, leases and history'
 place a b c
 server=("$OLD/etcd")
 start_all a b c
@@ -17,8 +17,8 @@ revision=$(etcdctl get config/x -w json | grep -o '"revision":[0-9]*' | grep -o 
 at a etcdctl snapshot save "$work/before.db"
 same_hash() { [ "$(etcdctl endpoint hashkv -w json --rev "$revision" | grep -o '"hash":[0-9]*' | sort -u | wc -l)" -eq 1 ]; }
 
-step 'one member at a time: stop, convert its folder, start tsetcd with the same flags'
-# This machine's service is the member that is meant.
+step 'one member at a time: stop, convert its data directory, start tsetcd with the same flags'
+# Stands in for systemd: controls the current member.
 systemctl() { stop "$NAME"; }
 for name in c b a; do
   echo "$name"
@@ -39,7 +39,7 @@ etcdctl lease timetolive "$lease" --keys | grep leased >/dev/null || fail 'the l
 etcdctl user list | grep -x root >/dev/null || fail 'the user is lost'
 for name in a b c; do at "$name" want "moved/$name" yes; done
 
-step 'the way back, for one member'
+step 'migrate one member back to etcd'
 stop c
 mean c
 typed 'migrate-to-etcd'

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Rehearses new-cluster.md: certificates, three members that have never run, a first write.
+# Rehearses new-cluster.md: creates certificates, bootstraps three members, and writes a key.
 . "$(dirname "$0")/lib.sh"
 
 step 'certificates'
@@ -25,4 +25,4 @@ unset ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY
 typed 'put greeting'
 for name in a b c; do at "$name" want greeting hello; done
 [ "$(etcdctl member list | grep -c ', started, ')" = 3 ] || fail 'not three members'
-echo 'founded'
+echo 'bootstrapped'

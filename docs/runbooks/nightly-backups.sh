@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Rehearses nightly-backups.md: backups of several nights, one of them with a member away, one with no member at all.
+# Rehearses nightly-backups.md: several backup runs, one with a member down and one with all members down.
 . "$(dirname "$0")/lib.sh"
 
 step 'a cluster with data'
@@ -14,23 +14,23 @@ kept() { find "$BACKUPS" -name '*.db' | wc -l; }
 [ "$(kept)" -eq 1 ] || fail 'no backup'
 first=$(find "$BACKUPS" -name '*.db')
 
-step 'the old one goes when there is a new one, also while a member is away'
+step 'a new backup replaces the old one, even while a member is down'
 touch "$BACKUPS/notes"
 stop a KILL
 typed 'backup run'
-# Around midnight both stay, each for its day.
+# Around midnight both backups are kept, one for each day.
 [ ! -e "$first" ] || [ "$(kept)" -eq 2 ] || fail 'the old one is still there'
-[ -e "$BACKUPS/notes" ] || fail 'what is no backup went'
+[ -e "$BACKUPS/notes" ] || fail 'an unrelated file was removed'
 
-step 'a night without a cluster costs nothing'
+step 'a failed run removes no backups'
 before=$(kept)
 stop b KILL
 stop c KILL
-if ETCDCTL_COMMAND_TIMEOUT=1s typed 'backup run' 2>"$work/mail"; then fail 'nobody was told'; fi
+if ETCDCTL_COMMAND_TIMEOUT=1s typed 'backup run' 2>"$work/mail"; then fail 'the failure was not reported'; fi
 tail -n 1 "$work/mail"
 [ "$(kept)" -eq "$before" ] || fail 'backups were removed without a new one'
 
-step 'it can be read and restored'
+step 'verify and restore the backup'
 typed 'backup verify'
 tsetcd backup restore --from "$BACKUPS" --data-dir "$work/restored"
 echo 'backed up'

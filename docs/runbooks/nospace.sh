@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Rehearses nospace.md: a member that has reached its quota comes back.
+# Rehearses nospace.md: fills a member to its quota, and makes it writable again.
 . "$(dirname "$0")/lib.sh"
 
-step 'a member with a small quota, filled'
+step 'fill a member that has a small quota'
 place a
 common=(--quota-backend-bytes 16777216)
 start_all a
@@ -12,11 +12,11 @@ for _ in $(seq 60); do
 done
 grep 'database space exceeded' "$work/refusal"
 
-step 'look'
+step 'show the alarm'
 typed 'alarm list'
 etcdctl alarm list | grep 'alarm:NOSPACE' >/dev/null || fail 'no alarm'
 
-step 'compact away the history, give the space back, disarm'
+step 'compact, defragment, disarm'
 mean a
 typed 'etcdctl compaction'
 PREFIX=nothing-of/this
@@ -26,6 +26,6 @@ typed 'alarm disarm'
 
 step 'check'
 want small value
-[ -z "$(etcdctl alarm list)" ] || fail 'the alarm stays'
+[ -z "$(etcdctl alarm list)" ] || fail 'the alarm is still active'
 etcdctl endpoint status -w table
 echo 'writable again'

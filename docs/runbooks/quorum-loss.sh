@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Rehearses quorum-loss.md: three of five are lost one after the other while clients write; the survivor with the newest log goes on, and the cluster grows again.
+# Rehearses quorum-loss.md: loses three of five members while clients write, forces a new cluster from the newest log, and adds a member.
 . "$(dirname "$0")/lib.sh"
 
 step 'a cluster with data'
@@ -11,7 +11,7 @@ load
 step 'three members are lost with their disks'
 more() { [ "$(wc -l <"$work/written")" -gt "$1" ]; }
 for name in c d e; do
-  # Between two losses something is acknowledged: at the end by all that are left, so that none of it may be missing.
+  # Wait for a write between two losses. The last writes need all remaining members, so the survivors must have them.
   retry 'writes' more "$(wc -l <"$work/written")"
   stop "$name" KILL
   rm -rf "${work:?}/$name"
@@ -22,7 +22,7 @@ tail -n 1 "$work/refusal"
 at a want config/20 'value 20' --consistency s
 typed 'endpoint status'
 
-step 'the newest log goes on'
+step 'rescue the member with the newest log'
 stop load
 stop a KILL
 stop b KILL
@@ -39,20 +39,20 @@ typed '--yes'
 start "$newest"
 ETCDCTL_ENDPOINTS=$(endpoints "$newest")
 healthy "$newest"
-[ "$(etcdctl member list | wc -l)" -eq 1 ] || fail 'not alone'
+[ "$(etcdctl member list | wc -l)" -eq 1 ] || fail 'not a single-member cluster'
 has_written "$newest" || fail 'acknowledged writes are lost'
 
 step 'grow again'
 tsetcd server --name f --data-dir "$work/f" --join "$ETCDCTL_ENDPOINTS" --listen-client-urls "${client[f]}" --listen-peer-urls "${peer[f]}" >>"$work/f.log" 2>&1 &
 pid[f]=$!
 voters() { [ "$(etcdctl member list | grep -c ', started, .*, false$')" = "$1" ]; }
-retry 'two votes' voters 2
+retry 'two voters' voters 2
 etcdctl put after/loss yes
 retry 'every acknowledged write on f' has_written f
 echo "$(wc -l <"$work/written") acknowledged writes, none lost"
 
-step 'the other survivor, by hand'
-# The cluster that went on would tell it that it is no member any more.
+step 'force a new cluster from the other survivor, by hand'
+# The rescued cluster would notify it that it was removed.
 stop f
 stop "$newest"
 [ "$newest" = a ] && mean b || mean a
@@ -61,7 +61,7 @@ serve 'force-new-cluster' --initial-cluster "$(cluster "$NAME")"
 ETCDCTL_ENDPOINTS=$ONE
 healthy "$NAME"
 want config/20 'value 20'
-# Once is enough: with the flag still there the next start would throw away members that were added since.
+# Restart without the flag, which would remove any members added in the meantime.
 stop "$NAME"
 start "$NAME"
 healthy "$NAME"

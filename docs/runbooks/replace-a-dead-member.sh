@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Rehearses replace-a-dead-member.md under load: two of three lose their disks, one after the other. The first is replaced in one go, interrupted on the way,
+# Rehearses replace-a-dead-member.md under load: two of three members lose their disks in turn. The first is replaced in one step, with interruptions,
 # the second step by step.
 . "$(dirname "$0")/lib.sh"
 
@@ -15,19 +15,19 @@ ETCDCTL_ENDPOINTS=$(endpoints a c)
 retry 'the rest to serve' etcdctl put while/down yes
 typed 'endpoint health' || true
 
-step 'replace it; the command is killed when b is out'
+step 'replace it; the command is killed after it has removed b'
 ID=$(id_of b)
 mean d
 serve 'cluster replace'
-retry 'b to be out' grep -q '^removed' "$work/d.log"
+retry 'b to be removed' grep -q '^removed' "$work/d.log"
 stop d KILL
 serve 'cluster replace'
 replacing=${pid[d]}
-retry 'the command to start it with' grep -q 'tsetcd server' "$work/d.log"
+retry 'the start command to be printed' grep -q 'tsetcd server' "$work/d.log"
 
-step 'start d; it is killed on the way, too'
+step 'start d; it is killed during its join'
 serve 'tsetcd server'
-retry 'd to be on its way' grep -q 'joining a' "$work/d.log"
+retry 'd to start joining' grep -q 'joining a' "$work/d.log"
 stop d KILL
 serve 'tsetcd server'
 wait "$replacing"
@@ -41,7 +41,7 @@ ETCDCTL_ENDPOINTS=$(endpoints a d)
 ID=$(id_of c)
 typed 'member remove'
 mean e
-retry 'a cluster that takes e' typed 'member add'
+retry 'the cluster to accept e' typed 'member add'
 CLUSTER=$(cluster a d e)
 serve 'etcd --name'
 ID=$(etcdctl member list | awk -F ', ' -v url="$PEER" '$4 == url { print $1 }')

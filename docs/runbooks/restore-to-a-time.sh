@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Rehearses restore-to-a-time.md: keys are deleted by mistake, and three members go back to the moment before.
+# Rehearses restore-to-a-time.md: keys are deleted by mistake, and three members are restored to the time before that.
 . "$(dirname "$0")/lib.sh"
 server=(tsetcd server)
 
@@ -15,7 +15,7 @@ stored() { tsetcd backup show config/a --from "$BACKUPS" | grep -q right; }
 retry 'the change to be stored' stored
 TIME=$(node -p 'new Date().toISOString()')
 
-step 'the accident'
+step 'delete keys by mistake'
 etcdctl del --prefix config/ >/dev/null
 etcdctl put later 1 >/dev/null
 typed 'backup show' | grep -x right
@@ -28,7 +28,7 @@ for name in a b c; do
   typed 'mv "$DIR"'
 done
 
-step 'restore the first member, then the others as it says'
+step 'restore the first member, then the others with the printed commands'
 CLUSTER=$(cluster a b c) TOKEN=restored
 mean a
 typed 'backup restore' 2>"$work/restore.log"

@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Rehearses rotate-certificates.md: new certificates of the same authority without a restart, then a new authority by rolling restarts.
+# Rehearses rotate-certificates.md: renews certificates without a restart, then switches to a new CA with rolling restarts.
 . "$(dirname "$0")/lib.sh"
 
-# authority NAME: a certificate authority in $work/pki.
-authority() {
+# create_ca NAME: creates a CA in $work/pki.
+create_ca() {
   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj "/CN=$1" \
     -keyout "$work/pki/$1.key" -out "$work/pki/$1.crt" 2>/dev/null
 }
 
-# issue AUTHORITY FILE: a certificate for server, client and peer, as FILE.key.new and FILE.crt.new.
+# issue CA FILE: issues a certificate for server, client and peer, as FILE.key.new and FILE.crt.new.
 issue() {
   openssl req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj '/CN=member' \
     -keyout "$work/pki/new.key" -out "$work/pki/new.csr" 2>/dev/null
@@ -19,13 +19,13 @@ issue() {
   mv "$work/pki/new.crt" "$work/pki/$2.crt.new"
 }
 
-# take FILE: they become FILE.key and FILE.crt. Those of the members take their place as the page has it.
+# take FILE: renames the new files to FILE.key and FILE.crt. Member certificates are renewed by the page's commands instead.
 take() {
   local kind
   for kind in key crt; do mv "$work/pki/$1.$kind.new" "$work/pki/$1.$kind"; done
 }
 
-# serial NAME: of the certificate that a member shows now.
+# serial NAME: prints the serial number of the certificate that the member presents.
 serial() {
   openssl s_client -connect "${client[$1]#https://}" -CAfile "$work/pki/ca.crt" -cert "$work/pki/client.crt" -key "$work/pki/client.key" \
     </dev/null 2>/dev/null | openssl x509 -noout -serial
@@ -43,7 +43,7 @@ rolling_restart() {
 step 'a cluster with TLS for clients and peers'
 mkdir "$work/pki"
 cd "$work/pki"
-authority first
+create_ca first
 cp "$work/pki/first.crt" "$work/pki/ca.crt"
 issue first member
 take member
@@ -59,19 +59,19 @@ start_all a b c
 etcdctl put before/rotation yes
 before=$(serial a)
 
-step 'the same authority: new files, no restart'
+step 'the same CA: new files, no restart'
 issue first member
 typed 'mv member'
 changed() { [ "$(serial "$1")" != "$before" ]; }
 for name in a b c; do retry "$name to show its new certificate" changed "$name"; done
 mean a
-# It ends with an error where the member wants a certificate of us: we have seen its own by then.
+# This fails when the member asks for a client certificate, but by then it has presented its own.
 typed 's_client' >"$work/shown" 2>/dev/null || true
 grep 'serial=' "$work/shown"
 etcdctl put during/rotation yes
 
-step 'a new authority: first trust both …'
-authority second
+step 'a new CA: first trust both …'
+create_ca second
 cp second.crt ca.crt.new
 typed 'both.crt'
 rolling_restart
@@ -82,19 +82,19 @@ issue second client
 typed 'mv member'
 take client
 for name in a b c; do healthy "$name"; done
-etcdctl put new/authority yes
+etcdctl put new/ca yes
 
-step '… then forget the old one'
+step '… then remove the old CA'
 typed 'mv ca.crt.new'
 rolling_restart
 
 step 'check'
 want before/rotation yes
-want new/authority yes
+want new/ca yes
 issue first stale
 take stale
 if ETCDCTL_CERT=$work/pki/stale.crt ETCDCTL_KEY=$work/pki/stale.key etcdctl get x --command-timeout 3s >/dev/null 2>&1; then
-  fail 'a certificate of the old authority still opens the door'
+  fail 'a certificate from the old CA is still accepted'
 fi
 etcdctl endpoint health
 echo 'rotated'

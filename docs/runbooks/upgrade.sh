@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Rehearses upgrade.md: members change their program one at a time, the leader last, while a client writes.
+# Rehearses upgrade.md: upgrades one member at a time, the leader last, while a client writes.
 # NEW names the new program (default: the same one, i.e. a rolling restart).
 . "$(dirname "$0")/lib.sh"
 
-step 'a cluster with the old program, and a client that writes'
+step 'a cluster with the old version, and a client that writes'
 place a b c
 start_all a b c
 (
@@ -16,7 +16,7 @@ start_all a b c
 ) &
 writer=$!
 
-step 'before: a backup, and everyone healthy'
+step 'take a backup, and check that all members are healthy'
 at a etcdctl snapshot save "$work/before.db"
 typed 'endpoint health --cluster'
 old=$(etcdctl endpoint status | awk -F ', ' 'NR == 1 { print $3 }')
@@ -26,7 +26,7 @@ first=$(leader a b c)
 order=()
 for name in a b c; do [ "$name" = "$first" ] || order+=("$name"); done
 read -ra server <<<"${NEW:-etcd}"
-# This machine's service is the member that is meant.
+# Stands in for systemd: controls the current member.
 systemctl() {
   if [ "$1" = stop ]; then stop "$NAME"; else start "$NAME" --initial-cluster "$(cluster a b c)" --initial-cluster-token rehearsal; fi
 }

@@ -26,12 +26,7 @@ describe('the checklist', () => {
   it('S-125: has a test or a reason for each of its rows, and the threat model is written', () => {
     expect(rows.length).toBe(92);
     expect(rows.filter((id) => !tested.has(id) && !reasons.has(id))).toEqual([]);
-    for (const heading of [
-      '## What a member trusts',
-      '## Before anybody is known',
-      '## Limits',
-      '## Rows without a test',
-    ])
+    for (const heading of ['## Threat model', '## Unauthenticated clients', '## Limits', '## Rows without a test'])
       expect(text).toContain(heading);
   });
 
