@@ -4,7 +4,7 @@
  */
 
 /**
- * @param program  the name by which the program was called, without folder
+ * @param program  the name by which the program was invoked, without its directory
  * @param args  the arguments after the program's name
  */
 export async function serve(program: string, args: readonly string[]): Promise<void> {

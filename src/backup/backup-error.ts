@@ -10,8 +10,8 @@ export class BackupError extends Error {
 }
 
 /**
- * Describes the error of an operation on a place. @throws the error itself if neither the place nor
- * the operating system caused it
+ * Describes an error from a storage operation.
+ * @throws the error itself if it came from neither the storage nor the operating system
  */
 export function describeStorageError(error: unknown): string {
   if (error instanceof BackupError) return error.message;

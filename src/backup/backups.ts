@@ -44,9 +44,9 @@ export { Fingerprinter } from './lineage/fingerprint.ts';
 
 export interface BackupStorageOptions {
   readonly disk: Disk;
-  /** Creates the folder if it does not exist. */
+  /** Creates the directory if it does not exist. */
   readonly make: boolean;
-  /** URL of the S3 service; if empty, the environment decides. */
+  /** URL of the S3 service; if empty, it is taken from the environment. */
   readonly s3Endpoint: string;
   readonly env: NodeJS.ProcessEnv;
   /** Cancels requests to a bucket. */

@@ -1,14 +1,14 @@
 /**
- * The catalogue of a place: a small JSON file (the entry) beside each backup. The entry is written
- * after the backup is complete, durable and has been read back, so every listed backup can be
- * restored. Several machines may write to one place, since no two of them write the same file.
+ * The catalog of a backup location: a small JSON file (the manifest) beside each backup. The manifest is written after
+ * the backup is complete, durable and has been read back, so every listed backup can be restored. Several machines may
+ * share one location, since they never write the same file.
  *
  *   etcd-20260102T030405Z-0a1b2c3d.db     the backup
- *   etcd-20260102T030405Z-0a1b2c3d.json   its entry
+ *   etcd-20260102T030405Z-0a1b2c3d.json   its manifest
  *   etcd-20260102T030405Z-0a1b2c3d.run    exists while the backup is being made (`run-heartbeat.ts`)
  *
- * Entries of backups that continue a whole one have version 2. Older programs could not restore
- * these backups, so they name them and leave them alone.
+ * Manifests of differential backups have version 2. Older releases cannot restore these backups, so they report them
+ * and leave them untouched.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { basename } from 'node:path';
@@ -42,7 +42,7 @@ export interface Manifest extends ContainmentProofFields {
   readonly revision: number;
   /** Version of the server. */
   readonly version: string;
-  /** The member's quota. Absent if it did not report one, and in entries of early versions. */
+  /** The member's quota. Absent if it did not report one, and in manifests from early releases. */
   readonly quotaBytes?: number;
   /** Size and SHA-256 of the backup file. */
   readonly bytes: number;
@@ -54,20 +54,17 @@ export interface Manifest extends ContainmentProofFields {
   /** Public keys for which the backup is encrypted; absent with a passphrase. */
   readonly recipients?: readonly string[];
   /**
-   * Id of the history: equal for backups that continue one another. Absent in entries of early
-   * versions, and in backups that continue those.
+   * History id: the same for backups that continue one another. Absent in manifests from early releases, and in backups
+   * that continue those.
    */
   readonly history?: string;
-  /** If this is the base of a continuous backup: the id of its line (`continuous/`). */
+  /** For the base of a continuous backup: the id of its backup chain (`continuous/`). */
   readonly line?: string;
-  /**
-   * The file contains only what the store has beyond this whole backup (`difference/`). Absent for
-   * whole backups.
-   */
+  /** For a differential backup: the full backup it is based on (`differential/`). Absent for full backups. */
   readonly since?: string;
-  /** Data about the store, with which later backups are compared. */
+  /** Fingerprint of the store, for comparison with later backups. */
   readonly trace?: Fingerprint;
-  /** Somebody edited the entry, or a bit of it flipped. */
+  /** The manifest was edited or is corrupt. */
   readonly isAltered?: true;
 }
 
@@ -77,17 +74,14 @@ export function newBackupId(timeMs: number): string {
   return `${backupFilePrefix}${time}-${randomBytes(4).toString('hex')}`;
 }
 
-/** The time in a file name, in the format that entries use. */
+/** The time in a file name, in the format that manifests use. */
 export function timeFromBackupId(stem: string): string {
   const [, y, mo, d, h, mi, s] = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z/.exec(stem) ?? [];
   return `${y}-${mo}-${d}T${h}:${mi}:${s}.000Z`;
 }
 
 const fileName = /^(etcd-\d{8}T\d{6}Z-[0-9a-f]{8})\.(db|json|run)((?:\.[0-9a-f]{8})?\.part)?$/;
-/**
- * Changes, or the state of their line (`continuous/`), left from a run that was killed while
- * writing them.
- */
+/** Matches a partial change segment or chain state file (`continuous/`) left by a killed run. */
 const partialChainFilePattern =
   /^etcd-(?:\d{8}T\d{6}Z-[0-9a-f]{8}\.\d+-\d+\.changes|[0-9a-f]{8}\.line)(?:\.[0-9a-f]{8})?\.part$/;
 
@@ -106,7 +100,7 @@ export const backupDataFileName = (stem: string): string => `${stem}.db`;
 export const manifestFileName = (stem: string): string => `${stem}.json`;
 export const heartbeatFileName = (stem: string): string => `${stem}.run`;
 
-/** Checksum of an entry's other fields, in their order; absent in entries of early versions. */
+/** Checksum of a manifest's other fields, in order; absent in manifests from early releases. */
 const manifestChecksum = (fields: object): string =>
   createHash('sha256').update(JSON.stringify(fields)).digest('hex').slice(0, checksumDigits);
 
@@ -145,8 +139,8 @@ export function parseManifest(file: string, bytes: Uint8Array): Manifest {
   if (!sound) throw new BackupError(`${file} is not a valid backup manifest`);
   const isAltered = sum !== undefined && sum !== manifestChecksum(o);
   const { trace, ...rest } = o as unknown as Manifest;
-  // Ignore a trace that another version wrote in a different form. If it is needed, the backup is
-  // read again.
+  // Ignore a fingerprint that another release wrote in a different format. If one is needed, it is recomputed from the
+  // backup.
   return { ...rest, ...(isFingerprint(trace) ? { trace } : {}), ...(isAltered ? { isAltered } : {}), timeMs };
 }
 
@@ -155,7 +149,7 @@ export interface BackupCatalog {
   readonly entries: readonly Manifest[];
   /** Why backups were left out, one line for each. */
   readonly problems: readonly string[];
-  /** Backups that were left out only because the whole one that they need is missing or damaged. */
+  /** Backups that were left out only because their full backup is missing or corrupt. */
   readonly incomplete?: readonly Manifest[];
 }
 
@@ -168,7 +162,7 @@ export async function readBackupCatalog(
   const stored = new Map(all.map((f) => [f.name, f]));
   const names = all.map((f) => f.name).filter((name) => parseBackupFileName(name)?.kind === 'json');
   const found: Manifest[] = [];
-  /** What is wrong with files that have an entry. */
+  /** Problems with backup files that have a manifest. */
   const wrong = new Map<string, string>();
   const problems = (await findBackupsWithoutManifest(place, all)).map(
     (name) =>
@@ -177,7 +171,7 @@ export async function readBackupCatalog(
   const read = async (name: string): Promise<void> => {
     try {
       const entry = await readManifest(place, name);
-      // The entry was removed after the files were listed.
+      // The manifest was removed after the files were listed.
       if (entry === undefined) return;
       const what = describeFileMismatch(entry, stored.get(entry.name));
       if (what === undefined) found.push(entry);
@@ -191,7 +185,7 @@ export async function readBackupCatalog(
     await Promise.all(names.slice(i, i + concurrentReadsMax).map(read));
   problems.push(...wrong.values());
   const entries: Manifest[] = [];
-  /** Backups that lack their whole one, by what that lacks. */
+  /** Differential backups whose full backup is unusable, grouped by the reason. */
   const lacking = new Map<string, Manifest[]>();
   for (const entry of sortNewestFirst(found)) {
     const lack =
@@ -211,7 +205,7 @@ export async function readBackupCatalog(
   return { entries, problems, incomplete: [...lacking.values()].flat() };
 }
 
-/** Returns undefined if the backup file matches its entry. */
+/** Returns undefined if the backup file matches its manifest. */
 function describeFileMismatch({ name, bytes }: Manifest, file: StorageFileInfo | undefined): string | undefined {
   if (file === undefined) return `${name} is missing`;
   if (file.fault !== undefined) return `${name} cannot be read: ${file.fault}`;
@@ -219,9 +213,8 @@ function describeFileMismatch({ name, bytes }: Manifest, file: StorageFileInfo |
 }
 
 /**
- * Names a whole backup that others need, and says what is wrong with it. Returns undefined if it is
- * there.
- * @param wrong  the result of `describeFileMismatch`, if it has an entry
+ * Describes why a full backup that others depend on is unusable. Returns undefined if it is present.
+ * @param wrong  the result of `describeFileMismatch`, if the backup has a manifest
  */
 function describeMissingFullBackup(
   name: string,
@@ -234,7 +227,8 @@ function describeMissingFullBackup(
 }
 
 /**
- * Returns undefined if there is no entry. @throws BackupError if the entry cannot be read or parsed
+ * Returns undefined if there is no manifest.
+ * @throws BackupError if the manifest cannot be read or parsed
  */
 async function readManifest(place: BackupStorage, name: string): Promise<Manifest | undefined> {
   let bytes: Uint8Array | undefined;
@@ -247,9 +241,7 @@ async function readManifest(place: BackupStorage, name: string): Promise<Manifes
   return bytes === undefined ? undefined : parseManifest(name, bytes);
 }
 
-/**
- * Names of backups that seem complete but have no entry. Mostly somebody copied them without it.
- */
+/** Names of backups that look complete but have no manifest, usually because they were copied without it. */
 export async function findBackupsWithoutManifest(
   place: BackupStorage,
   files: readonly StorageFileInfo[],
@@ -266,13 +258,13 @@ export async function findBackupsWithoutManifest(
 }
 
 /**
- * The name of the backup that the user means. Accepts a name with its folder (as shells complete
- * it), with the extension of the entry, or without extension.
+ * Normalizes a backup name given by the user. Accepts a name with its directory (as shells complete it), with the
+ * manifest's extension, or without an extension.
  */
 export const normalizeBackupName = (text: string): string =>
   backupDataFileName(basename(text).replace(/\.(db|json)$/, ''));
 
-/** Returns the entry with this name, even if other entries cannot be read. @throws BackupError */
+/** Reads one backup's manifest, even if other manifests are unreadable. @throws BackupError */
 export async function readManifestByName(place: BackupStorage, name: string): Promise<Manifest> {
   const stem = parseBackupFileName(normalizeBackupName(name))?.stem;
   const entry = stem === undefined ? undefined : await readManifest(place, manifestFileName(stem));
@@ -289,18 +281,15 @@ export async function readManifestByName(place: BackupStorage, name: string): Pr
   return entry;
 }
 
-/**
- * Whether somebody removed a backup in the same way as `removeBackup`, which removes the entry
- * first.
- */
+/** Whether the backup was removed the way `removeBackup` does it: manifest first. */
 export async function wasBackupRemoved(place: BackupStorage, { name }: Manifest): Promise<boolean> {
   return (await place.stat(manifestFileName(parseBackupFileName(name)?.stem ?? ''))) === undefined;
 }
 
 /**
- * Removes a backup: first its entry, then its file.
- * @param isNeeded  asked when other runs can see that the backup is being removed
- * @returns false if it is needed, and stays
+ * Removes a backup: first its manifest, then its file.
+ * @param isNeeded  called once other runs can see that the backup is being removed
+ * @returns false if the backup is needed and was kept
  */
 export async function removeBackup(
   place: BackupStorage,
@@ -308,8 +297,8 @@ export async function removeBackup(
   isNeeded = async (): Promise<boolean> => false,
 ): Promise<boolean> {
   const stem = parseBackupFileName(entry.name)?.stem ?? '';
-  // If the process is killed between the two steps, this file shows a later run that the rest can
-  // be removed. If the disk is full, remove the backup without it.
+  // If the process is killed between the two steps, this file tells a later run to finish the removal. If the disk is
+  // full, remove the backup without it.
   await place.write(heartbeatFileName(stem), Buffer.from('removing\n', 'latin1')).catch(() => undefined);
   try {
     if (await isNeeded()) {

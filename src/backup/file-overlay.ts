@@ -1,8 +1,8 @@
 import type { Disk, DiskFile } from '../base/disk.ts';
 
 /**
- * A disk on which an open file can be read again by its name. The content may differ from the file
- * that actually has that name.
+ * A `Disk` on which opening the path of `file` returns `file`, whose content may differ from the real file at that
+ * path.
  */
 export function overlayFileOnDisk(disk: Disk, file: DiskFile): Disk {
   return {
@@ -21,8 +21,8 @@ export function overlayFileOnDisk(disk: Disk, file: DiskFile): Disk {
 }
 
 /**
- * The same file with the path that the user knows, for messages. A file of a bucket is in a
- * temporary folder.
+ * The same file under the path that the user knows, for messages. A file from a bucket is really in a temporary
+ * directory.
  */
 export function withDisplayPath(file: DiskFile, path: string): DiskFile {
   return {

@@ -12,8 +12,9 @@ export interface BackupFreshness {
 }
 
 /**
- * A fault counts only for the newest state: a chain that a later backup has superseded keeps its last one for ever.
- * @param latestMs  later times come from a wrong clock, and would hide a stopped job until then
+ * A recorder failure counts only for the newest state, since a chain superseded by a later backup keeps its last
+ * failure forever.
+ * @param latestMs  later times are ignored: they come from a wrong clock and would hide a stopped job
  * @returns undefined if there is no backup with a plausible time
  */
 export function assessBackupFreshness(

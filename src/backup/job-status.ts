@@ -1,13 +1,16 @@
-/** What monitoring sees of `backup run` as a service: whether it works, and its metrics. */
+/** Health and metrics of `backup run` as a service. */
 import type { Clock } from '../base/clock.ts';
 import { MetricsRegistry } from '../base/metrics.ts';
 import { type Manifest, timeFromBackupId } from './catalog.ts';
 import type { RecorderEvent } from './continuous/recorder.ts';
 import type { RecorderState } from './continuous/recorder-state.ts';
 
-/** A recorder confirms an idle cluster twice a minute. After this long without a confirmation, it hangs, ms. */
+/**
+ * A recorder confirms an idle cluster twice a minute. After this long without a confirmation, it is considered hung,
+ * ms.
+ */
 const changesLagMsMax = 2 * 60_000;
-/** Added to the time in which the next backup is expected, ms. */
+/** Grace period after the next backup is due, ms. */
 const backupGraceMs = 5 * 60_000;
 
 export class BackupJobStatus {
@@ -62,7 +65,10 @@ export class BackupJobStatus {
     );
   }
 
-  /** Why the job is not ready; undefined if it is. Ages count too, since a job that hangs reports no failure. */
+  /**
+   * Why the job is not ready; undefined if it is. Also checks the age of the backups, since a hung job reports no
+   * failure.
+   */
   get problem(): string | undefined {
     const nowMs = this.#clock.wall();
     if (this.#backupMs === 0) return 'no backup has been made yet';

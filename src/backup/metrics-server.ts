@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:http';
 import type { BackupJobStatus } from './job-status.ts';
 import { OperationError } from '../base/operation-error.ts';
 
-/** Scrapers and probes need a few. More would take descriptors from the backups. */
+/** Scrapers and probes need only a few. More would use up file descriptors that the backups need. */
 const connectionsMax = 64;
 const idleMsMax = 60_000;
 

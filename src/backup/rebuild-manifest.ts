@@ -1,7 +1,4 @@
-/**
- * Makes a new entry for a backup that has none, from the backup file and from other entries in the
- * place.
- */
+/** Rebuilds a missing manifest from the backup file and the other manifests in the location. */
 import { randomBytes } from 'node:crypto';
 import {
   type Manifest,
@@ -29,13 +26,13 @@ export interface RebuildManifestOptions {
   /** Used if no listed backup continues this one; may be empty. */
   readonly clusterId: string;
   /**
-   * Reads a whole snapshot, and passes all of it to the tracer. @throws if the snapshot could not
-   * be restored
+   * Reads a snapshot completely and passes its content to the fingerprinter.
+   * @throws if the snapshot could not be restored
    */
   check(backup: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }>;
 }
 
-/** Writes an entry for the backup if it can be restored. @throws otherwise */
+/** Writes a manifest for the backup. @throws if the backup cannot be restored */
 export async function rebuildManifest(
   place: BackupStorage,
   name: string,
@@ -47,7 +44,7 @@ export async function rebuildManifest(
   const file = withDisplayPath(await place.open(name), name);
   try {
     const sum = await hashBackupFile(file);
-    // With another file in place of a base, the changes behind it would give a mixture of two stores.
+    // Replaying a chain's changes onto a different file with the base's name would mix two stores.
     const isBase = ({ bases, sums }: BackupChainState): boolean =>
       bases?.includes(name) === true && (sums?.[name] ?? sum.sha256) === sum.sha256;
     const [line, lineState] = [...(await readChainStates(place, files))].find(([, state]) => isBase(state)) ?? [];
@@ -65,7 +62,7 @@ export async function rebuildManifest(
     const text = encodeManifest({
       name,
       time: timeFromBackupId(stem),
-      // An earlier backup may have been listed again without its id.
+      // An earlier manifest may have been rebuilt without a cluster id.
       clusterId: ids.find((id) => id !== undefined && id !== '' && id !== unknown) ?? unknown,
       memberId: unknown,
       host: unknown,

@@ -1,14 +1,14 @@
 /**
- * The sign file beside a backup that is being made or removed. If there is a sign but no entry, the
- * backup is incomplete and will be removed. Some places do not allow removing files. There, the
- * sign is overwritten at the end to say that the backup is complete.
+ * The run file (`.run`) beside a backup that is being made or removed. A backup with a run file but no manifest is
+ * incomplete and will be removed. If the storage forbids removing files, the run file is overwritten at the end to mark
+ * the backup as complete.
  */
 import { describeStorageError } from './backup-error.ts';
 import type { BackupStorage } from './storage/storage.ts';
 
 const completeText = 'whole\n';
 
-/** @param sign  name of the sign file */
+/** @param sign  name of the run file */
 export async function finishRunFile(place: BackupStorage, sign: string): Promise<void> {
   try {
     await place.remove(sign);
@@ -17,7 +17,7 @@ export async function finishRunFile(place: BackupStorage, sign: string): Promise
   }
 }
 
-/** Whether the backup beside a sign is complete. Also true if this cannot be determined. */
+/** Whether the backup beside a run file is complete. Also true if this cannot be determined. */
 export async function isBackupRunComplete(place: BackupStorage, sign: string): Promise<boolean> {
   try {
     return Buffer.from((await place.read(sign)) ?? []).toString('latin1') === completeText;

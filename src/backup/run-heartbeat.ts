@@ -1,7 +1,7 @@
 /**
- * A file beside each backup that is being made (its sign of life), which the run updates all the
- * time. With it, runs on all machines can distinguish the remains of a killed run from a backup in
- * progress. Only the clock of the place is used, since it is the same for all machines.
+ * The heartbeat file (run file) beside each backup in progress, which the run updates periodically. It lets runs on any
+ * machine distinguish the leftovers of a killed run from a backup in progress. Only the storage's clock is used, since
+ * it is the same for all machines.
  */
 import { pluralizeCount } from '../base/text/plural.ts';
 import {
@@ -15,9 +15,9 @@ import { BackupError, describeStorageError } from './backup-error.ts';
 import { partialFileSuffix, type BackupStorage, type StorageFileInfo } from './storage/storage.ts';
 import { finishRunFile, isBackupRunComplete } from './run-file.ts';
 
-/** After this many consecutive failures, assume that the place does not allow removing files. */
+/** After this many consecutive failures, assume that the storage forbids removing files. */
 const removalFailuresMax = 3;
-/** How many updates a run makes in the time after which it is considered dead. */
+/** Number of heartbeats within the timeout after which a run is considered dead. */
 const heartbeatsPerTimeout = 10;
 
 export class BackupRunHeartbeat {
@@ -28,16 +28,16 @@ export class BackupRunHeartbeat {
   #timer: NodeJS.Timeout | undefined;
   #writing: Promise<void> | undefined;
   /**
-   * Measured with both clocks, since the monotonic one may stop while the machine sleeps, and the
-   * other one can be changed.
+   * Measured with both clocks, since the monotonic clock may stop while the machine sleeps, and the wall clock can be
+   * changed.
    */
   #last = { mono: performance.now(), wall: Date.now() };
   /** The longest time without a successful update, ms. */
   #quiet = 0;
 
   /**
-   * @param silenceMs  after this time without an update, a run is considered dead. Must be the same
-   * for all runs that write to the place
+   * @param silenceMs  after this time without an update, a run is considered dead. Must be the same for all runs that
+   * write to the location
    */
   constructor(place: BackupStorage, stem: string, silenceMs: number) {
     this.#place = place;
@@ -45,7 +45,7 @@ export class BackupRunHeartbeat {
     this.#silenceMs = silenceMs;
   }
 
-  /** Creates the file. Resolves with the current time of the place. */
+  /** Creates the file. Resolves with the current time of the storage's clock. */
   async begin(): Promise<number> {
     await this.#writeRunFile();
     const now = (await this.#place.stat(this.#name))?.changedMs;
@@ -60,7 +60,7 @@ export class BackupRunHeartbeat {
     return now;
   }
 
-  /** Names a backup that this one needs, so that no other run removes it. */
+  /** Records a backup that this one depends on, so that no other run removes it. */
   async need(name: string): Promise<void> {
     this.#text = Buffer.from(`${process.pid}\n${name}\n`, 'latin1');
     await this.#writing;
@@ -91,7 +91,7 @@ export class BackupRunHeartbeat {
   }
 
   /**
-   * @param left  parts of the backup could not be removed. Then the file stays, so that a later run
+   * @param left  parts of the backup could not be removed. The heartbeat file is then kept, so that a later run
    * recognizes and removes them.
    */
   async end(left = false): Promise<void> {
@@ -102,12 +102,11 @@ export class BackupRunHeartbeat {
 }
 
 /**
- * Removes the remains of killed runs. A run creates its sign of life first and removes it last. So
- * a backup without an entry is incomplete only if a sign lies beside it. Without a sign, somebody
- * copied the backup there, and it stays.
+ * Removes the leftovers of killed runs. A run creates its heartbeat file first and removes it last, so a backup without
+ * a manifest is incomplete only if it has a heartbeat file. Without one, the backup was copied there and is kept.
  *
- * @param tell  called if an incomplete backup could not be removed. Permission to write does not
- * always include permission to remove. Signs without a backup are harmless and not reported
+ * @param tell  called if an incomplete backup could not be removed; write permission does not always include delete
+ * permission. Heartbeat files without a backup are harmless and not reported
  * @returns names of the incomplete backups that were removed
  */
 export async function cleanUpKilledBackupRuns(
@@ -129,8 +128,8 @@ export async function cleanUpKilledBackupRuns(
     if (parts.some((f) => nowMs - f.changedMs <= silenceMs)) continue;
     const has = (name: string): boolean => parts.some((f) => f.name === name);
     const [data, entry, sign] = [backupDataFileName(stem), manifestFileName(stem), heartbeatFileName(stem)];
-    // A file that was written long after the last sign of life is not from that run: somebody
-    // copied the sign, and later the backup.
+    // A file written long after the last heartbeat is not from that run: someone copied the heartbeat file, and later
+    // the backup.
     const diedMs = (parts.find((f) => f.name === sign)?.changedMs ?? -Infinity) + silenceMs;
     const isLeft = (name: string): boolean => parts.some((f) => f.name === name && f.changedMs <= diedMs);
     const whole = has(entry) || (has(data) && has(sign) && (await isBackupRunComplete(place, sign)));
@@ -139,7 +138,7 @@ export async function cleanUpKilledBackupRuns(
       (name === data && (whole || !isLeft(name))) ||
       (name === data + partialFileSuffix && !isLeft(name));
     const left = parts.map((f) => f.name).filter((name) => !stays(name));
-    // Remove the sign last. As long as it exists, a later run can recognize the other files.
+    // Remove the heartbeat file last. As long as it exists, a later run can recognize the other files.
     left.sort((a, b) => Number(a === sign) - Number(b === sign));
     const isBackup = !whole && left.some((name) => name === data || name === data + partialFileSuffix);
     if (left.length > 0) remains.push({ data, names: left, isBackup });

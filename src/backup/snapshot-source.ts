@@ -22,10 +22,7 @@ interface Member {
   readonly isCorrupt: boolean;
 }
 
-/**
- * An alarm in a member's status. If it names no member, no majority of the members had the same
- * data.
- */
+/** Matches a CORRUPT alarm in a member's status. If it names no member, no majority of members had the same data. */
 const corruptAlarm = /^\s*(?:memberID:\s*(\d+)\s+)?alarm:\s*CORRUPT/;
 
 /**
@@ -37,13 +34,12 @@ function corruptMember(text: string): bigint[] {
   return m === null ? [] : [BigInt(m[1] ?? 0)];
 }
 
-/** A member that is further behind than this is asked last. */
+/** A member that lags by more revisions than this is tried last. */
 const revisionsBehindMax = 1000;
 
 /**
- * Returns the members that answer, the best first: up to date, and not the leader, which has the
- * most work. A member without a leader comes late, since it may lack recent writes. A corrupt one
- * comes last.
+ * Returns the responding members, best first: up to date, and not the leader, which is the busiest. A member without a
+ * leader ranks lower, since it may lack recent writes. A corrupt member ranks last.
  */
 async function rankSnapshotSources(cluster: ClusterAccess, open: Client[]): Promise<Member[]> {
   let failed: unknown;
@@ -93,9 +89,8 @@ async function rankSnapshotSources(cluster: ClusterAccess, open: Client[]): Prom
 }
 
 /**
- * These codes mean that the member got no answer from its leader. Other errors, such as missing
- * permissions, show that it did. An etcd whose own timeout expires first resets the stream, which
- * is `Canceled`.
+ * These codes mean that the member got no response from its leader. Other errors, such as missing permissions, show
+ * that it did. If etcd's own timeout expires first, it resets the stream, which appears as `Canceled`.
  */
 const leaderUnreachableCodes: ReadonlySet<Code> = new Set([
   Code.Unavailable,
@@ -156,7 +151,7 @@ async function tryDifferentialBackup(
 
 const idText = (id: bigint | undefined): string => (id ?? 0n).toString(16);
 
-/** The cluster id in the format that entries use. */
+/** The cluster id in the format that manifests use. */
 export async function fetchClusterIdHex(cluster: ClusterAccess): Promise<string> {
   const open: Client[] = [];
   try {
@@ -166,9 +161,7 @@ export async function fetchClusterIdHex(cluster: ClusterAccess): Promise<string>
   }
 }
 
-/**
- * Gets a snapshot, or what is new since a whole backup. @param wholeOf  see `MakeBackupOptions.take`
- */
+/** Fetches a snapshot, or the changes since a full backup. @param wholeOf  see `MakeBackupOptions.take` */
 export async function fetchSnapshotFromBestMember(
   { cluster, reporter }: { readonly cluster: ClusterAccess; readonly reporter: Reporter },
   write: (bytes: Uint8Array) => void,
@@ -193,8 +186,7 @@ export async function fetchSnapshotFromBestMember(
         const source = { client, cluster, reporter };
         const isContinued = whole !== undefined && (await tryDifferentialBackup(whole, source, write, stop));
         if (!isContinued) await downloadVerifiedSnapshot(source, write, stop);
-        // A member without a connection to the leader could not grant the lease, and would only
-        // wait.
+        // A member that is not connected to the leader could not grant the lease; the call would just block.
         const marked =
           isSure &&
           hasQuotaForMarkerLease(status) &&

@@ -1,6 +1,6 @@
 /**
- * Makes a backup in this order: write it, read it back, make it durable, list it. So an incomplete
- * backup is never listed, even after a crash.
+ * Makes a backup in this order: write it, read it back, make it durable, write its manifest. So an incomplete backup is
+ * never listed, even after a crash.
  */
 import { createHash } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -32,20 +32,21 @@ export interface SnapshotInfo {
   readonly memberId: string;
   readonly version: string;
   readonly quotaBytes?: number;
-  /** The cluster did not accept the mark. */
+  /** The marker lease could not be granted. */
   readonly unmarked?: boolean;
   /** The member's data differs from that of other members. */
   readonly corrupt?: boolean;
-  /** The whole backup that this one continues. */
+  /** For a differential backup: the full backup it is based on. */
   readonly since?: Manifest | undefined;
 }
 
 export interface ChainBaseOptions {
-  /** See `HistoryOptions`. */
+  /** See `BackupHistoryOptions`. */
   readonly lostLines: ReadonlySet<string>;
   /**
-   * Called when the snapshot was read, with its revision. Returns the id of the line that contains
-   * this revision. @throws if the cluster was set back
+   * Called with the snapshot's revision once it has been read. Returns the id of the backup chain that contains this
+   * revision.
+   * @throws if the cluster was rolled back
    */
   idAt(revision: number): Promise<string>;
 }
@@ -59,17 +60,13 @@ export interface MakeBackupOptions {
   readonly silenceMs: number;
   /** Set if this backup is the base of a continuous backup. */
   readonly line?: ChainBaseOptions | undefined;
-  /**
-   * Continue a whole backup that is younger than this, ms, and store only what is new. By default,
-   * store everything.
-   */
+  /** Make a differential backup if there is a full backup younger than this, ms. By default, every backup is full. */
   readonly wholeEveryMs?: number;
   /**
-   * Delivers the whole snapshot. If a member fails in the middle, calls `restart`, which discards
-   * its data, and continues with another member. At the end, grants a lease with the id `mark`
-   * through the same member.
-   * @param wholeOf  returns the whole backup of a cluster that can be continued. Then the snapshot
-   * may be a difference to that one
+   * Delivers the entire snapshot. If a member fails midway, calls `restart`, which discards its data, and continues
+   * with another member. Finally grants a lease with the id `mark` through the same member.
+   * @param wholeOf  returns a full backup of the cluster that can serve as a base. If there is one, the snapshot may be
+   * a differential backup
    */
   take(
     write: (bytes: Uint8Array) => void,
@@ -78,8 +75,8 @@ export interface MakeBackupOptions {
     wholeOf: (clusterId: string) => Promise<Manifest | undefined>,
   ): Promise<SnapshotInfo>;
   /**
-   * Reads a whole snapshot, and passes all of it to the tracer. @throws if the snapshot could not
-   * be restored
+   * Reads a snapshot completely and passes its content to the fingerprinter.
+   * @throws if the snapshot could not be restored
    */
   check(snapshot: DiskFile, tracer: Fingerprinter): Promise<{ readonly revision: number }>;
 }
@@ -89,8 +86,8 @@ export interface BackupResult {
   /** Number of incomplete backups of other runs that were removed. */
   readonly cleared: number;
   /**
-   * Leases that are no longer needed: those of earlier backups that this one contains, and of
-   * incomplete backups that were removed.
+   * Marker leases that are no longer needed: those of earlier backups that this one contains, and of incomplete backups
+   * that were removed.
    */
   readonly marksServed?: readonly bigint[];
   /** Messages for the user, one line each. */
@@ -98,12 +95,12 @@ export interface BackupResult {
 }
 
 const readChunkBytes = 1024 * 1024;
-/** A smaller difference between clocks is not reported, ms. */
+/** Smaller clock skew is not reported, ms. */
 export const clockSkewWarningMs = 600_000;
 
 /**
- * Compares this machine's clock with that of the place, which is the same for all machines. The
- * user has to find out which one is wrong before a restore depends on it.
+ * Compares this machine's clock with the storage's, which is the same for all machines. The user has to find out which
+ * one is wrong before a restore depends on it.
  */
 function describeClockSkew({ name }: BackupStorage, timeMs: number, placeMs: number): string[] {
   if (!(Math.abs(placeMs - timeMs) > clockSkewWarningMs) || !Number.isFinite(placeMs)) return [];
@@ -113,7 +110,7 @@ function describeClockSkew({ name }: BackupStorage, timeMs: number, placeMs: num
   ];
 }
 
-/** @throws BaseMismatch if the backup has to be whole */
+/** @throws BaseMismatch if a full backup is required */
 export async function makeBackup(options: MakeBackupOptions): Promise<BackupResult> {
   const { place, timeMs, silenceMs, wholeEveryMs: everyMs = 0 } = options;
   const began = performance.now();
@@ -188,8 +185,8 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
   } catch (error) {
     // If something cannot be removed now, a later run removes it.
     const failed = (): boolean => (left = true);
-    // Another machine may have seen the entry and removed earlier backups since. So keep this
-    // backup, unless the place certainly does not contain its entry.
+    // Another machine may have seen the manifest and already removed earlier backups. So keep this backup unless its
+    // manifest is certainly not in the storage.
     const stays =
       mayBeSeen &&
       !(error instanceof FileNotListedError) &&
@@ -205,8 +202,9 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
 }
 
 /**
- * Checks that the new backup is listed. The backup is complete by now, so a signal to stop, or a
- * place that does not answer, is no error. @throws FileNotListedError
+ * Checks that the new backup appears in the storage's listing. The backup is already complete, so a stop signal or
+ * unresponsive storage is not an error.
+ * @throws FileNotListedError
  */
 async function verifyBackupListed(place: BackupStorage, stem: string, bytes: number): Promise<void> {
   try {

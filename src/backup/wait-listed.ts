@@ -13,8 +13,8 @@ const listAttemptsMax = 10;
 const pauseMs = 1000;
 
 /**
- * Resolves when the place lists these files. A backup that is not listed cannot be found. @throws
- * NotListed
+ * Resolves once these files appear in the storage's listing. An unlisted backup cannot be found.
+ * @throws FileNotListedError
  */
 export async function waitUntilFilesListed(
   place: BackupStorage,

@@ -6,10 +6,7 @@ import type { PlannedChange } from './planned-change.ts';
  * default.
  */
 const operationsMax = 100;
-/**
- * Maximum number of bytes in one transaction, unless a single pair is larger: half of what servers
- * accept.
- */
+/** Maximum bytes in one transaction, unless a single key-value pair is larger: half of what servers accept. */
 const batchBytesMax = 768 * 1024;
 
 export class TxnChangeBatcher<T extends PlannedChange = PlannedChange> {

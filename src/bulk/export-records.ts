@@ -6,8 +6,8 @@
  *     {"key":"config/b","value_base64":"/w==","create_revision":8,"mod_revision":8,"version":1,"lease":"694d81417acd4754","ttl":60}
  *     {"end":true}
  *
- * YAML has the same as one document, with the pairs below `keys`. Bytes that are not UTF-8 are
- * stored as base64 under another name. An end mark shows that the file is complete.
+ * YAML has the same content in one document, with the key-value pairs under `keys`. Bytes that are not UTF-8 are stored
+ * as base64 in a separate field. An end marker shows that the file is complete.
  */
 import { isUtf8 } from 'node:buffer';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
@@ -31,7 +31,7 @@ export function exportHeaderRecord(prefix: Uint8Array, revision: number): object
   return { export: exportFormatVersion, ...(prefix.length === 0 ? {} : encodeBytesField('prefix', prefix)), revision };
 }
 
-/** @param ttlSeconds that the pair's lease was granted for */
+/** @param ttlSeconds  the granted TTL of the key's lease */
 export function exportKeyValueRecord(kv: KeyValue, ttlSeconds: number): object {
   return {
     ...encodeBytesField('key', kv.key),

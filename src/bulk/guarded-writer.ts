@@ -1,7 +1,6 @@
 /**
- * Writes the changes of a plan. Each is written only if its keys are unchanged since the plan was
- * made, so that nobody else's write is overwritten, and a transaction whose answer was lost can be
- * sent again.
+ * Writes the changes of a plan. Each is written only if its keys are unchanged since the plan was made, so that no
+ * concurrent write is overwritten and a transaction whose response was lost can be retried.
  */
 import type { RequestOp, ResponseHeader } from '../api/gen/etcdserverpb.ts';
 import { KV } from '../api/gen/methods.ts';
@@ -16,7 +15,7 @@ import { type RpcCaller, BatchedKeyReader, TxnSplitter, findEtcdErrorName, findR
 /** Pause before a transaction is sent again, ms. */
 const retryDelayMs = 100;
 
-/** Whether a key already is what the operation would make it. */
+/** Whether a key already has the state that the operation would give it. */
 export function isOpAlreadyApplied(
   { requestPut: put, requestDeleteRange }: MessageInit<RequestOp>,
   now: KeyValue | undefined,
@@ -44,11 +43,9 @@ export class GuardedChangeWriter {
   readonly foreign: PlannedChange[] = [];
   /** The server's error for the last one of these. */
   refusal: Error | undefined;
-  /**
-   * The number of changes in the last transaction if it got no answer: they may be written or not.
-   */
+  /** The number of changes in the last transaction if it got no response. Their outcome is unknown. */
   unanswered = 0;
-  /** The header of the newest answer. */
+  /** The header of the latest response. */
   header: ResponseHeader | undefined;
 
   /** @param revisions  receives the revision of each transaction that is written */
@@ -68,7 +65,7 @@ export class GuardedChangeWriter {
     try {
       written = await this.#commit(changes);
     } catch (error) {
-      // The change of one key may be refused because of its lease: then the others are still written.
+      // One change may be denied because of its lease; the others are still written.
       if (findEtcdErrorName(error) !== 'permissionDenied' || !changes.some((c) => c.operations.some(hasLease)))
         throw error;
       if (changes.length === 1 && first !== undefined) {
@@ -85,7 +82,7 @@ export class GuardedChangeWriter {
     else for (const one of await this.#filterUnapplied(changes)) await this.#writeSome([one]);
   }
 
-  /** Whether the user may make this change without its lease. Asks by a transaction that never writes. */
+  /** Whether the user may make this change without its lease. Checks with a transaction that never writes. */
   async #isPermittedWithoutLease({ key, compare: conditions, operations }: PlannedChange): Promise<boolean> {
     const success = operations.map((o) =>
       o.requestPut === undefined ? o : { requestPut: { ...o.requestPut, lease: 0n } },
@@ -99,7 +96,7 @@ export class GuardedChangeWriter {
     }
   }
 
-  /** Counts the changes that are made already, as after a lost answer, and returns the others. */
+  /** Counts the changes that are already applied, as after a lost response, and returns the others. */
   async #filterUnapplied(changes: readonly PlannedChange[]): Promise<readonly PlannedChange[]> {
     const found = await new BatchedKeyReader(this.#caller).find(changes.flatMap((c) => c.operations.map(requestOpKey)));
     let at = 0;
@@ -128,7 +125,7 @@ export class GuardedChangeWriter {
         if (succeeded && header !== undefined) this.#revisions?.add(header.revision);
         return succeeded;
       } catch (error) {
-        // The copy needs the lease of its original. That lease has ended, and deleted the original
+        // The copy needs the lease of its original. That lease has expired or was revoked, which deleted the original
         // too.
         if (findEtcdErrorName(error) === 'leaseNotFound') return false;
         const code = findRpcErrorCause(error)?.code;

@@ -8,7 +8,7 @@ import type { FileKeyValue } from './formats/records.ts';
 
 /** Keys that are read at a time while the changes are planned. */
 const lookupBatchKeys = 100;
-/** Maximum number of bytes of the pairs that are planned at a time, unless a single one is larger. */
+/** Maximum bytes of key-value pairs planned at a time, unless a single one is larger. */
 const lookupBatchBytes = 768 * 1024;
 /** Maximum number of keys of an unsorted file that are remembered to find duplicates; well below the limit of a Set. */
 const rememberedKeys = 10_000_000;
@@ -17,7 +17,7 @@ export type ImportAction = 'create' | 'change' | 'unchanged' | 'in the way';
 
 export function chooseImportAction(entry: FileKeyValue, now: KeyValue | undefined, overwrite: boolean): ImportAction {
   if (now === undefined) return 'create';
-  // A key with a lease would be deleted some day, although it has none in the file.
+  // A key with a lease would eventually be deleted, although it has no lease in the file.
   const expires = overwrite && now.lease !== 0n && entry.lease === 0n;
   if (equalBytes(now.value, entry.value) && !expires) return 'unchanged';
   return overwrite ? 'change' : 'in the way';

@@ -37,20 +37,20 @@ export interface KeyHistory {
   /** Sorted, oldest first. */
   readonly changes: readonly KeyChange[];
   /**
-   * Changes up to this revision are compacted; the first entry is then the pair as it was at that
-   * revision. 0: nothing is compacted, or `limit` was reached before.
+   * Changes up to this revision are compacted; the first entry is then the key as of that revision. 0 if nothing is
+   * compacted, or if `limit` was reached first.
    */
   readonly compacted: number;
   /** Whether `limit` left out older changes. */
   readonly more: boolean;
 }
 
-/** Pause before the server is asked again how far the watch has come, ms. */
+/** Interval between watch progress requests, ms. */
 const progressPollMs = 100;
 
 /**
- * The longest history that is read from an etcd unless the user insists, revisions. For each 1,000
- * revisions that etcd sends to a watch, it reads all the remaining ones, and blocks writes meanwhile.
+ * The most revisions of history that are read from etcd unless the user forces it. For every 1,000 revisions that etcd
+ * sends to a watch, it reads all remaining ones, blocking writes meanwhile.
  */
 export const etcdHistoryRevisionsMax = 10_000;
 
@@ -77,7 +77,7 @@ export async function forEachHistoryEvent(
   span: Pick<RevisionRange, 'from' | 'to' | 'timeoutMs' | 'signal'>,
   visit: (change: KeyChange) => void,
 ): Promise<number | undefined> {
-  // A stream of its own: other watches neither delay its progress notifications nor receive them.
+  // Use a dedicated stream, so that other watches neither delay nor receive its progress notifications.
   const watches = new WatchClient(client.connection);
   const watcher = watches.watch({ ...range, startRevision: span.from });
   if (span.signal !== undefined) watcher.cancelOn(span.signal);
@@ -101,10 +101,10 @@ export async function forEachHistoryEvent(
       if (batch.events.length > 0) wait();
       for (const { kv, type } of batch.events)
         if (kv !== undefined && kv.modRevision <= span.to) visit({ kv, deleted: type === 1 });
-      // A batch's header has the store's newest revision even while a watch that catches up has
-      // more to deliver, so use the revision of the last event.
+      // A batch's header has the store's newest revision even while the watch is still catching up, so use the revision
+      // of the last event.
       if ((batch.events.at(-1)?.kv?.modRevision ?? batch.revision) >= span.to) return undefined;
-      // The member has answered, but its notifications prove nothing.
+      // The member responded, but its progress notifications do not prove that the watch has caught up.
       if (batch.events.length === 0 && batch.revision < responseRevision(batch.raw))
         probe ??= hasCaughtUp(watches, watcher, span.to).then((has) => has && end('complete'));
     }
@@ -121,13 +121,12 @@ export async function forEachHistoryEvent(
 }
 
 /**
- * Waits until a watch has received everything up to revision `to` from an etcd before 3.4.25 or 3.5.8.
+ * Waits until a watch has received everything up to revision `to` from an etcd older than 3.4.25 or 3.5.8.
  *
- * etcd serves all watches that are behind in rounds. Each round first cancels those that start at a
- * compacted revision, then sends events, through the same queue. So a watch that receives nothing
- * between two such cancellations has caught up.
+ * etcd serves unsynced watches in rounds. Each round first cancels those that start at a compacted revision, then sends
+ * events through the same queue. So a watch that receives nothing between two such cancellations has caught up.
  *
- * @returns false when the watch has ended, or the member does not behave like that
+ * @returns false if the watch has ended, or the member does not behave this way
  */
 async function hasCaughtUp(watches: WatchClient, watcher: Watcher, to: number): Promise<boolean> {
   const { key, rangeEnd } = watcher.request;
@@ -194,7 +193,7 @@ async function readKeyChanges(
     const { length } = kv.value;
     // The event's own `kv.key` is a view that would keep the whole message in memory, so use `key`.
     changes.push(length > valueBytesMax ? { kv: { ...kv, key, value: emptyBytes }, deleted, omitted: length } : change);
-    // Cut only now and then: the list then holds at most twice the limit.
+    // Trim only occasionally; the list holds at most twice the limit.
     if (changes.length > 2 * limit) cut();
   });
   cut();

@@ -1,8 +1,8 @@
-/** Compares two sorted series of pairs in one pass. */
+/** Compares two sorted sequences of key-value pairs in one pass. */
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { compareBytes, equalBytes } from '../base/bytes.ts';
 
-/** Pairs whose keys begin with a prefix, sorted by key. */
+/** The key-value pairs under a prefix, sorted by key. */
 export interface SortedKeyValues {
   readonly prefix: Uint8Array;
   readonly pairs: AsyncGenerator<KeyValue, undefined>;

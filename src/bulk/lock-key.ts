@@ -6,9 +6,9 @@ import { bytesToLatin1 } from '../base/bytes.ts';
 const recipeKey = /\/(?:read|write|waiters)\/\d{19}$/;
 
 /**
- * Whether a key is a session's position in the queue of a lock, an election or a double barrier:
- * `NAME/LEASE`, or a key of those recipes, attached to a lease. Its owner has given it up once it was
- * deleted, so a restored one would block the queue for as long as the session lives.
+ * Whether a key is a session's position in the queue of a lock, an election or a double barrier: `NAME/LEASE`, or a key
+ * of those recipes, attached to a lease. Once such a key is deleted its owner no longer manages it, so restoring it
+ * would block the queue for as long as the session lives.
  */
 export function isLockKey({ key, lease }: Pick<KeyValue, 'key' | 'lease'>): boolean {
   if (lease === 0n) return false;

@@ -34,7 +34,7 @@ export interface KeyConflict {
 export const modRevisionGuard = (key: Uint8Array, modRevision: number): MessageInit<Compare> =>
   compare.modRevision(key, '=', modRevision);
 
-/** Plans to write a key that is `before` now; without `put`, to delete it. */
+/** Plans a write to a key whose current state is `before`, or a deletion if `put` is absent. */
 export function planWrite(
   key: Uint8Array,
   before: KeyValue | undefined,

@@ -13,11 +13,11 @@ import { etcdErrorName } from '../client/errors.ts';
 export interface RpcCaller {
   /** May throw an error of its own, with the `RpcError` as cause. */
   call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>): Promise<Res>;
-  /** How long a call is tried, ms. */
+  /** Total time limit for a call, ms. */
   readonly commandTimeoutMs: number;
 }
 
-/** Keys in the first transactions. Servers accept 128 by default. */
+/** Initial number of keys per transaction. Servers accept 128 by default. */
 const keysMax = 100;
 
 /** Finds the server's error in a chain of causes. */
@@ -31,7 +31,7 @@ export function findEtcdErrorName(error: unknown): string | undefined {
   return found === undefined ? undefined : etcdErrorName(found.status);
 }
 
-/** Whether a call failed because nobody answered it in time, or no member could serve it just then. */
+/** Whether a call timed out, or no member was available to serve it. */
 export function isTimeoutOrUnavailable(error: unknown): boolean {
   const code = findRpcErrorCause(error)?.code;
   return code === Code.DeadlineExceeded || code === Code.Unavailable;
@@ -70,8 +70,8 @@ export class BatchedKeyReader {
   readonly #caller: RpcCaller;
   readonly #splitter = new TxnSplitter();
   /**
-   * The revision at which all keys are read: the newest one at the first look-up, or a later one
-   * when that is compacted.
+   * The revision at which all keys are read: the current one at the first lookup, or a later one if that gets
+   * compacted.
    */
   revision: number;
   readonly #isFixed: boolean;
@@ -83,7 +83,7 @@ export class BatchedKeyReader {
     this.#caller = caller;
   }
 
-  /** The pairs of the given keys, with undefined for a missing key. */
+  /** The key-value pairs for the given keys, with undefined for a missing key. */
   async find(keys: readonly Uint8Array[]): Promise<(KeyValue | undefined)[]> {
     const found: (KeyValue | undefined)[] = [];
     await this.#splitter.each(keys, async (some) => {

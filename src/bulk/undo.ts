@@ -1,6 +1,6 @@
 /**
- * Gives keys their earlier values: to undo a plan, or to roll a prefix back. Both ask `restoreKey`
- * what becomes of a key, so both treat leases and locks alike.
+ * Restores keys to earlier values, to undo a plan or to roll back a prefix. Both use `restoreKey`, so they treat leases
+ * and locks alike.
  */
 import { Lease } from '../api/gen/methods.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
@@ -13,15 +13,15 @@ import { type KeyConflict, planWrite, type ReversibleChange } from './planned-ch
 import { BatchedKeyReader, findEtcdErrorName, type RpcCaller } from './txn-splitter.ts';
 
 /**
- * What keeps a key from its old lease: it has expired, or it has keys that the user may not read.
+ * Why a key cannot be reattached to its old lease: the lease has expired, or it has keys that the user may not read.
  * Members refuse to attach a key to a lease whose other keys the user may not write.
  */
 type LeaseBlocker = 'ended' | 'foreign';
 
-/** Why a key is skipped; or that it keeps its current lease, or is deleted though its lease is live. */
+/** Why a key is skipped, or a note that it keeps its current lease or is deleted although its lease is live. */
 export type RestoreNote = LeaseBlocker | 'lock' | 'keepsLease' | 'leased';
 
-/** Finds out which leases can be used again; asks for each one once. */
+/** Checks which leases can be reused, querying each only once. */
 export class LeaseReuseChecker {
   readonly #caller: RpcCaller;
   readonly #known = new Map<bigint, LeaseBlocker | undefined>([[0n, undefined]]);
@@ -43,7 +43,7 @@ export class LeaseReuseChecker {
   }
 }
 
-/** A key in the present and in the past; undefined where it does not exist. */
+/** The current and past state of a key; undefined where it does not exist. */
 interface KeyVersions {
   readonly key: Uint8Array;
   readonly now: KeyValue | undefined;
@@ -58,7 +58,7 @@ const isUnchanged = ({ now, then }: KeyVersions): boolean =>
 const isNextVersion = (now: KeyValue, then: KeyValue | undefined): boolean =>
   now.version === (then?.version ?? 0) + 1 && now.createRevision === (then?.createRevision ?? now.modRevision);
 
-/** Decides what becomes of one key that differs in its value or its lease. Without a change, it is skipped. */
+/** Decides how to restore a key whose value or lease differs. If no change is returned, the key is skipped. */
 async function restoreKey(
   { key, now, then }: KeyVersions,
   leases: LeaseReuseChecker,
@@ -77,7 +77,10 @@ async function restoreKey(
   };
 }
 
-/** Plans the changes that make the keys of `present` what they are in `past`, whoever has written them since. */
+/**
+ * Plans the changes that restore the keys of `present` to their state in `past`, regardless of who has written them
+ * since.
+ */
 export async function* planRollback(
   caller: RpcCaller,
   { present, past }: { readonly present: SortedKeyValues; readonly past: SortedKeyValues },

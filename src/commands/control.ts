@@ -10,13 +10,10 @@ import { stdin, writeStdout } from './process/output.ts';
 import { readRawArguments, readRawEnv } from '../host/platform/raw-arguments.ts';
 import { formatVersionOutput } from './tools/version.ts';
 
-/**
- * Runs one command line of `program` (the name it was called by) and ends the process with its exit
- * code.
- */
+/** Runs one command line of `program` (the name it was invoked by) and exits with its exit code. */
 export async function runControl(program: string, args: readonly string[]): Promise<void> {
   const code = await runProgram(program, args);
-  // End at once, without waiting for open connections and timers.
+  // Exit immediately, without waiting for open connections and timers.
   process.exit(code);
 }
 

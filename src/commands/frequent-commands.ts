@@ -1,4 +1,4 @@
-/** The commands that shell scripts call again and again. */
+/** The commands that shell scripts call most often. */
 import type { CommandSpec } from './cli/spec.ts';
 import { delCommand } from './kv/del.ts';
 import { getCommand } from './kv/get.ts';

@@ -1,6 +1,6 @@
 /**
- * The control tool with only the most frequent commands. V8 loads this bundle in half the time,
- * which matters for a `put`. `bin/load.cjs` chooses it by the first word of the command line.
+ * The command-line client with only the most frequent commands. V8 loads this bundle in half the time, which matters
+ * for a `put`. `bin/load.cjs` chooses it by the first word of the command line.
  */
 import { runClientCommandLine } from './cli/client.ts';
 import { frequentRootCommand } from './frequent-commands.ts';

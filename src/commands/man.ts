@@ -112,7 +112,7 @@ Interrupted.
 Wrong arguments.
 `;
 
-/** The member's flags come from their own table, by etcd's sections. */
+/** The server flags come from their own table, grouped into etcd's sections. */
 function serverPage(): string {
   const out = [
     `.TH "TSETCD\\-SERVER" "1" "" "tsetcd ${tsetcdVersion}" "tsetcd manual"\n`,

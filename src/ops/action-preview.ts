@@ -3,6 +3,6 @@ export interface ActionPreview {
   readonly deed: string;
   /** Names of the affected things; may be incomplete. */
   readonly items?: readonly string[];
-  /** The number of further ones. */
+  /** The number of further items that are not listed. */
   readonly more?: number;
 }

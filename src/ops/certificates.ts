@@ -1,10 +1,10 @@
 /**
- * Creates a small certificate authority, issues certificates, and finds problems in existing ones.
- * They work with tsetcd and etcd, by Go's rules: host names must be alternative names, and
- * authorities must be marked as such. Loaded only by `cert`.
+ * Creates a small certificate authority (CA), issues certificates, and finds problems in existing ones. The
+ * certificates work with tsetcd and etcd, following Go's rules: host names must be subject alternative names, and a CA
+ * must be marked as such. Loaded only by `cert`.
  *
- * Files are PEM: `ca.crt` and `ca.key` for the authority, `NAME.crt` and `NAME.key` for issued
- * certificates. Keys have mode 0600, in a folder with 0700.
+ * Files are PEM: `ca.crt` and `ca.key` for the CA, `NAME.crt` and `NAME.key` for issued certificates. Keys have mode
+ * 0600, in a directory with mode 0700.
  */
 import { errnoText } from '../base/text/errno-text.ts';
 import { createPrivateKey, X509Certificate, type KeyObject, webcrypto } from 'node:crypto';
@@ -18,13 +18,11 @@ import { writeFileAtomically } from '../host/disk/atomic-write.ts';
 import { permissionBits } from '../host/platform/file-system.ts';
 
 const dayMs = 24 * 3_600_000;
-/**
- * Certificates are valid from this long ago, ms, since the clocks of other machines may be behind.
- */
+/** Certificates are backdated by this much, ms, since the clocks of other machines may be behind. */
 const backdateMs = 5 * 60_000;
 /** Remaining days below which a certificate causes a warning. */
 const expiryWarningDays = 30;
-/** Largest file that is read, in bytes. A system's complete bundle of authorities has 250 KB. */
+/** Largest file that is read, in bytes. A complete system CA bundle is 250 KB. */
 const pemBytesMax = 4 * 1024 * 1024;
 const rsaBitsMin = 2048;
 
@@ -54,8 +52,8 @@ export interface IssuedCertificate {
 }
 
 /**
- * Creates the authority's certificate and key in `dir`.
- * @throws CertificateError when they exist and `force` is not set
+ * Creates the CA certificate and key in `dir`.
+ * @throws CertificateError if they exist and `force` is not set
  */
 export async function createCa(
   dir: string,
@@ -70,7 +68,7 @@ export async function createCa(
     ...keyOptions('ec'),
     ...span,
     extensions: [
-      // It may sign certificates of members and users, but no other authority.
+      // The CA may sign certificates of members and users, but not another CA.
       { name: 'basicConstraints', cA: true, pathLenConstraint: 0, critical: true },
       { name: 'keyUsage', keyCertSign: true, cRLSign: true, critical: true },
     ],
@@ -117,7 +115,7 @@ export async function issueCertificate(
     throw new CertificateError(`the CA in ${dir} has expired`, 'create a new one: cert init --force');
   const files = { certFile: join(dir, `${name}.crt`), keyFile: join(dir, `${name}.key`) };
   refuseExisting([files.certFile, files.keyFile], options.force);
-  // A certificate must not outlive its authority.
+  // A certificate must not outlive its CA.
   const asked = validityPeriod(options);
   const span = { ...asked, notAfterDate: new Date(Math.min(asked.notAfterDate.getTime(), caEnd)) };
   const kind = ca.key.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec';
@@ -156,9 +154,8 @@ export async function issueCertificate(
 }
 
 /**
- * Signs the certificate again with the authority's name copied byte by byte. Go compares these
- * bytes, and there are several encodings for text: openssl writes UTF-8 where this library writes
- * printable strings.
+ * Signs the certificate again with the CA's name copied byte for byte. Go compares these bytes, and text has several
+ * encodings: openssl writes UTF-8 where this library writes printable strings.
  */
 async function resignWithExactCaName(pem: string, ca: X509Certificate, key: KeyObject): Promise<string> {
   const draft = new x509.X509Certificate(pem);
@@ -509,8 +506,7 @@ function examineChain(
     add('ok', 'chain', `${file} holds the certificate itself`);
     return;
   }
-  // Follow the chain upwards from the certificate. Further certificates in its file may connect it
-  // to an authority.
+  // Follow the chain upwards from the leaf. Further certificates in its file may link it to a CA.
   let at = leaf;
   for (let steps = 0; steps <= chain.length; steps++) {
     const trusted = authorities.find((a) => isSignerOf(a, at));

@@ -7,7 +7,7 @@ import { LeaseExpiredError, WatchCanceledError } from '../client/errors.ts';
 import type { ClientOptions } from '../client/options.ts';
 import { formatRpcError } from '../client/rpc-error-text.ts';
 
-/** How an engine reaches a cluster. */
+/** How an operation connects to a cluster. */
 export interface ClusterAccess {
   /** Time limit of one call. */
   readonly timeoutMs: number;
@@ -23,7 +23,7 @@ export interface ClusterAccess {
   connect(endpoint: string): Promise<Client>;
   /** The endpoints as configured; contacts no member. */
   configuredEndpoints(): Promise<readonly string[]>;
-  /** The endpoints to ask one by one: the configured ones, or those of all members. */
+  /** The endpoints to query individually: the configured ones, or those of all members. */
   targetEndpoints(): Promise<readonly string[]>;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Computes how a change of the membership affects the number of voters that may fail. Shown before
- * members are added, promoted, removed or replaced.
+ * Computes how a membership change affects fault tolerance, the number of voters that may fail. Shown before members
+ * are added, promoted, removed or replaced.
  */
 import type { Member } from '../api/gen/etcdserverpb.ts';
 import { faultTolerance, type QuorumParticipant } from '../client/health/fault-tolerance.ts';
@@ -9,11 +9,11 @@ import { type ClusterHealth, checkCluster } from '../client/health/cluster-check
 import type { ClusterAccess } from './cluster-access.ts';
 import { hasMajority } from '../base/majority.ts';
 
-/** How long to wait for the answer of one member, ms. */
+/** Timeout for probing one member, ms. */
 const probeMs = 3000;
 /**
- * How long a member may have no leader, or no connection with the others, although nothing is wrong
- * with it, ms: during an election, or on a busy machine.
+ * How long a healthy member may lack a leader or a connection to the others, ms, as during an election or on a busy
+ * machine.
  */
 export const electionGraceMs = 3000;
 
@@ -26,8 +26,8 @@ export interface FaultToleranceChange {
 }
 
 /**
- * Finds out which of the listed members are running, and who else answers at the endpoints.
- * @param withYoung  reports a missing connection also for members that were just started
+ * Finds out which of the listed members are running, and which non-members respond at the endpoints.
+ * @param withYoung  also report missing connections for members that have just started
  */
 export async function probeClusterHealth(
   cluster: ClusterAccess,
@@ -40,14 +40,14 @@ export async function probeClusterHealth(
   return checkCluster({ ...options, endpoints }, { members, clusterId, timeoutMs: probeMs, withYoung });
 }
 
-/** The same, without others. */
+/** Like `probeClusterHealth`, but returns only the listed members. */
 export const probeMemberPresence = async (
   ...of: Parameters<typeof probeClusterHealth>
 ): Promise<readonly MemberHealth[]> => (await probeClusterHealth(...of)).members;
 
 /**
- * The members whose missing connection with `next` would cost the cluster a spare voter when `next`
- * takes the place of `old`; none if it may do that, as when `old` has no connection with them either.
+ * The members whose missing connection to `next` would reduce fault tolerance when `next` replaces `old`. Empty if
+ * there is no reduction, as when `old` is not connected to them either.
  */
 export function peersMissingFromSuccessor(
   next: MemberHealth,
@@ -66,8 +66,8 @@ const votersOf = (members: readonly QuorumParticipant[]): readonly QuorumPartici
   members.filter((m) => !m.learner);
 
 /**
- * @param members  of a cluster that has just answered, so that a majority runs, even if fewer can
- * be reached from here
+ * @param members  the members of a cluster that has just responded, so a quorum is running even if fewer are reachable
+ * from here
  * @param then  the members after the change
  */
 export function computeFaultToleranceChange(

@@ -8,11 +8,10 @@ import { OperationError } from '../base/operation-error.ts';
 import { type ClusterAccess, callCluster } from './cluster-access.ts';
 
 /**
- * Lists the members that a majority agrees on. A member without a connection to the others answers
- * only after a timeout. Then each endpoint is asked separately, and the command continues with
- * those that answer.
+ * Lists the members with a linearizable request. A partitioned member responds only after a timeout; each endpoint is
+ * then queried separately, and the command continues with those that respond.
  *
- * @throws OperationError if none answers
+ * @throws OperationError if none responds
  */
 export async function listMembers(cluster: ClusterAccess): Promise<MemberListResponse> {
   try {
@@ -33,8 +32,8 @@ export async function listMembers(cluster: ClusterAccess): Promise<MemberListRes
 }
 
 /**
- * The same, for whoever judges by the list which members a change leaves.
- * @throws OperationError also if a gRPC proxy answers, since it does not tell who the members are
+ * Like `listMembers`, for callers that use the list to work out which members remain after a change.
+ * @throws OperationError also if a gRPC proxy responds, since it does not report the real members
  */
 export async function listMembersRejectingProxy(cluster: ClusterAccess): Promise<MemberListResponse> {
   const list = await listMembers(cluster);
@@ -58,10 +57,7 @@ async function listMembersAt(cluster: ClusterAccess, endpoint: string): Promise<
   }
 }
 
-/**
- * Whether the asked member itself has gone away. A refusal, or an answer that is late, does not
- * show that.
- */
+/** Whether the queried member itself is unreachable. A rejection or a timeout does not show that. */
 export function isMemberUnreachableError(error: unknown): boolean {
   const cause = findRpcErrorCause(error);
   if (cause?.code !== Code.Unavailable && cause?.code !== Code.Canceled) return false;

@@ -4,7 +4,7 @@
  */
 import { createServer, type Server } from 'node:net';
 
-/** How long to listen, ms. Members try to reach an absent peer ten times a second. */
+/** How long to listen, ms. Members try to connect to an unreachable peer ten times per second. */
 const listenMs = 1500;
 
 /**

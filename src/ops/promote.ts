@@ -5,7 +5,7 @@ import { findRpcErrorCause } from '../bulk/txn-splitter.ts';
 import { checkCluster } from '../client/health/cluster-check.ts';
 import { type ClusterAccess, callCluster } from './cluster-access.ts';
 
-/** Gives a learner its vote. Asks the leader itself when a follower cannot. @throws OperationError */
+/** Promotes a learner. Contacts the leader directly if a follower cannot handle the request. @throws OperationError */
 export async function promoteLearner(cluster: ClusterAccess, ID: bigint): Promise<MemberPromoteResponse> {
   try {
     return await callCluster(cluster, Cluster.memberPromote, { ID });
@@ -13,7 +13,7 @@ export async function promoteLearner(cluster: ClusterAccess, ID: bigint): Promis
     if (cluster.isEtcdctl || !isForwardedPromoteError(findRpcErrorCause(error))) throw error;
     const client = await cluster.client();
     const { endpoints } = client;
-    // A gRPC proxy does not tell who leads.
+    // A gRPC proxy does not report which member is the leader.
     const found = await checkCluster({ ...(await cluster.clientOptions()), endpoints }).catch(() => undefined);
     const endpoint = found?.members.find((m) => m.id === found.leader)?.endpoint;
     if (endpoint === undefined) throw error;

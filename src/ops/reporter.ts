@@ -1,4 +1,4 @@
-/** How an engine tells the user what it does. The command line writes to standard error. */
+/** How an operation reports its progress to the user. The command line writes to standard error. */
 export interface Reporter {
   /** @param line  without a line end */
   log(line: string): void;

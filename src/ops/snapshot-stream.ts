@@ -23,7 +23,7 @@ export interface SnapshotSource {
 const brokenSnapshotError = (text: string): OperationError => new OperationError('interrupted', text);
 
 /**
- * Passes the snapshot to `write` piece by piece; resolves with the server's version.
+ * Passes the snapshot to `write` in chunks; resolves with the server's version.
  * @throws OperationError for an incomplete snapshot; RpcError; errors of `write`
  */
 export async function downloadVerifiedSnapshot(
@@ -47,7 +47,7 @@ export async function downloadVerifiedSnapshot(
   return version;
 }
 
-/** A message with a piece of a snapshot, and how many bytes of it follow. */
+/** A message with a chunk of a snapshot, and the number of bytes that remain. */
 interface SnapshotChunk {
   readonly blob: Uint8Array;
   readonly remainingBytes: number;

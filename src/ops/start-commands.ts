@@ -32,18 +32,17 @@ export interface JoinCommandOptions {
   readonly how?: ClusterAuthMethod | undefined;
 }
 
-/** How the cluster was reached; a new member needs the same. */
+/** How the command authenticated to the cluster; a new member needs the same. */
 export interface ClusterAuthMethod {
   /** The user that logged in; empty without a login. */
   readonly user: string;
-  /** Whether a client certificate was shown. */
+  /** Whether a client certificate was presented. */
   readonly certificate: boolean;
 }
 
 function tlsFileFlags(clientUrl: string, peerUrls: readonly string[], how: ClusterAuthMethod | undefined): string {
   const isPeerSecure = isSecure(peerUrls);
-  // Without an authority for peers, the new member needs the one for clients to verify the other
-  // members.
+  // Without a peer CA, the new member verifies the others with the client CA.
   const asksClients = how?.certificate !== false || !isPeerSecure;
   const forClients = isSecure([clientUrl]) ? `${clientFiles}${asksClients ? clientCaFlag : ''}` : '';
   return `${forClients}${isPeerSecure ? peerFiles : ''}`;
@@ -75,8 +74,8 @@ export function reachableClientUrls(clientUrls: readonly string[], peerUrls: rea
 const portOf = (url: string): number => Number(/:(\d+)$/.exec(url)?.[1] ?? 0);
 
 /**
- * The client port of a new member: a preferred one, unless the members on the same machine have that
- * already. Next in line is the port before its peer port, as in 2379 and 2380.
+ * The client port of a new member: a preferred one, unless a member on the same machine already uses it. The fallback
+ * is the port before its peer port, as in 2379 and 2380.
  */
 function chooseClientPort(
   preferred: readonly number[],
@@ -93,8 +92,8 @@ function chooseClientPort(
 }
 
 /**
- * @param members  of the cluster; may contain the new one, which is recognised by its URLs
- * @param replaced  client URLs of the member whose place it takes: clients may know its port
+ * @param members  the cluster's members; may contain the new one, which is recognised by its URLs
+ * @param replaced  client URLs of the member being replaced, whose port clients may know
  * @param quotaBytes  as the members report it; 0 if unknown
  */
 export function formatMemberStartCommands(

@@ -1,7 +1,7 @@
 /**
- * The state of a line, which another run needs to continue it. Each piece contains the state at its
- * end. The newest state is also in a separate file, which is updated even without changes. So a
- * restore knows that nothing is missing in a quiet period:
+ * The state of a backup chain, which another run needs to resume it. Each change segment contains the state as of its
+ * end. The newest state is also kept in a separate file, which is updated even when nothing changes, so that a restore
+ * knows that nothing is missing from an idle period:
  *
  *   etcd-0a1b2c3d.line
  */
@@ -16,32 +16,34 @@ export interface BackupChainState {
   readonly format: typeof formatVersion;
   /** Hexadecimal. */
   readonly clusterId: string;
-  /** Name of the machine that writes the line. */
+  /** Name of the machine that writes the chain. */
   readonly host: string;
-  /** The place has all changes up to this revision, and up to this time. */
+  /** The storage has all changes up to this revision and time. */
   readonly revision: number;
   readonly timeMs: number;
   /** Checksums of the last revisions (`tail-checksums.ts`). */
   readonly tail: readonly string[];
   /**
-   * Number of raft entries that did not change the store's revision. It only grows, and starts
-   * again in a restored cluster.
+   * Number of raft entries that did not change the store's revision. It only grows, except that a restore resets it.
    */
   readonly idle: number;
-  /** `fetchAuthRevision` at the last base. Absent if the cluster does not report it (etcd 3.4). */
+  /**
+   * The auth revision (`fetchAuthRevision`) at the last base backup. Absent if the cluster does not report it (etcd
+   * 3.4).
+   */
   readonly access?: number | undefined;
-  /** The last known compaction. If no change has followed it, no piece has its record yet. */
+  /** The last known compaction. It is not recorded in a segment until a change follows it. */
   readonly compaction?: ObservedCompaction | undefined;
   readonly keyId?: string;
   readonly recipients?: readonly string[];
   /**
-   * The line's last bases. If the entry of one is made again, this shows which line it belongs to.
-   * Only in the line's own file.
+   * The chain's latest base backups, so that a rebuilt manifest can be assigned to its chain. Only in the chain state
+   * file.
    */
   readonly bases?: readonly string[];
-  /** SHA-256 of bases by name: another file under the name of a base does not belong to the line. */
+  /** SHA-256 of each base backup by name, to detect a different file stored under the same name. */
   readonly sums?: Readonly<Record<string, string>>;
-  /** Why the run does not get later changes. Only in the line's own file. */
+  /** Why the recorder is not receiving newer changes. Only in the chain state file. */
   readonly fault?: string | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** Finds the pieces that belong together, and those that lead from a base to a given moment. */
+/** Groups change segments into backup chains, and finds those that lead from a base backup to a point in time. */
 import { describeStorageError } from '../backup-error.ts';
 import { type Manifest, parseBackupFileName } from '../catalog.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
@@ -9,7 +9,7 @@ import { readWholeStorageFile } from '../restore/replayed-store.ts';
 /** A listing may have a million names, so each is parsed once. */
 const parsedListings = new WeakMap<readonly StorageFileInfo[], ReadonlyMap<string, readonly ParsedSegmentName[]>>();
 
-/** All pieces in a place, grouped by line and sorted by revision. */
+/** All change segments in a backup location, grouped by chain and sorted by revision. */
 export function groupSegmentsByChain(
   files: readonly StorageFileInfo[],
 ): ReadonlyMap<string, readonly ParsedSegmentName[]> {
@@ -29,12 +29,12 @@ export function groupSegmentsByChain(
 }
 
 /**
- * Returns the pieces that continue from a revision without a gap. Chooses as few as possible, since
- * the pieces of two machines may overlap.
- * @param pieces  pieces of one line, sorted as in `groupSegmentsByChain`
- * @param sinceMs  a piece with an earlier time was written while a clock was wrong. It is chosen
- * only if no other has its changes
- * @param inexact  names of pieces for which the same is true, since their times are inexact
+ * Returns the segments that follow a revision without a gap. Chooses as few as possible, since segments from two
+ * machines may overlap.
+ * @param pieces  segments of one chain, sorted as in `groupSegmentsByChain`
+ * @param sinceMs  a segment with an earlier time was written while a clock was wrong; it is chosen only if no other has
+ * its changes
+ * @param inexact  names of segments with inexact times, which are also chosen only as a last resort
  */
 export function contiguousSegmentsAfter(
   pieces: readonly ParsedSegmentName[],
@@ -44,7 +44,7 @@ export function contiguousSegmentsAfter(
 ): ParsedSegmentName[] {
   const found: ParsedSegmentName[] = [];
   let last = revision;
-  /** The furthest piece that continues from `last`, and the furthest one with a possible time. */
+  /** Of the segments that follow `last`: the one that reaches furthest, and the furthest with a plausible time. */
   let [any, timed]: (ParsedSegmentName | undefined)[] = [];
   const goOn = (): boolean => {
     const next = timed ?? any;
@@ -65,11 +65,11 @@ export function contiguousSegmentsAfter(
   return found;
 }
 
-/** If the clocks of two machines differ, a restore should rather lack changes than have too many. */
+/** If the clocks of two machines differ, prefer restoring too few changes to restoring too many. */
 const isFurther = (a: ParsedSegmentName, b: ParsedSegmentName | undefined): boolean =>
   b === undefined || a.to > b.to || (a.to === b.to && a.timeMs > b.timeMs);
 
-/** The state of each line by id; see `readChainState`. */
+/** The state of each chain by id; see `readChainState`. */
 export async function readChainStates(
   place: BackupStorage,
   files: readonly StorageFileInfo[],
@@ -85,7 +85,10 @@ export async function readChainStates(
   return states;
 }
 
-/** The state from the line's file or its last piece, whichever has the higher revision. Files that cannot be read are ignored. */
+/**
+ * The state from the chain state file or the last segment, whichever has the higher revision. Unreadable files are
+ * ignored.
+ */
 export async function readChainState(
   place: BackupStorage,
   files: readonly StorageFileInfo[],
@@ -105,7 +108,7 @@ export async function readChainState(
     : (note ?? state);
 }
 
-/** Returns undefined if a file cannot be read or parsed, so that all other lines stay usable. */
+/** Returns undefined if a file cannot be read or parsed, so that other chains stay usable. */
 async function ignoreUnreadable<T>(read: () => Promise<T>): Promise<T | undefined> {
   try {
     return await read();
@@ -117,8 +120,8 @@ async function ignoreUnreadable<T>(read: () => Promise<T>): Promise<T | undefine
 }
 
 /**
- * Lines with a base that has no readable entry. `relist` may list that base again, and then it
- * needs the changes after it.
+ * Chains with a base backup that has no readable manifest. `relist` may rebuild the manifest, and the chain's changes
+ * are then needed again.
  */
 export async function findChainsMissingManifest(
   place: BackupStorage,
@@ -134,6 +137,6 @@ export async function findChainsMissingManifest(
   return new Set(states.filter(([, { bases = [] }]) => bases.some((name) => alone.has(name))).map(([line]) => line));
 }
 
-/** The piece with the highest revision. */
+/** The segment with the highest revision. */
 export const lastChangeSegment = (pieces: readonly ParsedSegmentName[]): ParsedSegmentName | undefined =>
   pieces.reduce((a, b) => (b.to > (a?.to ?? 0) ? b : a), pieces[0]);

@@ -8,7 +8,7 @@ import { AllKeysRowWatch } from './rows-watch.ts';
 import type { WatchedRow } from './stored-rows.ts';
 import type { ChainTailChecksums } from './tail-checksums.ts';
 
-/** The line cannot be continued: a new base is needed. */
+/** The backup chain cannot be continued: a new base backup is needed. */
 export class BackupChainEnded extends Error {
   readonly code = 'line-ended';
   /** The cluster has no changes before this revision. 0 if that is not the reason. */
@@ -20,12 +20,12 @@ export class BackupChainEnded extends Error {
   }
 }
 
-/** The cluster lacks changes that were followed before. */
+/** The cluster has lost changes that were already received from it. */
 export class HistoryDiverged extends BackupChainEnded {}
 
 export interface ChangeStreamOptions {
   readonly connection: CallLayer;
-  /** How long it may take to connect, ms. */
+  /** Connection timeout, ms. */
   readonly dialMs: number;
   /** The last known revisions. */
   readonly tail: ChainTailChecksums;
@@ -45,9 +45,9 @@ export class ChangeStream {
   #loss: EtcdError | undefined;
   /** See `AllKeysRowWatchOptions.isDivided`. */
   #isFragmented = true;
-  /** The next watch is to be as `#isFragmented` says, since the last one has delivered nothing. */
+  /** The next watch must use `#isFragmented` as set, because the last watch delivered nothing. */
   #hasChosen = false;
-  /** Undivided messages were tried, and none has brought changes since. */
+  /** Unfragmented messages were tried and have delivered no changes since. */
   #hasTried = false;
 
   constructor(options: ChangeStreamOptions) {
@@ -56,8 +56,7 @@ export class ChangeStream {
 
   /**
    * Watches until the connection is lost, or until `stop`. May be called again afterwards.
-   * @throws BackupChainEnded if changes were compacted before they were read, or if this is another
-   * cluster than before
+   * @throws BackupChainEnded if changes were compacted before they were read, or if the cluster is a different one
    * @throws EtcdError, WatchCanceledError if no member accepts the watch
    */
   async follow(): Promise<void> {
@@ -89,8 +88,8 @@ export class ChangeStream {
   }
 
   /**
-   * Ends `follow`, because the member delivers nothing. The next call asks another one first, and
-   * tries the other kind of messages: see `retryUnfragmented`.
+   * Ends `follow` because the member delivers nothing. The next call tries another member first and toggles
+   * fragmentation; see `retryUnfragmented`.
    */
   switchMember(): void {
     this.#choose(!this.#isFragmented);
@@ -98,12 +97,11 @@ export class ChangeStream {
   }
 
   /**
-   * Ends `follow`, because no changes arrive, although there are some. The next call asks for
-   * messages that are not divided. An etcd takes a time for each fragment that grows with the square
-   * of its changes: half a minute after the deletion of 100,000 keys. But it needs more memory for
-   * an undivided message, which may have a gigabyte.
-   * @returns false if that did not help last time, so the watch goes on. Over a slow connection,
-   * such a message takes longer than a fragment
+   * Ends `follow` because pending changes do not arrive. The next call requests unfragmented messages. The time etcd
+   * needs per fragment is quadratic in the number of changes: half a minute after a deletion of 100,000 keys. However,
+   * an unfragmented message can reach a gigabyte and costs etcd more memory.
+   * @returns false if this did not help last time; the watch then continues. Over a slow connection, an unfragmented
+   * message takes longer than a fragment
    */
   retryUnfragmented(): boolean {
     if (this.#hasTried || this.#watch === undefined) return false;
@@ -131,7 +129,7 @@ export class ChangeStream {
     return this.#watch?.incomplete ?? 0;
   }
 
-  /** Why the connection was lost last time. Undefined if `follow` ended for another reason. */
+  /** Why the connection was last lost. Undefined if `follow` ended for another reason. */
   get loss(): EtcdError | undefined {
     return this.#loss;
   }

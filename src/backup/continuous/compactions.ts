@@ -5,7 +5,7 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import type { Client } from '../../client/client.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 
-/** When the cluster was at `revision`, its history before `compacted` was gone. */
+/** When the cluster was at `revision`, it had been compacted up to `compacted`. */
 export interface ObservedCompaction {
   readonly compacted: number;
   readonly revision: number;
@@ -16,7 +16,7 @@ export const compactRevisionForRestore = (compaction: ObservedCompaction | undef
   compaction !== undefined && compaction.revision <= revision ? compaction.compacted : 0;
 
 /**
- * Takes one read of a single key, and after a compaction a binary search with such reads.
+ * Costs one single-key read, plus a binary search with such reads if there was a compaction.
  * @param known  the last known compaction revision, at least 1
  * @returns undefined if there is no later compaction
  * @throws RpcError

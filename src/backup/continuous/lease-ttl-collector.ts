@@ -7,18 +7,18 @@ import { markerLeaseTtlSeconds } from '../lineage/containment-proof.ts';
 import { type LeaseRecord, SegmentRecordType } from './segment-records.ts';
 
 /**
- * Number of concurrent requests to the cluster. To another continent, each takes 0.2 s, so this is
- * enough for 300 new leases a second.
+ * Maximum concurrent requests to the cluster. At an intercontinental 0.2 s per request, this allows 300 new leases per
+ * second.
  */
 const concurrentRequestsMax = 64;
 /**
- * How long changes wait for the TTLs of their leases, ms. If more leases are granted than the cluster
- * answers for, the changes must not fall behind. A TTL that comes later is stored with later changes.
+ * How long changes wait for the TTLs of their leases, ms. Changes must not fall behind when leases are granted faster
+ * than their TTLs can be fetched. A late TTL is stored with later changes.
  */
 const waitMsMax = 1000;
 /**
- * How many leases without changed keys are requested at a time. When a run continues a line, all
- * leases of the cluster are new to it, and the cluster has other work.
+ * How many leases without changed keys are requested per batch. Limits the load on the cluster when a run resumes a
+ * chain and has to fetch every lease.
  */
 const keylessLeasesMax = 500;
 
@@ -26,7 +26,7 @@ export class LeaseTtlCollector {
   readonly #client: Client;
   readonly #timeoutMs: number;
   readonly #clock: Clock;
-  /** Leases whose TTLs the line has or will have. */
+  /** Leases whose TTLs are stored in the chain or will be. */
   readonly #known = new Set<bigint>();
   /** Leases that were missing in the last list. */
   #missing: ReadonlySet<bigint> = new Set();
@@ -40,7 +40,7 @@ export class LeaseTtlCollector {
   #keylessNext: bigint[] = [];
   /** A request has failed since the last call of `prefetchTtls`. */
   #hasFailed = false;
-  /** Each sends one request after the other. */
+  /** Workers, each of which sends its requests sequentially. */
   readonly #fetchers = new Set<Promise<void>>();
   #found: LeaseRecord[] = [];
 
@@ -60,8 +60,8 @@ export class LeaseTtlCollector {
   }
 
   /**
-   * Lists all leases. @param inBase  the next base will contain them, so their TTLs need not be
-   * requested
+   * Lists all leases.
+   * @param inBase  the next base backup will contain them, so their TTLs need not be requested
    */
   async look(inBase = false): Promise<void> {
     const { leases } = await this.#client.call(Lease.leaseLeases, {}, { timeoutMs: this.#timeoutMs });
@@ -72,8 +72,8 @@ export class LeaseTtlCollector {
       if (!inBase) this.#keyless.add(id);
     }
     const missing = new Set([...this.#known].filter((id) => !alive.has(id)));
-    // A lease is reported as ended only if it is missing in two consecutive lists. Its keys are
-    // deleted at the same revision, but that deletion may not have arrived yet.
+    // A lease is reported as expired or revoked only if it is missing from two consecutive lists. Its keys are deleted
+    // at the same revision, but that deletion may not have arrived yet.
     for (const id of missing)
       if (this.#missing.has(id)) {
         this.#known.delete(id);
@@ -82,7 +82,7 @@ export class LeaseTtlCollector {
         this.#found.push({ type: SegmentRecordType.lease, id, ttlSeconds: 0 });
       }
     this.#missing = missing;
-    // If the cluster answers too slowly, these would become more and more.
+    // Otherwise this queue would grow without bound when the cluster responds slowly.
     this.#wanted = this.#wanted.filter((id) => this.#known.has(id));
   }
 
@@ -96,8 +96,8 @@ export class LeaseTtlCollector {
   }
 
   /**
-   * Returns everything learned since the last call, and waits a moment for more. If the cluster does
-   * not answer, the next call tries again.
+   * Returns the lease records collected since the last call, after a short wait for pending ones. Failed requests are
+   * retried by the next call.
    */
   async take(): Promise<readonly LeaseRecord[]> {
     this.#keylessNext = [...this.#keyless].slice(0, keylessLeasesMax);
@@ -118,10 +118,10 @@ export class LeaseTtlCollector {
           { ID: id },
           { timeoutMs: this.#timeoutMs },
         );
-        // Leave out the marks of backups. A mark proves that the cluster has everything written
-        // before it, and a store restored from this line may have less.
+        // Omit the marker leases of backups. A marker lease proves that the cluster has everything written before it,
+        // and a store restored from this chain may have less.
         const isMark = this.#keylessRequested.delete(id) && grantedTTL === markerLeaseTtlSeconds;
-        // The TTL of an expired lease stays unknown, so that a restore reports its guess.
+        // The TTL of an expired lease stays unknown, so that a restore warns that it guessed the TTL.
         if (!isMark && grantedTTL > 0) this.#found.push({ type: SegmentRecordType.lease, id, ttlSeconds: grantedTTL });
       } catch (error) {
         if (this.#keylessRequested.delete(id)) this.#keyless.add(id);
@@ -137,7 +137,7 @@ export class LeaseTtlCollector {
     const wanted = this.#wanted.pop();
     if (wanted !== undefined) return wanted;
     let bare = this.#keylessNext.pop();
-    // The lease has got a key since, or has ended.
+    // Skip leases that have since gained a key, expired or been revoked.
     while (bare !== undefined && !this.#keyless.delete(bare)) bare = this.#keylessNext.pop();
     if (bare !== undefined) this.#keylessRequested.add(bare);
     return bare;

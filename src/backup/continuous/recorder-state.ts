@@ -1,12 +1,12 @@
 /** The recorder's decisions, as pure functions. */
 
 /**
- * - `resuming`: changes cannot be restored yet. The watch is not open, or the chain has no base.
+ * - `resuming`: changes cannot be restored yet. The watch is not open, or the chain has no base backup.
  * - `following`: changes arrive and are stored.
- * - `stalled`: the cluster, the watch or the storage fails. The recorder keeps trying.
- * - `storage-full`: too many changes wait for the storage. The watch is closed until it takes them.
- * - `draining`: the recorder was told to stop, and waits for the changes acknowledged before that.
- * - `stopped`: the chain has ended, or the recorder has.
+ * - `stalled`: the cluster, the watch or the storage is failing. The recorder keeps retrying.
+ * - `storage-full`: too many changes are waiting to be stored. The watch is closed until they are.
+ * - `draining`: a stop was requested, and the recorder waits for the changes acknowledged before it.
+ * - `stopped`: the chain has ended, or the recorder has stopped.
  */
 export type RecorderState = 'resuming' | 'following' | 'stalled' | 'storage-full' | 'draining' | 'stopped';
 
@@ -29,10 +29,13 @@ export function nextRecorderState(state: RecorderState, facts: RecorderFacts): R
 
 /** If the watch delivers nothing for this long although the revision has increased, it moves to another member, ms. */
 const stuckMs = 20_000;
-/** The same, before it asks for undivided messages, ms. More than a probe interval: a change made just before a probe is on its way. */
+/**
+ * Like `stuckMs`, but for switching to unfragmented messages, ms. Longer than a probe interval, since a change made
+ * just before a probe may be in flight.
+ */
 const slowMs = 7500;
 
-/** How far the watch had come at a time of the monotonic clock. */
+/** The position of the watch at a given monotonic time. */
 export interface WatchProgress {
   readonly revision: number;
   /** Rows of the next revision that have arrived. */
@@ -40,7 +43,7 @@ export interface WatchProgress {
   readonly atMs: number;
 }
 
-/** @param isIdle  nothing is to be expected: the cluster has no later revision, or the watch is closed on purpose */
+/** @param isIdle  no changes are expected: the cluster has no later revision, or the watch is deliberately closed */
 export function classifyWatchProgress(
   before: WatchProgress,
   now: WatchProgress,

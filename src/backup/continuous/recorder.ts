@@ -39,27 +39,27 @@ import { formatRpcError } from '../../client/rpc-error-text.ts';
 import { toOperationError } from '../../ops/cluster-access.ts';
 import { sleep } from '../../base/sleep.ts';
 
-/** How often the state is decided, and how soon a failure is retried at first, ms. */
+/** Interval between state evaluations, and the initial retry delay, ms. */
 const tickMs = 1000;
 /** How often the cluster is probed independently of the watch, ms. */
 const probeMs = 5000;
 /** How often leases and users are checked, and a chain without changes is marked as up to date, ms. */
 const heartbeatMs = 30_000;
-/** How long a new base, and a stop, wait for the next change, and how often they check for it, ms. */
+/** How long a new base backup or a shutdown waits for the next change, and the polling interval, ms. */
 const changeWaitMs = 10_000;
 const changePollMs = 20;
 /** How often a full buffer is checked for space, ms. */
 const bufferPollMs = 200;
-/** How long a stop waits for all changes, and until they are stored, ms. systemd kills a service after 90 s. */
+/** How long a shutdown waits for all changes to arrive, and to be stored, ms. systemd kills a service after 90 s. */
 const drainMsMax = 40_000;
 const stopMsMax = 60_000;
-/** The pause after a base is at least this many times as long as making the base took. */
+/** The pause after a base backup is at least this multiple of the backup's duration. */
 const basePauseFactor = 10;
-/** The longest pause after a failed chain, and after a failed base, ms. Pauses double up to these. */
+/** Maximum exponential backoff after a failed chain, and after a failed base backup, ms. */
 const retryMsMax = 60_000;
 const baseRetryMsMax = 600_000;
 
-/** What monitoring needs to know. */
+/** Events for monitoring. */
 export type RecorderEvent =
   | { readonly type: 'state'; readonly state: RecorderState }
   /** The storage has all changes up to this revision and time. Also reported without changes, with 0 `bytes`. */
@@ -71,11 +71,11 @@ export interface RecorderOptions {
   readonly clock: Clock;
   readonly key: BackupEncryption | undefined;
   readonly stop: AbortSignal;
-  /** Time between two bases. */
+  /** Interval between base backups. */
   readonly everyMs: number;
   /** Makes a backup that belongs to this chain, and prints it. */
   makeBase(chain: ChainBaseOptions): Promise<Manifest>;
-  /** Reports a failure after which the recorder tries again. If it throws, the recorder ends. */
+  /** Reports a failure that the recorder will retry. If it throws, the recorder stops. */
   tell(error: unknown): void;
   log(line: string): void;
   observe?(event: RecorderEvent): void;
@@ -85,7 +85,7 @@ export interface RecorderOptions {
 export interface RecorderSession {
   readonly place: BackupStorage;
   readonly disk: Disk;
-  /** For reads that changes wait for. */
+  /** For reads that delay the recording of changes. */
   readonly client: Client;
   readonly leaseClient: Client;
   readonly watch: Pick<ChangeStreamOptions, 'connection' | 'dialMs'>;
@@ -94,7 +94,7 @@ export interface RecorderSession {
   explain(error: unknown): unknown;
 }
 
-/** What the next chain has to know about earlier ones; see `JoinOptions`. */
+/** Information about earlier chains that is needed to start the next one; see `findResumableChain`. */
 interface EarlierChains {
   readonly ended: Set<string>;
   /** Chains whose last changes the cluster has lost. */
@@ -102,7 +102,10 @@ interface EarlierChains {
   compacted: number;
 }
 
-/** Records until the signal, and tries at least once. @returns whether the storage has all changes that were acknowledged by then */
+/**
+ * Records until the stop signal, making at least one attempt.
+ * @returns whether the storage has all changes acknowledged before the signal
+ */
 export async function record(
   options: RecorderOptions,
   withSession: (work: (session: RecorderSession) => Promise<void>) => Promise<void>,
@@ -178,7 +181,7 @@ class ChainRecorder {
   readonly #compactions: ObservedCompaction[];
   /** The last revision, and the time, at which compactions were checked. */
   #compactionCheck = { revision: 0, atMs: 0 };
-  /** The last heartbeat. The chain's file may still contain the fault of an earlier run. */
+  /** The last heartbeat. The chain state file may still contain the error of an earlier run. */
   #lastHeartbeat: { readonly fault: string | undefined; readonly atMs: number };
 
   /** Continues an existing chain of this cluster, or begins a new one. */
@@ -201,7 +204,7 @@ class ChainRecorder {
       key?.begin(),
       leases.look(joined === undefined),
     ]);
-    // Changes are read with the key of their base, so another key needs a new base.
+    // Changes are decrypted with the key of their base backup, so a different key requires a new base.
     const base =
       joined !== undefined && (await usesSameEncryptionKey(joined, { ...session, key, note: seal?.note }))
         ? joined.base
@@ -278,7 +281,7 @@ class ChainRecorder {
     });
   }
 
-  /** @throws if the chain cannot be continued, or lacks changes at the end */
+  /** @throws if the chain cannot be continued, or if changes are missing at shutdown */
   async run(): Promise<void> {
     const { clock, stop, everyMs } = this.#options;
     const { joined, base } = this.#start;
@@ -359,7 +362,7 @@ class ChainRecorder {
       );
       if (found !== undefined) this.#compactions.push((facts.compaction = found));
     } catch (error) {
-      // The other steps report a cluster that does not answer.
+      // The other steps report an unresponsive cluster.
       if (!(error instanceof RpcError)) throw error;
     }
     return tickMs;
@@ -386,7 +389,8 @@ class ChainRecorder {
       this.#watchRefusals = 0;
     } catch (error) {
       if (error instanceof BackupChainEnded) throw this.#abandonChain(error);
-      // Each attempt asks another endpoint, and one of them may accept the watch. A single one refuses it during an election.
+      // Each attempt uses another endpoint, which may accept the watch. Even a single endpoint gets two attempts, since
+      // it refuses watches during an election.
       if (failing === 'cluster' || ++this.#watchRefusals >= Math.max(2, client.endpoints.length))
         this.#report(failing, error);
     }
@@ -430,8 +434,8 @@ class ChainRecorder {
   }
 
   /**
-   * Notes in the storage until when the chain has all changes, and why newer ones do not arrive.
-   * Apart from `#probe`: while that waited for a slow storage, changes would count as late.
+   * Records in the storage the time up to which the chain is complete, and why newer changes are not arriving. Separate
+   * from `#probe`: if a probe waited for slow storage, changes would count as late.
    */
   async #heartbeat(): Promise<number> {
     const { client, timeoutMs } = this.#session;
@@ -461,7 +465,8 @@ class ChainRecorder {
     const { joined } = this.#start;
     const beganMs = clock.mono();
     try {
-      // Otherwise, a disk that is not mounted would lack the new users until the next base.
+      // Otherwise the backup could be written while the disk is unmounted, and that disk would lack the new users until
+      // the next base.
       await this.#writer.checkStorage();
       const access = await fetchAuthRevision(this.#session.client, this.#session.timeoutMs);
       const base = await this.#options.makeBase({
@@ -481,7 +486,7 @@ class ChainRecorder {
       this.#writer.addBase(base);
       this.#options.observe?.({ type: 'base', entry: base });
     } catch (error) {
-      // After the signal to stop, `makeBase` gives up, while the last changes are still arriving.
+      // After the stop signal, `makeBase` aborts while the last changes are still arriving.
       if (this.#ended.signal.aborted || stop.aborted) return stopMsMax;
       this.#reportError(error);
       // An attempt that fails late has cost the cluster as much as a backup.
@@ -489,7 +494,7 @@ class ChainRecorder {
       this.#baseRetryMs = Math.min(baseRetryMsMax, this.#baseRetryMs * 2);
       return pauseMs;
     }
-    // A change of users that happened while the base was made is detected again.
+    // A change to users made during the base backup will be detected again.
     this.#baseWanted = new AbortController();
     this.#baseRetryMs = retryMsMax;
     // Without this pause, frequent changes of users would cause full backups all day.
@@ -504,9 +509,10 @@ class ChainRecorder {
   }
 
   /**
-   * Waits until the watch has delivered the last change of a new base; it never does if a compaction removed that.
+   * Waits until the watch has delivered the last change in a new base backup. That never happens if the change was
+   * compacted.
    * @returns the id of the chain
-   * @throws if the cluster was set back. Then the base lacks changes of the chain
+   * @throws if the cluster was rolled back, so that the base lacks changes that the chain has
    */
   async #awaitRevision(revision: number): Promise<string> {
     // An empty store has no changes.
@@ -516,7 +522,10 @@ class ChainRecorder {
     return this.#id;
   }
 
-  /** After the signal, waits for all changes that were acknowledged by then, and ends the chain. @returns why some are missing */
+  /**
+   * After the stop signal, waits for all changes acknowledged before it, and ends the chain.
+   * @returns the reason if changes are missing
+   */
   async #drain(): Promise<string | undefined> {
     const { clock, stop } = this.#options;
     const tail = this.#tail;
@@ -565,7 +574,7 @@ class ChainRecorder {
     const askedMs = this.#options.clock.wall();
     const { last } = this.#tail;
     const header = await readHeader(this.#session);
-    // With a lower revision than before, it is not the same cluster any more.
+    // A lower revision than before means that this is no longer the same cluster.
     if (header.revision >= last) this.#lag.saw(header.revision, askedMs);
     return header;
   }
@@ -590,7 +599,7 @@ class ChainRecorder {
     this.#options.tell(this.#session.explain(error));
   }
 
-  /** @returns the error after which another chain has to begin */
+  /** @returns the error that makes the recorder start a new chain */
   #abandonChain(why: BackupChainEnded): OperationError {
     this.#earlier.ended.add(this.#id);
     this.#earlier.compacted = why.compacted;
@@ -608,8 +617,8 @@ async function readHeader({ client, watch, timeoutMs }: RecorderSession): Promis
     if (header === undefined) throw recorderError('the cluster does not report its revision');
     return header;
   } catch (error) {
-    // The token contains a raft index. A restored etcd begins with a low one, and answers no call
-    // with this token until it has reached that index, perhaps after days. So log in again.
+    // The token contains a raft index. A restored etcd starts at a low index and blocks calls with this token until it
+    // reaches that index, which may take days. So log in again.
     if (error instanceof RpcError && error.code === Code.DeadlineExceeded)
       for (const connection of [client.connection, watch.connection]) connection.forgetToken();
     throw toOperationError(error);
@@ -618,7 +627,7 @@ async function readHeader({ client, watch, timeoutMs }: RecorderSession): Promis
 
 const authErrorCodes: readonly Code[] = [Code.InvalidArgument, Code.PermissionDenied, Code.Unauthenticated];
 
-/** Whether the cluster requires another user. */
+/** Whether the cluster rejected the current credentials. */
 function isAuthError(error: unknown): boolean {
   const cause = error instanceof OperationError ? error.cause : undefined;
   return cause instanceof RpcError && authErrorCodes.includes(cause.code);

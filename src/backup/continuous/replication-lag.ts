@@ -1,14 +1,14 @@
-/** Until when a line has all changes, and why newer ones do not arrive. */
+/** Tracks the time up to which a backup chain is complete, and why newer changes are not arriving. */
 import type { Clock } from '../../base/clock.ts';
 import type { ChainTailChecksums } from './tail-checksums.ts';
 
-/** What changes need to arrive: a cluster that answers, and a watch. */
+/** What can keep changes from arriving: an unresponsive cluster or a failing watch. */
 export type RecorderFaultSource = 'cluster' | 'watch';
 
-/** If a time is this much later than now, the clock was set back since, ms. */
+/** A recorded time this far in the future means that the clock was set back, ms. */
 const clockSetBackMs = 60_000;
 
-/** After this time without an answer that shows the line to be complete, it counts as behind, ms. */
+/** The chain counts as lagging after this long without a response that confirms it is complete, ms. */
 const lagThresholdMs = 10_000;
 
 export class ReplicationLag {
@@ -16,18 +16,18 @@ export class ReplicationLag {
   readonly #clock: Clock;
   #coveredMs: number;
   #beatMs: number;
-  /** The process did not run for a while, so changes may have waited in its connection. */
+  /** The process was suspended, so changes may have been queued in its connection. */
   #hasSlept = false;
-  /** The cluster was at this revision at this time, and the line is not there yet. */
+  /** A revision that the cluster had at the given time and that the chain has not reached yet. */
   #ahead: { readonly revision: number; readonly atMs: number } | undefined;
-  /** When the cluster last answered that it tells its revision to users only. */
+  /** When the cluster last refused to report its revision without authentication. */
   #refusedMs = -Infinity;
   #fault: string | undefined;
   #failedMs = 0;
   /** What has failed since changes last arrived. */
   readonly #failed = new Set<RecorderFaultSource>();
 
-  /** @param coveredMs  the line has all changes until this time */
+  /** @param coveredMs  the chain has all changes up to this time */
   constructor(tail: ChainTailChecksums, coveredMs: number, clock: Clock) {
     this.#tail = tail;
     this.#clock = clock;
@@ -37,14 +37,14 @@ export class ReplicationLag {
 
   /** Records that the cluster was at this revision, or at a later one, at this time. */
   saw(revision: number, atMs: number): void {
-    // While changes are made all the time, the line is never at the cluster's revision. So the
-    // earlier answer counts until its revision has arrived.
+    // Under continuous writes the chain never catches up with the cluster's revision, so keep the earlier response
+    // until its revision has arrived.
     const { coveredMs } = this;
     if ((coveredMs < atMs || coveredMs > atMs + clockSetBackMs) && this.#ahead === undefined)
       this.#ahead = { revision, atMs };
   }
 
-  /** Until this time, the line has all changes. */
+  /** The chain has all changes up to this time. */
   get coveredMs(): number {
     const ahead = this.#ahead;
     if (ahead !== undefined && ahead.revision <= this.#tail.last) {
@@ -55,10 +55,10 @@ export class ReplicationLag {
   }
 
   /**
-   * Up to which revision the changes that arrive now may have waited at a member that hung; 0 if none
-   * have. Then their arrival does not tell when they were made.
+   * The last revision among the arriving changes that may have been delayed by a hung member; 0 if none. The arrival
+   * time of a delayed change does not show when it was made.
    *
-   * @param last  the last one that arrives
+   * @param last  the last arriving revision
    */
   lastLateRevision(last: number): number {
     this.beat();
@@ -66,7 +66,7 @@ export class ReplicationLag {
     const nowMs = this.#clock.wall();
     if (nowMs - Math.max(this.coveredMs, this.#refusedMs) <= lagThresholdMs) return 0;
     const ahead = this.#ahead;
-    // Later changes were made after the answer.
+    // Later changes were made after the response.
     return ahead === undefined || nowMs - ahead.atMs > lagThresholdMs ? last : ahead.revision;
   }
 
@@ -77,12 +77,12 @@ export class ReplicationLag {
     this.#beatMs = nowMs;
   }
 
-  /** Call this when the cluster has answered: changes no longer wait in the connection. */
+  /** Call this when the cluster has responded: no changes are queued in the connection any more. */
   markResponsive(): void {
     this.#hasSlept = false;
   }
 
-  /** Call this when the cluster requires a user. Its answer shows that it does not hang. */
+  /** Call this when the cluster demands authentication. That response still shows that it is not hung. */
   refused(): void {
     this.#refusedMs = this.#clock.wall();
   }
@@ -92,7 +92,7 @@ export class ReplicationLag {
     return this.#fault;
   }
 
-  /** Records a failure. @returns whether it is the first one of its kind since changes arrived */
+  /** Records a failure. @returns whether it is the first of its kind since changes last arrived */
   fails(what: RecorderFaultSource, fault: string): boolean {
     this.#fault = fault;
     this.#failedMs = this.#clock.wall();
@@ -102,9 +102,9 @@ export class ReplicationLag {
   }
 
   /**
-   * Ends a fault, if all changes that it held up have arrived.
-   * @param isOpen  whether there is a watch, which quiet clusters do not show otherwise
-   * @returns whether there was a fault, and it has ended
+   * Clears the failure once all changes that it delayed have arrived.
+   * @param isOpen  whether a watch is open, which an idle cluster gives no other sign of
+   * @returns whether a failure was cleared
    */
   tryClearFault(isOpen: boolean): boolean {
     this.#failedMs = Math.min(this.#failedMs, this.#clock.wall());

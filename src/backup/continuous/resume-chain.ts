@@ -1,7 +1,4 @@
-/**
- * Finds the line that a new run can continue: of the lines of this cluster, the one that was
- * updated last.
- */
+/** Finds the backup chain that a new run can resume: the most recently updated chain of this cluster. */
 import { Auth, Lease, Maintenance } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
@@ -29,18 +26,18 @@ const skewMax = 100;
 export interface ResumableChain {
   readonly line: string;
   readonly state: BackupChainState;
-  /** Its last base. Undefined if that was never completed, or if changes after it are missing. */
+  /** The chain's last base backup. Undefined if it was never completed, or if changes after it are missing. */
   readonly base: Manifest | undefined;
-  /** Names of all its known bases, sorted from oldest to newest. */
+  /** Names of all known base backups of the chain, oldest first. */
   readonly bases: readonly string[];
-  /** The last piece; undefined if there is none yet. */
+  /** The last change segment; undefined if there is none yet. */
   readonly last: ParsedSegmentName | undefined;
 }
 
 /**
  * Approximate number of raft entries that did not change the store's revision.
- * @param before  an earlier number. A member that is cut off from the others reports fewer, so all
- * members are asked before the cluster is taken for another one
+ * @param before  an earlier count. A partitioned member reports fewer, so all members are queried before concluding
+ * that this is a different cluster
  */
 export async function countNonRevisionEntries(client: Client, timeoutMs: number, before = 0): Promise<number> {
   const ask = async (): Promise<number> => {
@@ -49,21 +46,20 @@ export async function countNonRevisionEntries(client: Client, timeoutMs: number,
   };
   const idle = await ask();
   if (!hasFewerNonRevisionEntries(idle, before)) return idle;
-  // Calls that begin together go to different members.
+  // Concurrent calls go to different members.
   const all = await Promise.allSettled(client.endpoints.map(ask));
   return Math.max(idle, ...all.map((one) => (one.status === 'fulfilled' ? one.value : idle)));
 }
 
 /**
- * Whether the cluster has fewer raft entries without a revision than before. Then it was restored
- * or created again.
+ * Whether the cluster has fewer raft entries without a revision than before, which means that it was restored or
+ * re-created.
  */
 export const hasFewerNonRevisionEntries = (idle: number, before: number): boolean => idle + skewMax < before;
 
 /**
- * The auth revision, which increases with each change of users and roles, and is negative while
- * authentication is enabled: enabling it does not increase the revision. Undefined if the etcd
- * version does not report it.
+ * The auth revision, which increases with each change to users and roles. It is negated while authentication is
+ * enabled, because enabling does not increase it. Undefined if the etcd version does not report it.
  */
 export async function fetchAuthRevision(client: Client, timeoutMs: number): Promise<number | undefined> {
   try {
@@ -76,9 +72,9 @@ export async function fetchAuthRevision(client: Client, timeoutMs: number): Prom
 }
 
 /**
- * Whether this run encrypts with the same key as the last one. This is required, since the changes
- * after a backup are read with the key of that backup.
- * @param note  key data of this run
+ * Whether this run encrypts with the same key as the last one. This is required because changes are decrypted with the
+ * key of their base backup.
+ * @param note  encryption metadata of this run
  */
 export async function usesSameEncryptionKey(
   { state, base, last }: ResumableChain,
@@ -100,7 +96,7 @@ export async function usesSameEncryptionKey(
       scratch.add(parseSegmentFile(await readWholeStorageFile(place, last.name), last.name).body, last.name),
     );
   } catch (error) {
-    // The piece is damaged, so a new base is needed anyway.
+    // The segment is corrupt, so a new base backup is needed anyway.
     if (error instanceof BackupError) return false;
     throw error;
   } finally {
@@ -115,22 +111,19 @@ export interface ResumeChainOptions {
   readonly clusterId: string;
   /** The cluster's current revision. */
   readonly revision: number;
-  /** Lines that turned out to belong to another history. */
+  /** Chains that turned out to belong to another history. */
   readonly ended: ReadonlySet<string>;
   /**
-   * The cluster has no changes before this revision. So a line that ends earlier cannot be continued,
-   * and a run would lose up to a minute with each one that it tries.
+   * The cluster has no changes before this revision. A chain that ends earlier cannot be resumed, and trying one would
+   * waste up to a minute.
    */
   readonly compacted: number;
 }
 
 interface ChainSearchResult {
-  /**
-   * Undefined if no line can be continued. The content of the changes is compared later, when the
-   * watch begins.
-   */
+  /** Undefined if no chain can be resumed. The content of the changes is compared later, when the watch starts. */
   readonly joined?: ResumableChain;
-  /** The newest line, if it goes further than the cluster, which was therefore set back. */
+  /** The newest chain, if it is ahead of the cluster, which means that the cluster was rolled back. */
   readonly lost?: string;
 }
 
@@ -157,17 +150,17 @@ export async function findResumableChain({
   const graph = new RestoreGraph(entries, files);
   const goesFurther = (state: BackupChainState): boolean =>
     state.revision > revision || hasFewerNonRevisionEntries(idle, state.idle);
-  /** Histories of newer lines whose changes the cluster has lost. */
+  /** Histories of newer chains whose changes the cluster has lost. */
   const lostHistories = new Set<string>();
   for (const [line, state] of states) {
     const ofLine = entries.filter((e) => e.line === line);
     if (goesFurther(state)) for (const one of ofLine) lostHistories.add(backupHistoryId(one));
     if (ended.has(line) || goesFurther(state) || state.revision < compacted) continue;
-    // If the run continued this line, the same revision would have two states in one history.
+    // Resuming this chain would give one revision two different states in the same history.
     if (ofLine.some((e) => lostHistories.has(backupHistoryId(e)))) continue;
     const base = ofLine.find((e) => e.corrupt !== true) ?? ofLine[0];
-    // Nothing proves that the line belongs to this cluster: another one may have the same id, and
-    // may not have completed its first backup yet.
+    // Nothing proves that the chain belongs to this cluster: another cluster with the same id may not have completed
+    // its first backup yet.
     if (base === undefined && state.tail.length === 0) continue;
     if (!(await hasMarkerLease(client, timeoutMs, entries, base))) continue;
     const joined = {
@@ -186,9 +179,9 @@ export async function findResumableChain({
 }
 
 /**
- * Whether the cluster still has the lease that a backup created as its mark. A cluster that was
- * created again, or restored from an older backup, does not have it (`containment-proof.ts`). Checks later
- * backups too, since each one revokes the marks of earlier ones.
+ * Whether the cluster still has a backup's marker lease. A cluster that was re-created or restored from an older backup
+ * does not (`containment-proof.ts`). Checks later backups too, since each one revokes the marker leases of earlier
+ * ones.
  */
 async function hasMarkerLease(
   client: Client,

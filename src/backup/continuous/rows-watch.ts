@@ -1,6 +1,6 @@
 /**
- * A watch of all keys that ends with its connection. The watches of the client library reconnect by
- * themselves; a backup first has to check whether the next member has the same revisions.
+ * A watch of all keys that ends with its connection. The client library's watches reconnect automatically, but a backup
+ * must first check that the next member has the same revisions.
  */
 import type { WatchRequest } from '../../api/gen/etcdserverpb.ts';
 import { watchBatchDelayMetadataKey } from '../../api/metadata.ts';
@@ -15,29 +15,29 @@ import type { ClientStream } from '../../wire/channel.ts';
 import { type RowWatchResponse, type WatchedRow, storedRowsWatchMethod } from './stored-rows.ts';
 
 const allKeys = new Uint8Array(1);
-/** For how long a member of tsetcd may gather changes before it sends them, ms. */
+/** How long a tsetcd member may batch changes before sending them, ms. */
 const memberGatherMs = 250;
 /** With `hasleader`, a member that knows no leader refuses the watch, since it would deliver nothing. */
 const metadata = { hasleader: 'true', [watchBatchDelayMetadataKey]: String(memberGatherMs) };
 /** How long a member may take to confirm the watch, ms. */
 const confirmMs = 10_000;
 /**
- * After this time without a byte, the member is asked for a sign of life, ms. A member that was
- * stopped, or whose machine lost its power, closes no connection, and pings notice it only after
- * 16 s. All changes since then would be missing in the backup.
+ * After this long without data, the member is probed for liveness, ms. A suspended or powered-off member does not close
+ * its connections, and pings take 16 s to detect that. All changes made in the meantime would be missing from the
+ * backup.
  */
 const quietMs = 1000;
 const silence: Status = { code: Code.Unavailable, message: 'the member is not responding' };
 
 export interface AllKeysRowWatchOptions {
   readonly connection: CallLayer;
-  /** How long it may take to connect, ms. */
+  /** Connection timeout, ms. */
   readonly dialMs: number;
   /** The first revision to deliver. */
   readonly from: number;
-  /** Whether the member may divide large messages into fragments. */
+  /** Whether the member may split large messages into fragments. */
   readonly isDivided: boolean;
-  /** Called with the rows of whole revisions, in order. If it throws, the watch ends. */
+  /** Called with the rows of complete revisions, in order. If it throws, the watch ends. */
   take(rows: readonly WatchedRow[]): void;
 }
 
@@ -74,12 +74,12 @@ export class AllKeysRowWatch {
     void this.#open();
   }
 
-  /** The member that was asked last. */
+  /** The endpoint that was tried last. */
   get endpoint(): string {
     return this.#slot?.endpoint.text ?? this.#options.connection.endpoints.join(', ');
   }
 
-  /** How many rows have arrived of a revision that is not complete. */
+  /** Number of rows received so far of an incomplete revision. */
   get incomplete(): number {
     return this.#whole.incomplete;
   }
@@ -95,7 +95,7 @@ export class AllKeysRowWatch {
   }
 
   /**
-   * Ends the watch because of its member: the next one goes to another endpoint, if there is one.
+   * Ends the watch because its member failed. The next watch uses another endpoint, if there is one.
    * @param hangs  see `CallLayer.streamFailed`
    */
   fail(error?: Error, hangs = false): void {
@@ -103,7 +103,7 @@ export class AllKeysRowWatch {
     this.end(error);
   }
 
-  /** Ends the watch when its member hangs, if another one can take its place. */
+  /** Ends the watch if its member hangs and another endpoint is available. */
   #failOverIfSilent(slot: BalancerEndpoint): void {
     clearInterval(this.#quiet);
     if (this.#options.connection.endpoints.length < 2) return;
@@ -112,7 +112,7 @@ export class AllKeysRowWatch {
     this.#quiet = setInterval(() => {
       const before = bytesRead;
       ({ bytesRead } = slot.channel);
-      // Without a connection there is no number, and the stream ends by itself.
+      // Without a connection there is no byte count, and the stream ends by itself.
       if (isAsked || bytesRead === undefined || bytesRead !== before) return;
       isAsked = true;
       void probeEndpointLiveness(slot).then((alive) => {

@@ -1,10 +1,10 @@
 /**
- * The format of the records in a piece. Each has its type and length in front, so that later
- * versions can add types. All numbers are varints.
+ * The format of the records in a change segment. Each is prefixed with its type and length, so that later versions can
+ * add types. All numbers are varints.
  *
  *   1 revision   revision, time in ms since 1970, then for each of its rows in order: 2 × length +
  *                1 for a tombstone, and the row as etcd stores it
- *   2 lease      id and TTL in seconds; 0 when the lease has ended
+ *   2 lease      id and TTL in seconds; 0 when the lease has expired or was revoked
  *   3 late       time, revision: later revisions up to this one may have been made at any moment
  *                after this time
  *   4 compaction compaction revision, and the cluster's revision when the compaction was noticed
@@ -49,7 +49,7 @@ export interface CompactionRecord extends ObservedCompaction {
 export type SegmentRecord = RevisionRecord | LeaseRecord | LateChangesRecord | CompactionRecord;
 
 const startBytes = 64 * 1024;
-/** Bytes of a length that is written before it is known. */
+/** Bytes reserved for a length that is filled in later. */
 const lengthBytes = 5;
 /** Type, length, revision and time. */
 const revisionBytesMax = 1 + lengthBytes + 8 + 8;
@@ -60,7 +60,7 @@ export class SegmentRecordWriter {
   #buffer: Buffer;
   #used = 0;
 
-  /** @param bytes  the expected length of all records: a buffer that has to grow is copied */
+  /** @param bytes  the expected length of all records, to avoid copying the buffer as it grows */
   constructor(bytes = startBytes) {
     this.#buffer = Buffer.allocUnsafe(Math.max(startBytes, bytes));
   }
@@ -89,10 +89,7 @@ export class SegmentRecordWriter {
     this.#used = at;
   }
 
-  /**
-   * Adds a `RevisionRecord`. Its length has five bytes, whatever it is, so that the record need not
-   * be measured first.
-   */
+  /** Adds a `RevisionRecord`. Its length is always encoded in five bytes, so the record need not be measured first. */
   addRevision(main: number, timeMs: number, rows: readonly ChangedRow[]): void {
     let bytes = revisionBytesMax;
     for (const { value } of rows) bytes += rowHeaderBytesMax + value.length;

@@ -1,6 +1,5 @@
 /**
- * Writes the changes of a line to pieces. A piece is complete after some seconds, or when it is
- * large.
+ * Writes the changes of a backup chain to change segments. A segment is closed after a few seconds or at a size limit.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { BackupError, describeStorageError } from '../backup-error.ts';
@@ -22,44 +21,45 @@ import type { ChainTailChecksums } from './tail-checksums.ts';
 import { sleep } from '../../base/sleep.ts';
 
 /**
- * A piece contains the changes of this many ms. If the run is killed, the place lacks at most
- * these, plus those of the piece that is being written.
+ * Time span of one segment, ms. If the run is killed, at most these changes are lost, plus those in the segment being
+ * written.
  */
 const segmentMs = 4000;
-/** The same for a piece that begins with changes made while no run watched: they are old already. */
+/**
+ * Time span of a segment that starts with changes made while no run was watching. Shorter, since those are already old.
+ */
 const lateSegmentMs = 1000;
 /** Uncompressed. */
 const segmentBytesMax = 8 * 1024 * 1024;
-/** The buffer of a piece has room for this many times the bytes of the last piece. */
+/** A new segment's buffer is this multiple of the previous segment's size. */
 const bufferGrowthFactor = 1.25;
 /**
- * After this many pieces, or this many uncompressed bytes, a run merges its pieces into one.
- * Without this, there would be 20,000 a day, and a restore from a bucket needs a request for each.
- * The pieces stay in memory until then.
+ * After this many segments or uncompressed bytes, a run merges its segments into one. Otherwise there would be 20,000
+ * per day, and a restore from a bucket needs one request for each. The segments stay in memory until they are merged.
  */
 const mergeSegmentsMax = 200;
 const mergeBytesMax = 32 * 1024 * 1024;
 const concurrentRemovalsMax = 16;
-/** The file of a line lists at most this many bases, so that it stays small. */
+/** The chain state file lists at most this many base backups, to keep it small. */
 const basesMax = 100;
-/** Limit for changes that the place has not stored yet. When it is reached, the watch pauses. */
+/** Limit on changes that are not stored yet. When it is reached, the watch pauses. */
 export const unstoredChangeBytesMax = 64 * 1024 * 1024;
 /**
- * Pause after a failed write, ms. It doubles after each failure. The maximum is short: when the place
- * is there again, all changes since its failure are still only in this process.
+ * Delay after a failed write, ms. It doubles after each failure. The maximum is short because all changes since the
+ * storage failed exist only in this process until the retry.
  */
 const retryMs = 1000;
 const retryMsMax = 5000;
 
 /**
- * If the newest changes are missing, the disk of the place may not be mounted, or may be an older
- * copy. The run waits for it this long, and then begins anew in the place as it is, ms.
+ * If the newest changes are missing from the storage, its disk may be unmounted or an older copy. The run waits this
+ * long for the disk, then starts over with the storage as it is, ms.
  */
 const replacedMsMax = 300_000;
 
 /**
- * The place lacks the newest changes, which it had before. Changes that were written to it now would
- * not continue what it has, and be missing in the place that has the earlier ones.
+ * The storage no longer has the newest changes written to it. Further changes would leave a gap here, and would be
+ * missing from the storage that holds the earlier ones.
  */
 class StorageReplaced extends BackupError {}
 
@@ -70,37 +70,37 @@ export interface SegmentWriterOptions {
   readonly clock: Clock;
   readonly place: BackupStorage;
   /**
-   * Used for all pieces of a run, each with a nonce of its own, since deriving a key from a
-   * passphrase takes a second. Undefined = no encryption.
+   * Shared by all segments of a run, each with its own nonce, since deriving a key from a passphrase takes a second.
+   * Undefined = no encryption.
    */
   readonly seal: BackupEncryptor | undefined;
   readonly line: string;
   readonly clusterId: string;
   readonly tail: ChainTailChecksums;
-  /** The newest file of a line that the run continues. */
+  /** The newest file of the chain that the run resumes. */
   readonly newest?: string | undefined;
   readonly facts: ChainClusterState;
-  /** Names of the bases that the line already has. */
+  /** Names of the chain's existing base backups. */
   readonly bases: readonly string[];
   /**
    * Returns records that belong to the changes but did not arrive with them: the TTLs of leases, and compactions.
    */
   beside(): Promise<readonly SegmentRecord[]>;
-  /** Called when the place refuses a piece. Not called again until it has accepted one. */
+  /** Called when writing a segment fails. Not called again until a write has succeeded. */
   failed(error: unknown): void;
-  /** Called when the place has accepted a piece after `failed`, with the last revision that it has. */
+  /** Called when a write succeeds after `failed`, with the last stored revision. */
   recovered?(revision: number): void;
-  /** Called when the place has accepted a piece, or the line's state (with 0 `bytes`). */
+  /** Called after a segment or the chain state (with 0 `bytes`) was stored. */
   stored?(stored: { readonly revision: number; readonly untilMs: number; readonly bytes: number }): void;
-  /** Called when merged pieces cannot be removed. Not called again until some were. */
+  /** Called when merged segments cannot be removed. Not called again until a removal has succeeded. */
   onRemoveFailed?(why: string): void;
-  /** Called when nothing more is written, since another place is there now. `end` throws then. */
+  /** Called when writing stops because the storage was replaced. `end` then throws. */
   replaced?(): void;
 }
 
-/** A piece that the place has stored. */
+/** A change segment that has been stored. */
 interface StoredSegment extends ParsedSegmentName {
-  /** Its records, as `pack` returns them, and how many bytes they have otherwise. */
+  /** The records as `compressSegmentRecords` returns them, and their uncompressed size. */
   readonly packed: Buffer;
   readonly contentBytes: number;
   readonly note: BackupChainState;
@@ -118,30 +118,30 @@ export class SegmentWriter {
   /** The first change that this writer stores. */
   readonly firstRevision: number;
   readonly #options: SegmentWriterOptions;
-  /** The bases that this writer has added, and their checksums. */
+  /** Checksums of the base backups that this writer has added, by name. */
   #sums: Readonly<Record<string, string>> = {};
   #part: PendingSegment | undefined;
   #late: LateChangesRecord | undefined;
   #timer: Timer | undefined;
-  /** Pieces that are being written, or wait for it. */
+  /** Number of segments that are being written or are queued. */
   #unwritten = 0;
-  /** The current piece is complete as soon as the place has stored all earlier ones. */
+  /** The current segment is to be closed as soon as all earlier ones are stored. */
   #isDue = false;
   #waitingBytes = 0;
   #lastSegmentBytes = 0;
   #writing: Promise<void> = Promise.resolve();
   #hasFailed = false;
-  /** Aborted when each piece is to be tried only once more. */
+  /** Aborted to limit each segment to one more write attempt. */
   readonly #hurry = new AbortController();
-  /** The place has all changes up to this revision. */
+  /** The storage has all changes up to this revision. */
   #written: number;
-  /** The state in the last stored piece. */
+  /** The chain state in the last stored segment. */
   #note: BackupChainState | undefined;
   #together: StoredSegment[] = [];
-  /** The last merge. Only one at a time, since each keeps its pieces in memory. */
+  /** The latest merge. Only one runs at a time, since each keeps its segments in memory. */
   #merging: Promise<void> = Promise.resolve();
   #canRemove = true;
-  /** A file that the place must have: the last piece, or the line's file before there is one. */
+  /** A file that must exist in the storage: the last segment, or the chain state file if there is no segment yet. */
   #newest: string | undefined;
 
   constructor(options: SegmentWriterOptions) {
@@ -152,7 +152,7 @@ export class SegmentWriter {
     this.#newest = options.newest;
   }
 
-  /** The place has refused the last piece. */
+  /** Writing the last segment failed. */
   get isFailing(): boolean {
     return this.#hasFailed;
   }
@@ -167,8 +167,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Records that nobody watched the cluster after `sinceMs`. So the changes up to this revision may
-   * have been made at any moment after that time.
+   * Records that the cluster was not watched after `sinceMs`, so the changes up to revision `until` may have been made
+   * at any time since then.
    */
   addLate(sinceMs: number, until: number): void {
     // If no change has arrived since the last call, its earlier time is still valid.
@@ -202,8 +202,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Completes the piece, unless an earlier one is still waiting. Otherwise, a place that is away for
-   * a weekend would cause 40,000 small pieces, to be written one after another.
+   * Closes the segment unless an earlier one is still queued. Otherwise a weekend-long storage outage would queue
+   * 40,000 small segments to be written one by one.
    */
   #finishDue(): void {
     this.#isDue = this.#unwritten > 0;
@@ -237,14 +237,15 @@ export class SegmentWriter {
   }
 
   /**
-   * Records that the line has all changes up to this time. If some are still waiting, records the
-   * state of the last stored piece. @throws errors of the place
+   * Records that the chain has all changes up to this time. If changes are still queued, records the state of the last
+   * stored segment instead.
    * @param fault  see `BackupChainState`
+   * @throws storage errors
    */
   async cover(timeMs: number, fault?: string): Promise<void> {
     const { place, line, tail, seal } = this.#options;
     const { bases, sums } = await this.#allBases();
-    // The last change may be newer than the last answer of the cluster.
+    // The last change may be newer than the cluster's last response.
     const state = this.#written === tail.last ? this.#state(Math.max(timeMs, this.#note?.timeMs ?? 0)) : this.#note;
     if (state === undefined) return;
     await this.checkStorage();
@@ -256,23 +257,20 @@ export class SegmentWriter {
     this.#options.stored?.({ revision: state.revision, untilMs: state.timeMs, bytes: 0 });
   }
 
-  /**
-   * Checks that the place still has what was written last. @throws StorageReplaced; errors of the
-   * place
-   */
+  /** Checks that the storage still has the file written last. @throws StorageReplaced; storage errors */
   async checkStorage(): Promise<void> {
     const { place, line } = this.#options;
     if (this.#newest === undefined || (await place.stat(this.#newest)) !== undefined) return;
-    // If the folder itself is missing, this throws.
+    // Throws if the directory itself is missing.
     const files = await place.list();
-    // Another run may have removed the piece after a later backup (`--keep`).
+    // Another run may have removed the segment after a later backup (`--keep`).
     const covering =
       (groupSegmentsByChain(files).get(line) ?? []).find(({ to }) => to >= this.#written) ??
       (await readBackupCatalog(place, files)).entries.find(
         (e) => e.line === line && backupRevision(e) >= this.#written,
       );
     if (covering !== undefined) {
-      // Without changes, the next check would read the whole catalogue again.
+      // Otherwise, on an idle cluster, the next check would read the whole catalog again.
       this.#newest = covering.name;
       return;
     }
@@ -282,7 +280,7 @@ export class SegmentWriter {
     );
   }
 
-  /** The last bases of this run, and those that another machine has added to the same line. */
+  /** The latest base backups of this run, and those that another machine has added to the same chain. */
   async #allBases(): Promise<Required<Pick<BackupChainState, 'bases' | 'sums'>>> {
     const { place, line, bases } = this.#options;
     let others: Pick<BackupChainState, 'bases' | 'sums'> = {};
@@ -290,7 +288,7 @@ export class SegmentWriter {
       const there = await place.read(chainStateFileName(line));
       if (there !== undefined) others = parseChainState(there, chainStateFileName(line));
     } catch (error) {
-      // If the file is damaged, it is replaced.
+      // A corrupt file is replaced.
       describeStorageError(error);
     }
     const names = [...new Set([...(others.bases ?? []), ...bases, ...Object.keys(this.#sums)])].sort().slice(-basesMax);
@@ -298,7 +296,7 @@ export class SegmentWriter {
     return { bases: names, sums: Object.fromEntries(known) };
   }
 
-  /** Retries until the place has stored the piece. After `end`, tries only once. */
+  /** Retries until the segment is stored. After `end`, tries only once. */
   async #write({ from, to, timeMs, records }: PendingSegment, note: BackupChainState): Promise<void> {
     const { clock, place, line, seal, beside, failed } = this.#options;
     for (const record of await beside()) records.add(record);
@@ -335,15 +333,15 @@ export class SegmentWriter {
     const togetherBytes = this.#together.reduce((sum, piece) => sum + piece.contentBytes, 0);
     if (this.#together.length < mergeSegmentsMax && togetherBytes < mergeBytesMax) return;
     await this.#merging;
-    // New changes do not wait for it: over a slow connection, it takes half a minute.
+    // New changes do not wait for the merge, which takes half a minute over a slow connection.
     this.#merging = this.#mergeSegments();
     // The next merge, or `end`, reports a failure.
     this.#merging.catch(() => undefined);
   }
 
   /**
-   * Writes the merged piece first, then removes the small ones. If the place does not allow
-   * removing files, both remain, and a restore still needs only the merged one.
+   * Writes the merged segment first, then removes the small ones. If the storage forbids removal, both remain, and a
+   * restore still reads only the merged one.
    */
   async #mergeSegments(): Promise<void> {
     const { place, line, seal } = this.#options;
@@ -372,8 +370,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Writes the remaining changes. @param stop  after this signal, each piece is tried only once.
-   * @throws if the place does not store a piece
+   * Writes the remaining changes.
+   * @param stop  after this signal, each segment is tried only once
+   * @throws if a segment cannot be stored
    */
   async end(stop: AbortSignal): Promise<void> {
     this.#finishSegment();

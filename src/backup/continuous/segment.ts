@@ -1,7 +1,7 @@
 /**
- * A piece of a continuous backup: a file with all changes of consecutive revisions.
+ * A change segment of a continuous backup: a file with all changes of consecutive revisions.
  *
- *   etcd-20260102T030405Z-0a1b2c3d.1001-1250.changes      time of its last change, id of its line,
+ *   etcd-20260102T030405Z-0a1b2c3d.1001-1250.changes      time of its last change, id of its chain,
  *                                                         its first and last revision
  *
  *   0   8   "tsetcdCH"
@@ -12,12 +12,11 @@
  *           compressed, and encrypted like backups if the state has a `keyId`
  *   −32     SHA-256 of everything before it
  *
- * Compressed records consist of parts: a byte 6, their length in four bytes, little-endian, and
- * Brotli data (RFC 7932). In version 1 they were one stream of DEFLATE (RFC 1951), which never
- * begins with that byte.
+ * Compressed records consist of parts: a byte 6, their length in four bytes, little-endian, and Brotli data (RFC 7932).
+ * In version 1 they were one stream of DEFLATE (RFC 1951), which never begins with that byte.
  *
- * Pieces never change. Two machines may write pieces of the same line; where these overlap, they
- * have the same content.
+ * Segments are immutable. Two machines may write segments of the same chain; where these overlap, they have the same
+ * content.
  */
 import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
@@ -40,10 +39,10 @@ const digestBytes = 32;
 const compressionQuality = 0;
 /** Uncompressed. A revision is never split, and one that deletes millions of keys is large. */
 const recordsBytesMax = 2 ** 30;
-/** Compressed bytes that Node's threads return at once. Its default of 16 KiB takes a third more time. */
+/** Size of the output chunks from Node's compression threads. The default of 16 KiB is a third slower. */
 const compressedChunkBytesMax = 1024 * 1024;
 const compressedChunkBytesMin = 64;
-/** Smaller records are compressed at once: that takes less time than waking a thread. */
+/** Smaller inputs are compressed synchronously, which is faster than waking a thread. */
 const inlineBytesMax = 16 * 1024;
 const partMark = 6;
 const partHeaderBytes = 5;
@@ -52,7 +51,7 @@ const compress = promisify(brotliCompress);
 export interface ParsedSegmentName {
   /** Name of the file. */
   readonly name: string;
-  /** Eight digits; the same for all pieces that continue one another. */
+  /** The chain id: eight hex digits, the same for all segments of a chain. */
   readonly line: string;
   /** First and last revision, both included. */
   readonly from: number;
@@ -81,7 +80,7 @@ export function parseSegmentName(name: string): ParsedSegmentName | undefined {
   return piece.from <= piece.to && !Number.isNaN(piece.timeMs) ? piece : undefined;
 }
 
-/** Compresses records to a part, which other parts can follow. */
+/** Compresses records into one part. Parts can be concatenated. */
 export async function compressSegmentRecords(records: Uint8Array): Promise<Buffer> {
   const chunkSize = Math.min(compressedChunkBytesMax, records.length + compressedChunkBytesMin);
   const params = {
@@ -98,7 +97,7 @@ export async function compressSegmentRecords(records: Uint8Array): Promise<Buffe
   return Buffer.concat([header, packed]);
 }
 
-/** Returns the content of a piece's file with these records from `pack`. */
+/** Returns the content of a segment file that holds these results of `compressSegmentRecords`. */
 export function encodeSegmentFile(
   records: readonly Uint8Array[],
   note: BackupChainState,
@@ -123,16 +122,14 @@ export function encodeSegmentFile(
 
 const computeDigest = (bytes: Uint8Array): Buffer => createHash('sha256').update(bytes).digest();
 
-/** A piece whose checksum was verified. */
+/** A change segment whose checksum was verified. */
 export interface VerifiedSegment {
   readonly note: BackupChainState;
   /** The records, compressed, and encrypted if `note` has a key id. */
   readonly body: Buffer;
 }
 
-/**
- * @throws BackupError if the file is not a piece, was changed, or was written by a newer version
- */
+/** @throws BackupError if the file is not a change segment, was modified, or was written by a newer version */
 export function parseSegmentFile(file: Uint8Array, name: string): VerifiedSegment {
   const bytes = Buffer.from(file.buffer, file.byteOffset, file.length);
   if (bytes.length < headerBytes + digestBytes || !bytes.subarray(0, magic.length).equals(magic))
@@ -147,8 +144,8 @@ export function parseSegmentFile(file: Uint8Array, name: string): VerifiedSegmen
 }
 
 /**
- * Decrypts the records of a piece into a temporary file. They stay compressed until they are
- * needed. @throws BackupError if no key fits
+ * Decrypts the records of a segment into a temporary file. They stay compressed until they are needed.
+ * @throws BackupError if no key matches
  */
 export async function decryptSegment(
   { note, body }: VerifiedSegment,

@@ -1,6 +1,6 @@
 /**
- * Reads the messages of a watch so that each changed key comes as its whole row, as the server
- * stores it. Decoding and encoding every row would cost a third of a backup's CPU time.
+ * Decodes watch responses so that each changed key is delivered as the encoded row that the server stores. Decoding and
+ * re-encoding every row would cost a third of a backup's CPU time.
  */
 import { type WatchRequest, WatchResponse } from '../../api/gen/etcdserverpb.ts';
 import { type MethodDef, Watch } from '../../api/gen/methods.ts';
@@ -15,7 +15,7 @@ export interface WatchedRow extends ChangedRow {
   readonly lease: bigint;
 }
 
-/** A message of the server. Of its header only the revision is read, and `events` stays empty. */
+/** A watch response. Only the revision is read from its header, and `events` stays empty. */
 export interface RowWatchResponse extends WatchResponse {
   readonly rows: WatchedRow[];
 }
@@ -33,7 +33,7 @@ const response: MethodDef<WatchRequest, RowWatchResponse>['response'] = {
   read: decodeRowsResponse,
 };
 
-/** V8 handles copies of an object's fields much more slowly than this. */
+/** In V8, an object literal is much faster than copying another object's fields. */
 function message(rows: WatchedRow[]): RowWatchResponse {
   return {
     header: undefined,
@@ -50,9 +50,9 @@ function message(rows: WatchedRow[]): RowWatchResponse {
 
 export const storedRowsWatchMethod: MethodDef<WatchRequest, RowWatchResponse> = { ...Watch.watch, response };
 
-/** Reads the usual message of an etcd: one written key. Returns undefined for all others. */
+/** Fast path for etcd's most common response: a single put. Returns undefined for all others. */
 function decodeSinglePutResponse(b: Uint8Array): WatchedRow | undefined {
-  // The header, of which nothing is needed, and the id of the watch, which is 0.
+  // Skip the header, which is not needed. The watch id is 0 and thus absent.
   let at = b[0] === 10 && (b[1] as number) < 128 ? 2 + (b[1] as number) : 0;
   if (b[at++] !== 90) return undefined;
   let length = 0;
@@ -63,13 +63,13 @@ function decodeSinglePutResponse(b: Uint8Array): WatchedRow | undefined {
 }
 
 /**
- * Reads the usual event: a written key without a lease, with the fields in the order of their
- * numbers. Returns undefined for all others. Half a backup's changes arrive before V8 has optimised
- * many small functions, so this is a single one.
+ * Fast path for the most common event: a put without a lease, with its fields in numeric order. Returns undefined for
+ * all others. This is one large function because half of a backup's changes arrive before V8 would have optimised many
+ * small ones.
  */
 function decodePlainPutEvent(b: Uint8Array, begin: number, end: number): WatchedRow | undefined {
   let at = begin;
-  // An event without a type: the key was written.
+  // An event without a type field is a put.
   if (b[at++] !== 18) return undefined;
   let length = 0;
   let scale = 1;
@@ -92,7 +92,7 @@ function decodePlainPutEvent(b: Uint8Array, begin: number, end: number): Watched
   length = 0;
   for (scale = 1; (b[at] as number) > 127; scale *= 128) length += ((b[at++] as number) - 128) * scale;
   length += (b[at++] as number) * scale;
-  // Without a lease, the value is the end.
+  // Without a lease, the value is the last field.
   return at + length === end ? { tombstone: false, value: b.subarray(from, end), main, lease: 0n } : undefined;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Checksums of the newest revisions of a line. A run that reconnects, or continues the line of an
- * earlier run, first compares these revisions. If their content differs, the cluster was restored
- * or created again in the meantime, and has used the same revisions for other changes.
+ * Checksums of the newest revisions of a backup chain. A run that reconnects, or resumes the chain of an earlier run,
+ * first compares these revisions. If their content differs, the cluster was restored or re-created in the meantime and
+ * has reused the revisions for other changes.
  */
 import { crc32c } from '../../base/crc32c.ts';
 import type { ChangedRow } from './segment-records.ts';
@@ -13,13 +13,13 @@ import type { ChangedRow } from './segment-records.ts';
 export const tailChecksumsMax = 64;
 const plainChecksumDigits = 8;
 /**
- * If the pieces are encrypted, only eight bits of each checksum are stored, so that nobody can use
- * them to test guesses of a value.
+ * If the segments are encrypted, only eight bits of each checksum are stored, so that they cannot be used to test
+ * guesses of a value.
  */
 const encryptedChecksumDigits = 2;
 /**
- * The checksum of a smaller revision is computed when it is asked for, since few ever are. The rows
- * stay in memory until then.
+ * Checksums of revisions smaller than this are computed lazily, since few are ever needed. Their rows stay in memory
+ * until then.
  */
 const rowBytesKept = 4096;
 
@@ -30,8 +30,8 @@ function computeChecksum(rows: readonly ChangedRow[]): number {
 }
 
 /**
- * A checksum, or the small rows from which it is computed when needed. Checksums read from a place
- * are text, and may be shortened.
+ * A checksum, or the small rows from which it is computed when needed. Checksums read from storage are strings and may
+ * be truncated.
  */
 type LazyChecksum = number | string | readonly ChangedRow[];
 
@@ -41,11 +41,11 @@ function formatChecksum(sum: LazyChecksum): string {
 }
 
 export class ChainTailChecksums {
-  /** The newest revision. For a new line, the revision before its first change. */
+  /** The newest revision. For a new chain, the revision before its first change. */
   #last: number;
   /**
-   * Checksums of consecutive revisions; the last one is that of the newest revision. Up to twice as
-   * many as are used: to remove the oldest one each time would move all others.
+   * Checksums of consecutive revisions, ending with the newest. Holds up to twice as many as are used, to avoid
+   * shifting the array on every addition.
    */
   #sums: LazyChecksum[];
 

@@ -1,4 +1,4 @@
-/** Reads and checks all changes in a place, for `backup verify`. */
+/** Reads and checks all change segments in a backup location, for `backup verify`. */
 import { type BackupError, describeStorageError } from '../backup-error.ts';
 import type { Manifest } from '../catalog.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
@@ -16,8 +16,8 @@ export interface BackupChainCheck {
 }
 
 /**
- * Describes changes that do not follow any listed backup: the run was killed before its first
- * backup was complete, or the entry was lost.
+ * Describes changes that do not follow any listed backup: the run was killed before its first backup was complete, or
+ * the manifest was lost.
  */
 export function describeOrphanedChains(files: readonly StorageFileInfo[], entries: readonly Manifest[]): string[] {
   const known = new Set(entries.map((e) => e.line));
@@ -50,8 +50,8 @@ function isSuperseded(
 }
 
 /**
- * Returns a line of text for each line that has a base. Treats files that disappear while it reads
- * as removed by `--keep`.
+ * Yields one report for each chain that has a base backup. Files that disappear during the check are assumed to have
+ * been removed by `--keep`.
  */
 export async function* verifyBackupChains(
   place: BackupStorage,
@@ -67,7 +67,7 @@ export async function* verifyBackupChains(
     if (state !== undefined && stall !== undefined)
       yield { isSound: isSuperseded(chain.id, state, states, entries), text: stall };
     const missing = await warnOfMissingChainEnd(place, files, chain.id, state);
-    // A copy of a place to which a run writes always lacks some, and can be restored nevertheless.
+    // A copy of a location that is being written to always lacks some changes, but can still be restored.
     if (missing !== undefined) yield { isSound: true, text: missing };
     const windows = graph.windows(chain);
     const [[first], last] = [windows, lastChangeSegment(pieces)?.to];

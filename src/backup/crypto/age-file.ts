@@ -19,7 +19,7 @@ import { type ChunkCipher, DecryptingChunkedFile, EncryptingChunkWriter } from '
 import type { BackupEncryption, BackupEncryptor } from './encryption.ts';
 
 const firstLine = 'age-encryption.org/v1\n';
-/** Entries contain this in place of a key id. */
+/** Manifests contain this in place of a key id. */
 export const ageKeyId = 'age';
 const nonceBytes = 16;
 const chunkBytes = 64 * 1024;
@@ -27,8 +27,8 @@ const tagBytes = 16;
 /** A recipient takes 100 bytes of the header, a post-quantum one 1.5 kB. */
 const headerBytesMax = 256 * 1024;
 /**
- * An entry lists its public keys only up to this size, since the other fields need about as much.
- * Backups can also be read without the list.
+ * A manifest lists its public keys only up to this size, since the other fields need about as much. Backups can also be
+ * read without the list.
  */
 const listedBytesMax = 32 * 1024;
 
@@ -82,7 +82,7 @@ export class AgeEncryption implements BackupEncryption {
     return {
       note: { keyId: ageKeyId, ...(isListed ? { recipients: this.#recipients } : {}) },
       writer: (out) => {
-        // Random for each file: the same key and nonce must never encrypt two texts.
+        // Random for each file: a key and nonce must never be reused for different plaintexts.
         nonce = randomBytes(nonceBytes);
         out(Buffer.concat([header, nonce]));
         return new EncryptingChunkWriter(createChunkCipher(fileKey, nonce), chunkBytes, out);
@@ -152,11 +152,11 @@ const isArmored = (text: string): boolean => text.startsWith('-----BEGIN AGE');
 /** Whether this is a file in age's format, binary or armored. */
 export const isAgeText = (text: string): boolean => isArmored(text) || text.startsWith(firstLine);
 
-/** Decrypts age files: identities (secret keys) and passphrases. */
+/** Secrets that decrypt age files: identities (secret keys) and passphrases. */
 export interface AgeSecrets {
   readonly identities: readonly string[];
   readonly passphrase: string | undefined;
-  /** Tried after `passphrase`: how earlier releases may have read the same text. */
+  /** Tried after `passphrase`: the ways in which earlier releases may have decoded the same passphrase file. */
   readonly legacyPassphrases?: readonly string[];
 }
 

@@ -10,15 +10,14 @@ export interface BackupEncryption {
    */
   open?(file: DiskFile): DiskFile;
   /**
-   * Whether a file was encrypted with the same passphrase. Absent for other methods, since key ids
-   * show it there.
+   * Whether a file was encrypted with the same passphrase. Absent for other methods, where the key ids can be compared.
    */
   isOf?(file: DiskFile): Promise<boolean>;
 }
 
 /** Encrypts one backup. */
 export interface BackupEncryptor {
-  /** What the backup's entry says about the encryption. */
+  /** The encryption metadata for the backup's manifest. */
   readonly note: { readonly keyId: string; readonly recipients?: readonly string[] };
   /**
    * Starts the file. May be called again if the snapshot is requested again from another member.

@@ -7,7 +7,7 @@ import { type BackupSecretKey, SecretKeyDecryptingFile, readSecretKeyId } from '
 
 export interface KeyRingOptions extends AgeSecrets {
   readonly key: BackupSecretKey | undefined;
-  /** How earlier releases may have read the same key file. */
+  /** The keys that earlier releases may have derived from the same key file. */
   readonly legacyKeys?: readonly BackupSecretKey[];
   /** Accept unencrypted backups even if keys are given. */
   readonly allowUnencrypted: boolean;
@@ -49,8 +49,9 @@ export class DecryptionKeyRing {
   }
 
   /**
-   * Checks by means of the entry whether these keys can decrypt the backup, so that a wrong key is
-   * reported before gigabytes are downloaded. @throws BackupError
+   * Checks against the manifest whether these keys can decrypt the backup, so that a wrong key is reported before
+   * gigabytes are downloaded.
+   * @throws BackupError
    */
   check({ name, keyId, recipients }: Pick<Manifest, 'name' | 'keyId' | 'recipients'>): void {
     const { key, allowUnencrypted, passphrase } = this.#options;
@@ -68,7 +69,7 @@ export class DecryptionKeyRing {
         throw new BackupError(`${name} was encrypted with the key ${keyId}, and this one is ${key.id}`);
       return;
     }
-    // An entry that was made again does not list the recipients.
+    // A rebuilt manifest does not list the recipients.
     if (recipients === undefined && !this.#empty) return;
     if (recipients?.length === 0) {
       if (passphrase === undefined)

@@ -1,4 +1,4 @@
-/** Opens backups, whole ones and those that continue a whole one, for everything that reads them. */
+/** Opens full and differential backups for reading. */
 import type { DiskFile } from '../../base/disk.ts';
 import type { BackendBuilder } from '../../store/backend.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
@@ -12,31 +12,28 @@ import { DifferentialBackup, type FullBackupRef } from './differential-backup.ts
 import { RetainedRowSet, TooManyRetainedRowsError } from './retained-rows.ts';
 import type { OfflineTools } from '../offline-tools.ts';
 
-/** The decrypted snapshot file of a backup, or of the whole one that it continues. */
+/** The decrypted snapshot file of a full backup or, for a differential backup, of its full backup. */
 export interface DecryptedBackup extends DiskFile {
-  /** What the backup has beyond this file. */
+  /** For a differential backup: what it adds to this file. */
   readonly difference?: DifferentialBackup;
 }
 
-/** A backup with its own file as the place has it, which may be encrypted. */
+/** A backup together with its file as stored, which may be encrypted. */
 export interface OpenedBackup extends DecryptedBackup {
   readonly stored: DiskFile;
 }
 
-/** The whole backup that another one needs is damaged, so that neither can be restored. */
+/** The full backup that a differential backup depends on is corrupt, so neither can be restored. */
 export class FullBackupCorruptError extends BackupError {}
 
-/** A sound snapshot, but not the one that the entry describes. */
+/** A valid snapshot, but not the one that the manifest describes. */
 export class ManifestMismatchError extends BackupError {}
 
 const checksumMismatchText = 'checksum mismatch: it was altered or replaced';
 
 type ContentVisitor = Pick<BackendBuilder, 'addRow' | 'addEntry'>;
 
-/**
- * Checks several backups that need the same whole one, which is fetched and read only once for
- * them.
- */
+/** Verifies several backups that depend on the same full backup, fetching and reading it only once. */
 export class FullBackupCache {
   #last: { readonly name: string; readonly file: DiskFile; rows?: Uint8Array } | undefined;
 
@@ -49,7 +46,7 @@ export class FullBackupCache {
     return { ...withDisplayPath(file, file.path), close: () => undefined };
   }
 
-  /** Like `verifyBackupContent`. For a difference, `see` is called only with its own rows. */
+  /** Like `verifyBackupContent`. For a differential backup, `see` is called only with its own rows. */
   async check(
     tools: OfflineTools,
     file: DecryptedBackup,
@@ -80,8 +77,9 @@ export class FullBackupCache {
 }
 
 /**
- * Closing the result closes all files. @param last  shares the whole backup with others that need
- * it. @throws BackupError
+ * Closing the result closes all files.
+ * @param last  shares the full backup with other backups that depend on it
+ * @throws BackupError
  */
 export async function openBackup(
   place: BackupStorage,
@@ -103,7 +101,7 @@ export async function openBackup(
 const openStoredFile = async (place: BackupStorage, { name }: Pick<Manifest, 'name'>): Promise<DiskFile> =>
   withDisplayPath(await place.open(name), `${place.name}/${name}`);
 
-/** Adds the whole backup, if a decrypted file needs one. @throws BackupError if that is not there */
+/** Attaches the full backup if the decrypted file is a differential one. @throws BackupError if it is missing */
 export async function attachFullBackup(
   place: BackupStorage,
   file: DiskFile,
@@ -128,9 +126,8 @@ export async function attachFullBackup(
 }
 
 /**
- * The decrypted content of a whole backup that another one needs.
- * @param sha256  checked if the file is encrypted: the same key also opens other backups that
- * somebody may have put in its place
+ * The decrypted content of the full backup that a differential backup depends on.
+ * @param sha256  checked if the file is encrypted, since the same key would also open another backup substituted for it
  * @throws BackupError
  */
 async function openFullBackup(
@@ -150,12 +147,13 @@ async function openFullBackup(
   }
 }
 
-/** The content of a backup, given that of its file. */
+/** The content of a backup, given the content of its snapshot file. */
 export const mergeBackupContent = ({ difference }: DecryptedBackup, snapshot: StoreContent): StoreContent =>
   difference?.over(snapshot) ?? snapshot;
 
 /**
- * Reads a whole backup as a restore would. @param see  is called with all rows and entries
+ * Reads a backup completely, as a restore would.
+ * @param see  called with all rows and entries
  * @throws OfflineToolError, BackupError
  */
 export async function verifyBackupContent(
@@ -173,25 +171,27 @@ export async function verifyBackupContent(
 }
 
 /**
- * Checks that the file is the one that the entry describes. With another snapshot in its place, the
- * changes behind the backup would give a mixture of two stores. @throws ManifestMismatchError
+ * Checks that the file is the one that the manifest describes. Replaying changes onto a different snapshot would mix
+ * two stores.
+ * @throws ManifestMismatchError
  */
 export async function verifyAgainstManifest({ stored }: OpenedBackup, { sha256, isAltered }: Manifest): Promise<void> {
-  // The checksum in an altered entry may be wrong.
+  // The checksum in an altered manifest may be wrong.
   if (isAltered !== true && (await hashBackupFile(stored)).sha256 !== sha256)
     throw new ManifestMismatchError(checksumMismatchText);
 }
 
 /**
- * Another snapshot in place of the whole backup would give a mixture of two stores. `opened` has
- * checked encrypted ones. @throws BackupError
+ * Using a different snapshot as the full backup would mix two stores. `openFullBackup` has already checked encrypted
+ * ones.
+ * @throws BackupError
  */
 async function verifyFullBackupChecksum(whole: DiskFile, { since }: DifferentialBackup): Promise<void> {
   if (since.keyId === undefined && (await hashBackupFile(whole)).sha256 !== since.sha256)
     throw new BackupError(checksumMismatchText);
 }
 
-/** Names the whole backup in the errors that reading it causes. @throws FullBackupCorruptError */
+/** Adds the full backup's name to errors from reading it. @throws FullBackupCorruptError */
 async function withFullBackupErrors<T>(
   { OfflineToolError }: OfflineTools['offline'],
   { since }: DifferentialBackup,
@@ -207,7 +207,11 @@ async function withFullBackupErrors<T>(
   }
 }
 
-/** Reads a whole backup. @returns its rows, packed. @throws TooManyRetainedRowsError, OfflineToolError */
+/**
+ * Reads a full backup.
+ * @returns its rows, packed
+ * @throws TooManyRetainedRowsError, OfflineToolError
+ */
 async function readPackedRows({ offline, tool }: OfflineTools, whole: DiskFile): Promise<Uint8Array> {
   const rows = new RetainedRowSet();
   await offline.checkSnapshotRestorable(tool, whole, {

@@ -1,17 +1,16 @@
 /**
- * What a store has beyond a whole backup of it. Together, both give a whole backup of the later
- * moment. The file is encrypted like all backups, and has
+ * A differential backup: what a store has gained since a full backup. Together they are equivalent to a full backup at
+ * the later time. The file is encrypted like all backups, and contains:
  *
  *   0   8   "tsetcdDI"
  *   8   1   version of the format: 1
  *   9   3   zeros
- *   12  4   length of the description, little-endian
- *   16      the description, JSON (`DifferentialHeader`); then the rows of the whole backup that are
- *           still there (`retained-rows.ts`); then a file as `snapshot save` makes it, with all users,
+ *   12  4   length of the header, little-endian
+ *   16      the header, JSON (`DifferentialHeader`); then the list of the full backup's rows that
+ *           still exist (`retained-rows.ts`); then a file as `snapshot save` makes it, with all users,
  *           leases and so on, but only rows of later revisions
  *
- * Rows never change. So the later store consists of the newer rows, and of those old ones that no
- * compaction has removed.
+ * Rows are immutable, so the later store consists of the newer rows plus the old ones that no compaction has removed.
  */
 import { createHash } from 'node:crypto';
 import type { DiskFile } from '../../base/disk.ts';
@@ -28,18 +27,18 @@ const formatVersion = 1;
 const headerBytes = 16;
 const headBytesMax = 64 * 1024;
 
-/** The whole backup, as far as it is needed to open it without its entry. */
+/** The fields needed to open the full backup without its manifest. */
 export type FullBackupRef = Pick<Manifest, 'name' | 'bytes' | 'sha256' | 'revision' | 'keyId' | 'recipients'>;
 
 interface DifferentialHeader {
   readonly since: FullBackupRef;
-  /** The revision of the last compaction; 0: none. Older rows are left only if they are listed. */
+  /** The revision of the last compaction; 0 if none. Older rows still exist only if they are listed. */
   readonly compacted: number;
-  /** Length of the list of rows, compressed. */
+  /** Compressed length of the list of retained rows. */
   readonly keptBytes: number;
   /**
-   * SHA-256 of the other fields and of the list, hexadecimal: one flipped bit may turn the list into
-   * one of other rows. Absent in the earliest files.
+   * Hexadecimal SHA-256 of the other fields and the row list, since one flipped bit could make the list name other
+   * rows. Absent in the earliest files.
    */
   readonly sum?: string;
 }
@@ -47,7 +46,7 @@ interface DifferentialHeader {
 const computeHeaderChecksum = ({ sum: _sum, ...rest }: DifferentialHeader, kept: Uint8Array): string =>
   createHash('sha256').update(JSON.stringify(rest)).update(kept).digest('hex');
 
-/** Returns everything in front of the snapshot. */
+/** Returns the part of the file that precedes the snapshot. */
 export function encodeDifferentialHeader(since: FullBackupRef, compacted: number, kept: RetainedRowSet): Buffer {
   const { name, bytes, sha256, revision, keyId, recipients } = since;
   const packed = kept.pack();
@@ -84,7 +83,7 @@ export class DifferentialBackup {
     this.snapshot = sliceFileFrom(file, at + keptBytes);
   }
 
-  /** Undefined if the file is not a difference, but a whole backup. @throws BackupError */
+  /** Returns undefined if the file is a full backup. @throws BackupError */
   static in(file: DiskFile): DifferentialBackup | undefined {
     const header = Buffer.alloc(headerBytes);
     if (file.read(header, 0) < headerBytes || !header.subarray(0, magic.length).equals(magic)) return undefined;
@@ -97,7 +96,7 @@ export class DifferentialBackup {
     return new DifferentialBackup(file, head, headerBytes + bytes);
   }
 
-  /** The store at the later moment. @param whole  the content of the whole backup */
+  /** The store at the time of the differential backup. @param whole  the content of the full backup */
   over(whole: StoreContent): StoreContent {
     const { snapshot } = this;
     const later = new BoltStore(new BoltReader(snapshot, { bytes: readSnapshotFileLayout(snapshot).databaseBytes }));
@@ -110,7 +109,8 @@ export class DifferentialBackup {
   }
 
   /**
-   * Checks that the whole backup has all rows that are needed. @param all  its rows, packed
+   * Checks that the full backup has all required rows.
+   * @param all  its rows, packed
    * @throws BackupError
    */
   checkRows(all: Uint8Array): void {
@@ -180,7 +180,7 @@ function readBytes(file: DiskFile, from: number, length: number): Buffer {
   return bytes;
 }
 
-/** The file from an offset on, for reading. */
+/** A read-only view of the file from an offset. */
 function sliceFileFrom(file: DiskFile, from: number): DiskFile {
   const no = (): never => {
     throw new TypeError('a backup is only read');

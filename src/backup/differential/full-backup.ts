@@ -1,10 +1,9 @@
 /**
- * Chooses the whole backup that a new one continues, and keeps it from being removed meanwhile.
+ * Chooses the full backup on which to base a differential backup, and protects it from removal in the meantime.
  *
- * Two runs must not come between one another: one continues a whole backup while the other removes
- * it. So the first names that backup in its sign of life before it looks whether it is being
- * removed. The second writes the sign of the removal before it looks whether somebody names the
- * backup. At least one of them sees the other, and gives way.
+ * Two runs can race: one bases a backup on a full backup while the other removes it. So the first names that backup in
+ * its heartbeat file before checking whether it is being removed. The second writes its removal marker before checking
+ * whether a heartbeat file names the backup. At least one of them sees the other and backs off.
  */
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { ageKeyId } from '../crypto/age-file.ts';
@@ -25,35 +24,35 @@ import type { BackupRunHeartbeat } from '../run-heartbeat.ts';
 import { isBackupRunComplete } from '../run-file.ts';
 import { fingerprintRevision } from '../lineage/fingerprint.ts';
 
-/** A difference of more than this share of the whole backup is the last one, unless it is small. */
+/** Once a differential backup exceeds this fraction of its full backup and is not small, the next backup is full. */
 const shareMax = 0.5;
 const smallBytes = 1024 * 1024;
-/** Regular runs do not begin at exactly the same time of the day. */
+/** Tolerance for scheduled runs, which do not start at exactly the same time each day. */
 const earlyMsMax = 5 * 60_000;
 
 export interface ChooseFullBackupOptions {
   readonly clusterId: string;
   readonly nowMs: number;
-  /** An older whole backup is not continued. */
+  /** Maximum age of the full backup on which a differential backup is based. */
   readonly everyMs: number;
   /** How the new backup is encrypted. */
   readonly note: BackupEncryptor['note'] | undefined;
 }
 
-/** Keys as text: the backups that need one another must open with the same ones. */
+/** The encryption keys as text, for comparison: backups that depend on one another must use the same keys. */
 const formatKeyIds = (of: Partial<BackupEncryptor['note']> | undefined): string =>
   JSON.stringify([of?.keyId, of?.recipients]);
 
-/** Undefined if the next backup should be whole. */
+/** Returns undefined if the next backup should be a full one. */
 export function chooseBaseFullBackup(
   { entries }: BackupCatalog,
   { clusterId, nowMs, everyMs, note }: ChooseFullBackupOptions,
 ): Manifest | undefined {
-  // Whether it is the same passphrase is not known without reading the whole backup.
+  // Passphrases cannot be compared without reading the full backup.
   if (note?.keyId === ageKeyId && (note.recipients ?? []).length === 0) return undefined;
   const mayBe = (e: Manifest): boolean =>
     e.clusterId === clusterId && e.corrupt !== true && formatKeyIds(e) === formatKeyIds(note);
-  // A time that has not come yet says nothing.
+  // Ignore backups dated in the future.
   const last = entries.find((e) => mayBe(e) && e.timeMs <= nowMs);
   const whole = last?.since === undefined ? last : entries.find((e) => e.name === last.since);
   if (
@@ -62,13 +61,13 @@ export function chooseBaseFullBackup(
     nowMs - whole.timeMs >= everyMs - Math.min(earlyMsMax, everyMs / 10)
   )
     return undefined;
-  // From a wrong revision on, the difference would lack rows, and with a wrong checksum it could not
-  // be restored. Entries of early versions show only the first.
+  // With a wrong revision in the manifest, the differential backup would lack rows; with a wrong checksum, it could not
+  // be restored. In manifests from early releases, only a wrong revision can be detected.
   if (whole.isAltered === true || fingerprintRevision(whole.trace) !== Math.max(1, whole.revision)) return undefined;
   return last === whole || last.bytes < Math.max(smallBytes, shareMax * whole.bytes) ? whole : undefined;
 }
 
-/** Like `chooseBaseFullBackup`; the backup stays until the run has ended. */
+/** Like `chooseBaseFullBackup`, and protects the backup from removal until the run ends. */
 export async function pinBaseFullBackup(
   place: BackupStorage,
   hold: BackupRunHeartbeat,
@@ -85,10 +84,10 @@ export async function pinBaseFullBackup(
 }
 
 /**
- * Leaves out the whole backups that others need which stay. The others come first, so that none is
- * left without its whole one.
- * @param gone  backups that the rules do not keep
- * @param tell  called if backups stay only because a file does not say what it needs
+ * Filters out full backups that retained backups depend on. Differential backups come first in the result, so that none
+ * is left without its full backup.
+ * @param gone  backups that the retention rules do not keep
+ * @param tell  called if backups are kept only because a file's dependency is unknown
  */
 export function filterRemovableBackups(
   gone: readonly Manifest[],
@@ -99,7 +98,7 @@ export function filterRemovableBackups(
   const names = new Set(gone.map((e) => e.name));
   const needed = new Set(entries.flatMap((e) => (e.since === undefined || names.has(e.name) ? [] : [e.since])));
   const listed = new Set(entries.map((e) => e.name));
-  // A backup without an entry does not say what it needs: it may be any whole one before it.
+  // A backup without a manifest may depend on any earlier full backup.
   const lone = files.filter(({ name }) => parseBackupFileName(name)?.kind === 'db' && !listed.has(name));
   const mayNeed = (e: Manifest): StorageFileInfo | undefined =>
     lone.find(({ name }) => timeFromBackupId(e.name) <= timeFromBackupId(name));
@@ -113,9 +112,9 @@ export function filterRemovableBackups(
 }
 
 /**
- * Whether a backup that is being made, or was listed meanwhile, needs this one. Call it after the
- * sign of its removal was written.
- * @param known  the entries that were there when the removal was decided
+ * Whether a backup in progress, or one added in the meantime, depends on this one. Call it after writing the removal
+ * marker.
+ * @param known  the manifests that existed when the removal was decided
  */
 export async function isFullBackupNeeded(
   place: BackupStorage,
@@ -128,7 +127,7 @@ export async function isFullBackupNeeded(
     if ((kind !== 'run' && kind !== 'json') || before.has(file.name) || name.startsWith(stem)) continue;
     try {
       const text = await place.read(file.name);
-      // A run that has just ended may have listed its backup after the files.
+      // A run that has just ended may have written its manifest after the files were listed.
       if (text === undefined) return true;
       if (
         kind === 'run'
@@ -137,7 +136,7 @@ export async function isFullBackupNeeded(
       )
         return true;
     } catch (error) {
-      // Whatever cannot be understood was left out of the decision, too.
+      // Files that cannot be parsed were also ignored when the removal was decided.
       if (!(error instanceof BackupError)) describeStorageError(error);
     }
   }

@@ -1,10 +1,9 @@
 /**
- * The rows of a whole backup that a later compaction left. Each is stored as one number of 64 bits,
- * 44 for the main revision and 20 for its number in the transaction, so that millions can be sorted
- * in place.
+ * The rows of a full backup that survived a later compaction. Each is stored as one 64-bit number, 44 bits for the main
+ * revision and 20 for the sub revision, so that millions can be sorted in place.
  *
- * In a file they are sorted: for each row, the varints of the difference to the main revision
- * before it, and of its number in the transaction; all compressed (RFC 1951).
+ * In a file they are sorted, and each row is two varints: the delta from the previous main revision, and the sub
+ * revision. The list is compressed (RFC 1951).
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { ProtoReader } from '../../api/proto-io.ts';
@@ -16,21 +15,21 @@ const subFactor = 2 ** subBits;
 /** The low half of a number contains 12 bits of the main revision. */
 const lowFactor = 2 ** 12;
 const mainMax = 2 ** 44 - 1;
-/** 512 MiB of memory. A store with more keys gets whole backups only. */
+/** 512 MiB of memory. A store with more keys gets only full backups. */
 export const retainedRowsMax = 2 ** 26;
 const initialCapacity = 1024;
-/** Compression level: low, since the rows are compressed while members serve. */
+/** A low compression level, since members may be serving requests at the same time. */
 const compressionLevel = 1;
 const packedBytes = 1024 * 1024;
 const bytesMax = 2 ** 30;
 const rowBytesMax = 10;
-/** Limits of the memory for one bit for each possible row: as much as the rows take, and 256 MiB. */
+/** Limits for a bitmap with one bit per possible row: no more memory than the rows take, and at most 256 MiB. */
 const bitsPerRowMax = 64;
 const bitsMax = 2 ** 31;
 
 type RowCallback = (main: number, sub: number) => void;
 
-/** There are too many rows, or their revisions are too high: only a whole backup is possible. */
+/** There are too many rows, or their revisions are too high: only a full backup is possible. */
 export class TooManyRetainedRowsError extends Error {}
 
 export class RetainedRowSet {
@@ -44,7 +43,10 @@ export class RetainedRowSet {
     return this.#count;
   }
 
-  /** @param bytes  pairs of varints: main revision, number in the transaction. @throws TooManyRetainedRowsError */
+  /**
+   * @param bytes  pairs of varints: main revision, sub revision
+   * @throws TooManyRetainedRowsError
+   */
   add(bytes: Uint8Array): void {
     const reader = new ProtoReader(bytes);
     while (!isAtEnd(reader)) this.addRow(readNextVarint(reader), readNextVarint(reader));
@@ -96,7 +98,7 @@ export class RetainedRowSet {
     for (let i = 0; i < this.#count; i++) take(this.#mainAt(i), this.#subAt(i));
   }
 
-  /** Orders the rows by setting one bit for each, in a fifth of the time of a sort. */
+  /** Orders the rows with a bitmap, which is five times faster than sorting. */
   #eachByBits(bits: number, take: RowCallback): void {
     const subs = this.#subMax + 1;
     const words = new Int32Array(Math.ceil(bits / 32));

@@ -1,17 +1,17 @@
-/** Gets from a member what its store has beyond a whole backup. */
+/** Fetches from a member what its store has gained since a full backup. */
 import { Backup } from '../../api/gen/tsetcdpb.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import { receiveSnapshotStream, type SnapshotSource } from '../../ops/snapshot-stream.ts';
 import { encodeDifferentialHeader, type FullBackupRef } from './differential-backup.ts';
 import { RetainedRowSet, TooManyRetainedRowsError } from './retained-rows.ts';
 
-/** A compaction makes the member begin anew. After this many, take a whole backup. */
+/** A compaction restarts a differential backup. After this many attempts, take a full one. */
 const attemptsMax = 3;
 
 /**
- * Writes a difference. @returns false if the member cannot give one, because it is an etcd or an
- * older tsetcd, for example; nothing was written then
- * @throws RpcError, OperationError if the connection breaks in the middle
+ * Writes a differential backup.
+ * @returns false, with nothing written, if the member cannot provide one (for example etcd or an older tsetcd)
+ * @throws RpcError, OperationError if the connection breaks during the transfer
  */
 export async function takeDifferentialBackup(
   source: SnapshotSource,

@@ -1,28 +1,25 @@
 /**
- * Proves that a backup contains everything in an earlier one. Only then may the earlier one be
- * removed.
+ * Proves that a backup contains everything in an earlier one. Only then may the earlier one be removed.
  *
- * After each snapshot, `run` grants a lease through the same member: the mark of that backup. In
- * raft's log, the lease comes after everything in the snapshot. So a later snapshot that has the
- * lease also has everything in the earlier backup. Compactions do not remove leases. A cluster that
- * has lost data does not have the mark: one that was created again, restored from an older backup,
- * or forced to continue with a member that was behind. The lease id is derived from the backup's
- * name. So backups with the same content in two places have different marks, and neither place
- * revokes the mark of the other.
+ * After each snapshot, `run` grants a lease through the same member: the marker lease of that backup. In the raft log,
+ * the lease comes after everything in the snapshot, so a later snapshot that has the lease also has everything in the
+ * earlier backup. Compactions do not remove leases. A cluster that has lost data does not have the marker lease: one
+ * that was re-created, restored from an older backup, or forced into a new cluster from a lagging member. The lease id
+ * is derived from the backup's name, so identical backups in two locations have different marker leases, and neither
+ * location revokes the other's.
  *
- * If the cluster did not accept the mark, a later snapshot proves it by still having all rows,
- * users and roles of the earlier backup. The last rows alone would not suffice: if a script fills a
- * new cluster after the old one was lost, these can be the same at the same revisions, while other
- * data is gone.
+ * If the marker lease could not be granted, the proof is that a later snapshot still has all rows, users and roles of
+ * the earlier backup. Comparing only the last rows would not suffice: if a script fills a new cluster after the old one
+ * was lost, those rows can be identical at the same revisions while other data is missing.
  *
- * Each entry lists all backups that it contains, including those that it contains indirectly, since
- * the ones in between may have been removed when the proof is needed.
+ * Each manifest lists all backups that its backup contains, also transitively, since the intermediate ones may have
+ * been removed by the time the proof is needed.
  */
 import { createHash } from 'node:crypto';
 
 /**
- * A backup may contain more backups than its entry can list. The others are found through the
- * entries of those listed.
+ * A backup may contain more backups than its manifest can list. The rest are found through the manifests of those
+ * listed.
  */
 const containedMax = 1000;
 const idDigits = 16;
@@ -33,9 +30,9 @@ export const markerLeaseTtlSeconds = 40 * 24 * 3600;
 
 export interface ContainmentProofFields {
   readonly sha256?: string;
-  /** Lease id, 16 hexadecimal digits. Absent in entries of early versions. */
+  /** Id of the marker lease, 16 hexadecimal digits. Absent in manifests from early releases. */
   readonly mark?: string;
-  /** The cluster did not accept the mark. */
+  /** The marker lease could not be granted. */
   readonly unmarked?: boolean;
   /**
    * The backups that this one contains: the first 16 digits of the SHA-256 of each, separated by
@@ -43,8 +40,8 @@ export interface ContainmentProofFields {
    */
   readonly contains?: string;
   /**
-   * The same for whole backups that others need (`difference/`). Older programs would remove what
-   * `contains` lists.
+   * Like `contains`, for full backups that differential backups depend on. A separate field, because older releases
+   * would remove the backups listed in `contains`.
    */
   readonly containsNeeded?: string;
 }
@@ -70,7 +67,7 @@ export class ContainedBackupSet {
   readonly #ids = new Set<string>();
   readonly #listed: ReadonlyMap<string, ContainmentProofFields>;
 
-  /** @param listed  all backups whose entries may list further ones */
+  /** @param listed  all backups whose manifests may list further ones */
   constructor(listed: readonly ContainmentProofFields[]) {
     this.#listed = new Map(listed.map((one) => [idOf(one), one]));
   }
@@ -92,15 +89,15 @@ export class ContainedBackupSet {
   }
 }
 
-/** Whether a backup's own entry lists another one as contained. */
+/** Whether a backup's own manifest lists another backup as contained. */
 export const manifestListsAsContained = (backup: ContainmentProofFields, other: ContainmentProofFields): boolean =>
   parseContainedIds(backup).includes(idOf(other));
 
 /**
- * Returns the `contains` fields of a new entry.
+ * Returns the `contains` fields of a new manifest.
  * @param found  backups that the snapshot provably contains
- * @param listed  all backups in the place, sorted from newest to oldest
- * @param since  the whole backup that the new one continues
+ * @param listed  all backups in the location, newest first
+ * @param since  the full backup on which the new one is based
  */
 export function buildContainmentFields<
   T extends ContainmentProofFields & { readonly name: string; readonly since?: string },

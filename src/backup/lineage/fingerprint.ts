@@ -1,8 +1,8 @@
 /**
- * Decides which history a backup belongs to; the README of this directory has the rules. A cluster
- * that was created again or restored may have the id of the lost one, so the id does not tell.
+ * Decides which history a backup belongs to; `containment-proof.ts` has the rules. The cluster id is not enough, since
+ * a re-created or restored cluster may have the id of the lost one.
  *
- * Each backup's manifest has a trace with the store's position:
+ * Each backup's manifest has a fingerprint (the `trace` field) with the store's position:
  *
  *   term, index   raft term and index in the snapshot
  *   compacted     revision of the last compaction; 0 without any
@@ -62,13 +62,13 @@ export function isFingerprint(o: unknown): o is Fingerprint {
   );
 }
 
-/** The revision at which the trace was taken: that of the newest row, or of a later compaction. */
+/** The revision at which the fingerprint was taken: that of the newest row, or of a later compaction. */
 export const fingerprintRevision = ({ tail, compacted }: Fingerprint): number =>
   Math.max(1, compacted, parseInt(tail.split(',').at(-1) || '0', 16));
 
 /**
- * Whether one store can have been first at one position and later at the other. Besides term and
- * revision, the number of raft entries without a revision only grows; a restore resets it.
+ * Whether a single store could have moved from the first position to the second. Like the term and the revision, the
+ * number of raft entries without a revision only grows; a restore resets it.
  */
 export function canPositionPrecede(
   { trace: a, ...before }: StorePosition,
@@ -86,7 +86,7 @@ export function canPositionPrecede(
   return a.index - Math.max(1, before.revision) <= b.index - Math.max(1, after.revision);
 }
 
-/** Creates the trace of a snapshot while it is read, and finds the earlier backups that it contains. */
+/** Computes the fingerprint of a snapshot while it is read, and finds the earlier backups that it contains. */
 export class Fingerprinter {
   readonly #earlier: readonly FingerprintedBackup[];
   readonly #content: BackupContainmentChecker<FingerprintedBackup>;
@@ -130,23 +130,23 @@ export class Fingerprinter {
 
   addRow({ main, sub, tombstone, value }: RevisionRow): void {
     this.#lastMain = main;
-    // A restore with a raised revision adds a row without content.
+    // A restore that bumps the revision adds an empty row.
     if (value.length > 0) this.#content.addRow(main, sub, crc32c(tombstone ? 1 : 0, value));
   }
 
-  /** Whether the cluster has been backed up before, to any place. */
+  /** Whether the cluster has been backed up before, to any location. */
   get hasMarkerLease(): boolean {
     return this.#hasMarker;
   }
 
-  /** Marks of earlier backups that are in the snapshot. */
+  /** Marker leases of earlier backups that are in the snapshot. */
   get foundMarkerLeases(): bigint[] {
     return [...this.#foundMarkers].map(markerToLeaseId);
   }
 
   /**
-   * Earlier backups that the snapshot provably contains; see `containment-proof.ts`. A mark that `run` could
-   * not rely on, but failed to revoke, proves nothing.
+   * Earlier backups that the snapshot provably contains; see `containment-proof.ts`. A marker lease that `run` found
+   * unreliable but failed to revoke proves nothing.
    */
   contained(): FingerprintedBackup[] {
     const byContent = this.#content.contained;
@@ -187,8 +187,8 @@ export class Fingerprinter {
       this.#earlier.every((one) => {
         if (backupHistoryId(one) !== backupHistoryId(proven)) return true;
         if (!isBefore(one)) return canPositionPrecede(here, one);
-        // A mark that is missing after an election shows that the cluster has lost that backup's
-        // writes. Within one term nothing is lost: this snapshot was taken just before the grant.
+        // A marker lease that is missing after an election shows that the cluster has lost that backup's writes. Within
+        // one term nothing is lost: this snapshot was taken just before the grant.
         const isLost =
           one.trace.index > proven.trace.index && one.unmarked !== true && one.trace.term !== here.trace.term;
         return canPositionPrecede(one, here) && !isLost;

@@ -8,7 +8,7 @@ import type { BackupStorage } from '../storage/storage.ts';
 import { ContainedBackupSet, buildContainmentFields } from './containment-proof.ts';
 import { backupHistoryId, canPositionPrecede, type FingerprintedBackup, Fingerprinter } from './fingerprint.ts';
 
-/** Nothing proves that the store has everything in the whole backup that was to be continued. */
+/** There is no proof that the store contains everything in the full backup chosen as the base. */
 export class BaseMismatch extends BackupError {
   constructor({ name }: Manifest) {
     super(`there is no proof that this cluster continues the history of ${name}`);
@@ -23,14 +23,14 @@ export interface BackupHistoryOptions {
    * members.
    */
   readonly corrupt?: boolean;
-  /** The cluster did not accept this backup's mark. */
+  /** This backup's marker lease could not be granted. */
   readonly unmarked?: boolean;
   /**
-   * Lines of which the cluster has lost the last changes. It does not continue their histories, even
-   * if the snapshot contains all their backups.
+   * Backup chains whose last changes the cluster has lost. The cluster does not continue their histories, even if the
+   * snapshot contains all their backups.
    */
   readonly lostLines?: ReadonlySet<string> | undefined;
-  /** The snapshot has only the rows after this whole backup. */
+  /** The snapshot has only the rows written after this full backup. */
   readonly since?: Manifest | undefined;
   /** Encryption of the new backup. */
   readonly key: BackupEncryption | undefined;
@@ -43,7 +43,7 @@ type HistoryMatch = Pick<Manifest, 'revision' | 'history' | 'contains' | 'contai
   readonly marksServed: readonly bigint[];
 };
 
-/** Reads a whole snapshot. @throws errors of `check`; NotContinued */
+/** Reads a snapshot completely. @throws errors of `check`; BaseMismatch */
 export async function identifyBackupHistory(snapshot: DiskFile, options: BackupHistoryOptions): Promise<HistoryMatch> {
   const { place, clusterId, corrupt = false, unmarked = false, lostLines, since, check, tell } = options;
   const catalogue = await readBackupCatalog(place);
@@ -59,7 +59,7 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
       `${place.name} had no backup, though this cluster was backed up before: if this is the same location, its disk is not mounted, or the name is wrong`,
     );
   const proven = tracer.contained().filter((e) => !corrupt || e.corrupt === true);
-  // Without a mark of its own, this backup leaves the earlier marks as the next one's proof.
+  // If this backup has no marker lease, keep the earlier ones as proof for the next backup.
   const proof = {
     ...buildContainmentFields(proven, entries, since?.name),
     marksServed: corrupt || unmarked ? [] : tracer.foundMarkerLeases,
@@ -96,8 +96,8 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
 }
 
 /**
- * If no entry has a trace, because other versions wrote them, reads the backup with the highest
- * revision again to create one.
+ * If no manifest has a fingerprint because other releases wrote them, computes one by reading the backup with the
+ * highest revision.
  */
 async function fingerprintLegacyBackup(
   entries: readonly Manifest[],

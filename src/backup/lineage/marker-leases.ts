@@ -1,6 +1,6 @@
 /**
- * Grants and revokes the leases that serve as marks of backups; `containment-proof.ts` describes their purpose.
- * A backup without a mark is just as good, but earlier backups are then kept longer.
+ * Grants and revokes the marker leases of backups; `containment-proof.ts` describes their purpose. A backup without one
+ * is still valid, but earlier backups are then kept longer.
  */
 import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { Lease } from '../../api/gen/methods.ts';
@@ -13,10 +13,10 @@ import type { ClusterAccess } from '../../ops/cluster-access.ts';
 const headroomBytes = 64 * 1024;
 
 /**
- * @returns whether the cluster has the mark
+ * @returns whether the cluster has the marker lease
  * @param client  connection to the member that delivered the snapshot
- * @param term  raft term before the snapshot. If it has changed since, the member may have been
- * forced to continue from an older state
+ * @param term  raft term before the snapshot. If it has changed since, the member may have been forced into a new
+ * cluster from an older state
  */
 export async function grantMarker(client: Client, lease: bigint, term: number, timeoutMs: number): Promise<boolean> {
   try {
@@ -42,9 +42,9 @@ export function hasQuotaForMarkerLease({
 }
 
 /**
- * Revokes marks that are no longer needed, or whose backup was not completed. Asks all endpoints at
- * once; the first answer is enough. The ids are read from the place, where others may write. So a
- * lease that is not a mark is left alone, since revoking it would delete keys.
+ * Revokes marker leases that are no longer needed, or whose backup was not completed. Sends to all endpoints
+ * concurrently; the first response is enough. The ids come from the backup location, which others can write to, so a
+ * lease that is not a marker lease is skipped: revoking it would delete keys.
  */
 export async function revokeMarkerLeases(cluster: ClusterAccess, leases: readonly bigint[]): Promise<void> {
   if (leases.length === 0) return;

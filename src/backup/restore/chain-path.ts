@@ -6,13 +6,13 @@ import type { ParsedSegmentName } from '../continuous/segment.ts';
 /** An empty store is at revision 1 and has no rows. */
 export const backupRevision = (entry: Pick<Manifest, 'revision'>): number => Math.max(1, entry.revision);
 
-/** Times in the names of pieces have a resolution of one second. */
+/** Times in segment names have a resolution of one second. */
 export const segmentNameResolutionMs = 1000;
 
 /**
- * Index of the first piece that ends after a moment; -1 if there is none. The last piece that ends
- * before the moment decides, so a clock that was wrong for a while does not matter.
- * @param way  consecutive pieces after the backup
+ * Index of the first segment that ends after a given time; -1 if there is none. It is the one after the last segment
+ * that ends before that time, so a temporarily wrong clock does not matter.
+ * @param way  consecutive segments after the backup
  */
 export function indexOfSegmentAfterTime(
   way: readonly ParsedSegmentName[],
@@ -24,7 +24,7 @@ export function indexOfSegmentAfterTime(
 }
 
 /**
- * The pieces of a line that follow a backup without a gap, in order.
+ * The segments of a chain that follow a backup without a gap, in order.
  * @param inexact  see `contiguousSegmentsAfter`
  */
 export const segmentsAfter = (
@@ -35,11 +35,11 @@ export const segmentsAfter = (
   contiguousSegmentsAfter(pieces, backupRevision(entry), entry.timeMs - segmentNameResolutionMs, inexact);
 
 /**
- * The next piece, if changes before it are missing. If a later base has these, they are not missed,
- * since `--keep` removes the changes before a base that stays.
- * @param pieces  pieces of one line, sorted as in `groupSegmentsByChain`
- * @param reached  the last revision that can be reached
- * @param bases  bases of the line, sorted by revision
+ * Returns the next segment if changes before it are missing. Changes contained in a later base backup do not count as
+ * missing, since `--keep` removes the changes before a retained base.
+ * @param pieces  segments of one chain, sorted as in `groupSegmentsByChain`
+ * @param reached  the last reachable revision
+ * @param bases  base backups of the chain, sorted by revision
  */
 export function findSegmentAfterGap(
   pieces: readonly ParsedSegmentName[],
@@ -52,9 +52,9 @@ export function findSegmentAfterGap(
 }
 
 /**
- * Whether `--keep` has removed the changes behind a base. It begins with the oldest ones, so none
- * follow the base, and a later base has them.
- * @param reached  the last revision that can be reached from the base
+ * Whether `--keep` has removed the changes after a base backup. It removes the oldest first, so no segment follows the
+ * base, and a later base contains the changes.
+ * @param reached  the last revision reachable from the base
  */
 export const areSegmentsPruned = (base: Manifest, reached: number, bases: readonly Manifest[]): boolean =>
   reached === backupRevision(base) && bases.some((one) => backupRevision(one) > reached);

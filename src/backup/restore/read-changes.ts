@@ -17,9 +17,8 @@ import { areSegmentsPruned, indexOfSegmentAfterTime, backupRevision, segmentsAft
 import type { SegmentScratchFile } from './scratch-file.ts';
 
 /**
- * Selects the pieces needed for a moment. Later ones may be numerous or damaged, so they are not
- * read.
- * @param way  consecutive pieces after the backup
+ * Selects the segments needed to reach the target. Later ones are not read, since they may be numerous or corrupt.
+ * @param way  consecutive segments after the backup
  */
 function selectNeededSegments(
   way: readonly ParsedSegmentName[],
@@ -29,16 +28,15 @@ function selectNeededSegments(
   if (revision !== undefined) return revision > entry.revision ? way.filter((piece) => piece.from <= revision) : [];
   if (atMs === undefined) return way;
   const next = indexOfSegmentAfterTime(way, entry, atMs);
-  // The name of a piece contains the time of its last change. Read one more piece, since the clock
-  // may have been set back after the next change.
+  // A segment's name contains the time of its last change. Read one more segment, since the clock may have been set
+  // back after the next change.
   return next < 0 ? way : way.slice(0, next + 2);
 }
 
 /**
- * Returns the first piece that cannot be reached from the backup although it is needed. Changes
- * before it are missing or damaged.
- * @param reached  the last revision that can be reached
- * @param others  other bases of the line
+ * Returns the first needed segment that is unreachable from the backup because earlier changes are missing or corrupt.
+ * @param reached  the last reachable revision
+ * @param others  other base backups of the chain
  */
 function findUnreachableSegment(
   entry: Manifest,
@@ -50,23 +48,23 @@ function findUnreachableSegment(
   const beyond = pieces.find((piece) => piece.to > reached);
   const later = others.map(backupRevision).filter((revision) => revision > reached);
   if (beyond === undefined || (atMs === undefined && later.length > 0)) return undefined;
-  // Pieces that `--keep` removed are no gap: a later base contains their changes, and the next
-  // piece continues from it.
+  // Segments removed by `--keep` are not a gap: a later base backup contains their changes, and the next segment
+  // follows it.
   const continues =
     beyond.from > reached + 1 && later.some((revision) => revision >= beyond.from - 1 && revision < beyond.to);
   return continues && areSegmentsPruned(entry, reached, others) ? undefined : beyond;
 }
 
-/** In how many pieces after the moment the TTLs of its leases are looked for. */
+/** How many segments after the target are searched for lease TTLs. */
 const lookaheadSegmentsMax = 3;
 
 /**
- * How often the changes are read again, since another run knows their times better. Each attempt
- * reads all pieces.
+ * Maximum attempts to reread the changes from another run that recorded more exact times. Each attempt reads all
+ * segments.
  */
 const exactAttempts = 3;
 
-/** The names of the pieces that one run wrote after it had not followed the cluster for a while. */
+/** Names of the segments that a run wrote while catching up after a gap in its watch. */
 function findLateSegments(pieces: readonly ParsedSegmentName[], all: readonly LateRecordedChanges[]): Set<string> {
   const names = new Set<string>();
   for (const { piece, until } of all) {
@@ -80,10 +78,10 @@ function findLateSegments(pieces: readonly ParsedSegmentName[], all: readonly La
   return names;
 }
 
-/** Changes that lead to the wanted moment are damaged or missing. */
+/** Changes needed to reach the restore target are corrupt or missing. */
 export class BrokenChainError extends BackupError {
   readonly what: string;
-  /** The last revision before them, which can be restored. */
+  /** The last restorable revision before the gap. */
   readonly reached: number;
 
   constructor(what: string, entry: Manifest, reached: number) {
@@ -104,10 +102,13 @@ export interface ReadChangesOptions {
   readonly moment: ReplayTarget;
 }
 
-/** A running backup may merge pieces and remove the small ones while they are read. Then they are listed again. */
+/**
+ * Maximum number of listings. A running backup may merge and remove segments while they are read, which requires a new
+ * listing.
+ */
 const listingsMax = 5;
 
-/** Like `readChangesToTarget`. Also returns the files that were there at last. */
+/** Like `readChangesToTarget`. Also returns the final file listing. */
 export async function readChangesWithRelisting(
   entry: Manifest,
   options: ReadChangesOptions,
@@ -122,8 +123,8 @@ export async function readChangesWithRelisting(
 }
 
 /**
- * Returns the changes to apply to a backup, or how much of the backup to leave out. @throws
- * BackupError if the wanted moment cannot be restored from it
+ * Returns the changes to apply to a backup, or how much of the backup to leave out.
+ * @throws BackupError if the target cannot be restored from this backup
  */
 export async function readChangesToTarget(
   entry: Manifest,
@@ -163,7 +164,7 @@ export async function readChangesToTarget(
       throw error;
     });
     if (changes instanceof SegmentCorruptError) {
-      // Try again without this piece, since another run may have written the same changes.
+      // Retry without this segment, since another run may have written the same changes.
       damaged.set(changes.piece, changes);
       continue;
     }

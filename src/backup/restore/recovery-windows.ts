@@ -12,13 +12,13 @@ export interface RecoveryWindow {
   readonly from: number;
   readonly to: number;
   readonly since: string;
-  /** Until this time, there were no further changes. */
+  /** No further changes were made up to this time. */
   readonly until: string;
-  /** Why the run does not get later changes. */
+  /** Why the recorder is not receiving newer changes. */
   readonly fault?: string;
 }
 
-/** Sorted from oldest to newest. @param entries  entries of the catalogue */
+/** Sorted from oldest to newest. @param entries  the manifests in the catalog */
 export async function findRecoveryWindows(
   place: BackupStorage,
   files: readonly StorageFileInfo[],

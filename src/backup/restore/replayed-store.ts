@@ -31,9 +31,8 @@ import { readWholeDiskFile } from './scratch-file.ts';
 export const unknownLeaseTtlSeconds = 60;
 
 /**
- * The recorded time of a change is that of its arrival. It counts as the time of the change, unless
- * no run had watched the cluster for longer than this, ms. A run that lost its connection knows only
- * to a few seconds since when.
+ * A change is recorded with its arrival time. That counts as the time of the change unless the cluster was unwatched
+ * for longer than this, ms. A run knows only to within a few seconds when it lost its connection.
  */
 const watchGapMsMin = 10_000;
 
@@ -50,58 +49,52 @@ export interface ChangeLogOptions {
   /** Revision of the base. */
   readonly base: number;
   /**
-   * Time of the base. A change with an earlier time arrived while a clock was wrong. It gets the
-   * time of the change before it.
+   * Time of the base backup. A change with an earlier time arrived while a clock was wrong, and is given the time of
+   * the preceding change.
    */
   readonly sinceMs: number;
-  /** Consecutive pieces that continue from the base. */
+  /** Consecutive segments that follow the base backup. */
   readonly pieces: readonly ParsedSegmentName[];
-  /**
-   * The next pieces after these. A run does not wait long for the TTL of a lease, so it may be there
-   * (`lease-ttl-collector.ts`).
-   */
+  /** The segments after `pieces`. They may hold lease TTLs that were recorded late (`lease-ttl-collector.ts`). */
   readonly further?: readonly ParsedSegmentName[];
   /** See `contiguousSegmentsAfter`. */
   readonly inexact?: ReadonlySet<string>;
   readonly moment: ReplayTarget;
 }
 
-/**
- * A run did not follow the cluster, and recorded afterwards what had changed. Another run may know
- * the times of these changes.
- */
+/** Changes that a run recorded while catching up after a gap in its watch. Another run may have their exact times. */
 export interface LateRecordedChanges {
-  /** The piece that begins with them; further ones may follow. */
+  /** The first segment with these changes; more may follow. */
   readonly piece: string;
   /** The last of these revisions. */
   readonly until: number;
 }
 
-/** Revisions that were made while no run followed the cluster. */
+/** Revisions that were created while no run was watching the cluster. */
 interface WatchGap {
   readonly from: number;
   readonly to: number;
 }
 
-/** A change may arrive this much earlier than the snapshot before it, ms. */
+/** How much earlier than the preceding snapshot a change may be timestamped, ms. */
 const earlyMsMax = 60_000;
 
 export interface FirstChangeAfterTarget {
   readonly revision: number;
   readonly timeMs: number;
   /**
-   * If set: nobody watched the cluster between this time and `timeMs`, so the change was made at
-   * some moment between them.
+   * If set, the cluster was not watched between this time and `timeMs`, and the change was made at some point in
+   * between.
    */
   readonly sinceMs: number | undefined;
   /**
-   * The given keys do not open the piece that begins with this change, and ends at `timeMs`. So
-   * further changes in it may have been made before the chosen moment.
+   * The given keys cannot decrypt the segment that starts with this change and ends at `timeMs`, so some of its changes
+   * may predate the target.
    */
   readonly isSealed?: boolean;
 }
 
-/** The changes between a base and a chosen moment. Each piece was read completely. */
+/** The changes between a base backup and the restore target. Each segment was read completely. */
 export class BackupChangeLog {
   readonly #after: number;
   readonly #files: readonly DiskFile[];
@@ -117,18 +110,18 @@ export class BackupChangeLog {
    * after the chosen time.
    */
   readonly doubtfulFrom: number | undefined;
-  /** TTLs of leases that were granted or ended after the base; 0 if the lease has ended. */
+  /** TTLs of leases that were granted, revoked or expired after the base backup; 0 if the lease no longer exists. */
   readonly leases: ReadonlyMap<bigint, number>;
   /** Leases of changed keys whose TTLs are not in the changes. They may be in the base. */
   readonly untimed: ReadonlySet<bigint>;
-  /** Up to this revision, the cluster was compacted at the chosen moment; 0 if no compaction was recorded. */
+  /** The cluster's compaction revision at the restore target; 0 if no compaction was recorded. */
   readonly compacted: number;
   /** A key was written after the base, so the cluster had space. */
   readonly hasPut: boolean;
   /** The chosen moment is before the base, so the base's newest rows are left out. */
   readonly isBeforeBase: boolean;
   readonly late: readonly LateRecordedChanges[];
-  /** Pieces that were replaced by others where possible, since their times are inexact. */
+  /** Segments with inexact times, which were replaced by others where possible. */
   readonly inexact: ReadonlySet<string>;
 
   private constructor(
@@ -167,16 +160,13 @@ export class BackupChangeLog {
     this.inexact = o.inexact;
   }
 
-  /** @throws BackupError if a piece is damaged or missing, or encrypted with another key */
+  /** @throws BackupError if a segment is corrupt, missing, or encrypted with another key */
   static async read(options: ChangeLogOptions): Promise<BackupChangeLog> {
     const { place, keys, scratch, base, sinceMs, pieces, inexact = new Set(), moment } = options;
     const files: DiskFile[] = [];
     const { atMs = Infinity, revision: wanted = Infinity } = moment;
     const after = Math.min(base, wanted);
-    /**
-     * The last revision that had arrived by the chosen time, even if the clock gave earlier ones a
-     * later time.
-     */
+    /** The last revision that had arrived by the target time, even if earlier revisions have later timestamps. */
     let found: { readonly main: number; readonly timeMs: number } | undefined;
     let next: FirstChangeAfterTarget | undefined;
     /** The first change with a later time, and the first one with an impossible time. */
@@ -191,7 +181,7 @@ export class BackupChangeLog {
       const piece = await readVerifiedSegment(place, name);
       const file = await decryptSegment(piece, name, keys, scratch).catch((error: unknown) => {
         if (!(error instanceof BackupError)) throw error;
-        // It was encrypted with another key, but may begin after the chosen moment.
+        // The segment was encrypted with another key, but may begin after the target.
         if (endMs > atMs) next ??= { revision: from, timeMs: endMs, sinceMs: knownMs, isSealed: true };
         if (next !== undefined) return undefined;
         throw new SegmentCorruptError(name, error);
@@ -205,7 +195,7 @@ export class BackupChangeLog {
         }
         if (record.type !== SegmentRecordType.revision || record.main <= read) continue;
         const { main } = record;
-        // Pieces of two machines may overlap. The first one counts.
+        // Segments from two machines may overlap. The first one wins.
         read = main;
         if (
           late !== undefined &&
@@ -218,7 +208,7 @@ export class BackupChangeLog {
         knownMs = timeMs;
         if (main <= wanted && timeMs <= atMs) {
           found = { main, timeMs };
-          // A time that has not come yet says nothing.
+          // Ignore timestamps in the future.
           if (next !== undefined && next.timeMs <= nowMs) passed ??= next.revision;
           next = undefined;
           untimed = record.timeMs < sinceMs - earlyMsMax ? (untimed ?? main) : undefined;
@@ -268,10 +258,10 @@ export class BackupChangeLog {
   }
 }
 
-/** The piece was listed, but somebody has removed it since. */
+/** The segment was listed, but has since been removed. */
 export class SegmentRemovedError extends BackupError {}
 
-/** The piece was changed, damaged or truncated, or was encrypted with another key. */
+/** The segment is modified, corrupt or truncated, or was encrypted with another key. */
 export class SegmentCorruptError extends BackupError {
   readonly piece: string;
 
@@ -410,16 +400,16 @@ export class ReplayedStore implements StoreContent {
 
   *walk(bucket: BucketName): Generator<[Uint8Array, Uint8Array], void> {
     if (bucket === 'lease') return yield* this.#readLeases().entries;
-    // A cluster with the alarm NOSPACE refuses puts, so a later put shows that it was disarmed.
+    // A cluster with a NOSPACE alarm refuses puts, so a later put shows that the alarm was disarmed.
     for (const entry of this.#base.walk(bucket))
       if (bucket !== 'alarm' || !this.#changes.hasPut || AlarmMember.decode(entry[0]).alarm !== AlarmType.NOSPACE)
         yield entry;
   }
 
   /**
-   * `guessed`: keys refer to these leases, but nobody knows their TTLs. Either they expired, or the
-   * cluster was lost, before it could be asked; or the base is from a later moment and they had
-   * ended by then. Without these leases, their keys would never be deleted.
+   * `guessed`: leases that keys refer to but whose TTLs are unknown. Either they expired or the cluster was lost before
+   * the TTL was fetched, or the base is later than the target and they no longer existed by then. Without these leases,
+   * their keys would never be deleted.
    */
   #readLeases(): StoredLeases {
     if (this.#leases !== undefined) return this.#leases;
@@ -428,8 +418,8 @@ export class ReplayedStore implements StoreContent {
     const used = isBeforeBase ? this.#usedLeases() : new Set<bigint>();
     for (const [key, value] of this.#base.walk('lease')) {
       const { ID, TTL } = Lease.decode(value);
-      // The mark of a backup proves that a store has everything written before it (`containment-proof.ts`).
-      // This is not true for an earlier state, so leave the mark out.
+      // A backup's marker lease proves that a store has everything written before it (`containment-proof.ts`). That
+      // does not hold for an earlier state, so omit the lease.
       if (!isBeforeBase || TTL !== markerLeaseTtlSeconds || used.has(ID)) leases.set(ID, [key, value]);
     }
     const guessed = new Set([...untimed, ...used].filter((id) => !leases.has(id)));
@@ -466,12 +456,12 @@ async function readLaterSideRecords(
   revision: number,
 ): Promise<void> {
   for (const [i, { name }] of further.entries()) {
-    // The next piece may begin with a compaction that was made before its first change.
+    // The next segment may begin with a compaction that was made before its first change.
     if (i > 0 && leases.untimed.size === 0) break;
     const file = await readVerifiedSegment(place, name)
       .then((piece) => decryptSegment(piece, name, keys, scratch))
       .catch((error: unknown) => {
-        // All changes are there without it.
+        // The changes are complete without this segment.
         if (error instanceof BackupError) return undefined;
         throw error;
       });

@@ -1,4 +1,4 @@
-/** Says what the user should know about the plans that a restore does not take. Pure. */
+/** Produces advice about the restore plans that were not chosen. Pure. */
 import { type BackupCatalog, type Manifest, timeFromBackupId } from '../catalog.ts';
 import { backupRevision } from './chain-path.ts';
 import { manifestListsAsContained } from '../lineage/containment-proof.ts';
@@ -62,7 +62,7 @@ export function adviseOnRestorePlan(
   return lines;
 }
 
-/** An entry that was made again does not say which member the backup is from. */
+/** A rebuilt manifest does not say which member the backup is from. */
 const describeCorruptSource = ({ memberId }: Manifest): string =>
   `it ${memberId === 'unknown' ? 'may come' : 'comes'} from a member whose data differed from that of other members`;
 
@@ -106,7 +106,7 @@ export function findHigherRevisionPlan(
     .sort((a, b) => isOther(a) - isOther(b) || b.revision - a.revision)[0];
 }
 
-/** The newest older backup that this one does not continue, and the words that introduce it. */
+/** The newest older backup that this one does not continue, with the text that introduces it to the user. */
 export function findDivergedBackup(
   base: Manifest,
   others: readonly RestorePlan[],

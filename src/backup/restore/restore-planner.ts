@@ -135,8 +135,8 @@ export const backupContainsRevision = (e: Manifest, revision: number): boolean =
   e.revision > revision && e.trace !== undefined && e.trace.compacted <= revision;
 
 /**
- * A restored cluster uses the same revisions again, so the newest history comes first. Within one:
- * backups of corrupt members last; the nearest base before the revision; then the nearest after it.
+ * A restored cluster reuses revisions, so the newest history ranks first. Within a history: the nearest base before the
+ * revision, then the nearest after it, and backups of corrupt members last.
  */
 export function rankRestorePlansByRevision(
   graph: RestoreGraph,
@@ -170,8 +170,8 @@ function supersedes(plan: RestorePlan, best: RestorePlan, newest: Manifest, atMs
   const { base } = plan;
   if (base.line === undefined || base.clusterId !== newest.clusterId || isCorruptVersusSound(base, best.base))
     return false;
-  // A backup without proof begins a history of its own, even if a chain records the same cluster.
-  // That chain counts if its changes went on for longer, which those of a lost cluster never do.
+  // A backup without a containment proof starts its own history, even if a chain records the same cluster. That chain
+  // still counts if its changes continue past the backup, which a lost cluster's never do.
   if (
     backupHistoryId(base) !== backupHistoryId(newest) &&
     !((canPositionPrecede(base, newest) || canPositionPrecede(newest, base)) && plan.timeMs > best.timeMs)
@@ -185,16 +185,16 @@ function supersedes(plan: RestorePlan, best: RestorePlan, newest: Manifest, atMs
   );
 }
 
-/** A corrupt member's backup never replaces a sound one. */
+/** A corrupt member's backup never replaces a healthy member's. */
 export const isCorruptVersusSound = (one: Manifest, than: Manifest): boolean =>
   one.corrupt === true && than.corrupt !== true;
 
 /**
- * Moves backups to the end whose time is known to be wrong: an older backup contains them; or they
- * are dated in the future, and another one of the same history has a higher revision.
+ * Sorts backups with a provably wrong time last: those that an older backup contains, and those dated in the future
+ * when another backup of the same history has a higher revision.
  */
 export function sortMisdatedBackupsLast(entries: readonly Manifest[], nowMs = Infinity): Manifest[] {
-  // Early versions wrote no trace and did not distinguish histories.
+  // Early releases wrote no fingerprint and did not distinguish histories.
   const past = entries.filter((e) => e.timeMs <= nowMs && e.trace !== undefined);
   const isAhead = (one: Manifest): boolean =>
     one.timeMs > nowMs &&
@@ -202,7 +202,7 @@ export function sortMisdatedBackupsLast(entries: readonly Manifest[], nowMs = In
       (e) => backupHistoryId(e) === backupHistoryId(one) && e.revision > one.revision && !isCorruptVersusSound(e, one),
     );
   const inOlder = new ContainedBackupSet(entries);
-  /** By checksum: backups with identical bytes seem to contain one another, so the oldest decides. */
+  /** Keyed by checksum: identical backups appear to contain one another, so the result for the oldest is used. */
   const isContained = new Map<string, boolean>();
   for (const one of entries.toReversed()) {
     if (!isContained.has(one.sha256)) isContained.set(one.sha256, inOlder.has(one));
@@ -212,7 +212,7 @@ export function sortMisdatedBackupsLast(entries: readonly Manifest[], nowMs = In
   return [...entries.filter((one) => !isMisdated(one)), ...entries.filter(isMisdated)];
 }
 
-/** If two clusters were backed up alternately this often, a wrong clock is not the reason. */
+/** If backups of two clusters alternate this many times, a wrong clock is not the cause. */
 const alternationsMin = 3;
 
 /**
@@ -228,7 +228,7 @@ function findSameIdClusterBackup(
   if (backup.corrupt === true) return undefined;
   const sound = entries.filter((e) => e.corrupt !== true);
   const turns = new Map<string, Set<number>>();
-  // Two machines that make the first backups at the same moment begin a history each.
+  // Two machines that make their first backups at the same time each start a history.
   const contained = new ContainedBackupSet(sound);
   let own = 0;
   for (const one of sound) {

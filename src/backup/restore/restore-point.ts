@@ -19,9 +19,9 @@ import type { StorageContext } from '../storage-context.ts';
 export interface RestorePoint {
   readonly entry: Manifest;
   readonly changes: BackupChangeLog;
-  /** Up to this revision, the cluster was compacted at that moment; 0 if the backup itself tells. */
+  /** The cluster's compaction revision at the target; 0 to use the one in the backup. */
   readonly compacted: number;
-  /** The highest revision that the cluster is known to have reached; undefined if it may have gone on unrecorded. */
+  /** The highest revision that the cluster is known to have reached; undefined if later changes may be unrecorded. */
   readonly seenRevision: number | undefined;
   close(): void;
 }
@@ -34,7 +34,7 @@ export interface RestoreSelection {
 }
 
 /**
- * Reports which backup it takes, and what else the user should know.
+ * Reports which backup was chosen, and any advice for the user.
  * @param prepare  throws if the restore cannot work, before gigabytes are downloaded
  * @throws BackupError
  */
@@ -44,7 +44,7 @@ export async function openRestorePoint(
   prepare?: (longest: RestorePlan) => Promise<void>,
 ): Promise<RestorePoint> {
   const named = name === '' ? undefined : await backups.readManifestByName(place, name);
-  // A backup without a chain needs no other file, however many there are.
+  // A backup without a chain needs no other files, so skip the listing, which may be large.
   const files = named !== undefined && named.line === undefined ? [] : await place.list();
   const catalogue =
     named === undefined ? await backups.readBackupCatalog(place, files) : { entries: [named], problems: [] };
@@ -75,11 +75,11 @@ export async function openRestorePoint(
       announce();
       throw error;
     });
-    // Changes that were read after an outage have the time of their arrival. A backup that was made
-    // during the outage has them earlier.
+    // Changes read after an outage are stamped with their arrival time. A backup made during the outage shows that they
+    // existed earlier.
     const [newer] = others;
     if (target.atMs !== undefined && isLaterState(newer, plan, found.changes)) {
-      // What that chain has beyond this backup was made after the target, so it is no alternative.
+      // The chain's changes beyond this backup were made after the target, so the chain is not an alternative.
       const { line } = plan.base;
       [plan, others] = [newer, others.slice(1).filter(({ base }) => base.line !== line)];
       keys.check(plan.base);
@@ -116,7 +116,9 @@ function highestSeenRevision(
   return seen > restored || (state !== undefined && state.fault === undefined) ? seen : undefined;
 }
 
-/** Adds to the error of a broken chain, or of a missing key, which backup avoids it. Returns other errors unchanged. */
+/**
+ * Extends an error about a broken chain or a missing key with a backup that avoids it. Returns other errors unchanged.
+ */
 function suggestOtherBase(
   error: unknown,
   graph: RestoreGraph,
@@ -125,7 +127,7 @@ function suggestOtherBase(
 ): unknown {
   const isBroken = error instanceof BrokenChainError;
   if (!(error instanceof BackupError) || !(isBroken || !keys.fits(plan.base))) return error;
-  // For a time, the newest backup is the best that needs none of these changes.
+  // For a target time, the best backup that needs none of these changes is the newest.
   const revision = target.revision ?? backupRevision(next?.base ?? plan.base);
   const isUsable = (e: Manifest): boolean =>
     e.revision >= revision && (isBroken ? revision > error.reached : keys.fits(e) && e.timeMs > plan.base.timeMs);
@@ -182,8 +184,8 @@ async function describeChanges(
   if (entry.line === undefined || next !== undefined || revision !== undefined) return lines;
   const missing = await warnOfMissingChainEnd(place, files, entry.line, state);
   if (missing !== undefined || state === undefined) return [...lines, missing ?? ''];
-  // The state tells nothing about changes that end earlier, as after `--keep`. And a run that was
-  // killed may have noted its state before it made the backup.
+  // The chain state does not apply to changes that end earlier, as after `--keep`. Also, a killed run may have last
+  // written its state before it made the backup.
   const untilMs = Math.max(entry.timeMs, state.revision > changes.revision ? (timeMs ?? 0) : state.timeMs);
   if (atMs !== undefined && atMs > untilMs)
     lines.push(`the backup reaches up to ${time(untilMs)}: later changes are not in it`);

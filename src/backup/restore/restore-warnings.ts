@@ -45,9 +45,9 @@ export function clockSkewWarnings(
 }
 
 /**
- * Returns a message if a run had written further changes that are not in the place, which happens
- * when somebody copies a place while a run writes to it, or copies only the backups.
- * @param state  undefined if the place has neither the file of the line nor any piece
+ * Returns a warning if a run wrote later changes that are not in the location. This happens if the location was copied
+ * while a run was writing to it, or if only the backups were copied.
+ * @param state  undefined if the location has neither the chain state file nor any segment
  */
 export async function warnOfMissingChainEnd(
   place: BackupStorage,
@@ -69,7 +69,7 @@ export async function warnOfMissingChainEnd(
   return `changes from revision ${last + 1} to ${revision} were written, but are missing in ${place.name}: it was not copied completely, or somebody removed them`;
 }
 
-/** Says since when and why a continuous backup gets no changes. Undefined if it does. */
+/** Describes since when and why a continuous backup has been stalled. Undefined if it is not stalled. */
 export function describeRecorderStall({ fault, timeMs, revision }: BackupChainState): string | undefined {
   return (
     fault &&

@@ -1,6 +1,6 @@
 /**
- * Stores the records of pieces, compressed and mostly encrypted, in one temporary file that
- * disappears when the process ends.
+ * Stores the records of change segments, compressed and usually encrypted, in one temporary file that disappears when
+ * the process exits.
  */
 import type { Disk, DiskFile } from '../../base/disk.ts';
 import { openAnonymousDiskFile } from '../../host/disk/anonymous-file.ts';

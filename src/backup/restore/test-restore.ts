@@ -30,7 +30,7 @@ export interface TestRestoreResult {
 }
 
 const name = 'rehearsal';
-/** A member alone never connects to its own peer URL. */
+/** A single member never connects to its own peer URL. */
 const peerUrl = 'http://127.0.0.1:2380';
 /** A large store may still be busy after its start, ms. */
 const callMs = 60_000;
@@ -95,7 +95,7 @@ export async function runTestRestore(
   }
 }
 
-/** The rehearsal knows no password. Its copy keeps users and roles, but does not require a login. */
+/** The test restore has no password, so its copy keeps users and roles but disables authentication. */
 function withAuthDisabled(content: StoreContent): StoreContent {
   const isKept = ([key]: [Uint8Array, Uint8Array]): boolean => utf8Text(key) !== 'authEnabled';
   return {

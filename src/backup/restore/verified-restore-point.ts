@@ -11,7 +11,7 @@ import type { StorageContext } from '../storage-context.ts';
 export interface VerifiedRestorePoint extends RestorePoint {
   readonly file: OpenedBackup;
   readonly revision: number;
-  /** The selected moment is that of the backup itself. */
+  /** The restore target is exactly the state in the backup. */
   readonly isBackup: boolean;
   /** The store at that moment. */
   readonly content: StoreContent;
@@ -52,9 +52,9 @@ export async function withVerifiedRestorePoint(
 }
 
 /**
- * Checks the whole backup before anything is created that would be in the way of another attempt.
+ * Verifies the entire backup before creating anything that would conflict with another attempt.
  * @param revision  revision to restore from the backup and its changes
- * @param last  given if several backups are read that may need the same whole one
+ * @param last  given when reading several backups that may share a full backup
  * @throws BackupError
  */
 export async function verifyBeforeRestore(

@@ -1,13 +1,11 @@
 /**
- * Applies `--keep` to the changes between backups. The rule that covers the shortest time decides
- * how far back every moment can be restored: the last 24 hours with `24h,7d,4w`, the last seven
- * days with `7d,4w`. A line keeps its changes of that time, the last base before them, and all
- * later bases.
+ * Applies `--keep` to the changes between backups. The rule with the shortest span sets the point-in-time recovery
+ * window: the last 24 hours with `24h,7d,4w`, the last seven days with `7d,4w`. A chain keeps the changes in that
+ * window, the last base backup before them, and all later bases.
  *
- * A wrong clock must not remove anything. So a day that is far ahead of all others is ignored until
- * another day near it appears. ("Far" means more than the time covered, and more than two days.)
- * The last base of each line and the changes after it always stay, since nothing else has the
- * line's newest state.
+ * A wrong clock must not cause any removal. So a day that is far ahead of all others is ignored until another day near
+ * it appears. ("Far" means more than the window, and more than two days.) The last base of each chain and the changes
+ * after it are always kept, since nothing else has the chain's newest state.
  */
 import type { Manifest } from '../catalog.ts';
 import type { RetentionRule } from './retention.ts';
@@ -31,16 +29,13 @@ const unitMs: Readonly<Record<RetentionRule['unit'], number>> = {
 export interface ChainRetentionPlan {
   /** Names of the bases to keep. */
   readonly bases: ReadonlySet<string>;
-  /**
-   * Pieces that can be removed, sorted from oldest to newest. A base that stays contains their
-   * changes.
-   */
+  /** Segments that can be removed, oldest first. A retained base backup contains their changes. */
   readonly gone: readonly ParsedSegmentName[];
 }
 
 /**
- * @param incomplete  lines with a base whose entry is missing or cannot be read: their changes
- * stay, since that base may need them
+ * @param incomplete  chains with a base backup whose manifest is missing or unreadable. Their changes are kept, since
+ * that base may need them
  */
 export function planChainRetention(
   entries: readonly Manifest[],
@@ -51,8 +46,7 @@ export function planChainRetention(
   const bases = new Set<string>();
   const gone: ParsedSegmentName[] = [];
   const reachMs = Math.min(...rules.map(({ unit, count }) => count * unitMs[unit]));
-  // Keep pieces without a base, since nobody can tell whether they are needed. Their first base may
-  // still be in progress.
+  // Keep segments without a base backup, since they may be needed: their first base may still be in progress.
   const { chains } = new RestoreGraph(entries, files);
   for (const { id: line, segments: pieces, bases: ofLine } of chains) {
     const ofCluster = chains.filter((one) => one.bases[0]?.clusterId === ofLine[0]?.clusterId);
@@ -69,8 +63,8 @@ export function planChainRetention(
 }
 
 /**
- * Returns the last base before everything newer than `fromMs`. Goes by the order of revisions, so a
- * single base with a wrong time does no harm.
+ * Returns the last base backup that precedes everything newer than `fromMs`. Uses revision order, so a single base with
+ * a wrong time does no harm.
  * @param bases  sorted by revision
  */
 function findOldestNeededBase(
@@ -85,7 +79,7 @@ function findOldestNeededBase(
   let isYoung = true;
   let first = steps.length;
   for (const [i, { timeMs }] of [...steps.entries()].reverse()) {
-    // Ignore a time that cannot be trusted: the next one decides.
+    // Ignore an implausible time and use the next one.
     if (timeMs <= newestMs) isYoung = timeMs > fromMs;
     if (isYoung) first = i;
   }
@@ -94,7 +88,7 @@ function findOldestNeededBase(
   return sound?.base ?? bases[0];
 }
 
-/** The newest plausible time: the one before it is not much older. */
+/** The newest plausible time, meaning one that is not far ahead of the time before it. */
 function newestPlausibleTime(times: readonly number[], aheadMs: number): number {
   const days = new Map<number, number>();
   for (const timeMs of times)

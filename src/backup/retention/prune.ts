@@ -18,11 +18,11 @@ interface PruneOptions {
 }
 
 interface ExpiredFiles {
-  /** All entries that were there. */
+  /** All manifests that were listed. */
   readonly known: readonly Manifest[];
   /** Backups that the rules do not keep; the rules apply to each history separately. */
   readonly entries: readonly Manifest[];
-  /** Pieces of continuous backups. */
+  /** Change segments of continuous backups. */
   readonly pieces: readonly string[];
 }
 
@@ -60,7 +60,7 @@ export async function findExpiredFiles(
 
 interface RemovalResult {
   readonly removed: number;
-  /** Each of these was reported. */
+  /** Number of failed removals, each of which was already reported. */
   readonly failed: number;
 }
 
@@ -71,7 +71,7 @@ export async function removeExpiredFiles(
   { tell, stop }: Pick<PruneOptions, 'tell' | 'stop'>,
 ): Promise<RemovalResult> {
   let removed = 0;
-  /** Backups that could not be removed still need their whole ones. */
+  /** Backups that could not be removed still need their full backups. */
   const left = new Set<Manifest>();
   for (const entry of gone.entries) {
     stop?.throwIfAborted();
@@ -98,7 +98,7 @@ export async function removeExpiredFiles(
   return { removed, failed: left.size };
 }
 
-/** Removes what the rules do not keep. @returns the number of backups and files of changes */
+/** Removes what the rules do not keep. @returns the number of backups and change segments */
 export async function pruneBackups(
   backups: BackupToolsModule,
   place: BackupStorage,

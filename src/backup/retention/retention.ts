@@ -1,11 +1,11 @@
 /**
- * Decides which backups to keep, for `--keep 24h,7d,4w`. `24h` keeps the newest backup of each of
- * the last 24 hours that have one, `7d` that of each of the last seven days, and `4w` that of each
- * of the last four weeks. A backup stays if any rule keeps it.
+ * Decides which backups to keep, for `--keep 24h,7d,4w`. `24h` keeps the newest backup in each of the last 24 hours
+ * that have one; `7d` and `4w` do the same for the last seven days and four weeks. A backup is kept if any rule keeps
+ * it.
  *
- * "Newest" means the backup with most of the store's history, not the one with the latest time, so
- * a wrong clock never removes a backup. Periods without a backup are not counted, so a long outage
- * removes nothing either. Periods are in UTC, and weeks begin on Monday.
+ * "Newest" means furthest along in the store's history, not latest by time, so a wrong clock never removes a backup.
+ * Periods without a backup are not counted, so a long outage removes nothing either. Periods are in UTC, and weeks
+ * begin on Monday.
  */
 import { BackupError } from '../backup-error.ts';
 import { ContainedBackupSet, type ContainmentProofFields } from '../lineage/containment-proof.ts';
@@ -60,7 +60,7 @@ export function sortNewestFirst<T extends DatedBackup>(backups: readonly T[]): T
   return [...backups].sort((a, b) => b.timeMs - a.timeMs || (a.name < b.name ? 1 : -1));
 }
 
-/** Sorts by content: the backup with most of the history comes first. */
+/** Sorts by position in the history, most advanced first. */
 export function sortMostAdvancedFirst<T extends PositionedBackup>(backups: readonly T[]): T[] {
   return sortNewestFirst(backups).sort(
     (a, b) => (b.revision ?? 0) - (a.revision ?? 0) || (b.trace?.index ?? 0) - (a.trace?.index ?? 0),
@@ -68,8 +68,8 @@ export function sortMostAdvancedFirst<T extends PositionedBackup>(backups: reado
 }
 
 /**
- * Returns the names of the backups to keep, given those of one history. Always keeps the one with
- * most of the history, and the one with the latest time.
+ * Returns the names of the backups to keep out of one history. Always keeps the most advanced one and the one with the
+ * latest time.
  */
 export function retainedBackupNames(
   backups: readonly PositionedBackup[],
@@ -96,20 +96,17 @@ type BackupWithHistory = PositionedBackup &
 
 interface RetentionDecision<T> {
   /**
-   * Backups to remove, those with the least content first. So whenever one is removed, the backup
-   * that contains its data still exists.
+   * Backups to remove, least advanced first, so that whenever one is removed, the backup that contains its data still
+   * exists.
    */
   readonly gone: readonly T[];
-  /**
-   * No rule keeps these backups, but nothing proves that a remaining backup contains all their
-   * data. So they stay.
-   */
+  /** Backups that no rule keeps, but that are retained because no remaining backup provably contains all their data. */
   readonly unproven: readonly T[];
 }
 
 /**
- * A corrupt member may have a higher revision than the others. Its backup must not replace a sound
- * one of the same hour or day.
+ * A corrupt member may have a higher revision than the others. Its backup must not replace a healthy member's from the
+ * same hour or day.
  */
 const groupOf = (one: BackupWithHistory): string => `${backupHistoryId(one)} ${one.corrupt === true}`;
 
@@ -161,8 +158,8 @@ export const expiredButUncoveredBackups = <T extends BackupWithHistory>(
 ): readonly T[] => applyRetention(backups, rules).unproven;
 
 /**
- * Backups of early versions have no mark that a later snapshot could contain. So compare their
- * order, as far as it is clear. The last of them stays unless a later backup provably contains it.
+ * Backups from early releases have no marker lease that a later snapshot could contain, so compare their order where it
+ * is unambiguous. The last of them is kept unless a later backup provably contains it.
  * @param history  sorted from newest to oldest
  */
 function isSupersededLegacyBackup<T extends BackupWithHistory>(
@@ -185,10 +182,9 @@ const hasStorePosition = (one: PositionedBackup): one is PositionedBackup & Stor
   one.trace !== undefined && one.revision !== undefined;
 
 /**
- * Early versions wrote no trace and did not distinguish histories. If the next backup has a lower
- * revision, either a clock was wrong, or the cluster was created again and the earlier backup may
- * be the last one of the lost cluster. Then keep both, since without the later one nobody could
- * detect this.
+ * Early releases wrote no fingerprint and did not distinguish histories. If the next backup has a lower revision,
+ * either a clock was wrong, or the cluster was re-created and the earlier backup may be the lost cluster's last. Keep
+ * both, since this could not be detected without the later one.
  */
 function divergesFrom(earlier: PositionedBackup | undefined, next: PositionedBackup | undefined): boolean {
   return (

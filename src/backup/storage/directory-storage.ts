@@ -1,4 +1,4 @@
-/** Backups in a folder, local or mounted from another machine. */
+/** Backups in a directory, local or mounted from another machine. */
 import { randomBytes } from 'node:crypto';
 import { closeSync, mkdirSync, openSync, readdirSync, readSync, type Stats, statSync, unlinkSync } from 'node:fs';
 import { open } from 'node:fs/promises';
@@ -17,8 +17,8 @@ import {
 } from './storage.ts';
 
 /**
- * Some programs accept `s3:BUCKET`. Do not create a local folder with such a name: the user would
- * believe that the backups are in a bucket.
+ * Some programs accept `s3:BUCKET`. Do not create a local directory with such a name: the user would believe that the
+ * backups are in a bucket.
  */
 const urlSchemePattern = /^[a-z][a-z0-9+.-]+:/i;
 
@@ -27,7 +27,7 @@ export class DirectoryStorage implements BackupStorage {
   readonly #dir: string;
   readonly #disk: Disk;
 
-  /** @param make  creates the folder if its parent exists and its name does not begin like a URL */
+  /** @param make  creates the directory if its parent exists and its name does not begin like a URL */
   constructor(dir: string, disk: Disk, make: boolean) {
     this.name = dir;
     this.#dir = resolve(dir);
@@ -37,7 +37,7 @@ export class DirectoryStorage implements BackupStorage {
     else this.#check();
   }
 
-  /** @throws BackupError if the folder is not there */
+  /** @throws BackupError if the directory does not exist */
   #check(): void {
     const stat = statSync(this.#dir, { throwIfNoEntry: false });
     if (stat?.isDirectory() !== true)
@@ -48,7 +48,7 @@ export class DirectoryStorage implements BackupStorage {
   }
 
   async list(): Promise<StorageFileInfo[]> {
-    // Its disk may not be mounted any more.
+    // The directory's disk may have been unmounted.
     this.#check();
     return readdirSync(this.#dir).flatMap((name) =>
       name.startsWith(backupFilePrefix) ? (this.#stat(name) ?? []) : [],
@@ -64,8 +64,7 @@ export class DirectoryStorage implements BackupStorage {
     try {
       stat = statSync(join(this.#dir, name), { throwIfNoEntry: false });
     } catch (error) {
-      // This is a link to itself, or into a folder without permission. Report it, and continue with
-      // the other files.
+      // A symlink loop, or a link into an inaccessible directory. Report it and continue with the other files.
       return { name, bytes: 0, changedMs: Infinity, fault: describeStorageError(error) };
     }
     // A copied file may have the modification time of the original, but its change time is new.
@@ -95,13 +94,12 @@ export class DirectoryStorage implements BackupStorage {
 
   async write(name: string, bytes: Uint8Array): Promise<void> {
     const file = join(this.#dir, name);
-    // Two machines that back up the same cluster may write the same file of changes at the same
-    // time.
+    // Two machines that back up the same cluster may write the same change segment at the same time.
     const part = `${file}.${randomBytes(4).toString('hex')}${partialFileSuffix}`;
     try {
       writeFileAtomically(file, bytes, { temporary: part });
     } catch (error) {
-      // Node names the file only if it could not be opened.
+      // Node includes the path only in errors from opening a file.
       throw Object.assign(error as NodeJS.ErrnoException, { path: file });
     }
   }
@@ -122,8 +120,7 @@ export class DirectoryStorage implements BackupStorage {
     return {
       file,
       keep: async () => {
-        // Syncing gigabytes takes long. Do it outside the event loop, so that this run can continue
-        // to write its sign of life.
+        // Syncing gigabytes is slow. Do it off the event loop, so that this run keeps writing its heartbeat.
         const again = await open(path + partialFileSuffix, 'r+');
         await again.datasync().finally(() => again.close());
         file.sync();

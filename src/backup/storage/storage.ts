@@ -1,10 +1,10 @@
-/** Where backups are stored: a folder, or a bucket of an S3 service. */
+/** Where backups are stored: a directory or an S3 bucket. */
 import type { DiskFile } from '../../base/disk.ts';
 
 export interface StorageFileInfo {
   readonly name: string;
   readonly bytes: number;
-  /** When the file was last written, by the clock of the place; `Infinity` if unknown. */
+  /** When the file was last written, by the storage's clock; `Infinity` if unknown. */
   readonly changedMs: number;
   /** Why the file cannot be examined. */
   readonly fault?: string;

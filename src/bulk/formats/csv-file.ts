@@ -5,11 +5,11 @@ import { tryDecodeBase64, type FileKeyValue, parseHexLeaseId, type PositionedKey
 import { OperationError } from '../../base/operation-error.ts';
 
 /**
- * Possible separators: a comma, a semicolon (used by spreadsheets in many countries) or a tab. A
- * space after it is expected only if the title line has one.
+ * Possible separators: a comma, a semicolon (used by spreadsheets in many countries) or a tab. A space after it is
+ * expected only if the header line has one.
  */
 const separators = [', ', '; ', ',', ';', '\t'] as const;
-/** Usual titles of a table with two columns, such as `Setting,Value` or `config_key,config_value`. */
+/** Common headers of a two-column table, such as `Setting,Value` or `config_key,config_value`. */
 const keyTitle =
   /^([a-z]+[ _-]?)?(keys?|names?|path|property|variable|setting|parameter|option|field|item|schlüssel|clé|clave|chave|chiave|nom|nombre)$/i;
 const valueTitle = /^([a-z]+[ _])?(?:values?|val|wert|valeur|valor|valore|waarde)$/i;
@@ -17,23 +17,23 @@ const valueTitle = /^([a-z]+[ _])?(?:values?|val|wert|valeur|valor|valore|waarde
  * This column occurs only in files from `-w csv`, in which `base64:` marks bytes that are not text.
  */
 const ownTitle = 'modRevision';
-/** Cells before which `-w csv` and spreadsheets put an apostrophe, to mark them as text. */
+/** Matches the apostrophe that `-w csv` and spreadsheets put before a cell to mark it as text. */
 const apostropheEscapedPattern = /^'(?='|base64:|[\s'"\ufeff]*[=+\-@\uff1d\uff0b\uff0d\uff20])/;
 
 export interface CsvLayout {
   readonly separator: string;
-  /** The line number of the titles; 0 without them. */
+  /** The line number of the header; 0 if there is none. */
   readonly headLine: number;
   readonly key: number;
   readonly value: number;
   /** Number of cells per line. More cells mean an unquoted separator in a value. */
   readonly cells: number;
-  /** The column of leases, in a table from `-w csv`. */
+  /** The lease column, in a table from `-w csv`. */
   readonly lease: number | undefined;
   readonly isOwn: boolean;
 }
 
-/** The cells of a line that is a complete row; none otherwise. */
+/** The cells of a line, or an empty list if the line is not a complete row. */
 function parseHeaderCells({ text }: InputLine, separator: string): string[] {
   try {
     return new CsvRowReader(separator).read(text.trimEnd(), '')?.map((title) => title.trim()) ?? [];
@@ -43,23 +43,23 @@ function parseHeaderCells({ text }: InputLine, separator: string): string[] {
   }
 }
 
-/** A word before the value's title must begin the key's, too: `hostname,default value` may be a pair. */
+/** A qualifier in the value header must also start the key header, since `hostname,default value` may be data. */
 function areHeaders(key: string, value: string): boolean {
   const [title, word = ''] = valueTitle.exec(value.toLowerCase()) ?? [];
   return title !== undefined && keyTitle.test(key) && key.toLowerCase().startsWith(word.slice(0, -1));
 }
 
-/** Whether the first row of a table without known titles may be other titles. */
+/** Whether the first row of a table without recognized headers may still be a header row. */
 function mayBeHeaders([key = '', value = '']: readonly string[]): boolean {
   const [title, word] = valueTitle.exec(value) ?? [];
   if (title !== undefined && !key.includes('/') && (word === undefined || keyTitle.test(key))) return true;
   return /^([Kk]ey|KEY|Name|Setting|Parameter|Property|Variable)$/.test(key);
 }
 
-/** Whether a line has the column titles `key` and `value`. */
+/** Whether a line has the column headers `key` and `value`. */
 export const isCsvHeaderLine = (line: InputLine): boolean => layoutFromHeader(line) !== undefined;
 
-/** The layout of a table by its titles, which must include `key` and `value`. */
+/** Derives the layout of a table from its headers, which must include `key` and `value`. */
 function layoutFromHeader(line: InputLine): CsvLayout | undefined {
   for (const separator of separators) {
     const titles = parseHeaderCells(line, separator);
@@ -73,7 +73,7 @@ function layoutFromHeader(line: InputLine): CsvLayout | undefined {
   return undefined;
 }
 
-/** Whether a line could be a pair, unlike text above the titles. */
+/** Whether a line could be a key-value pair rather than text above the header. */
 const isKeyValueLine = (line: InputLine): boolean =>
   separators.some((separator) => {
     const cells = parseHeaderCells(line, separator);
@@ -81,7 +81,7 @@ const isKeyValueLine = (line: InputLine): boolean =>
   });
 
 /**
- * Recognises the layout of a table by its first lines. A table with two columns needs no titles.
+ * Detects the layout of a table from its first lines. A two-column table needs no header.
  * @throws OperationError
  */
 export function detectCsvLayout(name: string, lines: readonly InputLine[]): CsvLayout {
@@ -124,8 +124,8 @@ interface Row extends InputLine {
 }
 
 /**
- * Whether the first line of a row is a comment that cannot be a pair.
- * @throws OperationError for a comment or a heading that could be one
+ * Whether the first line of a row is a comment that cannot be a key-value pair.
+ * @throws OperationError for a comment or heading that could also be a key-value pair
  */
 function isSkipped(line: InputLine, name: string, shape: CsvLayout): boolean {
   const isMarked = isCommentLine(line.text) || /^\s*\/\*\s/.test(line.text);
@@ -147,14 +147,14 @@ function isSkipped(line: InputLine, name: string, shape: CsvLayout): boolean {
 }
 
 /**
- * The rows below the titles, without comments and empty ones. `text` is the first line of a row.
+ * The rows below the header, without comments and empty rows. `text` is the first line of a row.
  * @throws OperationError
  */
 async function* readRows(lines: AsyncIterable<InputLine>, name: string, shape: CsvLayout): AsyncGenerator<Row, void> {
   const reader = new CsvRowReader(shape.separator);
   let first: InputLine | undefined;
   for await (const line of lines) {
-    // A byte order mark before a row comes from joined files.
+    // A byte order mark before a row comes from concatenated files.
     const text = first === undefined && !shape.isOwn ? line.text.replace(/^\ufeff/, '') : line.text;
     if (
       first === undefined &&
@@ -190,14 +190,14 @@ function parseRow(cells: readonly string[], shape: CsvLayout, where: string): Fi
   };
 }
 
-/** The pairs of a table. @throws OperationError */
+/** The key-value pairs of a table. @throws OperationError */
 export async function* readCsvKeyValues(
   lines: AsyncIterable<InputLine>,
   name: string,
   shape: CsvLayout,
 ): AsyncGenerator<PositionedKeyValue, void> {
-  // Column titles between rows come from joined files, or from a heading that was taken for a row.
-  // As the first or the last row, they can only be data.
+  // A header between rows comes from concatenated files, or from a heading that was mistaken for a row. In the first or
+  // last row, it can only be data.
   let titles: Row | undefined;
   let isFirst = true;
   const placed = ({ cells, number: line, at }: Row): PositionedKeyValue => ({

@@ -7,7 +7,7 @@ import { quoteExcerpt, invalidInputError } from './input-text.ts';
  */
 export type DocumentTree = string | null | Uint8Array | readonly DocumentTree[] | DocumentMap;
 
-/** Deepest accepted nesting; pairs need three levels. */
+/** Maximum nesting depth; key-value pairs need three levels. */
 export const documentDepthMax = 100;
 
 export interface DocumentField {
@@ -35,7 +35,7 @@ export class DocumentMap {
     this.#fields.set(field.name, field);
   }
 
-  /** Undefined where there is none. */
+  /** Returns undefined if there is no such field. */
   get(name: string): DocumentTree | undefined {
     return this.#fields.get(name)?.value;
   }

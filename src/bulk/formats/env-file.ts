@@ -6,9 +6,9 @@ import { quoteExcerpt, invalidInputError, type InputLine, inputTextBytesMax } fr
 import { type PositionedKeyValue, keyValueFromStrings } from './records.ts';
 
 /**
- * A name may be a key such as `/app/port`, but does not begin like a comment of any format. With
- * spaces before the equals sign, those after it are not part of the value either. `+=`, `:=`, `?=`
- * and ` ==` are other operators. With the flag `u`, a long line would exhaust the pattern's stack.
+ * A name may be a key such as `/app/port`, but must not begin like a comment in any format. If there are spaces before
+ * the equals sign, those after it are not part of the value either. `+=`, `:=`, `?=` and ` ==` are other operators.
+ * With the `u` flag, a long line would overflow the regex engine's stack.
  */
 const assignment =
   /^\s*(?:export\s+)?(\/?[\w\u00c0-\u1fff\u3040-\ud7ff][^\s="'#,;]*)(?<![+:?])(?:=|[ \t]+=(?!=)[ \t]*)(.*)$/s;
@@ -63,7 +63,7 @@ function plainValue(text: string, where: string): string {
   throw invalidInputError(`${where}: this value is ambiguous between .env parsers: put it in ${how}`);
 }
 
-/** The pairs of a file. A quoted value may span several lines. @throws OperationError */
+/** The key-value pairs of a file. A quoted value may span several lines. @throws OperationError */
 export async function* readDotenvKeyValues(
   lines: AsyncIterable<InputLine>,
   name: string,

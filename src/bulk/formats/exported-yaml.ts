@@ -1,6 +1,6 @@
 /**
- * Reads YAML files of any size that `export` wrote, a few pairs at a time. Each pair begins with a
- * dash in the third column, where no line of a value can have one.
+ * Reads YAML files of any size that `export` wrote, a few key-value pairs at a time. Each pair begins with a dash in
+ * the third column, where no line of a value can have one.
  */
 import { invalidInputError, readInputLines, yamlBytesMax } from './input-text.ts';
 import {
@@ -12,9 +12,9 @@ import {
 } from './records.ts';
 import { DocumentMap, isDocumentList, type DocumentTree } from './document-tree.ts';
 
-/** Characters that are parsed at a time, unless a single pair is longer. */
+/** Characters parsed at a time, unless a single key-value pair is longer. */
 const partChars = 256 * 1024;
-/** Lines of the head: `export`, `prefix`, `revision` and `keys`. */
+/** Lines of the header: `export`, `prefix`, `revision` and `keys`. */
 const headLinesMax = 4;
 const dash = /^ {2}- /;
 

@@ -1,6 +1,6 @@
 /**
- * Finds the pairs in a JSON or YAML text, in all common formats: `export`, maps, output of etcdctl
- * and Consul, ConfigMaps.
+ * Extracts the key-value pairs from JSON or YAML in all common formats: `export`, maps, output of etcdctl and Consul,
+ * ConfigMaps.
  */
 import { isUtf8 } from 'node:buffer';
 import { editDistance } from '../../base/text/edit-distance.ts';
@@ -23,7 +23,7 @@ export interface KeyValueWithLine {
 
 const withLine = (line: number, entry: FileKeyValue): KeyValueWithLine => ({ line, entry });
 
-/** A pair from a map like `{"config/a": "1"}`. @throws OperationError for a nested map */
+/** A key-value pair from a map like `{"config/a": "1"}`. @throws OperationError for a nested map */
 function parseMapKeyValue({ name, value, line }: DocumentField, file: string): KeyValueWithLine {
   const where = `${file}:${line}`;
   if (name === '') throw invalidInputError(`${where}: no key`);
@@ -40,10 +40,7 @@ function parseMapKeyValue({ name, value, line }: DocumentField, file: string): K
   return withLine(line, keyValueFromStrings(name, value));
 }
 
-/**
- * Whether a name is almost that of a pair's field: a pair with a misspelt field must not be taken
- * for a map of keys.
- */
+/** Whether a name looks like a misspelt record field. Such a record must not be mistaken for a map of keys. */
 const isMisspelt = (name: string): boolean => {
   const small = name.toLowerCase();
   const isNear = (word: string, edits: number): boolean =>
@@ -52,10 +49,9 @@ const isMisspelt = (name: string): boolean => {
 };
 
 /**
- * Whether an object is a single pair rather than a map of keys. A map may contain keys with the
- * names of a pair's fields, such as `version`, or one of `key` and `value`.
- * @param alone  the file contains nothing else; among others, an object with such a field is always
- * a pair
+ * Whether an object is a single key-value record rather than a map of keys. A map may contain keys named like record
+ * fields, such as `version`, or one of `key` and `value`.
+ * @param alone  the object is the only one in the file; otherwise an object with such a field is always a record
  * @throws OperationError when both are possible
  */
 function isKeyValueRecord(o: DocumentMap, file: string, alone: boolean): boolean {
@@ -75,7 +71,7 @@ function isKeyValueRecord(o: DocumentMap, file: string, alone: boolean): boolean
 }
 
 /**
- * The pairs in the output of `etcdctl get -w json`; undefined for anything else.
+ * The key-value pairs in the output of `etcdctl get -w json`; undefined for anything else.
  * @throws OperationError
  */
 function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | undefined {
@@ -120,8 +116,8 @@ const paddedBytes = (text: DocumentTree | undefined): Uint8Array | undefined =>
   typeof text === 'string' && text.length % 4 === 0 ? tryDecodeBase64(text) : undefined;
 
 /**
- * A pair from `consul kv export` or Consul's HTTP API; undefined for anything else. Its flags are
- * ignored, since etcd has none.
+ * A key-value pair from `consul kv export` or Consul's HTTP API; undefined for anything else. Its flags are ignored,
+ * since etcd has none.
  */
 function parseConsulKeyValue(o: DocumentMap, file: string): KeyValueWithLine | undefined {
   const [key, value] = o.has('Flags')
@@ -187,7 +183,7 @@ function parseKeyValue(tree: DocumentTree, file: string, line: number): KeyValue
 }
 
 /**
- * All pairs of a text, in order.
+ * All key-value pairs of a document, in order.
  * @param alone  the file contains nothing else
  * @throws OperationError
  */

@@ -1,7 +1,6 @@
 /**
- * Decides the format of a file of keys, once: by the extension of its name and by its first line.
- * A file that is invalid in its format is never tried in another one, in which the same text could
- * mean something else.
+ * Detects the format of a key-value file once, from its extension and its first line. A file that is invalid in that
+ * format is never tried in another one, where the same text could mean something else.
  */
 import { basename } from 'node:path';
 import { isCsvHeaderLine } from './csv-file.ts';
@@ -24,7 +23,7 @@ const flowStyle = /^[\s[{]*[\p{L}\p{N}_/.'-][^\n"]*:/u;
 /** `name: value`, or an item of a list. */
 const blockStyle = /^-|:(\s|$)/;
 
-/** The format that the first lines have by themselves; undefined if they have no known one. */
+/** The format that the first lines suggest, ignoring the file name; undefined if there is none. */
 function detectFormatFromLines(lines: readonly InputLine[]): KeyValueFileFormat | undefined {
   const [first] = lines;
   const text = first?.text.trimStart() ?? '';
@@ -40,8 +39,8 @@ function detectFormatFromLines(lines: readonly InputLine[]): KeyValueFileFormat 
 }
 
 /**
- * A `.json` file is JSON. Another extension counts unless the first line is impossible in its
- * format and belongs to another one, as after `export > keys.csv`.
+ * A `.json` file is JSON. Any other extension decides the format unless the first line is invalid in that format and
+ * valid in another, as after `export > keys.csv`.
  * @param lines  the first lines that are neither empty nor comments; at least one
  */
 export function detectKeyValueFileFormat(name: string, lines: readonly InputLine[]): KeyValueFileFormat {

@@ -1,7 +1,4 @@
-/**
- * Reads text files from other programs: removes byte order marks, and converts UTF-16 and other
- * line ends.
- */
+/** Reads text files from other programs: strips byte order marks, converts UTF-16 and normalizes line endings. */
 import { isUtf8 } from 'node:buffer';
 import { closeSync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
 import { findInvalidUtf8Line, detectUtf16Bom } from '../../base/text/file-text.ts';
@@ -68,7 +65,7 @@ function detectUtf16(head: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
 /** Whether lines end with a carriage return alone, as in old Mac programs. */
 function hasOldLineEnds(head: Uint8Array): boolean {
   const first = head.indexOf(13);
-  // At the end of the piece, a carriage return may still be followed by a newline.
+  // A carriage return at the end of the chunk may still be followed by a newline.
   return first >= 0 && !head.includes(10) && (first < head.length - 1 || head.length < chunkBytes);
 }
 
@@ -133,7 +130,7 @@ export interface InputLine {
 }
 
 /**
- * The lines without line ends; empty ones only with `wanted`.
+ * Yields the lines without line endings; empty lines only if `wanted` is set.
  * @throws OperationError for invalid UTF-8, and for a line above the limit
  */
 export async function* readInputLines(fd: number, name: string, wanted?: 'blank too'): AsyncGenerator<InputLine, void> {

@@ -25,9 +25,9 @@ import { type KeyValueWithLine, extractKeyValuesFromTree } from './extract-key-v
 import { DocumentMap, type DocumentTree } from './document-tree.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
-/** Lines that are read to recognise the format. Spreadsheets may have some above the titles. */
+/** Lines read to detect the format. Spreadsheets may have some above the header. */
 const firstLinesMax = 10;
-/** Characters after which no more lines are read for that, once there are two. */
+/** Format detection stops after this many characters, once it has two lines. */
 const firstCharsMax = 1024 * 1024;
 
 export interface KeyValueFile extends KeyValueFileContent {
@@ -41,7 +41,7 @@ const truncatedFileError = (name: string): OperationError =>
 
 type PositionedJsonValue = JsonTreeWithLine & { readonly at: number };
 
-/** The head of an export; later versions may write a shorter one. */
+/** Whether the object is an export header; later versions may write a shorter one. */
 const isHeader = (o: DocumentMap): boolean =>
   isExportHeader(o) || (o.size === 1 && /^\d+$/.test(String(o.get('export'))));
 
@@ -71,7 +71,7 @@ function readJsonSequence(
   };
 }
 
-/** Documents that were parsed as a whole: lists of pairs, maps, and formats of other programs. */
+/** Documents that were parsed as a whole: lists of key-value pairs, maps, and formats of other programs. */
 function readDocuments(
   name: string,
   trees: readonly DocumentTree[],

@@ -1,24 +1,21 @@
-/** Parses the pairs of an exported or handwritten file. */
+/** Parses the key-value pairs of an exported or handwritten file. */
 import { exportFormatVersion } from '../export-records.ts';
 import { quoteExcerpt, invalidInputError } from './input-text.ts';
 import type { DocumentMap, DocumentTree } from './document-tree.ts';
 
-/** A pair in a file. */
+/** A key-value pair in a file. */
 export interface FileKeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /** 0n for none. */
   readonly lease: bigint;
-  /**
-   * The TTL with which the lease was granted; 0 when it had already ended, undefined when the file
-   * does not tell.
-   */
+  /** The granted TTL of the lease; 0 if it had already expired, undefined if the file does not say. */
   readonly ttlSeconds: number | undefined;
 }
 
 export interface PositionedKeyValue {
   readonly entry: FileKeyValue;
-  /** The position in the file after this pair, in bytes. */
+  /** The byte offset in the file after this key-value pair. */
   readonly at: number;
   readonly line: number;
 }
@@ -69,7 +66,7 @@ function parseBytesField(o: DocumentMap, name: string, where: string): Uint8Arra
   return decoded;
 }
 
-/** The known fields of a pair. */
+/** The known fields of a key-value record. */
 export const keyValueFieldNames: ReadonlySet<string> = new Set([
   ...['key', 'key_base64', 'value', 'value_base64', 'create_revision', 'mod_revision', 'version', 'lease', 'ttl'],
 ]);
@@ -108,7 +105,7 @@ export function parseKeyValueRecord(o: DocumentMap, where: string): FileKeyValue
   return { key, value, lease: lease ?? 0n, ttlSeconds: ttl };
 }
 
-/** Whether the object is the head of an export. */
+/** Whether the object is an export header. */
 export const isExportHeader = (o: DocumentMap): boolean => /^\d+$/.test(String(o.get('export'))) && o.has('revision');
 
 /** The exported prefix. @throws OperationError for a file from a later version */
@@ -118,10 +115,10 @@ export function parseExportPrefix(head: DocumentMap, where: string): Uint8Array 
   return parseBytesField(head, 'prefix', where) ?? new Uint8Array(0);
 }
 
-/** What a reader makes of a file. */
+/** The parsed content of a file. */
 export interface KeyValueFileContent {
   /** The exported prefix, if the file contains it. */
   readonly prefix: Uint8Array | undefined;
-  /** All pairs, in the file's order. @throws OperationError */
+  /** All key-value pairs, in file order. @throws OperationError */
   read(): AsyncGenerator<PositionedKeyValue, void>;
 }

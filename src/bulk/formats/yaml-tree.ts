@@ -1,16 +1,13 @@
-/**
- * A YAML parser that keeps line numbers, and every value as it was written: 0012, 1.10 and True are
- * texts here.
- */
+/** A YAML parser that keeps line numbers, and every value as it was written: 0012, 1.10 and True stay strings. */
 import { type Alias, isAlias, isMap, isScalar, isSeq, LineCounter, parseAllDocuments, type Scalar } from 'yaml';
 import { quoteExcerpt, invalidInputError, inputTextBytesMax } from './input-text.ts';
 import { documentDepthMax, DocumentMap, type DocumentTree } from './document-tree.ts';
 
-/** What a value counts towards the size of a text with its aliases expanded, besides its content. */
+/** Per-value overhead, in addition to its content, when measuring a document with its aliases expanded. */
 const valueBytes = 64;
 /**
- * Unquoted names that YAML reads as data, but people write as comments or in quotes of a word
- * processor.
+ * Matches unquoted names that YAML reads as data, but that were probably meant as comments or start with typographic
+ * quotes.
  */
 const notAName = /^(\/\/|\/\*|;|[“„‘])/;
 /** The same for any unquoted text inside brackets, where the file is probably meant as JSON. */

@@ -11,7 +11,7 @@ import type { CommandSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 
-/** Names appear in questions and are used as file names. */
+/** Context names appear in prompts and are used as file names. */
 const contextNamePattern = /^[\p{L}\p{N}][\p{L}\p{N}_.@-]{0,63}$/u;
 const pathFlags = new Set(['cacert', 'cert', 'key', 'password-file']);
 

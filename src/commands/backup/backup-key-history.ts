@@ -30,10 +30,7 @@ import { verifyBeforeRestore } from '../../backup/restore/verified-restore-point
 export interface BackupKeyHistory {
   /** Sorted from oldest to newest. */
   readonly changes: readonly KeyChange[];
-  /**
-   * Times of the changes that a continuous backup recorded. For those that are only in whole
-   * backups, no time is known.
-   */
+  /** Times of the changes that a continuous backup recorded. Changes found only in snapshots have no known time. */
   readonly known: ReadonlyMap<number, RevisionTimeAndUser>;
 }
 
@@ -52,7 +49,7 @@ export function readKeyHistoryFromBackups(inv: CommandInvocation, key: Uint8Arra
     const keys = await loadDecryptionKeyRing(inv, backups);
     const reader = new KeyHistoryReader(all, keys, key);
     const isOwn = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(newest);
-    // The first base of a line may have a history of its own: see `restore-planner.ts`.
+    // The first base backup of a chain may have its own history: see `restore-planner.ts`.
     const lines = new Set(catalogue.entries.filter(isOwn).flatMap((e) => e.line ?? []));
     const same = catalogue.entries.filter((e) => isOwn(e) || lines.has(e.line ?? ''));
     const sound = same.filter((e) => e.corrupt !== true);
@@ -64,7 +61,7 @@ export function readKeyHistoryFromBackups(inv: CommandInvocation, key: Uint8Arra
         await reader.read(backup, used);
         hasRead = true;
       } catch (error) {
-        // One that is damaged, or was encrypted with another key, does not hide the others.
+        // A backup that is corrupt or encrypted with another key must not hide the others.
         if (!(error instanceof BackupError)) throw error;
         first ??= error;
         reader.faults.push(error.message);
@@ -117,13 +114,13 @@ class KeyHistoryReader implements BackupKeyHistory {
   readonly #all: BackupContext;
   readonly #keys: DecryptionKeyRing;
   readonly #key: Uint8Array;
-  /** Without it, each backup of a day would fetch and read the same whole one again. */
+  /** Avoids fetching and reading the same full backup again for each differential backup. */
   readonly #last = new FullBackupCache();
   /** All changes up to this revision were read, except the `#gaps`. */
   #reached = 0;
-  /** Revisions whose changes are missing or damaged. The next backup may still have them. */
+  /** Revisions whose changes are missing or corrupt. The next backup may still have them. */
   #gaps: { readonly from: number; readonly to: number }[] = [];
-  /** For each line, the revision after which it had no further changes. */
+  /** For each backup chain, the revision after which it has no further changes. */
   readonly #chainEnds = new Map<string, number>();
 
   constructor(all: BackupContext, keys: DecryptionKeyRing, key: Uint8Array) {
@@ -133,13 +130,13 @@ class KeyHistoryReader implements BackupKeyHistory {
   }
 
   /**
-   * Adds the changes that a backup, and the pieces after it, have beyond earlier backups.
+   * Adds the changes in a backup and its following segments that earlier backups do not have.
    * @param all  the backups that are read, sorted by revision
    */
   async read(backup: Manifest, all: readonly Manifest[]): Promise<void> {
     const revision = backupRevision(backup);
     if (revision > this.#reached || this.#gaps.some(({ from }) => from <= revision)) await this.#readRows(backup, all);
-    // The changes of its line may lead further, even if the backup itself has nothing new.
+    // The backup's chain may have later changes, even if the backup itself has nothing new.
     const { line } = backup;
     if (line === undefined || this.#chainEnds.get(line) === this.#reached) return;
     let after: number | undefined = this.#reached;
@@ -150,7 +147,7 @@ class KeyHistoryReader implements BackupKeyHistory {
   /**
    * Adds the changes after a revision.
    * @param from  the backup, with that revision
-   * @returns the revision after which further changes follow, if some between are missing or damaged
+   * @returns if there is a gap of missing or corrupt changes, the revision after which changes resume
    */
   async #readChanges(from: Manifest, all: readonly Manifest[]): Promise<number | undefined> {
     const { place, tool } = this.#all;
@@ -191,8 +188,8 @@ class KeyHistoryReader implements BackupKeyHistory {
     try {
       await verifyBeforeRestore(this.#all, file, backup, undefined, this.#last);
       const { difference } = file;
-      // The rows of the whole backup were read already, unless that was removed or is damaged.
-      // But only all rows show that the key is gone, so read them if no later backup may be read.
+      // The rows of the full backup were already read, unless it was removed or is corrupt. But only the complete set
+      // of rows shows that the key no longer exists, so read them if this may be the last backup read.
       const isLast = backup.line !== undefined || all.every((e) => e.revision <= backup.revision);
       const hasOlder =
         difference !== undefined && difference.since.revision <= this.#reached && this.#gaps.length === 0 && !isLast;
@@ -205,7 +202,7 @@ class KeyHistoryReader implements BackupKeyHistory {
       }
       if (!hasKey && !hasOlder) this.absentAt = backupRevision(backup);
       this.#reached = Math.max(this.#reached, backupRevision(backup));
-      // Later backups have no more of these changes, since compactions only go on.
+      // Later backups cannot have more of these changes, since the compaction revision only increases.
       this.#gaps = this.#gaps.filter(({ to }) => to > backupRevision(backup));
     } finally {
       file.close();

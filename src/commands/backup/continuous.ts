@@ -13,14 +13,14 @@ import { toBackupCommandError, withStorage } from './open-storage.ts';
 import { record, type RecorderOptions } from '../../backup/continuous/recorder.ts';
 
 /**
- * How often changes are processed, ms. To wake up for each one would take more CPU time than all
- * the rest. The watch has a connection of its own, so that no other answer waits. The times of
- * changes are correct to this and `memberGatherMs` together.
+ * How often changes are processed, ms. Waking up for each change would cost more CPU time than all other work. The
+ * watch has its own connection, so that no other response is delayed. Change times are accurate to this interval plus
+ * `memberGatherMs`.
  */
 const batchIntervalMs = 250;
 /**
- * How long a call waits for one member before the next one is asked, too, ms. A member that hangs is
- * known as such only after seconds, and changes wait for these calls.
+ * How long a call waits for one member before it is also sent to the next, ms. Detecting a hung member takes seconds,
+ * and changes wait for these calls.
  */
 const hedgeDelayMs = 1000;
 
@@ -41,7 +41,7 @@ export async function runContinuousBackup(
       async ({ place, tool, backups, offline }) => {
         make = false;
         const leaseClient = new Client(new RequireLeaderLayer((await inv.client()).connection));
-        // The backup contains the whole cluster, also if the user's commands see one namespace.
+        // The backup covers the whole cluster, even if the user's commands are limited to a namespace.
         const watchOptions = await clientOptionsFromFlags(inv.flags, batchIntervalMs);
         const watching = new Client(watchOptions);
         await work({
@@ -60,8 +60,8 @@ export async function runContinuousBackup(
 }
 
 /**
- * A member that knows no leader refuses these calls at once, and another one answers. Otherwise, a
- * member that is cut off from the others would let them time out, and no run could begin.
+ * Makes a member without a leader reject calls immediately, so that another member serves them. Otherwise calls to a
+ * partitioned member would time out, and no run could start.
  */
 class RequireLeaderLayer extends PassThroughLayer {
   override call<Req, Res>(
@@ -73,7 +73,7 @@ class RequireLeaderLayer extends PassThroughLayer {
   }
 }
 
-/** Sends reads to several members if the first one does not answer soon. The first answer counts. */
+/** Sends reads to further members if the first does not respond quickly. The first response wins. */
 class HedgedReadLayer extends PassThroughLayer {
   override async call<Req, Res>(
     method: MethodDef<Req, Res>,

@@ -35,7 +35,7 @@ export const backupListCommand: CommandSpec = {
           ? `${JSON.stringify({ backups: entries.map(manifestToJsonObject), ...(spans.length > 0 ? { continuous: spans } : {}) })}\n`
           : await formatManifests(entries, format),
       );
-      // If no entry could be read, the place is not empty, so report an error.
+      // The location is not empty if its manifests are merely unreadable, so report an error.
       return entries.length === 0 && problems.length > 0 ? ExitCode.Error : 0;
     });
   },

@@ -7,7 +7,7 @@ import type { ParsedFlags } from '../cli/flags.ts';
 import { parseRestoreMemberFlags, restoreMemberFlags } from '../util/snapshot.ts';
 import { quoteShellWord } from '../../ops/doctor/remedy-command.ts';
 
-/** The data with which the new cluster begins. */
+/** The data from which the new cluster starts. */
 export interface RestoredClusterOrigin {
   /** Name of the backup. */
   readonly name: string;
@@ -18,7 +18,7 @@ export interface RestoredClusterOrigin {
 const tokenFlag = 'initial-cluster-token';
 /** More revisions than clients can have seen since a backup: eleven days of 1,000 writes per second. */
 const advisedBump = 1_000_000_000;
-/** Above this share of the quota, the first writes may exceed it. */
+/** Above this fraction of the quota, the first writes may exceed the quota. */
 const quotaShareMax = 0.9;
 
 export const restoredMemberFlags = restoreMemberFlags.map((flag) =>
@@ -28,10 +28,9 @@ export const restoredMemberFlags = restoreMemberFlags.map((flag) =>
 );
 
 /**
- * All members of a cluster must begin with the same data. If two members were restored from
- * different backups, their data would differ permanently. If a member of the old cluster were still
- * running, it would bring back old data. The cluster token prevents both. By default, it is derived
- * from the backup's name, unless the new member cannot be reached from other machines.
+ * All members of a cluster must start with the same data. Members restored from different backups would diverge
+ * permanently, and a still-running member of the old cluster would bring back old data. The cluster token prevents
+ * both. By default it is derived from the backup's name, unless the new member is unreachable from other machines.
  */
 export function parseRestoredMember(
   flags: ParsedFlags,
@@ -52,9 +51,9 @@ export function peerUrlsOfOtherMembers({ name: own, initialCluster }: RestoredMe
 }
 
 /**
- * The command that restores each other member to the same state.
- * @param selection  flags that select this state, whatever is added to the backups meanwhile
- * @param repeated  names of the flags that are repeated if they were given
+ * The commands that restore the other members to the same state.
+ * @param selection  flags that select this exact state, even if backups are added in the meantime
+ * @param repeated  names of the flags to repeat if they were given
  */
 export function adviseOnRestoringPeers(
   flags: ParsedFlags,
@@ -84,13 +83,13 @@ export function adviseOnRestoringPeers(
 /** Replaces a member's name where it ends the name of a directory, as in `/data/m1.etcd` or `/data/etcd-m1/wal`. */
 function replaceMemberNameInPath(path: string, from: string, to: string): string {
   const escaped = from.replace(/[^\w]/g, '\\$&');
-  // In /var/lib/etcd, the last word does not mean a member that happens to be called so.
+  // In /var/lib/etcd, `etcd` is not a member name, even if a member happens to have that name.
   return from === 'etcd'
     ? path
     : path.replace(new RegExp(`(?<=^|[/_-])${escaped}(?=(?:[.-]\\w+)?(?:/(?:data|wal))?/?$)`), () => to);
 }
 
-/** @param quotaBytes  that of the cluster that was backed up, if known */
+/** @param quotaBytes  the quota of the cluster that was backed up, if known */
 export function adviseOnQuota(sizeBytes: number, revision: number, quotaBytes = defaultQuotaBytes): string[] {
   const size = `the restored store has ${humanBytes(sizeBytes)}`;
   if (sizeBytes > quotaBytes * quotaShareMax)
@@ -104,8 +103,10 @@ export function adviseOnQuota(sizeBytes: number, revision: number, quotaBytes = 
 }
 
 /**
- * Clients that have seen a later revision keep their caches, and their watches miss the next changes.
- * @param seen  the highest revision that the cluster is known to have reached; undefined if it may have gone on unrecorded
+ * Without a revision bump, clients that have seen a later revision keep stale caches, and their watches miss the next
+ * changes.
+ * @param seen  the highest revision that the cluster is known to have reached; undefined if later changes may be
+ * unrecorded
  */
 export function adviseOnRevisionBump(revision: number, seen: number | undefined, bump: number): string[] {
   if (seen === undefined ? bump > 0 : seen <= revision || seen < revision + bump) return [];

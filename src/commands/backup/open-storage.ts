@@ -1,4 +1,4 @@
-/** Code that all backup commands share: it opens the place, and turns errors into messages. */
+/** Shared by all backup commands: opens the backup location and turns errors into messages. */
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
@@ -121,7 +121,7 @@ export function toBackupCommandError(
   return rpcErrorToCommandError(error);
 }
 
-/** @param flag  name of the flag that contains the place */
+/** @param flag  name of the flag that gives the backup location */
 export async function withStorage<T>(
   inv: CommandInvocation,
   flag: 'to' | 'from',

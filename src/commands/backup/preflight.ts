@@ -1,7 +1,7 @@
 /**
- * Checks the settings of a backup service once, before its retry loop. A mistake in them cannot go
- * away, and a process that retries it for ever looks healthy to its supervisor. Nothing here
- * contacts the cluster or the bucket: those may be down now and up later.
+ * Validates the settings of a backup service once, before its retry loop. Retrying cannot fix a wrong setting, and a
+ * process that retries forever looks healthy to its supervisor. Nothing here contacts the cluster or the bucket, since
+ * those may be down only temporarily.
  */
 import { statSync } from 'node:fs';
 import { parseEndpoint } from '../../client/options.ts';
@@ -12,7 +12,7 @@ import { toBackupCommandError, withStorage } from './open-storage.ts';
 import { parseBackupOutputFormat } from './print.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
-/** @throws CommandError, the same as a single run would */
+/** @throws CommandError, as a single run would */
 export async function checkBackupServiceSettings(inv: CommandInvocation): Promise<void> {
   await parseBackupOutputFormat(inv);
   const location = inv.flags.string('to');

@@ -39,8 +39,7 @@ export const pruneCommand: CommandSpec = {
         more: Math.max(0, gone.entries.length - shown),
       });
       if (!(await confirmWithPreview(inv, look, { offline: true }))) return 0;
-      // Check again: while the user decided, somebody may have removed a backup that was to replace
-      // these.
+      // Check again: while the prompt was open, a backup that supersedes these may have been removed.
       const now = isNothing
         ? gone
         : await findExpiredFiles(backups, place, rules, { clusterId, tell: () => undefined });

@@ -28,7 +28,7 @@ const compactFlag: FlagSpec = {
   usage: 'omit history before this revision; by default, what the cluster had compacted by then; 0 keeps all history',
 };
 
-/** Leaves out history as the flags say. `compacted` is 0 if none is left out. */
+/** Compacts the history as the flags request. `compacted` is 0 if nothing is compacted. */
 async function compact(
   { flags }: CommandInvocation,
   selected: VerifiedRestorePoint,
@@ -109,7 +109,7 @@ export const backupRestoreCommand: CommandSpec = {
         all.quiet();
         writeStdout(`${entry.name} restored to ${made.dataDir}, revision ${made.revision}\n`);
         const selection = [`--backup=${entry.name}`, `--revision=${revision}`];
-        // A recorder that still runs may note another compaction before the next member is restored.
+        // A running recorder may record another compaction before the next member is restored.
         if (!member.markCompacted && (!isBackup || compacted > 0)) selection.push(`--compact-revision=${compacted}`);
         const repeated = [...backupSourceFlags, ...decryptFlags].map(({ name }) => name);
         const advice = [
@@ -147,7 +147,7 @@ export const backupFetchCommand: CommandSpec = {
       const [target] = inv.args;
       if (inv.args.length !== 1 || target === undefined)
         throw badArgsError('backup fetch expects one argument <filename>');
-      // Fails now if the target folder does not exist, not after downloading gigabytes.
+      // Fail now if the target directory does not exist, not after downloading gigabytes.
       const part = new AtomicFileWriter(target);
       try {
         await withVerifiedRestorePoint(await parseRestoreSelection(inv, all), all, async (selected) => {

@@ -24,11 +24,11 @@ import { processTimers } from '../../host/process-timers.ts';
 /** Pause after the first failure, ms. It doubles after each failure, up to `--every`. */
 const retryMs = 60_000;
 const everyMinMs = 1000;
-/** The sign of life is updated ten times in this period. */
+/** The heartbeat file is updated ten times in this period. */
 const heartbeatTimeoutMsMin = 5000;
 /**
- * Time between the bases of a continuous backup, unless `--every` sets another. A restore has to
- * read all changes after the last base.
+ * Default interval between the base backups of a continuous backup (`--every`). A restore has to read all changes after
+ * the last base.
  */
 const baseEveryMs = 24 * 3_600_000;
 /** The maximum of Node's timers. */
@@ -45,17 +45,17 @@ interface RunOptions {
   readonly stop: AbortSignal;
   /** See `MakeBackupOptions`. */
   readonly wholeEveryMs: number;
-  /** Creates the folder of the place if it does not exist. */
+  /** Creates the backup directory if it does not exist. */
   readonly make: boolean;
   /** Set if this backup is the base of a continuous backup. */
   readonly line?: ChainBaseOptions;
-  /** Called when the backup is listed, before old ones are removed. */
+  /** Called once the manifest is written, before old backups are removed. */
   readonly made?: (entry: Manifest) => void;
 }
 
 /**
- * Makes a backup, lists and prints it, then removes old ones. @throws PruneFailedError if only the
- * removal failed
+ * Makes a backup, writes its manifest and prints it, then removes old backups.
+ * @throws PruneFailedError if only the removal failed
  */
 async function backUpOnce(
   inv: CommandInvocation,
@@ -161,8 +161,8 @@ async function backUpPeriodically(
   status: BackupJobStatus,
 ): Promise<void> {
   const { stop } = options;
-  // If the folder existed earlier and is gone, its disk is no longer mounted. Creating the folder
-  // again would fill the disk below the mount point.
+  // If the directory existed earlier and is now missing, its disk was unmounted. Re-creating the directory would fill
+  // the disk underneath the mount point.
   let make = true;
   for (let failures = 0; !stop.aborted;) {
     const began = performance.now();
@@ -187,10 +187,7 @@ async function backUpPeriodically(
   }
 }
 
-/**
- * Backs up every change, with a base from time to time. @returns whether nothing is missing at the
- * end
- */
+/** Backs up every change, with periodic base backups. @returns whether all changes were stored at shutdown */
 async function backUpContinuously(
   inv: CommandInvocation,
   everyMs: number,
@@ -216,7 +213,7 @@ async function backUpContinuously(
     observe: (event) => status.observe(event),
     makeBase: async (line) => {
       let base: Manifest | undefined;
-      // The folder exists already, unless its disk is no longer mounted.
+      // The directory already exists, unless its disk was unmounted.
       await backUpOnce(inv, { ...options, make: false, line, made: (entry) => (base = entry) }).catch(
         (error: unknown) => {
           if (base === undefined) throw error;

@@ -13,7 +13,7 @@ import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
 import { parseRestoreSelection } from './restore-selection.ts';
 import { createStopSignal } from '../process/signals.ts';
 
-/** Returns the result for a sound backup. @throws if it is damaged */
+/** Returns the result for a valid backup. @throws if it is corrupt */
 async function check(
   { backups, offline, tool, place, quiet }: BackupContext,
   keys: DecryptionKeyRing,

@@ -8,15 +8,15 @@ import type { PasswordSource } from './password-cache.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
-/** Some members may be down when a command sends its first request: skip those at once. */
+/** Size limits of a request and a response, in bytes. */
 const requestBytesMax = 2 * 1024 * 1024;
 const responseBytesMax = 2 ** 31 - 1;
 /** With `--dial-timeout=0`, gRPC's own limit for connecting applies, ms. */
 const unlimitedDialMs = 20_000;
 
 /**
- * Replaces an empty endpoint in a list. The name never exists (RFC 2606), so that calls to it time
- * out as in etcdctl.
+ * Substitute for an empty endpoint in a list. The name never resolves (RFC 2606), so calls to it time out as in
+ * etcdctl.
  */
 export const unresolvableEndpoint = 'endpoint.invalid:0';
 
@@ -25,7 +25,7 @@ export const unresolvableEndpoint = 'endpoint.invalid:0';
  * @throws CommandError for unreadable files, contradicting flags, or missing endpoints
  */
 export async function clientOptionsFromFlags(flags: ParsedFlags, gatherMs?: number): Promise<ClientOptions> {
-  // Loading Node's HTTP/2 takes a third of the start, so commands without a server avoid it.
+  // Loading Node's HTTP/2 takes a third of the startup time, so commands that need no server avoid it.
   const { connectHttp2 } = await import('../../wire/http2-channel.ts');
   const endpoints = await resolveEndpoints(flags);
   const tls = loadTlsFromFlags(flags);
@@ -153,14 +153,12 @@ function checkKeyPair(cert: Uint8Array, key: Uint8Array): void {
 
 type Login = Pick<ClientOptions, 'username' | 'password' | 'token' | 'tokens'>;
 
-/**
- * Passwords that were found or typed, so that a command with several connections asks only once.
- */
+/** Passwords already loaded or typed, so that a command with several connections prompts only once. */
 const passwords = new WeakMap<ParsedFlags, PasswordSource>();
 
 /**
- * A login that gets its password only when it is needed, from a file, a command or the user: the
- * context may have a stored token.
+ * A login that gets its password (from a file, a command or a prompt) only when needed, since the context may have a
+ * stored token.
  */
 async function lazyLogin(flags: ParsedFlags, username: string): Promise<Login | undefined> {
   const file = flags.has('password-file') ? flags.string('password-file') : '';

@@ -1,7 +1,4 @@
-/**
- * Runs a command line of the control tool. Under the name etcdctl, only etcdctl's commands and
- * flags exist.
- */
+/** Runs a client command line. When invoked as etcdctl, only etcdctl's commands and flags exist. */
 import { allGlobalFlags, globalFlags } from './globals.ts';
 import type { CliProgram } from './invocation.ts';
 import { runCommandTree } from './run.ts';

@@ -5,7 +5,7 @@
 import { isatty } from 'node:tty';
 import type { CommandInvocation } from './invocation.ts';
 
-/** NO_COLOR overrides FORCE_COLOR, which overrides the terminal's abilities. */
+/** NO_COLOR overrides FORCE_COLOR, which overrides the terminal's capabilities. */
 export function shouldUseColor(inv: CommandInvocation): boolean {
   const { env } = inv.program;
   if (!inv.isTsetcd || (env['NO_COLOR'] ?? '') !== '') return false;

@@ -1,4 +1,4 @@
-/** The description of flags and commands, whatever a running command is given. `spec.ts` binds it to `CommandInvocation`. */
+/** Declarations of flags and commands, generic in the invocation type. `spec.ts` binds them to `CommandInvocation`. */
 
 export type FlagType = 'bool' | 'string' | 'strings' | 'int' | 'uint' | 'duration' | 'seconds';
 
@@ -14,10 +14,7 @@ export interface FlagSpec {
   readonly value?: string;
   /** Omitted from help and completion. */
   readonly hidden?: boolean;
-  /**
-   * A flag that etcdctl does not have; it does not exist when the program is called by etcd's
-   * names.
-   */
+  /** A flag that etcdctl does not have. It is absent when the program is invoked as etcdctl or etcdutl. */
   readonly tsetcdOnly?: boolean;
   /** Values for completion, or the kind of values to ask a server for. */
   readonly complete?: readonly string[] | ServerCompletionKind;
@@ -60,9 +57,8 @@ export interface CommandNode<Invocation> {
   /** For completion: the flags of a command that parses its arguments itself, with descriptions. */
   readonly rawFlags?: () => Promise<readonly { readonly value: string; readonly about: string }[]>;
   /**
-   * Runs the command; resolves with the exit code, or nothing for 0. May throw the `RpcError` of a
-   * failed call, which ends the command with exit code 1. A group without this function prints its
-   * help.
+   * Runs the command; resolves with the exit code, or nothing for 0. May throw the `RpcError` of a failed call, which
+   * makes the command exit with status 1. A group without this function prints its help.
    */
   readonly run?: (inv: Invocation) => Promise<number | void> | number | void;
 }

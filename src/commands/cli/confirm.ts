@@ -1,6 +1,6 @@
 /**
- * `--dry-run` and `--confirm` for commands that destroy something: say what would happen, and with
- * `--confirm` ask first. On a protected cluster, these commands always ask.
+ * `--dry-run` and `--confirm` for destructive commands: show what would happen, and with `--confirm` prompt first. On a
+ * protected cluster, these commands always prompt.
  */
 import { Cluster } from '../../api/gen/methods.ts';
 import { urlHostname, isLoopback } from '../../client/health/hosts.ts';
@@ -13,9 +13,9 @@ import type { FlagSpec } from './spec.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 
 /**
- * The flags of a command that changes members, users, roles, versions or much data. The command
- * must call `confirmWithPreview` before it acts; `test/integration/commands/protected.test.ts` runs the examples
- * of all commands to find those that do not.
+ * The flags of a command that changes members, users, roles, versions or large amounts of data. The command must call
+ * `confirmWithPreview` before it acts; `test/integration/commands/protected.test.ts` runs the examples of all commands
+ * to find those that do not.
  */
 export const confirmationFlags: readonly FlagSpec[] = [
   { name: 'dry-run', type: 'bool', usage: 'show what would happen, without changing anything', tsetcdOnly: true },
@@ -32,13 +32,13 @@ export interface ConfirmationOptions {
   readonly weight?: ConfirmationLevel;
   /** Endpoints of the changed cluster, if it is not the one that the command line connects to. */
   readonly at?: readonly string[];
-  /** Whether the command connects to no cluster, so that none may be asked for its members. */
+  /** Whether the command runs without a cluster, so that no member list may be requested. */
   readonly offline?: boolean;
 }
 
 /**
- * When a command asks: `small` changes never need confirmation on a protected cluster; `large` ones
- * always do if a user is present.
+ * When a command prompts: `small` changes need no confirmation even on a protected cluster; `large` ones always do in
+ * an interactive session.
  */
 export type ConfirmationLevel = 'small' | 'usual' | 'large';
 
@@ -49,29 +49,29 @@ function loopbackPort(endpoint: string): string | undefined {
 }
 
 /**
- * The protected context that has the address of a member of the command's cluster. The command line may
- * name another member, or the same one by another name.
+ * Finds a protected context that has the address of any member of the command's cluster. The command line may name a
+ * different member, or the same member by a different name.
  */
 async function findProtectedByMemberUrls(inv: CommandInvocation): Promise<string | undefined> {
   const { env } = inv.program;
   if (![...readContexts(env).all.values()].some((context) => context.protected)) return undefined;
   const { endpoints } = await inv.client();
   const list = await inv.call(Cluster.memberList, { linearizable: false }).catch((error: unknown) => {
-    // Without an answer, the cluster may be a protected one. A refusal is left to the command's own call.
+    // Without a response, the cluster may be a protected one. Other errors are left to the command's own call.
     if (isTimeoutOrUnavailable(error)) throw error;
     return undefined;
   });
   const urls = (list?.members ?? []).flatMap((m) => m.clientURLs);
-  // Loopback addresses are those of this machine only if the command reaches a member at one of them.
-  // A context does not mean the loopback address of another machine, or of a container.
+  // The members' loopback addresses refer to this machine only if the command connects through one of them. A context
+  // never refers to the loopback address of another machine or a container.
   const reached = endpoints.map(loopbackPort);
   const isLocal = urls.some((url) => loopbackPort(url) !== undefined && reached.includes(loopbackPort(url)));
   return protectedContextForEndpoints(isLocal ? urls : urls.filter((url) => loopbackPort(url) === undefined), env);
 }
 
 /**
- * The question to ask before the command continues; undefined when none is needed.
- * @throws CommandError when the cluster is protected and no user is present
+ * The prompt to show before the command continues; undefined if none is needed.
+ * @throws CommandError if the cluster is protected and the session is not interactive
  */
 export async function requiredConfirmationPrompt(
   inv: CommandInvocation,
@@ -120,10 +120,7 @@ export async function confirmWithPreview(
 export const confirmAction = (inv: CommandInvocation, deed: string): Promise<boolean> =>
   confirmWithPreview(inv, () => Promise.resolve({ deed }));
 
-/**
- * Asks a question on the terminal; resolves with true only for a clear yes. Connections stay alive
- * meanwhile, however long somebody thinks.
- */
+/** Prompts on the terminal; resolves with true only for an explicit yes. Connections are kept alive while waiting. */
 export async function promptYesNo(question: string): Promise<boolean> {
   writeStderr(`${question} [y/N] `);
   return /^y(es)?$/i.test((await stdin.nextLine())?.trim() ?? '');

@@ -18,10 +18,7 @@ import { userDirectory } from '../../host/platform/paths.ts';
 /** Largest file, in bytes; enough for thousands of contexts. */
 const fileBytesMax = 1024 * 1024;
 
-/**
- * Global flags that say how to reach a cluster and as whom, apart from endpoints, passwords and
- * tokens.
- */
+/** Global flags for connecting and authenticating to a cluster, apart from endpoints, passwords and tokens. */
 export const connectionFlags = [
   'discovery-srv',
   'discovery-srv-name',
@@ -54,7 +51,7 @@ export const contextFlags = [
 
 export interface CliContext {
   readonly name: string;
-  /** Whether commands that change much ask first. */
+  /** Whether destructive commands prompt for confirmation. */
   readonly protected: boolean;
   /** The flags' values, as typed. */
   readonly flags: ReadonlyMap<string, string>;
@@ -187,7 +184,7 @@ export async function updateContextsFile(
   change: (before: CliContextsConfig) => CliContextsConfig,
 ): Promise<CliContextsConfig> {
   const file = contextsFilePath(env);
-  // Try the change first, so that a refused one creates no folder.
+  // Try the change first, so that a rejected change creates no directory.
   change(readContexts(env));
   let release: (() => void) | undefined;
   try {
@@ -214,7 +211,7 @@ function writeContexts(env: NodeJS.ProcessEnv, { current, all }: CliContextsConf
   );
   try {
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
-    // Follow links: settings are often in a folder under version control.
+    // Follow symlinks, since settings are often kept in a directory under version control.
     writeFileAtomically(
       resolveAtomicWriteTarget(file) ?? file,
       `${JSON.stringify({ current, contexts }, undefined, 2)}\n`,

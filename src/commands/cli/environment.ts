@@ -1,4 +1,4 @@
-/** Reads the `ETCDCTL_*` variables. Each global flag has one; giving both is an error. */
+/** Reads the `ETCDCTL_*` variables. Each global flag has one; setting both the flag and its variable is an error. */
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { FlagError, type ParsedFlags } from './flags.ts';
 import { formatToolLogLine } from '../process/log-line.ts';

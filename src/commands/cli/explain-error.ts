@@ -1,4 +1,4 @@
-/** Explains an error in one line, with something to try. */
+/** Explains an error in one line and suggests a remedy. */
 import { Code, RpcError } from '../../api/status.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import { ExitCode, exitCodeFor } from '../process/exit.ts';
@@ -50,7 +50,7 @@ export function explainError(error: OperationError, inv: CommandInvocation): str
   return why === undefined || mistake === undefined ? why : `${why}\nhint: ${mistake}`;
 }
 
-/** What is probably wrong with an endpoint that did not answer; undefined if it looks right. */
+/** The likely typo in an unresponsive endpoint; undefined if it looks right. */
 export function diagnoseEndpointTypo(endpoint: string): string | undefined {
   const text = endpoint.trim();
   if (text === '' || text.startsWith('unix')) return undefined;
@@ -65,10 +65,7 @@ export function diagnoseEndpointTypo(endpoint: string): string | undefined {
   return port === '2380' ? '2380 is the usual peer port; clients use 2379' : undefined;
 }
 
-/**
- * Why a call got no answer: which endpoint could not be reached, and for what reason. Undefined if
- * there was an answer.
- */
+/** Describes which endpoint was unreachable and why. Undefined if the call got a response. */
 function describeUnreachable(cause: RpcError, endpoints: string, timeoutMs: number): string | undefined {
   const seen = formatCauseChain(cause);
   if (seen.includes(unresolvableEndpoint.replace(/:.*/, '')))
@@ -82,7 +79,7 @@ function describeUnreachable(cause: RpcError, endpoints: string, timeoutMs: numb
     return `the certificate of ${endpoints} is for another name: use a name that it is valid for`;
   if (/self.signed|UNABLE_TO|unable to (get|verify)|unknown authority/i.test(seen))
     return `the certificate of ${endpoints} is not signed by a known CA: give --cacert`;
-  // A server without TLS in etcd just closes the connection.
+  // An etcd server without TLS just closes the connection.
   if (/wrong version number|EPROTO|before secure TLS connection/i.test(seen))
     return `${endpoints} does not speak TLS: use http:// or omit the TLS flags`;
   if (/certificate required|handshake failure|bad certificate/i.test(seen))
@@ -109,8 +106,8 @@ function describeRefusedEndpoints(seen: string, endpoints: string): string {
 }
 
 /**
- * Prints one line that names the unreachable endpoint and the reason; nothing if the server
- * answered. Under etcd's names, this is the log line that etcdctl writes.
+ * Prints one line that names the unreachable endpoint and the reason; nothing if the server responded. When invoked as
+ * etcdctl, this is the log line that etcdctl writes.
  */
 export function reportUnreachableEndpoint(cause: unknown, inv: CommandInvocation, endpoint?: string): void {
   if (!(cause instanceof RpcError) || etcdErrorName(cause.status) === 'noLeader') return;

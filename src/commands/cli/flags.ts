@@ -115,7 +115,7 @@ export class ParsedFlags {
     return spec?.type === 'bool';
   }
 
-  /** @throws FlagError, HelpWanted */
+  /** @throws FlagError, HelpRequested */
   parse(argv: readonly string[]): void {
     const rest = [...argv];
     for (let s = rest.shift(); s !== undefined; s = rest.shift()) {
@@ -175,7 +175,7 @@ export class ParsedFlags {
       const name = spec.short === undefined ? `--${spec.name}` : `-${spec.short}, --${spec.name}`;
       throw new FlagError(`invalid argument ${quote(text)} for ${quote(name)} flag: ${error.message}`);
     }
-    // A list that is given twice is extended.
+    // Repeating a list flag appends to the list.
     if (spec.type === 'strings' && this.#changed.has(spec.name))
       value = [...this.strings(spec.name), ...(value as string[])];
     this.#values.set(spec.name, value);
@@ -231,7 +231,7 @@ export class ParsedFlags {
     return this.#get(name) as bigint;
   }
 
-  /** An int or uint as a number, limited to the exact range. */
+  /** An int or uint as a number, clamped to the safe integer range. */
   int(name: string): number {
     return counter(this.#get(name) as bigint);
   }

@@ -75,7 +75,7 @@ export const globalFlags: readonly FlagSpec[] = [
 /** All output formats, including those that etcdctl does not have. */
 const allOutputFormats = ['simple', 'json', 'fields', 'table', 'protobuf', 'csv', 'grid', 'jsonl', 'yaml'];
 
-/** Flags that only tsetcd has; refused under etcd's names. */
+/** Flags that only tsetcd has; rejected when invoked as etcdctl or etcdutl. */
 const tsetcdOnlyGlobalFlags: readonly FlagSpec[] = [
   {
     name: 'context',
@@ -141,7 +141,7 @@ export const allGlobalFlags: readonly FlagSpec[] = [
   ...tsetcdOnlyGlobalFlags,
 ];
 
-/** A flag of reading commands. */
+/** A flag of commands that read. */
 export const consistencyFlag: FlagSpec = {
   name: 'consistency',
   type: 'string',

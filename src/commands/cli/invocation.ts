@@ -32,16 +32,13 @@ export interface CliProgram {
    * tool.
    */
   readonly runUtil?: ((argv: readonly string[]) => Promise<number>) | undefined;
-  /**
-   * Set inside `tsetcd shell`: its lines use the shell's connection and global flags, unless they
-   * give their own.
-   */
+  /** Set inside `tsetcd shell`. Commands use the shell's connection and global flags unless they give their own. */
   readonly shell?: { readonly client: Client; readonly flags: ParsedFlags };
 }
 
 /**
- * Global flags for which a line of a shell needs its own connection. Flags in one row belong
- * together: if a line gives one of them, the others are not taken from the shell.
+ * Global flags that make a command in `tsetcd shell` open its own connection. Flags in one row form a group: if a
+ * command gives one of them, the others are not inherited from the shell.
  */
 const connectionFlags: readonly (readonly string[])[] = [
   ['endpoints', 'discovery-srv', 'discovery-srv-name', 'insecure-discovery'],
@@ -83,10 +80,7 @@ export class CommandInvocation {
     return this.program.name;
   }
 
-  /**
-   * Whether the program was called by its own name. Under etcd's names, it does only what etcd's
-   * tools do.
-   */
+  /** Whether the program was invoked as tsetcd. As etcdctl or etcdutl, it does only what those tools do. */
   get isTsetcd(): boolean {
     return this.programName !== 'etcdctl' && this.programName !== 'etcdutl';
   }
@@ -129,7 +123,7 @@ export class CommandInvocation {
   }
 
   /**
-   * The surrounding shell. Undefined for a line that names a context, since it uses nothing of the
+   * The enclosing `tsetcd shell`. Undefined for a command that names a context, since it inherits nothing from the
    * shell.
    */
   get #shell(): CliProgram['shell'] {
@@ -138,8 +132,8 @@ export class CommandInvocation {
 
   #applyContext(): void {
     if (!this.flags.has('context')) return;
-    // A context that is named explicitly applies in scripts, too. The current one does not, since
-    // many scripts do not know of contexts.
+    // Overridden settings of an explicitly named context are reported in scripts too. For the current context they are
+    // reported only on a terminal, since many scripts are unaware of contexts.
     const named = this.flags.given('context') || (this.program.env['TSETCD_CONTEXT'] ?? '') !== '';
     applyContextToFlags(this.flags, this.program.globals, this.program.env, (line) => {
       if (named || process.stderr.isTTY === true) writeStderr(line);
@@ -179,7 +173,7 @@ export class CommandInvocation {
     return arg;
   }
 
-  /** The command's client. It is closed by the end of the program. @throws CommandError */
+  /** The command's client. It is closed when the program exits. @throws CommandError */
   async client(): Promise<Client> {
     if (this.#client === undefined) {
       this.readEnvironment();
@@ -239,15 +233,15 @@ export class CommandInvocation {
   }
 
   /**
-   * Prints an answer in the selected format. Call `client` or `printer` first.
-   * @throws CommandError when the format does not support this kind of answer
+   * Prints a response in the selected format. Call `client` or `printer` first.
+   * @throws CommandError if the format does not support this kind of response
    */
   print<K extends ResponseKind>(kind: K, value: ResponsesByKind[K]): void {
     if (this.#printer === undefined) throw new TypeError('no printer yet');
     this.#printer.print(kind, value);
   }
 
-  /** Closes the connection that a line of a shell opened for itself. */
+  /** Closes the command's own connection, but not one shared with `tsetcd shell`. */
   close(): void {
     if (this.#client !== this.program.shell?.client) this.#client?.close();
   }
@@ -261,7 +255,7 @@ export class CommandInvocation {
     }
   }
 
-  /** Timeout in milliseconds; 0 or less means that it has passed. */
+  /** Timeout in milliseconds; 0 or less means that it has already expired. */
   get commandTimeoutMs(): number {
     return this.flags.duration('command-timeout');
   }

@@ -1,4 +1,4 @@
-/** Looks up keys for completion and hints, which are not worth a wait or an error. */
+/** Best-effort key lookup for completion and hints: it gives up quickly and ignores errors. */
 import { KV } from '../../api/gen/methods.ts';
 import { prefixEnd, utf8Text } from '../../base/bytes.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';

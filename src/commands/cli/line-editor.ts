@@ -1,12 +1,12 @@
 /**
- * Reads lines at a terminal, with editing, history and completion. A process has one editor, so
- * that lines which were typed ahead in `shell` reach the prompt of `txn`, and the other way round.
+ * Reads lines from a terminal, with editing, history and completion. A process has one editor, so that lines typed
+ * ahead in `shell` reach the prompt of `txn`, and vice versa.
  */
 import { createInterface, type Interface } from 'node:readline';
 
 /** Lines in the history. */
 const historyLines = 1000;
-/** With this mode on, terminals put marks around pasted text. */
+/** In this mode, terminals wrap pasted text in escape sequences. */
 const bracketedPaste = { on: '\x1b[?2004h', off: '\x1b[?2004l', start: '\x1b[200~', end: '\x1b[201~' } as const;
 
 export type LineEditorInput =
@@ -39,7 +39,7 @@ class LineEditor {
   /** Shows the prompt and waits for a line. The editor keeps the terminal until `release`. */
   async read(prompt: string, complete?: LineCompleter): Promise<LineEditorInput> {
     this.#complete = complete;
-    // Ctrl-D has closed the interface, perhaps behind lines that are still waiting.
+    // Ctrl-D may have closed the interface while typed-ahead lines are still queued.
     if (this.#readline !== undefined || this.#typedAhead.length === 0) {
       const readline = this.#take();
       readline.setPrompt(prompt);
@@ -57,7 +57,7 @@ class LineEditor {
     this.#typedAhead = this.#typedAhead.filter(({ kind }) => kind !== 'line');
   }
 
-  /** Gives the terminal back, so that a command can read from it and Ctrl-C is a signal again. */
+  /** Releases the terminal, so that a command can read from it and Ctrl-C is a signal again. */
   release(): void {
     if (this.#state === 'released') return;
     this.#state = 'released';

@@ -56,9 +56,9 @@ export function runPasswordCommand(line: string): string {
 }
 
 /**
- * Stores the login token of a context, for this user, until the cluster refuses it. A login takes
- * the cluster a tenth of a second, and the user may have to type a password. Undefined when the
- * command line gives endpoints, user or password, since these should be used.
+ * Stores a context's login token for this user until the cluster rejects it. A login costs the cluster a tenth of a
+ * second, and the user may have to type a password. Returns undefined if the command line gives endpoints, user or
+ * password, since those take precedence.
  */
 export function openContextTokenStore(flags: ParsedFlags): TokenStore | undefined {
   const { context } = flags;

@@ -1,11 +1,11 @@
-/** Shares one password among the connections of a command, and reloads it when the cluster refuses it. */
+/** Shares one password among the connections of a command, and reloads it when the cluster rejects it. */
 
 /** @param refused  the password that the cluster has just refused */
 export type PasswordSource = (refused?: string) => Promise<string>;
 
 /**
- * A password that is refused at its first use is wrong, not outdated, so it is not reloaded: the
- * command may ask the user to unlock a store. A failure is never cached.
+ * A password rejected on first use is wrong, not outdated, so it is not reloaded: the password command may prompt the
+ * user to unlock a store. A failure is never cached.
  */
 export function cachePassword(
   load: () => Promise<string>,
@@ -26,7 +26,7 @@ export function cachePassword(
     if (refused !== password || !canReload) return password;
     if (cached === used && useCount > 1) {
       useCount = 1;
-      // A pipe can be read only once, and a secret store may be down. Then the refusal stands.
+      // Reloading may fail: a pipe can be read only once, and a secret store may be down. The rejection then stands.
       cached = load().catch(() => password);
     }
     return cached ?? password;

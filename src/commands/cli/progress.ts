@@ -1,6 +1,6 @@
 /**
- * Shows progress on a terminal: amount, share and rate, on standard error. Shows nothing without a
- * terminal, or under etcd's names.
+ * Shows progress (amount, percentage and rate) on standard error. Shows nothing without a terminal, or when invoked as
+ * etcdctl or etcdutl.
  */
 import { isatty } from 'node:tty';
 import { humanBytes } from '../../base/text/human-bytes.ts';

@@ -1,7 +1,6 @@
 /**
- * Prints the error of a failed command. The first line is always etcd's. On a terminal or on
- * request, a second one explains it. The unreachable endpoint and the reason are always printed,
- * since scripts and logs need them most.
+ * Prints the error of a failed command. The first line is always etcd's message. On a terminal or on request, a second
+ * line explains it. An unreachable endpoint and the reason are always printed, since scripts and logs need them most.
  */
 import { isatty } from 'node:tty';
 import { Chalk } from 'chalk';

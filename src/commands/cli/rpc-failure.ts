@@ -5,10 +5,7 @@ import { CommandError, ExitCode } from '../process/exit.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 
-/**
- * The error of a command that waited: a failed call, an interruption, or the loss of its lease or
- * watch.
- */
+/** Converts the error of a long-running command: a failed call, an interruption, or the loss of its lease or watch. */
 export function waitErrorToCommandError(error: unknown, stop: AbortSignal | undefined): Error {
   if (stop?.aborted === true && !(error instanceof OperationError))
     return new CommandError(ExitCode.Error, 'context canceled');

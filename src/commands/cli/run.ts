@@ -13,7 +13,7 @@ import { rpcErrorToCommandError } from './rpc-failure.ts';
 import { formatCommandPath, type CommandPath, type FlagSpec, type CommandSpec } from './spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
-/** Names of commands in similar programs, with the name here. */
+/** Command names from similar programs, mapped to the tsetcd equivalent. */
 const foreignCommandAliases: Readonly<Partial<Record<string, string>>> = {
   ls: 'get PREFIX --prefix --keys-only',
   list: 'get PREFIX --prefix --keys-only',
@@ -88,8 +88,8 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
   } catch (thrown) {
     const error = rpcErrorToCommandError(thrown);
     if (!(error instanceof OperationError)) throw error;
-    // Print all pending output before the error. If that fails, either it is the error itself, or
-    // it matters less.
+    // Flush pending output before printing the error. A failure to flush is either this same error or a less important
+    // one.
     await drainStdout().catch(() => undefined);
     if (error.message !== '' || error.cause !== undefined) {
       const { reportCommandError } = await import('./report-error.ts');

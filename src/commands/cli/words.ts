@@ -8,12 +8,12 @@ import { NumberParseError, mapNumberParseError } from '../../base/text/go-number
 import { bytesToArgument } from '../../base/text/quote.ts';
 
 /**
- * A quoted text, or a word that does not begin with a quote and, if possible, does not end with
- * one: single quotes without a partner are dropped.
+ * Matches a quoted string, or a word that does not begin with a quote and, if possible, does not end with one.
+ * Unmatched quotes are dropped.
  */
 const words = /"[^"\\]*(?:\\[^\n][^"\\]*)*"|'[^']*'|[^'"\t\n\f\r ][^\t\n\f\r ]*[^'"\t\n\f\r ]?/gu;
 
-/** @throws CommandError for a word with millions of escapes, which exhausts the pattern's stack */
+/** @throws CommandError for a word with millions of escapes, which overflows the regex engine's stack */
 function matchWords(line: string): RegExpExecArray[] {
   try {
     return [...line.matchAll(words)];
@@ -43,7 +43,7 @@ export function wordStartOffsets(line: string): number[] {
   return matchWords(line).map((match) => match.index);
 }
 
-/** The index of the first quote without a partner, which `splitLineIntoWords` would drop; -1 if there is none. */
+/** The index of the first unmatched quote, which `splitLineIntoWords` would drop; -1 if there is none. */
 export function unclosedQuoteAt(line: string): number {
   return line.replace(words, (word) => ' '.repeat(word.length)).search(/["']/);
 }
@@ -52,7 +52,7 @@ export function unclosedQuoteAt(line: string): number {
 export const goWhitespaceChars = '\\t-\\r \\u0085\\u00a0\\u1680\\u2000-\\u200a\\u2028\\u2029\\u202f\\u205f\\u3000';
 const space = new RegExp(`[${goWhitespaceChars}]`);
 
-/** Removes whitespace at both ends of a line. A pattern for that would take quadratic time. */
+/** Trims whitespace from both ends of a line. A regex would take quadratic time. */
 export function trimGoWhitespace(line: string): string {
   let [start, end] = [0, line.length];
   while (start < end && space.test(line.charAt(start))) start++;
@@ -63,7 +63,7 @@ export function trimGoWhitespace(line: string): string {
 const simple: Readonly<Record<string, number>> = { a: 7, b: 8, t: 9, n: 10, v: 11, f: 12, r: 13, '\\': 92, '"': 34 };
 
 /**
- * The content of a double-quoted word. Bytes that are not UTF-8 become lone surrogates (`toBytes`).
+ * The content of a double-quoted word. Bytes that are not UTF-8 become lone surrogates (`argumentToBytes`).
  * @throws NumberParseError
  */
 export function unquoteWord(word: string): string {

@@ -30,11 +30,11 @@ export const defragCommand: CommandSpec = {
   async run(inv) {
     let failures = 0;
     const endpoints = await resolveTargetEndpoints(inv);
-    // A member continues when the command gives up. If the next one began meanwhile, a cluster of
-    // etcd would lose its majority. etcdctl takes that risk.
+    // A member keeps defragmenting after the command times out. If the next member started meanwhile, an etcd cluster
+    // would lose quorum. etcdctl takes that risk.
     const waits = inv.isTsetcd;
     const timeoutMs = waits && !inv.flags.given('command-timeout') ? undefined : inv.commandTimeoutMs;
-    // Log in first, so that a refused login ends the command before a member is defragmented.
+    // Log in first, so that a failed login stops the command before any member is defragmented.
     await inv.client();
     for (const [i, endpoint] of endpoints.entries()) {
       const client = await createEndpointClient(inv, endpoint);
@@ -64,7 +64,7 @@ export const defragCommand: CommandSpec = {
           `Failed to defragment etcd member[${endpoint}]. took ${formatDuration(performance.now() - began)}. (${formatRpcError(error)})\n`,
         );
         if (waits && hasBegun && error.code === Code.Unavailable)
-          // The connection broke, perhaps at a proxy that allows no long silence.
+          // The connection broke, perhaps because of a proxy's idle timeout.
           isUnfinished = await size().then(
             () => false,
             () => true,
@@ -88,7 +88,7 @@ export const defragCommand: CommandSpec = {
   },
 };
 
-/** Whether a member that answers no call runs: an etcd shows its metrics also while it defragments. */
+/** Whether a member that does not answer calls is running. etcd serves its metrics even while it defragments. */
 async function isMemberRunning(inv: CommandInvocation, endpoint: string): Promise<boolean> {
   if (endpoint === '') return false;
   const { probeHttp } = await import('../../client/health/endpoint-probe.ts');

@@ -18,7 +18,7 @@ const exitCodes: Readonly<Record<DoctorReport['verdict'], number>> = {
   unknown: 3,
 };
 
-/** How long to wait for one answer, ms, unless --command-timeout is shorter. */
+/** Timeout of one probe, ms, unless --command-timeout is shorter. */
 const probeTimeoutMsMax = 3_000;
 
 export const doctorCommand: CommandSpec = {
@@ -110,7 +110,7 @@ function formatReport({ verdict, members, spare, findings, unseen }: DoctorRepor
   ];
   for (const { severity, what, remedy } of findings) {
     lines.push(`${severity.padEnd(8)}  ${what}`);
-    // Behind a pasted command, an interactive zsh takes a comment for arguments.
+    // Put comments on their own lines: an interactive zsh treats a comment after a pasted command as arguments.
     for (const line of remedy.split('  # ')) lines.push(`${' '.repeat(10)}${line}`);
   }
   for (const what of unseen) lines.push(`${'unseen'.padEnd(8)}  ${what}`);

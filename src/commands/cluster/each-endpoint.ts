@@ -46,8 +46,8 @@ export async function resolveTargetEndpoints(inv: CommandInvocation): Promise<re
 }
 
 /**
- * Asks all endpoints one after the other, and tells which ones failed.
- * @param what  what is asked for, such as `status`
+ * Queries all endpoints sequentially and reports those that fail.
+ * @param what  what is requested, such as `status`
  * @returns the last failure
  */
 export async function queryEachEndpoint(
@@ -56,7 +56,7 @@ export async function queryEachEndpoint(
   ask: (client: Client, endpoint: string) => Promise<void>,
 ): Promise<RpcError | undefined> {
   const endpoints = await resolveTargetEndpoints(inv);
-  // Log in first, so that a refused login ends the command before any endpoint is asked.
+  // Log in first, so that a failed login stops the command before any endpoint is queried.
   await inv.client();
   let failure: RpcError | undefined;
   for (const endpoint of endpoints) {

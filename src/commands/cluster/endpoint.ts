@@ -31,7 +31,7 @@ async function probe(inv: CommandInvocation, endpoint: string): Promise<Endpoint
       rejectEmptyEndpoint(inv, endpoint);
       await client.call(KV.range, { key: probeKey }, options);
     } catch (e) {
-      // The refusal was agreed upon by a majority, so the cluster works.
+      // The denial went through consensus, so the cluster is healthy.
       if (!(e instanceof RpcError && etcdErrorName(e.status) === 'permissionDenied')) throw e;
     }
     error = await describeActiveAlarms(client, options);

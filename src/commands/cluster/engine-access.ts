@@ -1,4 +1,4 @@
-/** Connects the engines in `src/ops` and `src/backup` to a command's flags and its standard error. */
+/** Connects the operations in `src/ops` and `src/backup` to a command's flags and standard error. */
 import type { ClusterAccess } from '../../ops/cluster-access.ts';
 import type { Reporter } from '../../ops/reporter.ts';
 import { clientOptionsFromFlags, resolveEndpoints } from '../cli/client-options.ts';

@@ -70,11 +70,11 @@ interface MembershipChange {
   readonly deed: (members: readonly Member[]) => string;
   readonly items?: (members: readonly Member[]) => readonly string[];
   readonly toleranceChange: (present: readonly MemberHealth[]) => FaultToleranceChange;
-  /** Suggests an alternative when fewer members may fail afterwards. */
+  /** Suggests an alternative when the change reduces fault tolerance. */
   readonly advice?: (change: FaultToleranceChange) => string;
-  /** The peer URLs that a member gets, and the id of the member that must exist. */
+  /** The peer URLs to assign, and the id of the member that must already exist. */
   readonly claims?: ClaimedMemberIdentity;
-  /** Whether to ask on a terminal if all writes stop, since the change cannot be taken back then. */
+  /** Whether to prompt on a terminal if the change would stop all writes, since it then cannot be undone. */
   readonly asksIfStops?: boolean;
   /** Refuses the change, in scripts too. @throws CommandError */
   readonly check?: (present: readonly MemberHealth[]) => void;
@@ -86,7 +86,7 @@ interface ClaimedMemberIdentity {
 }
 
 /**
- * Lets a dry run refuse what the cluster would: an unknown id, and the peer URL of another member.
+ * Makes a dry run reject what the cluster would reject: an unknown id, or another member's peer URL.
  * @throws CommandError
  */
 function checkDryRun(
@@ -101,7 +101,7 @@ function checkDryRun(
     throw rpcErrorToCommandError(new RpcError(errors.peerURLExist));
 }
 
-/** Leaves out the endpoints of members that are cut off: a change that is sent there only times out. */
+/** Excludes the endpoints of partitioned members, since a change sent there would only time out. */
 async function excludePartitionedEndpoints(inv: CommandInvocation, present: readonly MemberHealth[]): Promise<void> {
   const client = await inv.client();
   const others = client.endpoints.filter(
@@ -120,8 +120,8 @@ function notListed(error: unknown): CommandError {
 }
 
 /**
- * Says how many members may fail before and after the change. Always shown with a confirmation;
- * otherwise on a terminal, if the number decreases.
+ * Shows the fault tolerance before and after the change: always with a confirmation prompt, otherwise only on a
+ * terminal and if it decreases.
  */
 async function confirmMembershipChange(
   inv: CommandInvocation,
@@ -140,11 +140,11 @@ async function confirmMembershipChange(
   };
   const isWatched = process.stderr.isTTY === true;
   const looksFirst = inv.isTsetcd && (isWatched || check !== undefined);
-  // A login that fails ends the command. A look that is refused does not: the cluster judges the change, too.
+  // A failed login stops the command. A rejected check does not, since the cluster also validates the change.
   if (looksFirst) await inv.client();
   const surveyed = looksFirst ? survey() : undefined;
   const found = await surveyed?.catch((error: unknown) => {
-    // After an election, the change might get through although the list did not.
+    // After an election, the change might succeed even though listing the members failed.
     if (check !== undefined && isTimeoutOrUnavailable(error)) throw notListed(error);
     return undefined;
   });
@@ -168,7 +168,7 @@ async function confirmMembershipChange(
   return true;
 }
 
-/** A new voter counts towards the majority at once, but takes part only once it runs. */
+/** A new voter counts towards the quorum size immediately, but votes only once it is running. */
 const withNewVoter = (present: readonly QuorumParticipant[]): FaultToleranceChange =>
   computeFaultToleranceChange(present, [...present, { learner: false, takesPart: false }], 'until the new member runs');
 
@@ -212,7 +212,7 @@ const add: CommandSpec = {
     if (urls === '') throw badArgsError('member peer urls not provided');
     const learner = inv.flags.bool('learner');
     await inv.client();
-    // Before the outlook, so that a dry run refuses what the run would.
+    // Validate before the preview, so that a dry run rejects what a real run would.
     const peerURLs = checkPeerUrls(urls.split(','));
     const change: MembershipChange = {
       deed: () => `add ${name} at ${urls} as a ${learner ? 'learner' : 'voter'}`,
@@ -283,10 +283,10 @@ async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<s
 }
 
 /**
- * Refuses to give a vote to a learner that has stopped, hangs or is cut off. The cluster would
- * count on it at once: a cluster of one could neither write nor remove it any more.
- * @throws CommandError also if a gRPC proxy answers, through which that cannot be seen, unless
- * `--yes` says that it runs
+ * Refuses to promote a learner that is stopped, hung or partitioned. It would count towards the quorum size
+ * immediately, so a single-member cluster could neither write nor remove it again.
+ * @throws CommandError also behind a gRPC proxy, which hides the learner's state, unless `--yes` confirms that it is
+ * running
  */
 async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<void> {
   const { members, header } = await listMembers(clusterAccess(inv));
@@ -342,7 +342,7 @@ const promote: CommandSpec = {
           present.map((m) => (m.id === id ? { ...m, learner: false } : m)),
         ),
     };
-    // A dry run refuses what the run would.
+    // A dry run rejects what a real run would.
     if (inv.flags.bool('dry-run')) await checkLearnerRunning(inv, id);
     if (!(await confirmMembershipChange(inv, change))) return;
     if (inv.isTsetcd) await checkLearnerRunning(inv, id);
@@ -357,9 +357,9 @@ const promote: CommandSpec = {
 };
 
 /**
- * Refuses a removal that leaves no majority, after which no member can be added either. The cluster's
- * own check misses voters that hang, that have just lost their power, or that do not reach each other.
- * A member whose state is unknown counts as running here, unless it hangs.
+ * Refuses a removal that would lose quorum, after which no member could be added either. The cluster's own check misses
+ * voters that are hung, have just lost power, or cannot reach each other. A member in an unknown state counts as
+ * running here, unless it is hung.
  * @throws CommandError
  */
 function checkQuorumRemains(present: readonly MemberHealth[], id: bigint): void {

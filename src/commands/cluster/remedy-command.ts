@@ -1,9 +1,9 @@
-/** Notes how a command connects, so that the remedies it prints can repeat that. */
+/** Captures a command's connection flags, so that the remedies it prints can repeat them. */
 import { connectionFlags } from '../cli/contexts.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import { type DoctorConnectionArgs, quoteShellWord } from '../../ops/doctor/remedy-command.ts';
 
-/** Flags that the commands repeat: how to connect, and the user, but no password or token. */
+/** Flags that the suggested commands repeat: connection settings and the user, but no password or token. */
 const repeatedFlags = ['context', ...connectionFlags] as const;
 
 /** Must be called before the environment is read into the flags. */

@@ -43,8 +43,7 @@ export const clusterReplaceCommand: CommandSpec = {
   complete: ['members'],
   async run(inv) {
     const [old] = inv.args;
-    // Members that have not started have an empty name, and a variable that is not set is empty,
-    // too.
+    // Reject an empty name: unstarted members have one, and an unset shell variable expands to one.
     if (inv.args.length !== 1 || old === undefined || old === '')
       throw badArgsError('cluster replace needs one argument: the name or the id of the old member');
     const { format } = await inv.printer();

@@ -26,9 +26,9 @@ import { sleep } from '../../base/sleep.ts';
 import { processTimers } from '../../host/process-timers.ts';
 import { hasMajority } from '../../base/majority.ts';
 
-/** How long to wait for a member's answer, ms. */
+/** Timeout for probing a member, ms. */
 const probeMs = 3000;
-/** A new leader knows after this time what is committed, ms. */
+/** Time for a new leader to learn the commit index, ms. */
 const newLeaderMs = 1000;
 
 export const rescueCommand: CommandSpec = {
@@ -126,7 +126,7 @@ interface SurvivingData {
   /** The newest log first. */
   readonly found: readonly SurvivingMember[];
   readonly beyond: ReadonlyMap<SurvivingMember, number>;
-  /** For the copy that a rescue makes first; undefined when there is one. */
+  /** Disk space for the copy that a rescue makes first; undefined if the copy already exists. */
   readonly room: RescueCopySpace | undefined;
 }
 
@@ -150,9 +150,9 @@ function readSurvivors(inv: CommandInvocation, walDir: string): Promise<Survivin
 }
 
 /**
- * Checks again after the user has answered: in the meantime, members may have returned, or the
- * service manager may have started this one.
- * @throws CommandError if the question no longer fits the situation
+ * Checks again after the prompt: in the meantime, members may have come back, or the service manager may have started
+ * this one.
+ * @throws CommandError if the situation has changed since the prompt
  */
 async function checkAgain(
   inv: CommandInvocation,
@@ -180,7 +180,7 @@ async function checkAgain(
 }
 
 /**
- * Resolves `.` and `..`: the copy gets the directory's name with an ending, and would otherwise lie
+ * Resolves `.` and `..`. The copy is named by adding a suffix to the directory's path, and would otherwise end up
  * inside the directory.
  */
 const resolveDotSegments = (dir: string): string => (/(^|\/)\.\.?\/*$/.test(dir) ? resolve(dir) : dir);
@@ -264,7 +264,7 @@ async function refuseLiveCluster(
   const answers = [...known, ...unknownEndpoints.map((s) => ({ ...s, who: 'a member', takesPart: undefined }))];
   const isServing = (m: Pick<MemberHealth, 'status' | 'takesPart'>): boolean =>
     m.status === undefined ? m.takesPart === true : m.status.leader !== 0n;
-  // One that only its peers reach has no endpoint that could be named.
+  // A member that only its peers can reach has no endpoint to show in the message.
   const serving = answers.find((m) => isServing(m) && m.endpoint !== undefined) ?? answers.find(isServing);
   // The directories are locked here, so their members are stopped.
   const isHere = (id: bigint): boolean => found.some((s) => s.memberId === id);
@@ -279,14 +279,14 @@ async function refuseLiveCluster(
       ...answers.filter(isServing).flatMap((m) => m.status?.header?.memberId ?? []),
     ];
     const hasLeft = (s: SurvivingMember): boolean => isRescued(s) || servingIds.some((id) => s.removed.has(id));
-    // A member that went on alone has committed entries of its own, so its index proves nothing.
+    // A member that was forced into a new cluster has committed its own entries, so its index proves nothing.
     const isComparable = isRescued(newest) || !hasLeft(newest);
     if (wasBootstrappedAgain(newest, now) || (isComparable && (await isLeaderBehind(inv, newest, answers))))
       throw new CommandError(
         ExitCode.Error,
         `${at}, but it was bootstrapped again without the data in ${newest.dataDir}, which may be the only copy. ` +
           'Stop its members and run this command again to continue with this data: what was written there since is lost. ' +
-          // An etcd that starts empty beside restored members never gets their data, unless it is added anew.
+          // An etcd member that starts empty alongside restored members never gets their data unless it is re-added.
           `To continue with theirs, keep ${newest.dataDir}, and replace ${nameOf(newest, newest.memberId)}: tsetcd cluster replace`,
       );
     const isOut = now !== undefined && !now.some((m) => isHere(m.ID));
@@ -327,8 +327,8 @@ async function refuseLiveCluster(
 }
 
 /**
- * Says how a member that was forced to go on alone returns to its former cluster, which serves.
- * @param isOut  whether that cluster no longer lists it
+ * Explains how a member that was forced into a new cluster can rejoin its former cluster, which is still serving.
+ * @param isOut  whether that cluster no longer lists the member
  */
 function rejoinInstructions({ flags }: CommandInvocation, alone: SurvivingMember, isOut: boolean): string {
   const { dataDir, rescuedFrom: copy } = alone;
@@ -345,7 +345,10 @@ function rejoinInstructions({ flags }: CommandInvocation, alone: SurvivingMember
   return `${danger} Start it with the copy from before the rescue, ${copy}${flags.string('wal-dir') === '' ? '' : ` and ${copy}.wal`}: then no write is lost. Change that in its service's settings, too`;
 }
 
-/** The members of the cluster now; undefined when none tells, as through a gRPC proxy, which lists itself. */
+/**
+ * The current members of the cluster; undefined if no endpoint reports them, as behind a gRPC proxy, which lists
+ * itself.
+ */
 async function fetchCurrentMembers(
   inv: CommandInvocation,
   serving: readonly Pick<MemberHealth, 'endpoint'>[],
@@ -362,8 +365,9 @@ async function fetchCurrentMembers(
 }
 
 /**
- * Whether a cluster that serves does not know that the survivor ever served: then it was founded
- * again, without its data. If the survivor has replaced a founder, that cluster waits for the founder instead.
+ * Whether a serving cluster has no record that the survivor ever started, which means that it was bootstrapped again
+ * without the survivor's data. If the survivor replaced an initial member, that cluster waits for the initial member
+ * instead.
  */
 function wasBootstrappedAgain(newest: SurvivingMember, now: readonly Member[] | undefined): boolean {
   const own = newest.members.find((m) => m.id === newest.memberId);
@@ -373,8 +377,8 @@ function wasBootstrappedAgain(newest: SurvivingMember, now: readonly Member[] | 
 }
 
 /**
- * Whether the leader has committed less than the survivor knew to be committed, so that it cannot
- * have its data. A new leader learns only in a moment how much is committed, so it is asked twice.
+ * Whether the leader's commit index is below the survivor's, so that the leader cannot have the survivor's data. A new
+ * leader needs a moment to learn the commit index, so it is queried twice.
  */
 async function isLeaderBehind(
   inv: CommandInvocation,
@@ -390,7 +394,7 @@ async function isLeaderBehind(
   return again !== undefined && again.leader === again.header?.memberId && again.raftIndex < newest.commit;
 }
 
-/** Asks one member; undefined when it does not answer. */
+/** Queries one member; undefined if it does not respond. */
 async function queryEndpoint<T>(
   inv: CommandInvocation,
   endpoint: string,
@@ -436,8 +440,8 @@ function formatRescueReport(
   const gone = namesOf(away);
   const silent = namesOf(away.filter((m) => !doubts.some(({ who }) => who === name(m.id))));
   const voters = newest.members.filter((m) => !m.isLearner);
-  // After a rescue, a member is alone in its cluster, and cannot find the others again. One that lacks
-  // acknowledged writes does not start.
+  // A rescued member is the only member of its cluster and cannot rejoin the others. A member that lacks acknowledged
+  // writes does not start.
   const here = voters.filter((m) => found.some((s) => s.memberId === m.id && !isRescued(s) && s.lost === undefined));
   const lines = [`Cluster ${formatUnpaddedHexId(newest.clusterId)}, ${newest.members.length} members:`];
   for (const s of found) {

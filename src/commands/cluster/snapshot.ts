@@ -50,7 +50,7 @@ async function saveSnapshot(inv: CommandInvocation, file: string): Promise<strin
   try {
     part.finish();
   } catch (error) {
-    // A complete file that only cannot get this name is kept, as etcdctl does.
+    // If only the rename failed, keep the complete file, as etcdctl does.
     if ((error as NodeJS.ErrnoException).syscall !== 'rename') part.abandon();
     // Go refuses to rename a file to an existing directory, with this message.
     let reason =

@@ -2,10 +2,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 
-/**
- * Shortest interval between two readings, ms. For each one, the members must write all their
- * metrics.
- */
+/** Minimum sampling interval, ms. Each sample makes the members render all their metrics. */
 const intervalMsMin = 500;
 
 export const topCommand: CommandSpec = {

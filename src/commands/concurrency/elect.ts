@@ -13,7 +13,7 @@ import { holdLockUntilStopped } from './hold.ts';
 async function listen(inv: CommandInvocation, name: string): Promise<void> {
   const client = await inv.client();
   const prefix = Buffer.concat([argumentToBytes(name), Buffer.from('/')]);
-  // Make sure that the cluster answers. Until then, a signal may end the process at once.
+  // Check that the cluster responds. Until then, a signal may terminate the process immediately.
   await client.get(prefix, { countOnly: true });
   const stop = createStopSignal();
   for await (const { header, kv } of observeLeaderWithHeaders(client, prefix, { signal: stop })) {

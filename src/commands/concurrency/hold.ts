@@ -1,16 +1,16 @@
-/** Keeps a lock or a leadership until the command is interrupted. */
+/** Holds a lock or leadership until the command is interrupted. */
 import type { Session } from '../../client/concurrency/session.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { waitForAbort } from '../process/signals.ts';
 
-/** How long to ask for the reason of a loss, ms. */
+/** Timeout for finding out why the lock was lost, ms. */
 const lossReasonTimeoutMs = 1000;
 
 /**
  * Resolves once `stop` fires.
- * @param lost  fires when the key is gone
- * @param what  precedes the error's text
- * @throws CommandError when it is lost before
+ * @param lost  fires when the lock's key is deleted
+ * @param what  prefix of the error message
+ * @throws CommandError if the lock is lost first
  */
 export async function holdLockUntilStopped(
   stop: AbortSignal,

@@ -12,9 +12,7 @@ import { bytesToArgument, quote, argumentToBytes } from '../../base/text/quote.t
 import { holdLockUntilStopped } from './hold.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
-/**
- * Waits for the lock within the time that the flags allow. @throws CommandError when it stays taken
- */
+/** Waits for the lock as long as the flags allow. @throws CommandError if it is still held then */
 async function acquireLock({ flags }: CommandInvocation, mutex: Mutex, stop: AbortSignal): Promise<void> {
   const own = (name: string): boolean => flags.has(name) && flags.given(name);
   const limitMs = own('timeout') ? flags.duration('timeout') : Infinity;

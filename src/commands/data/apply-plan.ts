@@ -12,7 +12,7 @@ import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { RevisionGuardedWriter, listedKeysMax } from './guarded-writes.ts';
 import { KeyChangePlan } from './key-change-plan.ts';
 
-/** Maximum number of keys that `--dry-run` names, since there the names are the purpose. */
+/** Maximum number of keys that `--dry-run` lists. It is high because the list is the purpose of a dry run. */
 const dryRunKeysMax = 10_000;
 
 const actionVerbs: Readonly<Record<PlannedChange['sign'], string>> = {
@@ -30,7 +30,7 @@ const describeCounts = (counts: Readonly<Partial<Record<string, number>>>, verbs
     .flatMap(([sign, verb]) => (counts[sign] === undefined ? [] : [`${verb} ${counts[sign]}`]))
     .join(', ');
 
-/** Keys that prevent the plan; the first ones by name. */
+/** Counts the keys that conflict with the plan, and keeps the names of the first few. */
 export class ConflictingKeys {
   count = 0;
   #leased = 0;
@@ -63,9 +63,9 @@ export class ConflictingKeys {
 }
 
 /**
- * Makes a plan from `changes`, shows it, asks for confirmation if necessary, and carries it out.
- * @throws CommandError when keys prevent the plan, and nothing was written; or when somebody else
- * changed some of its keys meanwhile, which were skipped
+ * Builds a plan from `changes`, shows it, asks for confirmation if necessary, and applies it.
+ * @throws CommandError if keys conflict with the plan (nothing is written), or if keys were modified concurrently
+ * (those are skipped)
  */
 export async function confirmAndApplyPlan(
   inv: CommandInvocation,

@@ -17,17 +17,14 @@ import { OperationError } from '../../base/operation-error.ts';
 
 /** Keys that are read at a time while the changes are planned; their values are in memory. */
 const lookupBatchKeys = 100;
-/**
- * Maximum number of bytes of all pairs together, since they are in memory; `import` has no such
- * limit.
- */
+/** Maximum total size of the key-value pairs, which are held in memory; `import` has no such limit. */
 const bytesMax = 256 * 1024 * 1024;
-/** Deepest level of folders that is read. */
+/** Maximum directory depth that is read. */
 const depthMax = 32;
 const fileExtensions = /\.(ya?ml|json|jsonl|ndjson|env)$/i;
 /**
- * Files that may contain keys, but are read only when named explicitly: in a folder, they often
- * belong to something else.
+ * Files that may contain keys but are read only when named explicitly, since in a directory they often serve another
+ * purpose.
  */
 const explicitOnlyExtensions = /^\.env\.|\.(csv|tsv|properties)$/i;
 
@@ -38,7 +35,7 @@ interface DesiredKeyValue {
   readonly place: string;
 }
 
-/** The files for a given name: the file itself, or those in a folder, sorted by name. */
+/** The files for a given name: the file itself, or those in a directory, sorted by name. */
 function listInputFiles(name: string, wanted = fileExtensions, depth = 0): string[] {
   if (name === '-') return [name];
   if (depth > depthMax) throw new CommandError(ExitCode.IO, `${name}: more than ${depthMax} folders deep`);
@@ -62,8 +59,8 @@ function listInputFiles(name: string, wanted = fileExtensions, depth = 0): strin
 }
 
 /**
- * All pairs of the files, sorted by key.
- * @throws CommandError for a repeated key or one with a lease
+ * All key-value pairs of the files, sorted by key.
+ * @throws CommandError for a duplicate key or one with a lease
  */
 async function readDesiredKeyValues(names: readonly string[]): Promise<DesiredKeyValue[]> {
   const all: DesiredKeyValue[] = [];
@@ -100,7 +97,7 @@ async function readDesiredKeyValues(names: readonly string[]): Promise<DesiredKe
 }
 
 /**
- * Refuses to delete keys that are in a file which was skipped in its folder because of its type.
+ * Refuses to prune keys that are in a file skipped because of its extension.
  * @throws CommandError
  */
 async function refusePruningSkippedFiles(
@@ -148,7 +145,7 @@ async function* planWrites(
     const found = await lookUps.find(some.map(({ key }) => key));
     for (const [i, { key, value }] of some.entries()) {
       const now = found[i];
-      // A key with a lease would be deleted some day, although the files contain it.
+      // A key with a lease would eventually be deleted, although the files contain it.
       if (now !== undefined && now.lease === 0n && equalBytes(now.value, value)) continue;
       yield planWrite(key, now, { value });
     }
@@ -219,7 +216,7 @@ export const applyCommand: CommandSpec = {
       throw new CommandError(ExitCode.InvalidInput, 'there are no .yaml, .json, .jsonl or .env files');
     const wanted = await readDesiredKeyValues(names);
     const prefix = flags.given('prune') ? argumentToBytes(flags.string('prune')) : undefined;
-    // With a wrong folder, --prune would delete everything below the prefix.
+    // Given the wrong directory, --prune would delete everything under the prefix.
     if (prefix !== undefined && !wanted.some(({ key }) => hasPrefix(key, prefix)))
       throw badArgsError(
         `no key of the files begins with ${quoteIfUnprintable(prefix)}: --prune would delete every key with that prefix; use \`del --prefix\` for that`,

@@ -20,8 +20,7 @@ interface PrefixUsage {
 }
 
 /**
- * Maximum number of folders that are counted separately; keys of further ones are added to the last
- * known folder.
+ * Maximum number of prefixes that are counted separately; keys under further prefixes are added to the last known one.
  */
 const prefixesMax = 1_000_000;
 

@@ -23,7 +23,7 @@ class LeaseTtlCache {
     this.#inv = inv;
   }
 
-  /** The TTL in seconds; 0 without a lease, and for one that has ended. */
+  /** The TTL in seconds; 0 for no lease or an expired one. */
   async of(id: bigint): Promise<number> {
     if (id === 0n) return 0;
     let ttl = this.#known.get(id);

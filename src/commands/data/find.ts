@@ -56,7 +56,7 @@ export const findKeysCommand: CommandSpec = {
     const text = flags.given('value') ? Buffer.from(argumentToBytes(flags.string('value'))) : undefined;
     const larger = flags.given('larger') ? parseByteSizeFlag('larger', flags.string('larger')) : -1;
     const prefix = argumentToBytes(inv.args[0] ?? '');
-    // As in find(1), a pattern without slashes is compared with the last part of the name.
+    // As in find(1), a pattern without slashes is matched against the last segment of the key.
     const isForPart = pattern !== undefined && !pattern.includes('/');
     const start = pattern === undefined || isForPart ? prefix : utf8Bytes(globLiteralPrefix(pattern));
     const isCalledSo = (name: string): boolean =>

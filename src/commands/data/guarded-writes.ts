@@ -12,7 +12,7 @@ import { CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 
-/** Maximum number of keys that are named. */
+/** Maximum number of keys that are listed. */
 export const listedKeysMax = 20;
 
 export class RevisionGuardedWriter extends Writes {
@@ -29,7 +29,7 @@ export class RevisionGuardedWriter extends Writes {
     }
   }
 
-  /** Names the keys that were skipped. @throws CommandError when there are any */
+  /** Lists the keys that were skipped. @throws CommandError if there are any */
   reportSkippedKeys(since: string, again: string): void {
     const { foreign, lost } = this;
     const left = `${pluralizeCount(foreign.length, 'key')} left out, whose lease also has keys that you may not write`;
@@ -50,8 +50,8 @@ function printSampleKeys(changes: readonly PlannedChange[]): void {
 }
 
 /**
- * Writes a key if its last change is still at `revision` (0: it does not exist).
- * @throws CommandError when somebody else has changed it
+ * Writes a key if its mod revision is still `revision` (0: it does not exist).
+ * @throws CommandError if the key was modified concurrently
  */
 export async function putIfUnmodified(
   inv: CommandInvocation,

@@ -52,7 +52,7 @@ async function gridText(steps: readonly KeyChange[], known: RevisionInfoMap, opt
   return renderBoxTable(['revision', 'change', 'version', 'value', 'lease', ...more], rows, { align: 'left' });
 }
 
-/** @param hasTimes  whether rows have the columns of time and user */
+/** @param hasTimes  whether rows include the time and user columns */
 function asChange(
   { kv, deleted }: KeyChange,
   known: RevisionInfoMap,
@@ -75,7 +75,7 @@ interface KeyHistoryResult {
   readonly known: RevisionInfoMap;
 }
 
-/** The limit that protects an etcd with a long history, unless a flag says what to read. */
+/** A default limit that protects an etcd with a long history, unless a flag specifies what to read. */
 async function defaultLimit(inv: CommandInvocation, key: Uint8Array): Promise<number | undefined> {
   if (inv.flags.given('limit') || inv.flags.given('from-rev')) return undefined;
   const { header } = await inv.call(KV.range, { key, countOnly: true });

@@ -49,7 +49,7 @@ class ImportPlan {
     this.#lookUps = new BatchedKeyReader(inv);
   }
 
-  /** Plans some pairs, and reports the result for each to `see`. */
+  /** Plans a batch of key-value pairs, and reports the action for each to `see`. */
   async add(batch: readonly FileKeyValue[], see: (fate: ImportAction, key: Uint8Array) => void): Promise<void> {
     const { rename, leases, overwrite } = this.#settings;
     const wanted = batch

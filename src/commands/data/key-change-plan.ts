@@ -1,6 +1,6 @@
 /**
- * A plan to change many keys. It is made once and contains the revision of each key. Exactly this
- * plan is carried out, even if keys, history or input files change meanwhile.
+ * A plan to change many keys. It is built once and records the revision of each key. Exactly this plan is applied, even
+ * if keys, history or input files change in the meantime.
  */
 import { closeSync, readSync, writeSync } from 'node:fs';
 import { deserialize, serialize } from 'node:v8';
@@ -29,7 +29,7 @@ export class KeyChangePlan {
     this.#openFile = openFile;
   }
 
-  /** @throws CommandError when there is no room for a temporary file */
+  /** @throws CommandError if there is no space left for a temporary file */
   add({ sign, key, compare, operations, bytes }: PlannedChange): void {
     // The earlier values of a reversible change are not kept.
     const change = { sign, key, compare, operations, bytes };

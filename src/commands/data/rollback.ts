@@ -14,7 +14,7 @@ import { readDiffSideKeyValues } from './diff.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 
-/** What a rollback reports about keys, after their number. */
+/** The notes that a rollback prints after a count of keys. */
 const notes: Readonly<Record<RestoreNote, string>> = {
   ended: 'left out, whose lease has ended since',
   foreign: 'left out, whose lease also has keys that you may not read',

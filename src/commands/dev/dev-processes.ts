@@ -22,7 +22,7 @@ export class DevProcessGroup {
   /** @param dir  where the logs are written */
   constructor(dir: string, env: NodeJS.ProcessEnv) {
     this.#dir = dir;
-    // The user's settings are for other clusters.
+    // Drop the user's environment settings, which are meant for other clusters.
     this.#env = Object.fromEntries(
       Object.entries(env).filter(([name]) => !/^(ETCD|ETCDCTL|TSETCD)_|^NOTIFY_SOCKET$/.test(name)),
     );

@@ -24,7 +24,7 @@ async function probe(ports: readonly number[]): Promise<number[]> {
 }
 
 /**
- * `count` free ports in a row from `first`; any free ones if `first` is 0, or is taken and not fixed.
+ * `count` consecutive free ports starting at `first`. Any free ports if `first` is 0, or is in use and not fixed.
  * @throws CommandError
  */
 export async function chooseFreePorts(

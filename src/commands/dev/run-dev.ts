@@ -13,7 +13,7 @@ import { chooseFreePorts } from './ports.ts';
 import { sleep } from '../../base/sleep.ts';
 import { processTimers } from '../../host/process-timers.ts';
 
-/** How long the cluster may take to serve, and the pause between health checks, ms. */
+/** How long the cluster may take to become ready, and the interval between health checks, ms. */
 const readyMsMax = 120_000;
 const checkPauseMs = 50;
 
@@ -198,7 +198,7 @@ function makeDirectory(dir: string | undefined): string {
   }
 }
 
-/** Resolves with the exit status of a process that the signal ended. @throws CommandError */
+/** Resolves with the exit status of a process terminated by the received signal. @throws CommandError */
 export async function runDevCluster(options: DevClusterOptions): Promise<number> {
   const ports = await chooseFreePorts(2 * options.members + (options.proxy ? 1 : 0), {
     first: options.port,

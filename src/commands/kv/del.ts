@@ -19,7 +19,7 @@ import { processTimers } from '../../host/process-timers.ts';
 
 /** Pause in which the user can still abort, when a range is deleted without `--range`, ms. */
 const warningMs = 2000;
-/** Maximum number of keys that are named before they are deleted. */
+/** Maximum number of keys that are listed before they are deleted. */
 const shownMax = 20;
 
 /** Parses the arguments of `del`. @throws CommandError */
@@ -50,7 +50,7 @@ async function previewDelete(inv: CommandInvocation, request: MessageInit<Delete
   };
 }
 
-/** Deletes what was shown, unless somebody has written there since. @throws CommandError */
+/** Deletes the previewed range, unless it has been written to since. @throws CommandError */
 async function deleteIfUnmodified(
   inv: CommandInvocation,
   request: MessageInit<DeleteRangeRequest>,

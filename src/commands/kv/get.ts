@@ -76,19 +76,18 @@ function parseSortFlags(flags: ParsedFlags): { sortOrder: number; sortTarget: nu
   const target = by === '' ? SortTarget.KEY : sortTargets[by];
   if (target === undefined) throw new CommandError(ExitCode.BadFeature, `bad sort target ${flags.string('sort-by')}`);
   if (order === 'DESCEND') return { sortOrder: SortOrder.DESCEND, sortTarget: target };
-  // The server sorts by every target if no order is given, except by key, in which order the store
-  // returns them anyway.
+  // Without an order, the server sorts by any target except the key, since the store already returns key order.
   const ascend = order === 'ASCEND' && target !== SortTarget.KEY;
   return { sortOrder: ascend ? SortOrder.ASCEND : SortOrder.NONE, sortTarget: target };
 }
 
 /**
- * A stream up to this size, in bytes, is kept in memory until its end, since only the last message
- * has the revision. A longer one is read again in parts.
+ * A stream up to this size, in bytes, is buffered until its end, since only the last message has the revision. A longer
+ * one is read again in parts.
  */
 const streamBytesMax = 1024 * 1024;
 
-/** Joins the parts of a stream to one answer; undefined when it is too large. */
+/** Joins the messages of a stream into one response; undefined if it is too large. */
 async function joinRangeStream(
   reader: RangeReadOptions,
   request: MessageInit<RangeRequest>,
@@ -111,8 +110,8 @@ async function* readGetParts(
   request: MessageInit<RangeRequest>,
 ): AsyncGenerator<RangePart, void> {
   const client = await inv.client();
-  // Do not divide the read if another member might answer the next part, since it may not have the
-  // revision yet; nor if the user limited the size, and expects an error for a larger answer.
+  // Do not split the read if another member might serve the next part, since that member may not have the revision yet,
+  // or if the user limited the response size and expects an error beyond it.
   const divide = !(request.serializable === true && client.endpoints.length > 1) && !inv.flags.given('max-recv-bytes');
   const reader = { client, timeoutMs: inv.commandTimeoutMs, divide };
   const whole = inv.flags.bool('stream') ? await joinRangeStream(reader, request) : undefined;

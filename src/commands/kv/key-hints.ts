@@ -1,4 +1,4 @@
-/** Hints for a person whose `get`, `del` or `watch` probably does not name the keys that are meant. */
+/** Hints for a user whose `get`, `del` or `watch` probably does not match the intended keys. */
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { fetchKeyCompletions } from '../cli/key-completion.ts';
 import { writeStderr } from '../process/output.ts';
@@ -7,7 +7,7 @@ import { writeStderr } from '../process/output.ts';
 const quoteAsTyped = (word: string): string =>
   /^[\w./:@=+,-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 
-/** What to type instead of a key that matched nothing; undefined without a good guess. */
+/** Suggests what to type instead of a key that matched nothing; undefined without a good guess. */
 async function guessIntendedKey(inv: CommandInvocation, key: string): Promise<string | undefined> {
   const isPrefix = inv.flags.bool('prefix');
   const command = (prefix: string): string => `\`${inv.path.spec.name} ${quoteAsTyped(prefix)} --prefix\``;

@@ -43,9 +43,9 @@ export function prefixRange(prefix: Uint8Array): KeyRange {
 }
 
 /**
- * etcdctl silently ignores the words after the second argument of `put` and `get`, which usually are
- * the rest of an unquoted value. They are an error in `shell` and elsewhere a warning on a
- * terminal; the output of scripts stays that of etcdctl.
+ * etcdctl silently ignores words after the second argument of `put` and `get`, which are usually the rest of an
+ * unquoted value. Here they are an error in `shell`, and otherwise a warning on a terminal. Scripts get the same output
+ * as from etcdctl.
  * @throws CommandError
  */
 export function reportExtraArgs(inv: CommandInvocation, words: readonly string[]): void {

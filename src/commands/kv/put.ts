@@ -119,8 +119,7 @@ async function putWithConditionOrTtl(
     });
     return response.responses[0]?.responsePut;
   } catch (error) {
-    // If nothing was written, the new lease is not needed. Otherwise, ending it would delete the
-    // key.
+    // Revoke the new lease only if the put certainly failed; otherwise revoking it would delete the key.
     if (ttl > 0 && !mayWriteHaveApplied(findRpcErrorCause(error)))
       await inv.call(Lease.leaseRevoke, { ID: lease }).catch(() => undefined);
     throw error;

@@ -1,8 +1,7 @@
 /**
- * Reads a range of any size at one revision. A first page determines the revision; the rest comes
- * in one answer, which a compaction cannot interrupt. If that would be too large, it is read in
- * parts, so that neither side keeps more than one part in memory: by RangeStream if the server
- * supports it, otherwise in further pages.
+ * Reads a range of any size at one revision. The first page determines the revision, and the rest comes in one
+ * response, which a compaction cannot interrupt. If that would be too large, it is read in parts, so that neither side
+ * holds more than one part in memory: by RangeStream if the server supports it, otherwise in further pages.
  */
 import {
   RangeRequest_SortOrder as SortOrder,
@@ -20,17 +19,14 @@ import { EtcdError } from '../../client/errors.ts';
 import type { RangeMetadata } from '../printers/response-kinds.ts';
 import { waitForStdoutCapacity } from '../process/output.ts';
 
-/**
- * Keys of the first page, which fit in memory even if every value has the size of the largest
- * request.
- */
+/** Number of keys in the first page. They fit in memory even if every value has the maximum request size. */
 const firstPageKeys = 128;
 /**
- * Pages below this size, in bytes, are followed by longer ones; pages above four times this size by
- * shorter ones.
+ * Target page size in bytes. The next page is longer after a page below this size, and shorter after one above four
+ * times this size.
  */
 const pageBytes = 2 * 1024 * 1024;
-/** Largest rest that is read in one answer, in bytes. */
+/** Maximum size of the remainder that is read in one response, in bytes. */
 const restBytesMax = 64 * 1024 * 1024;
 /** Maximum number of keys in one page. */
 const pageKeysMax = 32_768;
@@ -104,8 +100,7 @@ export async function* readRangeInParts(
       return;
     }
   }
-  // The caller may print slowly. Do not let that delay the reading for long, since the revision may
-  // be compacted.
+  // The caller may print slowly. That must not delay reading for long, since the revision may be compacted.
   await waitForStdoutCapacity();
   yield { head, kvs: first.kvs };
   const taken = (kvs: readonly KeyValue[]): void => {
@@ -121,7 +116,7 @@ export async function* readRangeInParts(
     }
     return;
   } catch (error) {
-    // The server is older and has no RangeStream, or it went away and another one may continue.
+    // The server is too old for RangeStream, or it became unavailable and another one may take over.
     if (!(error instanceof RpcError) || (error.code !== Code.Unimplemented && error.code !== Code.Unavailable))
       throw error;
     if (limit > 0 && rest.limit === 0) return;
@@ -143,8 +138,8 @@ async function readInOneResponse(
   } catch (error) {
     if (!(error instanceof EtcdError)) throw error;
     if (error.reason === 'compacted' && wantsNewest) return 'compacted';
-    // The first page does not tell the size of the rest, and the connection may be slow. Reading in
-    // parts avoids both limits.
+    // The first page does not reveal the size of the rest, and the connection may be slow. Reading in parts avoids both
+    // the size limit and the timeout.
     if (error.code === Code.ResourceExhausted || error.code === Code.DeadlineExceeded) return 'too much';
     throw error;
   }

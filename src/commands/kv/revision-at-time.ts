@@ -1,4 +1,4 @@
-/** Finds a revision by number, or by a time, which members remember. */
+/** Resolves a revision given as a number or as a time. Members record when revisions were written. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ChannelTls } from '../../wire/channel-options.ts';
 import { parseEndpoint } from '../../client/options.ts';
@@ -8,13 +8,13 @@ import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { parsePastTime, clockSkewToleranceMs } from '../cli/time-flag.ts';
 
-/** After a member has named the revision, the others have this much time to answer, ms. */
+/** Once one member has returned a revision, the others have this long to respond, ms. */
 const otherMembersWaitMs = 1000;
 
 interface TimeQuery {
-  /** For a member: `ago=600`, or `at=` with seconds since 1970. Members remember whole seconds. */
+  /** The query sent to a member: `ago=600`, or `at=` with seconds since 1970. Members record times in whole seconds. */
   readonly query: string;
-  /** For the user, who may have meant another day or time zone. */
+  /** The time as shown to the user, who may have meant another day or time zone. */
   readonly when: string;
 }
 
@@ -31,22 +31,22 @@ interface RevisionAtResult {
   readonly revision: number;
   /** When that revision was written, if the member knows it. */
   readonly written?: string | undefined;
-  /** The beginning of the period that the member remembers. */
+  /** The start of the period for which the member has recorded times. */
   readonly since: string;
-  /** The time is in that period, but the member does not know for sure what was written before it. */
+  /** The time is in that period, but the member is uncertain which revisions precede it. */
   readonly inDoubt?: boolean;
-  /** The member's clock shows another time than those of most others. */
+  /** The member's clock disagrees with most other members' clocks. */
   readonly isApart?: boolean;
   /** The member could not catch up with the others. */
   readonly isBehind?: boolean;
-  /** By how much the member's clock is ahead of the one here, ms. Up to `clockSkewToleranceMs`, it counts as 0. */
+  /** How far the member's clock is ahead of the local one, ms. Skew up to `clockSkewToleranceMs` counts as 0. */
   readonly aheadMs: number;
 }
 
 /**
- * Undefined when the member is an etcd, which does not remember times.
+ * Undefined if the member is an etcd, which does not record times.
  *
- * @returns the error if the member does not answer
+ * @returns the error if the member does not respond
  */
 async function queryMember(
   endpoint: string,
@@ -69,7 +69,7 @@ async function queryMember(
       readonly now?: string;
     };
     if (typeof revision !== 'number' || typeof since !== 'string') return undefined;
-    // Earlier versions do not tell their time.
+    // Earlier versions do not report their current time.
     const nowMs = now === undefined ? askedMs : Date.parse(now);
     const isNear = nowMs >= askedMs - clockSkewToleranceMs && nowMs <= Date.now() + clockSkewToleranceMs;
     return {
@@ -86,7 +86,9 @@ async function queryMember(
   }
 }
 
-/** The answers of all members; undefined also for those that are late when another one has named the revision. */
+/**
+ * The responses of all members; also undefined for those that respond too late after another has returned a revision.
+ */
 function queryAllMembers(
   endpoints: readonly string[],
   tls: ChannelTls | undefined,
@@ -105,16 +107,16 @@ function queryAllMembers(
   return Promise.all(asked.map((one) => Promise.race([one, late])));
 }
 
-/** A time of day means another moment to a member whose clock shows another time. */
+/** A member with a skewed clock would misinterpret an absolute time. */
 const isClockReliable = ({ aheadMs }: RevisionAtResult, query: string): boolean =>
   query.startsWith('ago') || aheadMs === 0;
 
 /**
- * The newest revision at a given time. Says on standard error which one it is, when it was
- * written, and which moment was understood: 14:30 may be that of yesterday, or of another time zone.
+ * The newest revision at a given time. Prints to standard error the revision, when it was written, and how the time was
+ * interpreted: 14:30 may mean yesterday, or another time zone.
  *
- * @param isTold  if false, it says nothing
- * @throws CommandError when no member remembers it
+ * @param isTold  if false, prints nothing
+ * @throws CommandError if no member has a record of that time
  */
 export async function findRevisionAtTime(inv: CommandInvocation, time: string, isTold: boolean): Promise<number> {
   const { query, when } = parseTimeQuery(time);

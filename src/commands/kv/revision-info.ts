@@ -11,7 +11,7 @@ import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 /** Time and user of each revision, as far as the members know them. */
 export type RevisionInfoMap = ReadonlyMap<number, RevisionTimeAndUser>;
 
-/** The columns for these data: none if no time is known, and only one if no change has a user. */
+/** The time and user columns: none if no time is known, and only the time if no change has a user. */
 export function timeAndUserColumns(steps: readonly KeyChange[], known: RevisionInfoMap): (kv: KeyValue) => string[] {
   const hasUsers = steps.some(({ kv }) => known.get(kv.modRevision)?.user);
   return ({ modRevision }) => {
@@ -33,7 +33,7 @@ const revisionsWithoutTime = (known: RevisionInfoMap, revisions: readonly number
 
 /** Maximum time to wait for a member that is not the connected one, ms. It may be down. */
 const otherMemberTimeoutMs = 2000;
-/** A member that did not answer is left out for this long, ms. */
+/** An unresponsive member is skipped for this long, ms. */
 const skipUnreachableMs = 60_000;
 
 /** Asks the connected member first, then the others for revisions that it does not know. */
@@ -41,14 +41,14 @@ export class RevisionInfoFetcher {
   readonly #inv: CommandInvocation;
   /** A client for each endpoint. They stay open, since each new one would log in again. */
   #members: Promise<ReadonlyMap<string, Client>> | undefined;
-  /** When each member last did not answer, by `performance.now()`; by endpoint. */
+  /** When each endpoint last failed to respond, by `performance.now()`. */
   readonly #silent = new Map<string, number>();
 
   constructor(inv: CommandInvocation) {
     this.#inv = inv;
   }
 
-  /** Returns what is known of revisions at which this key was changed. */
+  /** Returns the known times and users of revisions at which this key was changed. */
   async ask(key: Uint8Array, revisions: readonly number[]): Promise<RevisionInfoMap> {
     const { commandTimeoutMs } = this.#inv;
     const client = await this.#inv.client();

@@ -1,6 +1,6 @@
 /**
- * Parses the lines of a transaction that a person types. Unlike the lines of scripts, they need
- * quotes only around spaces, no word is ignored, and an error has a position.
+ * Parses the lines of an interactively typed transaction. Unlike in scripts, quotes are needed only around spaces, no
+ * word is ignored, and errors have a position.
  */
 import type { Compare, RequestOp } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
@@ -57,7 +57,7 @@ class Cursor {
   }
 }
 
-/** Gives a position to the errors of `parse`. */
+/** Adds a position to errors thrown by `parse`. */
 function withErrorPosition<T>(at: number, parse: () => T): T {
   try {
     return parse();

@@ -1,4 +1,4 @@
-/** `txn --interactive` at a terminal: asks for each line until it is valid. */
+/** `txn --interactive` on a terminal: prompts for each line until it is valid. */
 import type { RequestOp, TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { equalBytes } from '../../base/bytes.ts';
@@ -11,7 +11,7 @@ import { writeStdout } from '../process/output.ts';
 import { quote } from '../../base/text/quote.ts';
 import { TxnLineError, parseInteractiveCompare, parseInteractiveRequestOp } from './txn-lines.ts';
 
-/** The exit status of a process that Ctrl-C ended. */
+/** The exit status of a process terminated by Ctrl-C. */
 const interruptedExit = 130;
 
 interface Section<T> {
@@ -20,7 +20,7 @@ interface Section<T> {
   readonly prompt: string;
   /** What a line may begin with. */
   readonly beginnings: readonly string[];
-  /** Matches a line that ends in the beginning of a key, which is its last group. */
+  /** Matches a line that ends with a partial key, captured in the last group. */
   readonly keyAtEnd: RegExp;
   /** @throws TxnLineError */
   parse(line: string, before: readonly T[]): T;
@@ -56,7 +56,7 @@ const requestSection = (title: string, prompt: string, example: string): Section
 
 class TxnPrompt {
   readonly #inv: CommandInvocation;
-  /** Nobody had a chance to correct a pasted line, so the transaction may lack a condition. */
+  /** A pasted line was rejected with no chance to correct it, so the transaction may lack a condition. */
   #lostPastedLine = false;
 
   constructor(inv: CommandInvocation) {
@@ -118,7 +118,7 @@ class TxnPrompt {
 
 /** Asks for a transaction. @throws CommandError when the user cancels */
 export async function promptForTxn(inv: CommandInvocation): Promise<MessageInit<TxnRequest>> {
-  // A password is asked for now, and not in the middle of a completion.
+  // Prompt for the password now rather than in the middle of a completion.
   await inv.client();
   try {
     return await new TxnPrompt(inv).ask();

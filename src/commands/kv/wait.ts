@@ -68,7 +68,7 @@ export const waitCommand: CommandSpec = {
             if (events.some(({ type, kv }) => isSo(type === 1 ? undefined : kv))) return;
           break;
         } catch (error) {
-          // The history was compacted while the connection was away: look at the key again.
+          // The history was compacted while disconnected, so read the key again.
           if (!(error instanceof WatchCanceledError) || error.compactRevision === 0)
             throw rpcErrorToCommandError(error);
         }

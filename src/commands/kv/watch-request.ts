@@ -38,9 +38,9 @@ export function parseWatchArgs(
 }
 
 /**
- * The same for a line of an interactive watch, which etcdctl checks less strictly: some mistakes
- * are found only when the range is created.
- * @throws CommandError for mistakes that end the whole program
+ * Like `parseWatchArgs`, for a line of an interactive watch, which etcdctl checks less strictly: some mistakes are
+ * found only when the range is created.
+ * @throws CommandError for mistakes that make the program exit
  */
 export function parseInteractiveWatchArgs(
   args: readonly string[],

@@ -44,7 +44,7 @@ interface EventHandling {
   /** The command to run for each event. */
   readonly exec: readonly string[];
   readonly env: NodeJS.ProcessEnv;
-  /** With `--times`: tells when an event was written and by which user. */
+  /** With `--times`: fetches when an event was written and by which user. */
   readonly asker?: RevisionInfoFetcher | undefined;
 }
 
@@ -63,10 +63,10 @@ async function handleBatch({ printer, exec, env, asker }: EventHandling, batch: 
   if (exec.length > 0) for (const event of batch.events) await execForEvent(event, batch.revision, exec, env);
 }
 
-/** Number of events whose times are asked for at once, so that the output keeps up with the writes. */
+/** Number of events whose times are fetched in one request, so that the output keeps up with the writes. */
 const timeLookupBatchSize = 100;
 
-/** Yields each event with the line before it. Events of one revision need only one question. */
+/** Yields each event with the line to print before it. Events of one revision need only one lookup. */
 async function* withTimes(
   asker: RevisionInfoFetcher,
   events: readonly Event[],

@@ -15,7 +15,7 @@ import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { formatPaddedHexId } from '../../base/text/hex-id.ts';
 
-/** Maximum number of keys that are named before they are deleted. */
+/** Maximum number of keys that are listed before they are deleted. */
 const shownMax = 20;
 
 /** @throws CommandError */
@@ -26,10 +26,7 @@ export function parseLeaseId(text: string): bigint {
   );
 }
 
-/**
- * Logs in, then makes a call whose error says what was attempted. A refused login is reported
- * separately.
- */
+/** Logs in, then makes a call whose error says what was attempted. A failed login is reported separately. */
 async function callWithErrorContext<T>(inv: CommandInvocation, what: string, call: () => Promise<T>): Promise<T> {
   await inv.client();
   try {
@@ -163,7 +160,7 @@ const keepAlive: CommandSpec = {
     if (inv.flags.bool('once')) return renewOnce(inv, id);
     exitOnHangup();
     const client = await inv.client();
-    // The TTL is unknown until the first answer, so assume the command's timeout.
+    // The TTL is unknown until the first response, so assume the command's timeout.
     const kept = client.keepLease(id, Math.max(1, inv.commandTimeoutMs / 1000));
     kept.onRenewed = (r) => inv.print('keepAlive', r);
     await new Promise<void>((resolve, reject) => {

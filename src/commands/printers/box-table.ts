@@ -7,7 +7,7 @@ import { escapesControlChars } from '../process/output.ts';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
 
 export interface BoxTableStyle {
-  /** Side that cells keep to. */
+  /** Alignment of the cells. */
   readonly align: 'left' | 'right';
   /** Whether the header is in capitals; default true. */
   readonly capitals?: boolean;

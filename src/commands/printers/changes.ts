@@ -11,7 +11,7 @@ const rowsAtOnce = 1000;
 export interface PrintableChange {
   /** The change as one line of JSON. */
   json(): string;
-  /** Its rows in a table: the cells of `titles`, followed by the columns of a pair. */
+  /** The change's table rows: the cells for `titles`, followed by the columns of a key-value pair. */
   readonly rows: readonly { readonly cells: readonly string[]; readonly kv: KeyValue }[];
 }
 
@@ -20,7 +20,7 @@ export interface ChangeSink {
   end(): void;
 }
 
-/** Whether the command prints its own text for people, since no format or columns were chosen. */
+/** Whether the command prints its own human-readable text because no format or columns were chosen. */
 export const usesDefaultFormat = ({ format, options }: Printer): boolean =>
   format === 'simple' && options.pairColumns === undefined;
 

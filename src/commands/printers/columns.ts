@@ -5,7 +5,7 @@ import { badArgsError } from '../process/exit.ts';
 import { formatDecodedLine } from './decoded.ts';
 import { formatPaddedHexId } from '../../base/text/hex-id.ts';
 
-/** The user's bytes, or our own text. */
+/** User data as bytes, or text produced by tsetcd. */
 export type TableCell = Uint8Array | string;
 
 export interface KeyValueColumn {

@@ -1,7 +1,7 @@
 /**
- * `-w csv`: a title line, then one line per item. Cells can be read back exactly: an apostrophe at
- * the beginning marks text, and `base64:` marks bytes that are not text. An apostrophe also
- * precedes everything that a spreadsheet would treat as a formula.
+ * `-w csv`: a header line, then one line per item. Cells can be read back exactly: a leading apostrophe marks text, and
+ * `base64:` marks bytes that are not text. An apostrophe also precedes everything that a spreadsheet would treat as a
+ * formula.
  */
 import { isUtf8 } from 'node:buffer';
 import { utf8Text } from '../../base/bytes.ts';

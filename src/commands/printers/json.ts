@@ -99,7 +99,7 @@ function formatEmbeddedHeader(header: ResponseHeader | undefined): string {
   return inner === '' ? '' : `${inner},`;
 }
 
-/** Formats each kind of answer. `write` gets whole lines without line ends. */
+/** Formats each kind of response. `write` gets whole lines without line endings. */
 export function createJsonLineFormat(style: JsonStyle, write: (json: string) => void): OutputFormat {
   const message = (typeName: string, m: object): string => formatMessageJson(`etcdserverpb.${typeName}`, m, style);
   const show =

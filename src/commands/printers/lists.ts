@@ -28,7 +28,7 @@ export function createListFormat(
   const head = pairColumns.map(({ name, title }) => (exact ? name : title));
   const shown = createValueCellFormatter(decode);
   const cells = (kv: KeyValue): TableCell[] => pairColumns.map(({ cell }) => cell(kv, shown));
-  /** A row for each pair of a response, or one without a pair. */
+  /** One row for each key-value pair of a response, or a single row if there are none. */
   const responseRows = ({ responsePut, responseRange, responseDeleteRange }: ResponseOp): TableCell[][] => {
     const request = responsePut !== undefined ? 'put' : responseRange !== undefined ? 'get' : 'del';
     const kvs =

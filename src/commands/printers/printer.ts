@@ -1,4 +1,4 @@
-/** Selects the output format, and prints answers in it. */
+/** Selects the output format, and prints responses in it. */
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { fieldsFormat } from './fields.ts';
 import { jsonFormat } from './json.ts';
@@ -18,9 +18,9 @@ export interface Printer {
   readonly format: string;
   readonly options: PrintOptions;
   supports(kind: ResponseKind): boolean;
-  /** @throws CommandError when the format does not support this kind of answer */
+  /** @throws CommandError if the format does not support this kind of response */
   print<K extends ResponseKind>(kind: K, value: ResponsesByKind[K]): void;
-  /** Like `print` for a `get`, with pairs that arrive in parts. @throws CommandError */
+  /** Like `print` for a `get` whose key-value pairs arrive in parts. @throws CommandError */
   range(head: RangeMetadata): RangeSink;
 }
 
@@ -35,7 +35,7 @@ const formats: Readonly<Record<string, () => FormatFactory | Promise<FormatFacto
   table: async () => (await import('./table.ts')).tableFormat,
 };
 
-/** Formats that only tsetcd has; they are refused under etcd's names. */
+/** Formats that only tsetcd has; rejected when invoked as etcdctl or etcdutl. */
 const extraFormats: Readonly<Record<string, () => Promise<FormatFactory>>> = {
   csv: async () => (await import('./csv.ts')).csvFormat,
   grid: async () => (await import('./extra-formats.ts')).gridFormat,

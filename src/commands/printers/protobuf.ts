@@ -6,7 +6,7 @@ import { BufferedStdout, writeStdout } from '../process/output.ts';
 import type { OutputFormat, ResponseWithMessage } from './response-kinds.ts';
 import type { PrintOptions } from './print-options.ts';
 
-/** For some answers, etcd's client can encode only the header, so only that is printed. */
+/** For some responses, etcd's client can encode only the header, so only that is printed. */
 const headerOnly = ({ header }: { readonly header: pb.ResponseHeader | undefined }): void => {
   if (header !== undefined) writeStdout(pb.ResponseHeader.encode(header));
 };

@@ -1,4 +1,4 @@
-/** All kinds of answers that commands print, with their messages. */
+/** All kinds of responses that commands print, with their message types. */
 import type {
   AlarmResponse,
   AuthStatusResponse,
@@ -23,7 +23,7 @@ import type {
 } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 
-/** Information about a range that is known before its pairs. */
+/** Information about a range that is known before its key-value pairs. */
 export type RangeMetadata = Pick<RangeResponse, 'header' | 'more' | 'count'>;
 
 export interface EndpointStatus {
@@ -41,7 +41,7 @@ export interface EndpointHealth {
   readonly error: string;
 }
 
-/** An answer with a sentence for `simple`, and the response for the other formats. */
+/** A sentence for the `simple` format, and the response for the other formats. */
 export interface ResponseWithMessage {
   readonly words: string;
   readonly message: { readonly header: ResponseHeader | undefined };
@@ -93,10 +93,10 @@ export interface ResponsesByKind {
 }
 export type ResponseKind = keyof ResponsesByKind;
 
-/** Receives the pairs of a range one after the other. */
+/** Receives the key-value pairs of a range in order. */
 export interface RangeSink {
   pairs(kvs: readonly KeyValue[]): void;
-  /** Called after the last pair. */
+  /** Called after the last key-value pair. */
   end(): void;
 }
 

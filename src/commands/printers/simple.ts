@@ -27,7 +27,7 @@ export function formatAlarm(a: AlarmMember): string {
 }
 
 export function simpleFormat(options: PrintOptions): OutputFormat {
-  // Keys and values are escaped under etcd's names too, where other output is not.
+  // Keys and values are escaped even when invoked as etcdctl, unlike other output.
   const terminal = process.stdout.isTTY === true;
   const shown = (b: Uint8Array): Uint8Array =>
     options.hex ? Buffer.from(formatHexEscapes(b), 'latin1') : terminal ? escapeBytesForTerminal(b) : b;

@@ -1,7 +1,4 @@
-/**
- * `--jsonpath` and `--template`: prints answers in the user's own format, with the data of
- * `-w json --utf8`.
- */
+/** `--jsonpath` and `--template`: prints responses in the user's own format, with the data of `-w json --utf8`. */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { parseJsonTree } from '../../decode/json-text.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';

@@ -1,4 +1,4 @@
-/** `-w yaml`: the JSON output as YAML, one document per answer. */
+/** `-w yaml`: the JSON output as YAML, one document per response. */
 import { jsonToYaml } from '../../decode/yaml-text.ts';
 import { writeStdout } from '../process/output.ts';
 import { createJsonLineFormat, formatMessageJson, jsonStyleFromOptions } from './json.ts';
@@ -16,7 +16,7 @@ export function yamlFormat(options: PrintOptions): OutputFormat {
     let any = false;
     return {
       pairs(kvs) {
-        // Convert a limited number of pairs at a time, since YAML documents take much memory.
+        // Convert a limited number of key-value pairs at a time, since YAML documents use a lot of memory.
         for (let at = 0; at < kvs.length; at += kvsPerBatch) {
           const list = kvs.slice(at, at + kvsPerBatch).map((kv) => formatMessageJson('mvccpb.KeyValue', kv, style));
           const text = toYaml(`{"kvs":[${list.join(',')}]}`);
@@ -38,7 +38,7 @@ export function yamlFormat(options: PrintOptions): OutputFormat {
   };
 }
 
-/** Pairs that are converted at a time. */
+/** Key-value pairs that are converted at a time. */
 const kvsPerBatch = 200;
 
 export const toYaml = jsonToYaml;

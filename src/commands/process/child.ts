@@ -18,14 +18,14 @@ const goSignalNames: Readonly<Partial<Record<NodeJS.Signals, string>>> = {
   SIGALRM: 'alarm clock',
   SIGTERM: 'terminated',
 };
-/** The exit code for a command that was ended by a signal: -1 as a byte. */
+/** The exit code for a command killed by a signal: -1 as a byte. */
 const signalExit = 255;
 const tooLongHint = 'an environment variable holds at most 128 KiB: read larger values from the output of `watch`';
 
 /**
- * Runs a command to its end. It gets no standard input, since it would read the following lines of
- * the calling script.
- * @returns undefined after a success, otherwise its exit code and a message
+ * Runs a command to completion. It gets no standard input, since it would consume the following lines of the calling
+ * script.
+ * @returns undefined on success, otherwise its exit code and a message
  */
 export async function runChildCommand(
   words: readonly string[],

@@ -50,13 +50,10 @@ export function notifySystemdReady(log: Log, env: NodeJS.ProcessEnv = process.en
       .then(told, (error: unknown) => log.error('failed to notify systemd for readiness', { error }));
 }
 
-/** By how much a message to systemd extends the time for the start, in seconds. */
+/** How far each message to systemd extends the startup timeout, in seconds. */
 const extensionSeconds = 120;
 
-/**
- * Tells systemd that the start takes longer, so that it does not end the service after
- * `TimeoutStartSec`.
- */
+/** Notifies systemd that startup is still in progress, so that it does not kill the service after `TimeoutStartSec`. */
 export function extendSystemdStartTimeout(): void {
   const socket = process.env.NOTIFY_SOCKET ?? '';
   // If a message is lost, the next one extends the time.

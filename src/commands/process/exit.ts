@@ -14,8 +14,7 @@ export const ExitCode = {
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
 /**
- * Ends the command with `Error: text` on standard error and the exit code. An empty text prints
- * nothing.
+ * Makes the command print `Error: text` on standard error and exit with the given code. An empty text prints nothing.
  */
 export class CommandError extends OperationError {
   readonly exit: number;
@@ -28,8 +27,8 @@ export class CommandError extends OperationError {
 }
 
 /**
- * Added as the cause of an error with etcd's message: an explanation for people, which is also
- * printed without a terminal.
+ * A human-readable explanation, attached as the cause of an error with etcd's message. It is printed even without a
+ * terminal.
  */
 export class ErrorHint extends Error {
   readonly hint: string;

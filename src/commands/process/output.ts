@@ -17,7 +17,7 @@ const pause = new Int32Array(new SharedArrayBuffer(4));
 /** Pause before a full pipe is tried again, ms. */
 const fullPipeMs = 1;
 
-/** The exit code of a process that SIGPIPE ended. */
+/** The exit code of a process killed by SIGPIPE. */
 const brokenPipeExit = 141;
 
 /** The error when standard output cannot be written, for example because of a full disk. */
@@ -32,7 +32,7 @@ function writeAll(fd: number, bytes: Uint8Array): void {
     } catch (error) {
       const code = (error as NodeJS.ErrnoException).code;
       if (code === 'EAGAIN') Atomics.wait(pause, 0, 0, fullPipeMs);
-      // The reader has ended (`| head`), which is not an error.
+      // The reader has exited (`| head`), which is not an error.
       else if (isBrokenPipeError(error)) process.exit(brokenPipeExit);
       else throw outputFailed(error);
     }
@@ -41,7 +41,7 @@ function writeAll(fd: number, bytes: Uint8Array): void {
 
 let isEscaping = true;
 
-/** Turned off under etcd's names, whose output is the same as etcd's everywhere. */
+/** Disabled when invoked as etcdctl or etcdutl, whose output must always match etcd's. */
 export function setControlEscaping(on: boolean): void {
   isEscaping = on;
 }
@@ -54,7 +54,9 @@ function bytesFor(fd: 1 | 2, data: string | Uint8Array): Uint8Array {
   return escapesControlChars(fd) ? escapeBytesForTerminal(bytes) : bytes;
 }
 
-/** Writes the program's own control sequences. Any data in the text must be `escapeTextForTerminal`. */
+/**
+ * Writes the program's own control sequences. Any data in the text must have passed through `escapeTextForTerminal`.
+ */
 export function writeControlSequences(fd: 1 | 2, text: string): void {
   writeAll(fd, Buffer.from(text, 'utf8'));
 }
@@ -72,10 +74,7 @@ export function writeStdout(data: string | Uint8Array): void {
 class BackgroundOutput {
   /** Below this many unwritten bytes, the program never waits. */
   static readonly bytesMin = 16 * 1024 * 1024;
-  /**
-   * Above this many unwritten bytes, the program waits for as long as necessary; more than any
-   * single answer has.
-   */
+  /** Above this many unwritten bytes, the program waits indefinitely. Larger than any single response. */
   static readonly bytesMax = 2 ** 31;
   /** How long a slow reader may delay the program between these limits, ms. */
   static readonly patienceMs = 1000;
@@ -120,7 +119,7 @@ class BackgroundOutput {
     for (const wake of this.#wake.splice(0)) wake();
   }
 
-  /** Resolves when there is room again, or after the time limit. */
+  /** Resolves when the queue has capacity again, or after the time limit. */
   async room(): Promise<void> {
     while (
       this.#failure === undefined &&
@@ -217,7 +216,7 @@ const utf8Bom = Buffer.from('\ufeff', 'utf8');
  */
 class StandardInput {
   #left: Buffer = Buffer.alloc(0);
-  /** What follows `#left` while its line is incomplete. */
+  /** The chunks that follow `#left` while its line is incomplete. */
   readonly #chunks: Buffer[] = [];
   #ended = false;
   #begun = false;
@@ -254,8 +253,8 @@ class StandardInput {
   }
 
   /**
-   * The next line without its end; undefined when the input ends before a line is complete. Bytes
-   * that are not UTF-8 are preserved (`toBytes`).
+   * The next line without its line ending; undefined if the input ends before a line is complete. Bytes that are not
+   * UTF-8 are preserved (`argumentToBytes`).
    */
   next(): string | undefined {
     for (;;) {

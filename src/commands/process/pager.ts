@@ -6,7 +6,7 @@ import { writeStdout } from './output.ts';
 
 export interface PagerOptions {
   readonly env: NodeJS.ProcessEnv;
-  /** False under etcd's names, and with --no-pager. */
+  /** False when invoked as etcdctl or etcdutl, and with --no-pager. */
   readonly wanted: boolean;
 }
 

@@ -22,8 +22,8 @@ export class AtomicFileWriter {
   constructor(given: string) {
     this.#name = resolveAtomicWriteTarget(given);
     this.path = this.#name === undefined ? given : `${this.#name}.part`;
-    // Delete an existing part file rather than write into it: another process that is writing it
-    // continues with its own file, not with this one.
+    // Delete an existing part file rather than write into it, so that a process still writing it does not write into
+    // this one.
     if (this.#name !== undefined) rmSync(this.path, { force: true, recursive: true });
     this.#fd = openSync(this.path, this.#name === undefined ? 'w' : 'wx', 0o600);
     this.#ino = fstatSync(this.#fd, { bigint: true }).ino;
@@ -39,8 +39,7 @@ export class AtomicFileWriter {
     if (this.#name === undefined) return this.#close();
     fsyncSync(this.#fd);
     if (!this.#isOurs(this.path)) throw new ConcurrentFileWriteError();
-    // Another process may replace the part file at any moment, but not a file whose name only this
-    // process uses.
+    // Another process may replace the part file at any moment, so first move it to a name unique to this process.
     const own = `${this.path}.${process.pid}`;
     renamePath(this.path, own);
     try {
@@ -53,13 +52,13 @@ export class AtomicFileWriter {
     this.#close();
   }
 
-  /** Deletes what was written, unless another process writes there by now. */
+  /** Deletes what was written, unless another process has taken over the path. */
   abandon(): void {
     if (this.#open && this.#name !== undefined && this.#isOurs(this.path)) rmSync(this.path, { force: true });
     this.#close();
   }
 
-  /** Call this while the file is open: the system may give its number to a new file afterwards. */
+  /** Call this while the file is open: its inode number may be reused afterwards. */
   #isOurs(path: string): boolean {
     return statSync(path, { bigint: true, throwIfNoEntry: false })?.ino === this.#ino;
   }

@@ -21,7 +21,7 @@ export async function askPassword(prompt: string): Promise<string> {
     return line.replace(/\r$/, '');
   }
   const tty = openTerminalInput();
-  // Disable the echo before printing the question, so that a fast answer is not shown.
+  // Disable echo before printing the prompt, so that quickly typed input is not shown.
   tty.setRawMode(true);
   writeStdout(prompt);
   try {

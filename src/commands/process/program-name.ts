@@ -1,7 +1,7 @@
 /** Names this program in commands that are printed for the user to type. */
 import { isAbsolute, relative, sep } from 'node:path';
 
-/** A path if the program lies below the working directory, as in a clone; otherwise `tsetcd`. */
+/** A relative path if the program is under the working directory, as in a clone; otherwise `tsetcd`. */
 export function programNameForHints(): string {
   const path = relative('', process.argv[1] ?? 'tsetcd');
   // On Windows, a path on another drive stays absolute.

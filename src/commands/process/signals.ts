@@ -1,4 +1,4 @@
-/** Waits for signals, for commands that must release something before they end. */
+/** Signal handling for commands that must release something before they exit. */
 import { fstatSync, readSync } from 'node:fs';
 import { basename } from 'node:path';
 import { isatty } from 'node:tty';
@@ -6,9 +6,9 @@ import { parentIgnoresHangup, raiseSignal } from '../../host/platform/signals.ts
 import { signalDebounceMs } from '../../host/process.ts';
 
 /**
- * Fires at the first SIGINT or SIGTERM. A second one ends the process at once, unless it is `busy`,
- * since others must not yet get what it holds. Call this only when there is something to release;
- * until then, signals should end the process normally.
+ * Fires at the first SIGINT or SIGTERM. A second signal terminates the process immediately, unless it is `busy` and
+ * must not yet release what it holds. Call this only when there is something to release; until then, signals should
+ * terminate the process as usual.
  */
 export function createStopSignal(busy: () => boolean = () => false): AbortSignal {
   const abort = new AbortController();
@@ -26,16 +26,15 @@ export function createStopSignal(busy: () => boolean = () => false): AbortSignal
   return abort.signal;
 }
 
-/**
- * Stops waiting for signals after a command, so that they do not affect the next one of a shell.
- */
+/** Removes a command's signal handlers, so that they do not affect the next command in `tsetcd shell`. */
 export function removeSignalHandlers(): void {
   for (const name of ['SIGINT', 'SIGTERM'] as const) process.removeAllListeners(name);
 }
 
 /**
- * For commands that hold a lock or a lease, which must not outlive the script that took it. Without a terminal, the loader ignores SIGHUP,
- * since Node hides whether `nohup` asked for that. These commands ignore it only if `nohup` has left another trace.
+ * For commands that hold a lock or a lease, which must not outlive the script that acquired it. Without a terminal, the
+ * loader ignores SIGHUP, since Node hides whether `nohup` requested that. These commands ignore it only if there is
+ * other evidence of `nohup`.
  */
 export function exitOnHangup(): void {
   if (basename(process.env['_'] ?? '') !== 'nohup' && !hasUnreadableInput() && !parentIgnoresHangup())
@@ -59,5 +58,5 @@ export function waitForAbort(signal: AbortSignal): Promise<void> {
   });
 }
 
-/** The longest time that Node's timers accept, ms: 24 days. With more, they fire at once. */
+/** The longest delay that Node's timers accept, ms: 24 days. A longer one fires immediately. */
 export const timerMsMax = 2 ** 31 - 1;

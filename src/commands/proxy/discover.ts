@@ -15,7 +15,7 @@ export interface SrvDiscoveryFlags {
   readonly serviceName: string;
   /** Also accepts endpoints without TLS, and checks none. */
   readonly insecure: boolean;
-  /** The file with trusted authorities; empty: the system's. */
+  /** The file with trusted CA certificates; empty for the system's. */
   readonly caFile: string;
 }
 

@@ -4,7 +4,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { runCommandTree } from '../cli/run.ts';
 import { proxyRootCommand } from './commands.ts';
 
-/** Runs one command line. A proxy runs until a signal; everything else ends the process. */
+/** Runs one command line. A proxy runs until a signal; after any other command, the process exits. */
 export async function runProxy(
   program: string,
   argv: readonly string[],
@@ -15,7 +15,7 @@ export async function runProxy(
     gateway: async (inv) => (await import('./gateway-start.ts')).startGateway(inv),
     'grpc-proxy': async (inv) => (await import('./grpc-proxy-start.ts')).startGrpcProxy(inv),
   });
-  // Under etcd's name, tsetcd's own flags do not exist.
+  // When invoked as etcd, tsetcd's own flags do not exist.
   const known = own ? root : { ...root, commands: (root.commands ?? []).map(withoutTsetcdOnly) };
   const code = await runCommandTree({ name: program, root: known, globals: [], env }, argv);
   // A running proxy never returns a code.

@@ -1,4 +1,4 @@
-/** What the image `tsetcd` needs of a member: defaults that give way to `ETCD_*` variables, and a health check. */
+/** Support for the `tsetcd` container image: defaults that `ETCD_*` variables can override, and a health check. */
 import { statSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import type { Log } from '../../base/log.ts';
@@ -21,7 +21,7 @@ export function applyContainerDefaults(options: RawServerOptions): RawServerOpti
   return { ...options, values: new Map([...options.values, ...missing]) };
 }
 
-/** As long as `endpoint health` waits. */
+/** The same timeout as `endpoint health`. */
 const healthTimeoutMs = 5000;
 /** Checks run one at a time; the limit keeps other local processes from using up descriptors. */
 const healthConnectionsMax = 4;

@@ -125,7 +125,7 @@ export async function runServer(
   let stopping = false;
   try {
     const server = await applyDiscovery(described, { disk, log, env });
-    // Waiting for other members may take forever, so a stop does not wait for that.
+    // Waiting for other members may take forever, so a shutdown does not wait for them.
     let onWaitsForPeers = (): void => undefined;
     const waitsForPeers = new Promise<void>((resolve) => (onWaitsForPeers = resolve));
     const starting = startServer({
@@ -133,12 +133,12 @@ export async function runServer(
       upgradesEtcd: called === 'etcd',
       onBuilt(built) {
         running = built;
-        // A joining member has applied no membership yet.
+        // A joining member has not applied any membership changes yet, so also check the initial cluster.
         if (server.initialCluster.size > 1 || built.member.cluster.members().length > 1) onWaitsForPeers();
       },
       onFatal(error) {
         if (error instanceof MemberRemovedError) {
-          // As in etcd, the member stops normally by itself.
+          // As in etcd, a removed member shuts down gracefully.
           void running?.stop().finally(() => flushLogAndExit(log, 0));
           return;
         }
@@ -151,7 +151,7 @@ export async function runServer(
       stopping = true;
       const closing = closingFields(server);
       log.info('closing etcd server', closing);
-      // If the member is not built in time, just end the process, which is as safe as a crash.
+      // If the member is not built in time, just exit, which is as safe as a crash.
       await Promise.race([starting, waitsForPeers, sleep(processTimers, startMsMax)]);
       await running?.stop();
       log.info('closed etcd server', closing);
@@ -186,7 +186,7 @@ export async function runServer(
     process.stderr.write(`\n${formatReadyMessage(described.advertiseClientUrls)}\n\n`);
 }
 
-/** Logs whether the directory already contains a member; ends the program when it is unreadable. */
+/** Logs whether the directory already contains a member; exits if it is unreadable. */
 function logDataDirState(dataDir: string, disk: RealDisk, log: HostLog): void {
   let initialized = false;
   try {
@@ -268,8 +268,8 @@ function isHumanReadableLog(program: string, { given, values }: RawServerOptions
 }
 
 /**
- * Prints the summary in place of the start's info lines, unless a level was asked for. Returns the
- * function that resumes them.
+ * Prints the summary instead of the startup info log, unless a log level was given. Returns a function that resumes
+ * info logging.
  */
 function summarizeStart(log: HostLog, config: ServerConfig, { given }: RawServerOptions): () => void {
   process.stderr.write(formatStartupSummary(config));
@@ -286,7 +286,7 @@ function summarizeStart(log: HostLog, config: ServerConfig, { given }: RawServer
   return resume;
 }
 
-/** How long a stop waits for an unfinished start, so that it can end normally, ms. */
+/** How long a shutdown waits for startup to finish so that it can be graceful, ms. */
 const startMsMax = 5000;
 
 interface StartupContext {
@@ -334,7 +334,7 @@ function setLogLevel(log: HostLog, name: string): boolean {
   return true;
 }
 
-/** Node's memory figures under the corresponding names of Go's `memstats`. */
+/** Node's memory metrics under the corresponding names of Go's `memstats`. */
 function memoryStats(): Readonly<Record<string, number>> {
   const { rss, heapTotal, heapUsed, external } = readMemoryUsage();
   return {
@@ -367,8 +367,8 @@ interface StartupConfig {
 }
 
 /**
- * Reads options, opens the log and creates the configuration. An invalid command line or
- * configuration ends the process here, with etcd's messages.
+ * Reads options, opens the log and creates the configuration. On an invalid command line or configuration, the process
+ * exits here with etcd's messages.
  */
 async function configure(
   program: string,
@@ -559,7 +559,7 @@ function isListenError(error: unknown): boolean {
   return error instanceof Error && (error as { syscall?: unknown }).syscall === 'listen';
 }
 
-/** The last line of the log of a member that stops by itself. */
+/** The last log line of a member that stops on a fatal error. */
 export function fatalStopMessage(error: unknown): string {
   const { code } = error as { code?: unknown };
   return code === 'ENOSPC' || code === 'EDQUOT'

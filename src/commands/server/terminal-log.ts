@@ -32,7 +32,7 @@ export function createTextLogSink(sink: LogSink): LogSink {
   };
 }
 
-/** Printed at once, since a member may wait long for its peers. */
+/** Printed immediately, since a member may wait a long time for its peers. */
 export function formatStartupSummary(config: ServerConfig): string {
   const rows = [
     ['name', config.name],

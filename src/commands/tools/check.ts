@@ -38,9 +38,7 @@ const scaleLoads = {
 };
 const perfSeconds = 60;
 const valueBytes = 1024;
-/**
- * Limits for a pass: share of the wanted rate, slowest request and standard deviation in seconds.
- */
+/** Thresholds for passing: fraction of the target rate, slowest request and standard deviation in seconds. */
 const rateShare = 0.9;
 const slowestMax = 0.5;
 const stddevMax = 0.1;

@@ -14,7 +14,7 @@ export interface CompletionCandidate {
   readonly about: string;
 }
 
-/** Time limit for answers of a server, ms, since the shell is waiting. */
+/** Timeout for server responses, ms. Short, since the shell is waiting. */
 const liveTimeoutMs = 300;
 
 type Choice = readonly string[] | ServerCompletionKind | undefined;

@@ -21,7 +21,7 @@ import { defaultWireLimits } from '../../wire/limits.ts';
 import { ClientListener } from '../../wire/listener.ts';
 import { GrpcServer } from '../../wire/server-call.ts';
 
-/** Texts for visitors whom neither a token nor a login can let in. */
+/** Messages for visitors who can authenticate with neither a token nor a login. */
 const needsToken = 'This URL has no valid token. Open the URL that tsetcd printed.';
 const needsUsers =
   'This console is for users of the cluster, and the cluster has none. Add users and enable authentication, or run "tsetcd ui" on your own machine, without --login and --public-url.';
@@ -53,10 +53,7 @@ function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'));
 }
 
-/**
- * Returns a refusal instead of throwing it, since the error classes of this bundle differ from
- * those of the command line.
- */
+/** Returns errors instead of throwing them, since this bundle's error classes differ from those of the command line. */
 export async function serveConsole(
   options: ServeConsoleOptions,
 ): Promise<ConsoleServerHandle | { readonly refused: string }> {

@@ -20,7 +20,8 @@ const terminal: LogSink = { write: writeStderr, flush: () => undefined, close: (
 
 /**
  * Creates the environment for a tool: the real disk, and a log to standard error as in etcdutl.
- * @param dataDir  its owner also gets what root creates; empty: the owner of each parent directory
+ * @param dataDir  when running as root, new files get this directory's owner; if empty, the owner of their parent
+ * directory
  */
 export function createOfflineToolContext(
   lockTimeoutMs: number,

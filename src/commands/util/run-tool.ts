@@ -26,7 +26,7 @@ export const dataDirFromFlags = ({ flags }: CommandInvocation): string | undefin
   flags.has('data-dir') ? flags.string('data-dir') : undefined;
 
 /**
- * @param dataDir  its owner also gets what root creates
+ * @param dataDir  when running as root, new files get this directory's owner
  * @throws CommandError with etcdutl's message
  */
 export async function runOfflineTool<T>(

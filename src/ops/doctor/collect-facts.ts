@@ -1,6 +1,6 @@
 /**
- * Collects the facts for `doctor`. Asks all endpoints and members at the same time, so that absent
- * ones delay it only once.
+ * Collects the facts for `doctor`. Probes all endpoints and members concurrently, so that unreachable ones cost only
+ * one timeout.
  */
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -45,9 +45,9 @@ import { measureMemberLatencies } from './latency.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { DoctorConnectionArgs } from './remedy-command.ts';
 
-/** Maximum number of endpoints that are visited; a longer list is a mistake. */
+/** Maximum number of endpoints that are probed; a longer list is a mistake. */
 const endpointsMax = 64;
-/** How often an endpoint is visited again that accepts connections without answering. */
+/** Number of retries for an endpoint that accepts connections without responding. */
 const probeRetriesMax = 2;
 /**
  * Largest database whose hash is computed without `--deep`, in bytes. More would noticeably load
@@ -68,7 +68,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
   const login = await loginToAnyMember(options.client, options.lookMs);
   const looking = { ...options, client: login.client };
   const cluster = new Client({ ...looking.client, connectTimeoutMs: options.lookMs, failFast: true });
-  // Without a token, members would only say that no user was given.
+  // After a login that timed out, members would only report that no user was given.
   const whyRefused = (text: string): string =>
     login.unanswered !== true ? text : 'the login, which needs a quorum, got no answer';
   let isUnanswered = false;
@@ -120,8 +120,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       askMembers,
       isUnanswered: () => isUnanswered,
     });
-    // A member that is cut off cannot answer requests that need a majority, so ask those that know
-    // a leader.
+    // A partitioned member cannot serve requests that need a quorum, so use the members that have a leader.
     const leading = isUnanswered ? visits.filter(canServeQuorumRequests).map((v) => v.endpoint) : [];
     if (leading.length > 0) cluster.endpoints = leading;
     isUnanswered = false;
@@ -139,7 +138,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
     for (const v of visits) unseen.push(...describeSkippedChecks(v, whyRefused));
     const knocks = await probeAllPeerPorts(members ?? [], looking);
     unseen.push(...describeFailedPeerHandshakes(knocks));
-    // Before the hashes, which load the members.
+    // Measure before computing hashes, which puts load on the members.
     const paces = await measureMemberLatencies(visits, looking, {
       sinceMs,
       disks: diskLatencyThresholds,
@@ -180,7 +179,7 @@ interface FirstProbes {
   readonly first: ClusterMemberList | undefined;
 }
 
-/** Repeats the probes that hung or may be out of date, and probes the members that turn up meanwhile. */
+/** Repeats the probes that hung or may be stale, and probes members discovered in the meantime. */
 async function completeProbes(
   { given, more, first }: FirstProbes,
   looking: CollectFactsOptions,
@@ -190,7 +189,7 @@ async function completeProbes(
   }: { askMembers(endpoints: readonly string[]): Promise<ClusterMemberList | undefined>; isUnanswered(): boolean },
 ): Promise<Pick<DoctorFacts, 'members' | 'visits'> & { readonly sinceMs: number }> {
   const others = await retryHungEndpoints([...given, ...more], first?.members ?? [], looking);
-  // Behind a load balancer, the first question may have gone to a member that hangs, and so may the next one.
+  // Behind a load balancer, the first request may have gone to a hung member, and so may the next.
   const answering =
     first === undefined && isUnanswered() ? [...given, ...others].filter((v) => v.status !== undefined) : [];
   const places = answering.flatMap(({ endpoint }) => Array<string>(probeRetriesMax).fill(endpoint));
@@ -218,14 +217,14 @@ const describeFailedPeerHandshakes = (probes: NonNullable<DoctorFacts['knocks']>
     .filter(({ url, certificate, door }) => url.startsWith('https:') && door === 'open' && certificate === undefined)
     .map(({ url }) => `the certificate that ${url} presents to its peers: the handshake failed`);
 
-/** @param servesAnonymous  the cluster has listed its members to a caller without a name */
+/** @param servesAnonymous  the cluster listed its members to an unauthenticated caller */
 async function collectAuthFacts(
   auth: AuthStatusResponse | undefined,
   servesAnonymous: boolean,
   listUsers: () => Promise<{ readonly users: readonly string[] } | undefined>,
 ): Promise<Pick<DoctorFacts, 'authEnabled' | 'users' | 'hasRoot'>> {
-  // Before 3.5, there was no request for the authentication status. If a caller without a name
-  // may list the users, authentication is off.
+  // Before 3.5, there was no request for the authentication status. If an unauthenticated caller may list the users,
+  // authentication is off.
   const users = (auth === undefined ? servesAnonymous : !auth.enabled) ? await listUsers() : undefined;
   return {
     authEnabled: auth?.enabled ?? (users === undefined ? undefined : false),
@@ -235,8 +234,8 @@ async function collectAuthFacts(
 }
 
 /**
- * The alarms that members tell with their status, such as `memberID:1 alarm:NOSPACE`. The list of
- * alarms takes a majority, a status does not.
+ * The alarms that members report in their status, such as `memberID:1 alarm:NOSPACE`. Listing alarms needs a quorum; a
+ * status request does not.
  */
 function parseStatusAlarms(visits: readonly EndpointProbe[]): AlarmMember[] {
   const texts = new Set(visits.flatMap(({ status }) => status?.errors ?? []).map((text) => text.trim()));
@@ -247,9 +246,8 @@ function parseStatusAlarms(visits: readonly EndpointProbe[]): AlarmMember[] {
 }
 
 /**
- * Connects to all peer URLs, also those of members that serve. Such a member may be connected with
- * the others although nobody can reach its own peer URL, and its peer certificate may expire before
- * its client certificate.
+ * Probes all peer URLs, including those of serving members. Such a member may be connected to the others although its
+ * own peer URL is unreachable, and its peer certificate may expire before its client certificate.
  */
 function probeAllPeerPorts(members: readonly Member[], looking: ProbeOptions): Promise<PeerPortProbe[]> {
   const urls = new Set(members.flatMap((m) => m.peerURLs));
@@ -279,9 +277,9 @@ function probeAllEndpoints(
 }
 
 /**
- * Visits endpoints again that accept connections without answering. A member may have been too busy to
- * answer in time, and behind a load balancer, the next connection may lead to another one. Returns the
- * visits that were answered, also those that were refused, such as for a certificate.
+ * Retries endpoints that accept connections without responding. A member may have been too busy to respond in time, and
+ * behind a load balancer the next connection may reach another member. Returns the probes that got a response,
+ * including rejections such as a certificate error.
  */
 async function retryHungEndpoints(
   visits: readonly EndpointProbe[],
@@ -308,7 +306,7 @@ const isAdvertisedByOneMember = ({ address }: EndpointProbe, members: readonly M
   members.filter((m) => m.clientURLs.some((url) => canonicalEndpointAddress(parseEndpoint(url, false)) === address))
     .length === 1;
 
-/** What was seen of these members and of the given endpoints; visits those that were not seen yet. */
+/** The probes of these members and of the given endpoints. Probes those that were not probed yet. */
 async function probeRemainingEndpoints(
   members: readonly Member[],
   seen: readonly EndpointProbe[],
@@ -322,11 +320,11 @@ async function probeRemainingEndpoints(
   return [...kept, ...(await probeAllEndpoints([...urls.values()], false, looking))];
 }
 
-/** Whether it can answer what takes a majority; a learner refuses that. */
+/** Whether the member can serve requests that need a quorum; a learner rejects them. */
 const canServeQuorumRequests = ({ status }: EndpointProbe): boolean =>
   status !== undefined && status.leader !== 0n && !status.isLearner;
 
-/** A busy cluster writes thousands of entries between two visits. */
+/** Whether a member seems to lag. Not conclusive: a busy cluster writes thousands of entries between two probes. */
 function seemsToLag(visits: readonly EndpointProbe[]): boolean {
   const seen = visits.flatMap(({ status }) => status ?? []);
   return (
@@ -335,10 +333,9 @@ function seemsToLag(visits: readonly EndpointProbe[]): boolean {
 }
 
 /**
- * Visits those members again that seemed to serve, all at the same time: if the cluster does not
- * answer a call, it may have lost its majority since the first visit. Behind a load balancer, another
- * member may be asked this time: if that one hangs, both visits count. A member that is only busy gets
- * a second chance.
+ * Concurrently probes again the members that seemed to be serving: if the cluster does not answer a call, it may have
+ * lost quorum since the first probe. Behind a load balancer, this probe may reach another member; if that one hangs,
+ * both probes count. A member that is merely busy gets a retry.
  */
 async function reprobeServingMembers(
   visits: readonly EndpointProbe[],
@@ -371,7 +368,7 @@ function ownCertificate({ client }: CollectFactsOptions): DoctorFacts['ownCertif
   return client.tls?.cert === undefined ? undefined : certValidityPeriod(new X509Certificate(client.tls.cert));
 }
 
-/** The hashes of all members that answered, at the same revision, and whether one has found a damaged row. */
+/** The hashes of all responding members at the same revision, and whether any found a corrupt row. */
 async function fetchDataHashes(
   visits: readonly EndpointProbe[],
   options: ProbeOptions & { readonly deep: boolean },
@@ -394,7 +391,7 @@ async function fetchDataHashes(
     const client = new Client({ ...options.client, endpoints: [endpoint] });
     try {
       const { hash, compactRevision } = await client.call(Maintenance.hashKV, { revision }, { timeoutMs });
-      // Releases compute the hash differently.
+      // Different releases compute the hash differently.
       return [{ member: status.header?.memberId ?? 0n, comparable: `${status.version} ${compactRevision}`, hash }];
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
@@ -410,8 +407,8 @@ async function fetchDataHashes(
 }
 
 /**
- * If the cluster works although no member's name has an address here, this machine is outside of
- * their network, as that of containers often is. Then the names are right.
+ * Finds peer URLs whose host names do not resolve. If the cluster works although no member's name resolves here, this
+ * machine is outside the members' network, as is common with containers, and the names are not reported.
  */
 async function unknownPeers(
   members: readonly Member[],

@@ -13,14 +13,11 @@ import {
 
 const dayMs = 24 * 60 * 60 * 1000;
 /**
- * The remaining validity at which a certificate is reported: a share of its lifetime, or days,
- * whichever is less.
+ * The remaining validity at which a certificate is reported: a fraction of its lifetime or a number of days, whichever
+ * is less.
  */
 const expiryThresholds = { warning: { share: 1 / 3, days: 30 }, critical: { share: 1 / 10, days: 3 } };
-/**
- * Larger clock differences are reported, ms. They do not affect leases, but tokens, certificates
- * and logs.
- */
+/** Larger clock skew is reported, ms. It does not affect leases, but does affect tokens, certificates and logs. */
 const clockSkewMsMax = 2_000;
 
 export function* findConnectivityProblems(c: RuleContext): Generator<DoctorFinding, void> {
@@ -51,14 +48,13 @@ export function* findConnectivityProblems(c: RuleContext): Generator<DoctorFindi
 }
 
 /**
- * Finds members whose peer URL does not answer, so that they are connected with the others only
- * because they connect to them. If this machine cannot reach the peer URLs of all other members
- * either, a URL that does not answer proves nothing.
+ * Finds members whose peer URL is unreachable, so that only their outgoing connections link them to the others. If this
+ * machine cannot reach any other member's peer URL either, an unreachable URL proves nothing.
  */
 function* checkPeerUrlsReachable(c: RuleContext): Generator<DoctorFinding, void> {
   const members = c.facts.members ?? [];
   const isSpread = members.some((m) => m.peerURLs.some((url) => !isLoopback(urlHostname(url))));
-  // A port for clients accepts connections, too, and answers no member.
+  // A client port also accepts connections, but does not serve peers.
   const forClients = new Set(members.flatMap((m) => m.clientURLs));
   const tried = (c.facts.knocks ?? []).map((k) =>
     forClients.has(k.url) ? ({ ...k, door: 'closed', why: 'clients are served there' } as const) : k,
@@ -75,8 +71,8 @@ function* checkPeerUrlsReachable(c: RuleContext): Generator<DoctorFinding, void>
     ];
   });
   const wrong = doors.filter((d) => !d.isOpen);
-  // A firewall may drop what comes from here. So of several, only those count whose machine answers
-  // here and refuses.
+  // A firewall may drop traffic from this machine. So if several peer URLs fail, report them only if each member is
+  // reachable from here and its peer port refuses the connection.
   const isSure = wrong.length === 1 || wrong.every(({ m, shut }) => shut?.door === 'closed' && c.isPresent(m.ID));
   if (wrong.length === doors.length || !isSure) return;
   for (const { m, shut } of wrong) {
@@ -116,14 +112,14 @@ function* checkLogins({ facts }: RuleContext): Generator<DoctorFinding, void> {
 const runsElsewhereHint =
   'it runs: give the endpoint at which it is reached from here; if it was just started, wait until it serves clients, as shown in its log; if clients do not reach it either, start it with the right --advertise-client-urls=URL';
 
-/** A member that ended by itself, as on a full disk, would end again; only its log tells. */
+/** A member that exited by itself, for example on a full disk, would exit again. Only its log gives the reason. */
 const checkLogHint = 'the last warning or error in its log says why, such as a full disk';
 const startMemberRemedy = `start it; if it exits again, ${checkLogHint}`;
 
 /** One connection to a load balancer was answered, and another one was not. */
 function hungBackendFinding(c: RuleContext, { endpoint: at }: EndpointProbe): DoctorFinding {
-  // A member that was not seen may serve: the balancer led to others. So those that their peers miss
-  // come first, also when they have stopped: many balancers accept connections for them.
+  // A member that was not seen may still be serving, since the balancer routed to others. So suspect first the members
+  // that their peers report as missing, even stopped ones: many balancers accept connections on their behalf.
   const unseen = c.health.members.filter((m) => !c.isPresent(m.id));
   const missed = unseen.filter((m) => m.takesPart === false);
   const [silent, another] = missed.length > 0 ? missed : unseen;
@@ -218,14 +214,14 @@ function describeUnreachableMember(
 const staleEndpointHint =
   'all members answer at other addresses: if the one that was here has been removed or replaced, take this address out of the endpoints. Otherwise ';
 
-/** After a member was replaced, its address often stays in the settings. Started again, it would only end. */
+/** A replaced member's address often stays in client settings. If that member were restarted, it would just exit. */
 function mayBeStaleEndpoint(c: RuleContext, { given, trouble }: EndpointProbe): boolean {
   const members = c.facts.members ?? [];
   if (!given || trouble === undefined || didEndpointRespond({ trouble }) || trouble.hangs === true) return false;
   return members.length > 0 && members.every((m) => c.isPresent(m.ID));
 }
 
-/** What to do about a member that cannot be started any more. Without a leader, none can be replaced. */
+/** The remedy for a member that can no longer be started. Without a leader, no member can be replaced. */
 function lostMemberRemedy(c: RuleContext, id: bigint): string {
   if (c.health.leader === 0n || c.presenceOf(id)?.takesPart !== false) return '';
   return `; if its machine or its data is lost: ${c.command(`cluster replace ${id.toString(16)} --name=NAME --peer-urls=URL`)}`;
@@ -266,7 +262,7 @@ function remedyForProbeFailure(
   }
 }
 
-/** Advertised loopback addresses, at which a client would only reach its own machine. */
+/** Finds advertised loopback addresses, at which a client would only reach its own machine. */
 function* checkAdvertisedUrls(c: RuleContext): Generator<DoctorFinding, void> {
   const members = c.facts.members ?? [];
   const elsewhere = (host: string): boolean => !isLoopback(host);

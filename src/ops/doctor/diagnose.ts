@@ -6,11 +6,11 @@ import { findMemberProblems } from './member-rules.ts';
 import { findConnectivityProblems } from './connectivity-rules.ts';
 
 export interface DoctorReport {
-  /** `unknown`: nothing is wrong with what could be checked, but the members could not be. */
+  /** `unknown`: the checks that ran found nothing, but the members could not be checked. */
   readonly verdict: 'healthy' | 'warning' | 'critical' | 'unknown';
-  /** 0 if nobody could list them. */
+  /** Number of members; 0 if they could not be listed. */
   readonly members: number;
-  /** Number of members that may fail before the cluster can no longer write. */
+  /** Fault tolerance: the number of members that may fail before the cluster can no longer write. */
   readonly spare: number;
   readonly findings: readonly DoctorFinding[];
   readonly unseen: readonly string[];
@@ -26,9 +26,9 @@ export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorRepo
   const { members, leader, faultTolerance } = c.health;
   return {
     verdict: findings[0]?.severity ?? (c.met.length === 0 || facts.members === undefined ? 'unknown' : 'healthy'),
-    // Learners and proxies do not tell who belongs to the cluster.
+    // Learners and proxies do not report the cluster's membership.
     members: facts.members === undefined ? 0 : members.length,
-    // A leader proves that there is a majority, even if not all members could be reached.
+    // A leader proves that there is a quorum, even if not all members could be reached.
     spare: leader === 0n && faultTolerance > 0 ? 0 : Math.max(0, faultTolerance),
     findings,
     unseen: facts.unseen,

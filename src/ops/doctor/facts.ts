@@ -24,7 +24,7 @@ export interface DoctorFacts {
   /** Undefined when no member could list them. */
   readonly members: readonly Member[] | undefined;
   readonly alarms: readonly AlarmMember[];
-  /** Whether the members know a leader, but two requests that need a majority got no answer. */
+  /** Whether the members have a leader, but two requests that need a quorum got no response. */
   readonly isStalled?: boolean | undefined;
   /** Undefined when it is not known. */
   readonly authEnabled: boolean | undefined;
@@ -37,12 +37,12 @@ export interface DoctorFacts {
   /** Whether a user name and a password were given. */
   readonly sendsPassword: boolean;
   readonly ownCertificate?: CertValidityPeriod | undefined;
-  /** How fast disks and network are now, by member. */
+  /** Current disk and network latency, by member. */
   readonly paces?: readonly MemberLatencySample[] | undefined;
   readonly hashes: readonly MemberDataHash[];
-  /** The single member's data cannot all be read: a row is damaged on its disk. */
+  /** The only member cannot read all its data: a row is corrupt on disk. */
   readonly isDamaged?: boolean | undefined;
-  /** Hosts in peer URLs whose names have no address. */
+  /** Peer URLs whose host names do not resolve. */
   readonly unknownPeers: readonly { readonly member: bigint; readonly url: string }[];
   /** What could not be checked, and the reason. */
   readonly unseen: readonly string[];

@@ -1,7 +1,6 @@
 /**
- * Measures how fast disks and network are now. The histograms of a member count since its start, so
- * two readings are compared. A member notes the way to the others only twice a minute, so reads are
- * timed that a majority has to confirm.
+ * Measures current disk and network latency. A member's histograms are cumulative since its start, so two samples are
+ * compared. A member measures its peer round-trip time only twice a minute, so linearizable reads are timed instead.
  */
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
@@ -17,12 +16,14 @@ import { probeHttp, type ProbeOptions, type EndpointProbe } from '../../client/h
 import { sleep } from '../../base/sleep.ts';
 import { processTimers } from '../../host/process-timers.ts';
 
-/** How long the disks are watched, ms; repeated while a few slow operations prove nothing yet. */
+/**
+ * Duration of one round of disk sampling, ms. Rounds repeat while there are too few slow operations to be conclusive.
+ */
 const roundMs = 1000;
 const roundsMax = 3;
-/** So many slow operations are no accident; nor are fewer that took so many seconds together. */
+/** Slow operations are significant once there are this many, or once they total this many seconds. */
 const slowOperationThresholds = { times: 3, seconds: 1 };
-/** Number of reads of each kind that are timed. The fastest counts, which no busy moment delayed. */
+/** Number of timed reads of each kind. The fastest is used, to exclude momentary load. */
 const readsTimed = 3;
 
 export interface MemberLatencySample {
@@ -30,11 +31,11 @@ export interface MemberLatencySample {
   readonly metrics?: ScrapedMetrics | undefined;
   /** The first reading; undefined if the member was restarted since. */
   readonly before?: ScrapedMetrics | undefined;
-  /** How much longer a read takes when a majority has to confirm it, ms. */
+  /** How much longer a read takes when a quorum has to confirm it, ms. */
   readonly majorityMs?: number | undefined;
 }
 
-/** Seconds from which an operation of a disk is slow, and how it is found in the metrics. */
+/** The name of a disk latency metric, and the thresholds in seconds from which an operation is slow. */
 export interface DiskLatencyLimits {
   readonly name: string;
   readonly warning: number;
@@ -69,7 +70,7 @@ export function detectSlowDisk(
   return found.find((f) => f.isSure) ?? found[0];
 }
 
-/** The visits with the metrics that were read last. */
+/** The probes, updated with the latest metrics. */
 export function probesWithLatestMetrics(
   visits: readonly EndpointProbe[],
   paces: readonly MemberLatencySample[],
@@ -85,11 +86,11 @@ interface LatencyOptions {
   readonly sinceMs: number;
   readonly disks: readonly DiskLatencyLimits[];
   readonly isStalled: boolean;
-  /** The members of the cluster: the rounds go on while the leader has not heard one of them. */
+  /** The members of the cluster. Rounds continue while the leader has not heard from one of them. */
   readonly listed?: readonly Member[] | undefined;
 }
 
-/** @param visits  with the first reading of the metrics */
+/** @param visits  probes with the first sample of the metrics */
 export async function measureMemberLatencies(
   visits: readonly EndpointProbe[],
   looking: ProbeOptions,
@@ -167,7 +168,7 @@ async function measureQuorumReadMs(
   }
 }
 
-/** Permissions are checked after the majority has confirmed the read. */
+/** Permissions are checked after the quorum has confirmed the read, so a denied read can still be timed. */
 function ignoreAuthError(error: unknown): void {
   if (!(error instanceof RpcError && etcdErrorName(error.status) === 'permissionDenied')) throw error;
 }

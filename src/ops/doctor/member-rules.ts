@@ -1,4 +1,4 @@
-/** Findings about the members as a cluster: majority, versions, data, space, users. */
+/** Findings about the cluster as a whole: quorum, versions, data, space, users. */
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { compareVersions, majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
 import { type DowngradeInfo, type Member, AlarmType } from '../../api/gen/etcdserverpb.ts';
@@ -19,15 +19,15 @@ import { hasMajority } from '../../base/majority.ts';
 
 /** Older releases no longer get bug fixes. */
 const oldestSupportedVersion = '3.5.0';
-/** Releases in which a crash may cause different data on the members. */
+/** Releases in which a crash may leave members with inconsistent data. */
 const corruptingReleases = { from: '3.5.0', before: '3.5.3' };
 
 /** The remedy when there is certainly no leader. */
 const noLeaderRemedy =
   'start the members that are down; if all are running, see in their logs why they do not reach each other. Never remove one now; when half of them or more are permanently lost: cluster rescue';
 /**
- * The remedy when the members that were not asked may have a leader. Names nothing that removes or
- * forces: those would lose their writes.
+ * The remedy when the members that were not probed may have a leader. It suggests neither removing a member nor forcing
+ * a new cluster, which would lose their writes.
  */
 const leaderElsewhereRemedy =
   'ask the other members too, each at its own address, with --endpoints, and start those that are down. Never remove one now, and do not force a new cluster: the others may be serving. When they are permanently lost: docs/runbooks/quorum-loss.md';
@@ -110,7 +110,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         yield found(`${name} is still a learner, which has no vote`, learnerRemedy(c, lines, member));
         break;
       case 'versions':
-        // During a downgrade, the finding about it says what to do: the newest version may not start any more.
+        // During a downgrade, the downgrade finding gives the remedy, since the newest version may no longer start.
         if (findActiveDowngrade(c) === undefined)
           yield found(
             `the members run different versions: ${detail}`,
@@ -137,8 +137,8 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         yield found(`${name} is ${detail} entries behind`, 'check its disk and network: `top` shows their latencies');
         break;
       case 'unreachable':
-        // Usually reported with its endpoint. But several members may advertise the same address,
-        // such as etcd's default, at which another one answers.
+        // Usually reported with the member's endpoint. But several members may advertise the same address, such as
+        // etcd's default, and another member may respond there.
         if (
           c.presenceOf(id)?.takesPart === false &&
           !c.facts.visits.some((v) => v.trouble !== undefined && c.membersAdvertising(v).some((m) => m.ID === id))
@@ -155,7 +155,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
   }
 }
 
-/** The next step on a learner's way to its vote. */
+/** The next step towards promoting a learner. */
 function learnerRemedy(c: RuleContext, lines: readonly MemberOverview[], member: string | undefined): string {
   const voters = lines.filter((m) => !m.learner).length;
   if (voters === 0)
@@ -181,7 +181,7 @@ function* checkStall(c: RuleContext): Generator<DoctorFinding, void> {
 
 function* checkAlarms(c: RuleContext): Generator<DoctorFinding, void> {
   const wasRemoved = (id: bigint): boolean => id !== 0n && c.facts.members?.some((m) => m.ID === id) === false;
-  // `alarm disarm` clears every alarm: the members would write again, each on its own data.
+  // `alarm disarm` clears every alarm, so members with inconsistent data would accept writes again.
   const isCorrupt = c.facts.alarms.some(({ memberID, alarm }) => alarm !== AlarmType.NOSPACE && !wasRemoved(memberID));
   for (const { memberID, alarm } of c.facts.alarms) {
     if (alarm !== AlarmType.NOSPACE && !wasRemoved(memberID)) yield corruptAlarmFinding(c, memberID);
@@ -198,31 +198,28 @@ function* checkAlarms(c: RuleContext): Generator<DoctorFinding, void> {
 }
 
 /**
- * Whether the voters whose state is not known could be a majority, and have a leader. They can be
- * when nobody lists the members: a proxy may have led to one that is cut off.
+ * Whether the voters in an unknown state could form a quorum and have a leader. This is possible if no endpoint lists
+ * the members, since a proxy may have routed to a partitioned one.
  */
 function mayLeadElsewhere({ facts, health }: RuleContext): boolean {
   const voters = health.members.filter((m) => !m.learner);
   return facts.members === undefined || hasMajority(voters.filter((m) => m.takesPart !== false).length, voters.length);
 }
 
-/**
- * The cluster refuses to promote a learner that has less than nine tenths of the log. A few entries
- * are always on their way.
- */
+/** The cluster refuses to promote a learner that has less than 90% of the log. A few entries are always in flight. */
 function hasCaughtUp(lines: readonly MemberOverview[], id: string | undefined): boolean {
   const ahead = Math.max(...lines.map((m) => m.status?.raftIndex ?? 0));
   return (lines.find((m) => m.id === id)?.status?.raftIndex ?? 0) >= 0.9 * ahead - 100;
 }
 
 /**
- * Without a majority nobody can log in, so members refuse to tell their state. Their metrics still
- * show whether they know a leader.
+ * Without a quorum, logins fail, so members refuse to report their status. Their metrics still show whether they have a
+ * leader.
  */
 function* checkLeaderByMetrics({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
   const told = facts.visits.flatMap(({ endpoint, metrics }) => {
     const leader = metrics?.sum('etcd_server_has_leader');
-    // A learner names its last leader for ever.
+    // A learner keeps reporting its last leader forever.
     const isLearner = (metrics?.sum('etcd_server_is_learner') ?? 0) > 0;
     return leader === undefined || isLearner ? [] : [{ endpoint, leader }];
   });
@@ -240,7 +237,7 @@ function* checkLeaderByMetrics({ facts, met }: RuleContext): Generator<DoctorFin
 function describeDisconnectedMembers(c: RuleContext, a: bigint, b: bigint): [what: string, remedy: string] {
   const urlOf = (id: bigint): string =>
     quoteIfUnprintable(argumentToBytes(c.facts.members?.find((m) => m.ID === id)?.peerURLs[0] ?? ''));
-  // Without these, the others are enough, but none of them reaches a majority.
+  // Find members whose failure would leave enough voters running, but none connected to a quorum.
   const { members } = c.health;
   const needed = members.filter(
     ({ id, takesPart }) =>
@@ -256,7 +253,7 @@ function describeDisconnectedMembers(c: RuleContext, a: bigint, b: bigint): [wha
   ];
 }
 
-/** The member with the smallest quota stops the writes of all. */
+/** The member with the smallest quota blocks writes for the whole cluster. */
 function* checkQuotas(c: RuleContext): Generator<DoctorFinding, void> {
   const known = c
     .lines()
@@ -301,7 +298,7 @@ const corruptRowText =
 const corruptRowRemedy =
   "check the disk. The member's log names the key: write it again, or delete it; docs/runbooks/damaged-data.md saves everything else to another disk";
 
-/** A damaged row outlives its alarm, which anybody can clear. */
+/** A corrupt row outlives its alarm, which anyone can disarm. */
 function* checkCorruptRows({ facts }: RuleContext): Generator<DoctorFinding, void> {
   if (facts.isDamaged === true && !facts.alarms.some(({ alarm }) => alarm !== AlarmType.NOSPACE))
     yield { id: 'damaged-row', severity: 'warning', what: corruptRowText, remedy: corruptRowRemedy };
@@ -342,10 +339,7 @@ function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   };
 }
 
-/**
- * The alarm remains after its member has gone: one that was removed, or one of the cluster from
- * which a backup was made.
- */
+/** The alarm outlives its member: one that was removed, or one from the cluster whose backup was restored. */
 function staleCorruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   return {
     id: 'corrupt',
@@ -405,19 +399,19 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
 }
 
 /**
- * Finds processes that answer as one member. Members that were started with etcd's defaults, each on
- * its own machine, have the same ids: together they look like one that is well.
+ * Finds several processes that respond as the same member. Members started with etcd's defaults on separate machines
+ * have the same id, so together they look like one healthy member.
  */
 function* checkDuplicateMembers({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
   for (const { id } of met) {
     const places = new Map<number, string>();
     for (const visit of facts.visits) {
-      // A gRPC proxy sends a member's status, and metrics of its own.
+      // A gRPC proxy forwards a member's status, but serves its own metrics.
       const started =
         memberIdFromMetrics(visit.metrics) === id ? visit.metrics?.sum('process_start_time_seconds') : undefined;
       if (started !== undefined && !places.has(started)) places.set(started, visit.endpoint);
     }
-    // Behind one address, a restart looks the same.
+    // At a single address, a restart would look the same as a duplicate.
     const endpoints = [...new Set(places.values())];
     if (endpoints.length < 2) continue;
     yield {
@@ -431,7 +425,7 @@ function* checkDuplicateMembers({ facts, met }: RuleContext): Generator<DoctorFi
   }
 }
 
-/** The leader that a member knows: 0 when it knows none, undefined when it does not tell. */
+/** The leader that a member reports: 0 if it has none, undefined if it does not say. */
 function reportedLeader(visit: EndpointProbe): bigint | undefined {
   if (reportsHavingLeader(visit) === false) return 0n;
   const isLeader = (visit.metrics?.sum('etcd_server_is_leader') ?? 0) > 0;
@@ -439,9 +433,8 @@ function reportedLeader(visit: EndpointProbe): bigint | undefined {
 }
 
 /**
- * Finds endpoints whose members are none of this cluster, although they have its id: those that were
- * removed while they were cut off, and those that were rescued or forced to go on alone, each for
- * itself.
+ * Finds endpoints that have this cluster's id but are not its members: members that were removed while partitioned, and
+ * members that were rescued or forced into a new cluster of their own.
  */
 function* checkDivergedMembers({ facts }: RuleContext, members: readonly Member[]): Generator<DoctorFinding, void> {
   const isMember = (id: bigint | undefined): boolean => members.some((m) => m.ID === id);
@@ -522,7 +515,7 @@ function* checkVersions(c: RuleContext): Generator<DoctorFinding, void> {
 }
 
 function* checkDataHashes(c: RuleContext): Generator<DoctorFinding, void> {
-  // Another cluster has other data; `two-clusters` tells of it.
+  // Another cluster has different data; the `two-clusters` finding reports that.
   const isOfCluster = (id: bigint): boolean =>
     c.health.members.length === 0 || c.health.members.some((m) => m.id === id && !leadsOwnCluster(m));
   const found = c.facts.hashes.filter((h) => isOfCluster(h.member));
@@ -542,7 +535,7 @@ function* checkUsers(c: RuleContext): Generator<DoctorFinding, void> {
   const { authEnabled, users: defined, ownCertificate } = c.facts;
   if (authEnabled !== false) return;
   const addRoot = c.facts.hasRoot === true ? '' : `${c.command('user add root')} && `;
-  // Asks first on a terminal: pasted without a thought, it would lock out all clients.
+  // With `--confirm`, since pasting the command carelessly would lock out all clients.
   const enable = `${addRoot}${c.command('auth enable --confirm')}  # from then on everybody without a user is refused`;
   if (defined > 0)
     yield {

@@ -7,7 +7,7 @@ import { pluralizeCount } from '../../base/text/plural.ts';
 import { type DiskLatencyLimits, detectSlowDisk } from './latency.ts';
 
 /**
- * From the first value on, in seconds, leaders are lost; from the second one on, clients time out.
+ * Disk latency thresholds in seconds. At the warning level leaders are lost; at the critical level clients time out.
  */
 export const diskLatencyThresholds: readonly (DiskLatencyLimits &
   Pick<DoctorFinding, 'id' | 'remedy'> & { readonly verb: string })[] = [
@@ -28,24 +28,24 @@ export const diskLatencyThresholds: readonly (DiskLatencyLimits &
     remedy: 'give it a faster disk, or less to do',
   },
 ];
-/** The same for a message to other members and back, ms. */
+/** Thresholds for the round-trip time to other members, ms. */
 const roundTripMs = { warning: 150, critical: 1000 };
 
 /**
- * Number of leader changes, and of late heartbeats of a leader, that indicates a problem: since the start of a
- * member, and per hour of that time; or while `doctor` watches.
+ * Numbers of leader changes and of late leader heartbeats that indicate a problem: in total and per hour since the
+ * member started, or while `doctor` is watching.
  */
 const leaderChanges = { least: 5, perHour: 1, now: 2 };
 const lateHeartbeats = { least: 20, perHour: 60, now: 2 };
 /**
- * The counters run since the start of a member, so after weeks they would still show that one night was
- * bad. Those of a member that has run for longer, in hours, count only while they rise.
+ * Counters are cumulative since a member's start, so weeks later they would still show one bad night. For a member that
+ * has run for more hours than this, they count only while they are rising.
  */
 const recentHours = 24;
 const descriptorShare = 0.8;
 /** Free space on a disk: a member reserves 64 MiB at a time for its log, and as much again for its store. */
 const freeBytes = { warning: 512 * 2 ** 20, critical: 128 * 2 ** 20 };
-/** Number of stored revisions, in all and per key, that is worth a warning. */
+/** Numbers of stored revisions, in total and per key, that warrant a warning. */
 const history = { least: 100_000, perKey: 10 };
 
 export function* findMetricProblems(c: RuleContext): Generator<DoctorFinding, void> {
@@ -93,7 +93,7 @@ function* checkLatency(
     const what = `${name} ${verb} slowly: just now it took ${Math.round(seconds * 1000)} ms or more, ${times} of ${of} times`;
     yield { ...about, id: kind, severity, what, remedy };
   }
-  // A follower asks the leader, which asks the others: two ways there and back.
+  // A follower asks the leader, which asks the others: two round trips.
   const tripMs = (pace.majorityMs ?? 0) / (status.leader === id ? 1 : 2);
   if (tripMs > roundTripMs.warning)
     yield {
@@ -114,7 +114,7 @@ function* checkEventRates(
   const startedMs = 1000 * (metrics.sum('process_start_time_seconds') ?? NaN);
   const hours = Math.max(0, facts.nowMs - startedMs) / 3_600_000;
   const pace = facts.paces?.find((p) => p.member === id);
-  /** Such as `5 times in 4.0 hours`; undefined when that is not often. */
+  /** Such as `5 times in 4.0 hours`; undefined if below the thresholds. */
   const timesOf = (counter: string, { least, perHour, now }: typeof leaderChanges): string | undefined => {
     const times = metrics.sum(counter) ?? 0;
     const since = hours < 1 ? pluralizeCount(Math.ceil(hours * 60), 'minute') : `${hours.toFixed(1)} hours`;

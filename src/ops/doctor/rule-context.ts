@@ -24,7 +24,7 @@ export interface DoctorFinding {
   readonly remedy: string;
 }
 
-/** A member that answered, and its endpoint. */
+/** A member that responded, and its endpoint. */
 export interface RespondingMember {
   readonly id: bigint;
   readonly name: string;
@@ -76,17 +76,14 @@ export class RuleContext {
     return this.met.some((m) => m.id === id && m.status.isLearner);
   }
 
-  /**
-   * The members that advertise a visited endpoint; several, if it is that of a load balancer, or
-   * etcd's default.
-   */
+  /** The members that advertise a probed endpoint. There are several if it is a load balancer or etcd's default. */
   membersAdvertising({ address }: EndpointProbe): readonly Member[] {
     return (this.facts.members ?? []).filter((m) =>
       m.clientURLs.some((url) => canonicalEndpointAddress(parseEndpoint(url, false)) === address),
     );
   }
 
-  /** The visit in which the member answered at a URL that it alone advertises. */
+  /** The probe in which the member responded at a URL that no other member advertises. */
   probeAtAdvertisedUrl(id: bigint): EndpointProbe | undefined {
     return this.facts.visits.find((v) => {
       const [owner, another] = this.membersAdvertising(v);
@@ -95,8 +92,8 @@ export class RuleContext {
   }
 
   /**
-   * A command to paste, for the whole cluster. A learner refuses most commands, and a member that is
-   * cut off holds them back: so the endpoints are named if `doctor` was called with such ones.
+   * A command to paste, for the whole cluster. A learner rejects most commands and a partitioned member blocks them, so
+   * explicit endpoints are added if `doctor` was given such members.
    */
   command(words: string): string {
     const fit = this.met.filter(({ status }) => !status.isLearner && status.leader !== 0n);
@@ -118,7 +115,7 @@ export class RuleContext {
     return this.#formatCommand(words, isSame && this.facts.called !== undefined ? undefined : wanted);
   }
 
-  /** Where this member answers, and no other: the given endpoint may be that of a load balancer. */
+  /** An endpoint at which only this member responds. The given endpoint may be a load balancer. */
   #exclusiveEndpoint({ id, visit }: RespondingMember): string {
     return (this.health.members.length > 1 ? (this.probeAtAdvertisedUrl(id) ?? visit) : visit).endpoint;
   }
@@ -134,9 +131,9 @@ export class RuleContext {
   }
 
   /**
-   * The command that frees the space of old revisions. If there are none, the compaction is
-   * refused, which does no harm. Without `--physical`, the rows would still be there when the
-   * database is rewritten. A learner refuses to rewrite its own.
+   * The command that frees the space of old revisions. If there are none, the compaction is rejected, which is
+   * harmless. Without `--physical`, the rows would still exist when the database is defragmented. A learner refuses to
+   * defragment.
    */
   freeSpaceCommand(at?: bigint): string {
     const compact = this.command(`compaction ${this.revision} --physical`);
@@ -164,7 +161,7 @@ export class RuleContext {
   }
 }
 
-/** A member that answered, for when nobody could list the members. */
+/** Builds a member from its status, for when the members could not be listed. */
 function memberFromStatus(ID: bigint, { isLearner }: StatusResponse, { endpoint }: EndpointProbe): Member {
   return { ID, name: '', peerURLs: [], clientURLs: [endpoint], isLearner };
 }

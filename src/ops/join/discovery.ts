@@ -238,8 +238,8 @@ class Registry {
   }
 
   /**
-   * The registered members, in order of arrival.
-   * @throws DiscoveryError when this one is not among the first `size`, and cannot be any more
+   * The registered members, in order of registration.
+   * @throws DiscoveryError if this member is not among the first `size` and no longer can be
    */
   async #check(): Promise<{ size: number; members: RegistryEntry[]; revision: number }> {
     return this.#untilDone('cluster status check', async () => {

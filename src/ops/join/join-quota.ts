@@ -1,4 +1,7 @@
-/** Compares a joining member's quota with its cluster. A member over its quota raises NOSPACE, which stops the writes of all. */
+/**
+ * Compares a joining member's quota with its cluster's. A member over its quota raises NOSPACE, which blocks writes for
+ * the whole cluster.
+ */
 import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { BackendQuota } from '../../server/apply/quota.ts';

@@ -1,8 +1,7 @@
 /**
- * `tsetcd server --join`: joins a running cluster in one step. The cluster adds the member as a
- * learner, which does not count towards the majority. The member starts, and gets its vote when it
- * has caught up. Each step first checks the present state, so that the same command line continues
- * after an interruption.
+ * `tsetcd server --join`: joins a running cluster in one step. The cluster adds the member as a learner, which does not
+ * count towards the quorum. The member starts, and is promoted once it has caught up. Each step first checks the
+ * current state, so that the same command line resumes after an interruption.
  */
 import type { Member, MemberListResponse } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../api/gen/methods.ts';
@@ -30,11 +29,11 @@ import { processTimers } from '../../host/process-timers.ts';
 import type { RunningServer } from '../../server/server-types.ts';
 
 /**
- * How long to repeat a step that the cluster refuses for the same reason, ms. Members that have
- * just connected need five seconds before they count as healthy.
+ * How long to retry a step that the cluster keeps rejecting for the same reason, ms. Members that have just connected
+ * need five seconds before they count as healthy.
  */
 const retryTimeoutMs = 20_000;
-/** The same while another learner catches up, which may take long, ms. */
+/** How long to retry while another learner is catching up, which may be slow, ms. */
 const learnerMs = 15 * 60_000;
 const retryMs = 500;
 const callMs = 7000;
@@ -83,7 +82,7 @@ export async function fetchCurrentMembership({ config, clientOptions }: JoinOpti
       { linearizable: false },
       { timeoutMs: memberListTimeoutMs },
     );
-    // A gRPC proxy names no members, so it is as good as no answer.
+    // A gRPC proxy does not list the members, so treat it like no response.
     if (isGrpcProxyMemberList(members)) return config;
     return Object.freeze({
       ...config,
@@ -100,10 +99,7 @@ export async function fetchCurrentMembership({ config, clientOptions }: JoinOpti
   }
 }
 
-/**
- * Codes of calls that got no answer. All other codes are refusals, which only a running member can
- * send.
- */
+/** Codes of calls that got no response. All other codes are rejections, which only a running member can send. */
 const noResponseCodes: readonly Code[] = [Code.Unavailable, Code.DeadlineExceeded, Code.Canceled];
 
 /** Checks ports and files first, so that the cluster does not get a member that cannot start. */
@@ -118,9 +114,7 @@ async function checkLocalPortsAndFiles(config: ServerConfig): ReturnType<typeof 
   }
 }
 
-/**
- * Why the cluster does not add the member yet. Obstacles with the same `key` have the same cause.
- */
+/** Why the cluster cannot add the member yet. Blockers with the same `key` have the same cause. */
 interface JoinBlocker {
   readonly key: string;
   readonly what: string;
@@ -196,9 +190,9 @@ class ClusterJoiner {
   }
 
   /**
-   * Lists the members of the cluster. If a cluster of one has added this member as its second
-   * voter, there is no leader until this member starts. Only in that case, the list that the first
-   * member knows is used: it cannot have changed since.
+   * Lists the members of the cluster. If a single-member cluster has added this member as its second voter, there is no
+   * leader until this member starts. Only in that case is the first member's local list used, since it cannot have
+   * changed.
    */
   async #members(): Promise<MemberListResponse> {
     try {
@@ -229,7 +223,7 @@ class ClusterJoiner {
     if (problem !== undefined) this.#log.warn('joining with a smaller quota', { reason: problem.text });
   }
 
-  /** Known reasons against adding a member now. @throws JoinError for reasons that will not pass */
+  /** Checks for known reasons against adding a member now. @throws JoinError for permanent ones */
   async #mayAdd(
     members: readonly Member[],
     clusterId: bigint,
@@ -248,7 +242,7 @@ class ClusterJoiner {
     if (learners.length >= maxLearners) {
       const answers = await Promise.all(learners.map((m) => this.#remote.version(m.peerURLs, peerMs)));
       const away = learners.find((_, i) => answers[i] === undefined);
-      // One that does not run catches up with nothing, however long this one waits.
+      // A learner that is down never catches up, however long this member waits.
       if (away !== undefined)
         return {
           key: `away ${away.ID}`,
@@ -295,7 +289,7 @@ class ClusterJoiner {
     return undefined;
   }
 
-  /** @throws JoinError for a refusal that will not pass */
+  /** @throws JoinError for a permanent rejection */
   async #classifyRefusal(error: EtcdError): Promise<JoinBlocker> {
     const reason = etcdErrorName(error.status);
     const what = error.message.replace(/^etcdserver: /, '');
@@ -323,7 +317,7 @@ class ClusterJoiner {
           `some of ${this.#config.initialAdvertisePeerUrls.join(', ')} belong to another member already: tsetcd member list shows it`,
         );
     }
-    // The port for other members speaks HTTP/1.
+    // The peer port speaks HTTP/1.
     if (what.includes('protocol error'))
       throw new JoinError(
         `no member serves clients at ${this.#config.join.endpoints.join(', ')}: give a port of its --listen-client-urls, usually 2379 (${what})`,
@@ -387,7 +381,7 @@ function unreachableText({ initialAdvertisePeerUrls, listenPeerUrls }: ServerCon
   );
 }
 
-/** Refusals after which repeating the request is useless. */
+/** Errors that retrying cannot fix. */
 const permanentErrors: readonly (ErrorName | 'unknown')[] = ['stopped', 'memberNotFound', 'memberNotLearner'];
 
 /**
@@ -397,22 +391,22 @@ const permanentErrors: readonly (ErrorName | 'unknown')[] = ['stopped', 'memberN
  */
 const secondVoterUptimeMs = 30_000;
 
-/** How long other members may take to connect with one that has started before a missing connection is reported, ms. */
+/** How long peers may take to connect to a newly started member before a missing connection is reported, ms. */
 const connectMs = 3000;
 
 export interface SelfPromotionOptions {
   /** How long to wait before it becomes the second voter, ms. */
   readonly waitMs?: number;
-  /** Tells which members take part in the cluster. */
+  /** Reports which members are participating in the cluster. */
   readonly present?: () => Promise<readonly MemberParticipation[] | undefined>;
   /** The peer URLs in this member's settings. */
   readonly advertised?: readonly string[];
 }
 
 /**
- * Asks for this member's vote until it has it; the leader decides whether it has caught up. Needs
- * no login, since members ask each other directly. First, all voters that run have to be connected with
- * it, in both directions.
+ * Requests this member's promotion until it succeeds; the leader decides whether the member has caught up. Needs no
+ * login, since the request goes between peers. All running voters must first be connected to the member in both
+ * directions.
  */
 export function requestPromotionToVoter(
   { member }: Pick<RunningServer, 'member'>,
@@ -467,7 +461,7 @@ export function requestPromotionToVoter(
   void ask();
 }
 
-/** Says how to change the peer URLs, if the settings have others by now than the cluster. */
+/** Explains how to update the peer URLs, if the configured ones now differ from those registered in the cluster. */
 function peerUrlUpdateHint(
   { cluster, memberId }: RunningServer['member'],
   advertised: readonly string[] | undefined,
@@ -477,7 +471,7 @@ function peerUrlUpdateHint(
   return `. The cluster keeps the peer URLs of the first start; to change them: tsetcd member update ${formatIdAsHex(memberId)} --peer-urls=${advertised.join(',')}`;
 }
 
-/** Whether there is only one voter, and no third member running that will get a vote, too. */
+/** Whether there is only one voter, and no third member is running that will be promoted too. */
 function wouldBeSecondVoter(member: RunningServer['member']): boolean {
   const others = member.cluster.members().filter((m) => m.id !== member.memberId);
   return (

@@ -1,7 +1,6 @@
 /**
- * Finds the voters with which a learner has no full connection. With its vote, the cluster could lose
- * fewer members than before: a leader that does not reach this member cannot count on it, and neither
- * can this one if it leads.
+ * Finds voters that are not connected to a learner in both directions. Promoting the learner would then reduce fault
+ * tolerance: a leader that cannot reach it cannot count it towards a quorum, and vice versa if it becomes the leader.
  */
 import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
@@ -9,12 +8,12 @@ import type { Member } from '../../server/consensus/member.ts';
 import { formatIdAsHex } from '../../server/membership/ids.ts';
 import type { ClientOptions } from '../../client/options.ts';
 
-/** How long to wait for the answer of one member, ms. */
+/** Timeout for probing one member, ms. */
 const probeMs = 3000;
 
 export type MemberParticipation = Pick<MemberHealth, 'id' | 'takesPart'>;
 
-/** Asks the cluster which of its members take part; undefined without an answer. */
+/** Asks the cluster which of its members are participating; undefined without a response. */
 export async function fetchMemberParticipation(
   clientOptions: () => Promise<ClientOptions>,
 ): Promise<readonly MemberParticipation[] | undefined> {
@@ -26,10 +25,10 @@ export async function fetchMemberParticipation(
 }
 
 /**
- * Returns the first missing link, as text, or undefined.
+ * Describes the first missing connection; undefined if there is none.
  *
- * @param present  called only if this member hears nothing from some voter. One that is down must not keep
- * this member from its vote, which may be meant to replace it
+ * @param present  called only if this member cannot reach some voter. A voter that is down must not block the
+ * promotion, since this member may be its replacement
  */
 export async function findMissingVoterConnection(
   member: Pick<Member, 'memberId' | 'cluster' | 'linkWith'>,

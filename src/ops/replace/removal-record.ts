@@ -1,9 +1,8 @@
 /**
- * Records that `replace` has removed the old member, for the case of an interruption. The cluster
- * does not remember removed members, and the given endpoints may all have belonged to the old one.
- * The note is stored for this user until the replacement is complete. If all given endpoints
- * belonged to the old member, a note of the new endpoints remains even then, so that the repeated
- * command still finds the cluster.
+ * Records that `replace` has removed the old member, in case the command is interrupted. The cluster does not remember
+ * removed members, and the given endpoints may all have belonged to the old one. The record is stored for this user
+ * until the replacement is complete. If all given endpoints belonged to the old member, a record of the new endpoints
+ * remains even then, so that a repeated command still finds the cluster.
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -20,13 +19,13 @@ export interface MemberRemovalKey {
 export interface MemberRemovalRecord {
   /** Peer URLs of the new member, as they were given then. */
   readonly urls: readonly string[];
-  /** The id of the removed member, in hexadecimal; empty in notes of earlier versions. */
+  /** The id of the removed member, in hexadecimal; empty in records from earlier versions. */
   readonly id: string;
   /** Client endpoints of the other members. */
   readonly endpoints: readonly string[];
-  /** The endpoints with which the command was given; undefined in notes of earlier versions. */
+  /** The endpoints given to the command; undefined in records from earlier versions. */
   readonly given?: readonly string[] | undefined;
-  /** Client URLs of the removed member; undefined in notes of earlier versions. */
+  /** Client URLs of the removed member; undefined in records from earlier versions. */
   readonly clientUrls?: readonly string[] | undefined;
 }
 
@@ -35,7 +34,7 @@ const recordDirectory = (env: NodeJS.ProcessEnv): string | undefined => {
   return folder === undefined ? undefined : join(folder, 'replacing');
 };
 
-/** The beginning of a file's name once the replacement is complete. */
+/** File name prefix of a record whose replacement is complete. */
 const completedPrefix = 'done-';
 
 function recordPath(
@@ -78,7 +77,7 @@ function write(
       mode: 0o600,
     });
   } catch {
-    // Without the note, an interrupted replacement prints instructions instead of continuing.
+    // Without the record, an interrupted replacement prints instructions instead of resuming.
   }
 }
 
@@ -90,7 +89,7 @@ export function saveMemberRemovalRecord(
   write(recordPath(removal, env), removal, noted);
 }
 
-/** The note about this old member, even if the new one had other URLs at that time. */
+/** The record of this old member, even if the new member had other URLs at that time. */
 export function readMemberRemovalRecord(
   removal: Omit<MemberRemovalKey, 'urls'>,
   env: NodeJS.ProcessEnv,
@@ -100,9 +99,9 @@ export function readMemberRemovalRecord(
 }
 
 /**
- * The endpoints noted by the same replacement, for when the given ones belonged to the old member.
- * Members of different clusters often have the same name, so the new member's URLs and the given
- * endpoints must be the same, too: otherwise another cluster than the given one would be changed.
+ * The endpoints recorded by the same replacement, for when the given ones belonged to the old member. Members of
+ * different clusters often have the same name, so the new member's URLs and the given endpoints must match too;
+ * otherwise the wrong cluster could be changed.
  */
 export function readRemovalRecordEndpoints(
   { old, urls }: Omit<MemberRemovalKey, 'cluster'>,
@@ -118,7 +117,7 @@ export function readRemovalRecordEndpoints(
       (name) => name.replace(completedPrefix, '').replace(/^[0-9a-f]+-/, '') === encodeURIComponent(old),
     );
     const found = files.flatMap((name) => read(join(folder, name)) ?? []).filter(isSame);
-    // With notes of several clusters, it is unclear which one is meant.
+    // With records of several clusters, it is unclear which one is meant.
     return found.length === 1 ? (found[0]?.endpoints ?? []) : [];
   } catch {
     return [];
@@ -126,8 +125,8 @@ export function readRemovalRecordEndpoints(
 }
 
 /**
- * Ends the note of a complete replacement.
- * @param now  where the cluster is now, when the given endpoints do not lead there any more
+ * Removes the record of a completed replacement.
+ * @param now  the cluster's current endpoints, to be recorded if the given ones no longer reach it
  */
 export function completeMemberRemovalRecord(
   removal: MemberRemovalKey,

@@ -1,6 +1,6 @@
 /**
- * Decides how `cluster replace` continues, judging by the cluster's current state. So an
- * interrupted replacement can be continued by repeating the command.
+ * Decides the next step of `cluster replace` from the cluster's current state, so that repeating the command resumes an
+ * interrupted replacement.
  */
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Code, type ErrorName } from '../../api/status.ts';
@@ -37,7 +37,7 @@ export interface ReplacementRequest {
   /** Name and peer URLs of the new member. */
   readonly name: string;
   readonly urls: readonly string[];
-  /** Continue although fewer members may fail afterwards. */
+  /** Continue even if fault tolerance is reduced. */
   readonly allowsLowerTolerance: boolean;
   /** Locates the user's cache directory, which has the removal records. */
   readonly env: NodeJS.ProcessEnv;
@@ -73,7 +73,7 @@ export class ReplacementPlanner {
   /** Peer URLs of the new member. */
   readonly urls: readonly string[];
   readonly name: string;
-  /** The endpoints of the command line; those that are asked may change. */
+  /** The endpoints from the command line. The endpoints actually in use may change. */
   given: readonly string[] = [];
 
   constructor(cluster: ClusterAccess, request: ReplacementRequest) {
@@ -95,15 +95,15 @@ export class ReplacementPlanner {
     const isNoted = last?.urls.join() === this.urls.join();
     const isAnother =
       last !== undefined && last.id !== '' && named !== undefined && last.id !== formatUnpaddedHexId(named.ID);
-    // A member with the same name and the new URLs, but another id, is already the new one, unless
-    // it has been lost as well since it got its vote.
+    // A member with the same name and the new URLs but another id is already the new member, unless it has also gone
+    // down since its promotion.
     const isNext =
       isNoted &&
       isAnother &&
       this.findSuccessor([named]) !== undefined &&
       !isMemberDown((await this.#probeHealth({ members, clusterId }, named)).members, named);
     const old = isNext ? undefined : named;
-    // The note about an earlier member of that name says nothing about this one.
+    // The record of an earlier member with that name does not apply to this one.
     const noted = isNoted && (isNext || !isAnother) ? last : undefined;
     const next = this.findSuccessor(members.filter((m) => m !== old));
     const stray = isNoted
@@ -132,21 +132,20 @@ export class ReplacementPlanner {
     };
   }
 
-  /** Looks twice before the old member counts as down. */
+  /** Probes twice before the old member counts as down. */
   async #probeHealth({ members, clusterId }: MembershipView, old: Member | undefined): Promise<ClusterHealth> {
     const sinceMs = performance.now();
     const health = await probeClusterHealth(this.#cluster, members, clusterId);
     const isDown = health.members.some((m) => m.id === old?.ID && !m.learner && m.takesPart === false);
     if (!isDown) return health;
-    // A machine that drops packets has taken that long already.
+    // Probing a machine that drops packets has already used up the grace period.
     await sleep(processTimers, Math.max(0, sinceMs + electionGraceMs - performance.now()));
     return probeClusterHealth(this.#cluster, members, clusterId);
   }
 
   /**
-   * Checks again after the user has answered: in the meantime, the old member may have returned, or
-   * another one may have stopped.
-   * @throws OperationError if the question no longer fits the situation
+   * Checks again after the prompt: in the meantime, the old member may have come back, or another one may have stopped.
+   * @throws OperationError if the situation has changed since the prompt
    */
   async checkAgain(plan: ReplacementPlan): Promise<void> {
     const stepsOf = (p: ReplacementPlan): string =>
@@ -164,7 +163,7 @@ export class ReplacementPlanner {
     return { members, clusterId: header?.clusterId ?? 0n };
   }
 
-  /** If the given endpoints no longer answer, uses those that the same replacement noted. */
+  /** If the given endpoints no longer respond, uses those that the same replacement recorded. */
   async #fetchInitialMembership(): Promise<MembershipView> {
     const client = await this.#cluster.client();
     if (this.given.length === 0) this.given = [...client.endpoints];
@@ -195,8 +194,8 @@ export class ReplacementPlanner {
   }
 
   /**
-   * A member that was rescued, or forced to go on alone, leads a cluster of its own with the same id. If
-   * the endpoints led to both, each step could change the other one.
+   * A member that was rescued or forced into a new cluster leads its own cluster with the same id. If the endpoints
+   * reached both clusters, any step could change the wrong one.
    *
    * @throws OperationError
    */
@@ -311,22 +310,22 @@ function computeToleranceChange(
   ]);
 }
 
-/** An etcd that stops, for example because it was removed, cancels the calls that it has. */
+/** An etcd that shuts down, for example because it was removed, cancels its pending calls. */
 const unreachableCodes: readonly Code[] = [Code.Unavailable, Code.DeadlineExceeded, Code.Canceled];
 
-/** Refusals that may pass with time; so may every Unavailable. */
+/** Transient errors, in addition to every Unavailable. */
 const transientErrors: readonly (ErrorName | 'unknown')[] = [
   'memberNotEnoughStarted',
   'memberNotEnoughStartedUnknown',
   'tooManyLearners',
   'learnerNotReady',
-  // Another program did it meanwhile, or an answer was lost. The next check will show it.
+  // Another program made the change in the meantime, or a response was lost. The next check will show it.
   'memberNotLearner',
   'memberNotFound',
   'notLeader',
 ];
 
-/** Whether an error may pass with time. */
+/** Whether an error may be transient. */
 export function isTransientMembershipError(error: unknown): boolean {
   const cause = findRpcErrorCause(error);
   return (

@@ -26,12 +26,12 @@ import { sleep } from '../../base/sleep.ts';
 import { processTimers } from '../../host/process-timers.ts';
 
 /**
- * How long to repeat a step that the cluster refuses, ms. Members that have just connected need
- * five seconds before they count as healthy.
+ * How long to retry a step that the cluster rejects, ms. Members that have just connected need five seconds before they
+ * count as healthy.
  */
 const retryTimeoutMs = 30_000;
 const retryMs = 500;
-/** How long to wait for the answer of one member, ms. */
+/** Timeout for probing one member, ms. */
 const probeMs = 3000;
 
 export interface ReplacementOptions extends ReplacementRequest {
@@ -42,7 +42,7 @@ export interface ReplacementOptions extends ReplacementRequest {
   readonly isDryRun: boolean;
   /** Whether to go ahead. Calls `preview` only if it shows the steps to the user. */
   confirm(preview: () => Promise<ActionPreview>): Promise<boolean>;
-  /** How the cluster is reached, for the command that starts the new member. */
+  /** The credentials used for the cluster, for the command that starts the new member. */
   login(): { readonly user: string; readonly certificate: boolean };
   /** Prints a result, as opposed to progress. */
   print(text: string): void;
@@ -53,10 +53,10 @@ export class Replacement {
   readonly #cluster: ClusterAccess;
   readonly #reporter: Reporter;
   readonly #planner: ReplacementPlanner;
-  /** Whether the old member is the only one that answers clients here. */
+  /** Whether the old member is the only one whose client endpoint is reachable from here. */
   #knowsNobodyElse = false;
   #isBlockerReported = false;
-  /** Where the new member answers clients here; undefined when it does not, or is not known yet. */
+  /** The new member's client endpoint; undefined if it is unreachable from here or not known yet. */
   #nextEndpoint: string | undefined;
 
   constructor(options: ReplacementOptions) {
@@ -91,7 +91,7 @@ export class Replacement {
     this.#planner.checkFaultTolerance(change);
     this.#reporter.log(change.text);
 
-    // A member that is cut off may lead a cluster of its own.
+    // A partitioned member may lead a cluster of its own.
     const others = health.filter((m) => m.id !== old?.ID && m.presence !== 'cut-off').flatMap((m) => m.endpoint ?? []);
     const client = await this.#cluster.client();
     // The old member's endpoint may be the only given one, and will disappear with it.
@@ -101,7 +101,7 @@ export class Replacement {
     const { given } = this.#planner;
     const takeNote = (): void =>
       saveMemberRemovalRecord(note, { id: plan.oldId, endpoints: others, given, clientUrls: plan.oldClientUrls }, env);
-    // The earlier note leads to the stray member, so keep it until that is removed.
+    // The earlier record identifies the stray member, so keep it until that member is removed.
     if (old !== undefined && stray === undefined) takeNote();
     if (old !== undefined && mustRemoveOldMemberFirst(was)) {
       await this.#remove(
@@ -126,7 +126,7 @@ export class Replacement {
       await this.#waitForSuccessor();
       await this.#waitForSuccessorPeers(stays);
       if (this.#nextEndpoint !== undefined) {
-        // If the old member no longer answers, this one can tell whether it was removed.
+        // If the old member stops responding, the new one can confirm its removal.
         client.endpoints = [...new Set([...client.endpoints, this.#nextEndpoint])];
         if (!others.includes(this.#nextEndpoint)) others.push(this.#nextEndpoint);
         this.#knowsNobodyElse = false;
@@ -180,7 +180,7 @@ export class Replacement {
     return !isToGoFirst;
   }
 
-  /** Says once which member keeps the cluster from taking a new one: it may be the one that was meant. */
+  /** Reports once which down member prevents adding a new one. The user may have meant to replace that member. */
   #reportBlockingMember(away: MemberHealth | undefined): void {
     if (away === undefined || this.#isBlockerReported) return;
     this.#isBlockerReported = true;
@@ -221,8 +221,8 @@ export class Replacement {
   }
 
   /**
-   * Waits while the new member is down or hangs. It may have stopped since it caught up: its vote
-   * would then count against the cluster, and the old member would be missed.
+   * Waits while the new member is down or hung. It may have stopped since it caught up; promoting it would then raise
+   * the quorum size without adding a working voter, while the old member is still needed.
    */
   async #waitForSuccessor(): Promise<void> {
     await this.#retryUntil(`${this.#name} to run`, Math.max(retryTimeoutMs, this.#options.waitMs), async () => {
@@ -236,8 +236,8 @@ export class Replacement {
   }
 
   /**
-   * Waits while the new member is connected with others only through the old one. Without that, it
-   * would be cut off, and the cluster would have lost a member.
+   * Waits while the new member is connected to other members only through the old one. Removing the old one would then
+   * partition it, and the cluster would lose a member.
    */
   async #waitForSuccessorPeers(old: Member): Promise<void> {
     if (this.#options.allowsLowerTolerance) return;
@@ -258,8 +258,8 @@ export class Replacement {
   }
 
   /**
-   * A member started with `--join` asks for its vote itself, so this may already be done.
-   * @param old  the old member, if it runs until the new one has its vote
+   * A member started with `--join` requests its own promotion, so this may already be done.
+   * @param old  the old member, if it keeps running until the new one is promoted
    */
   async #promote(old: Member | undefined): Promise<void> {
     await this.#waitForSuccessor();
@@ -299,8 +299,8 @@ export class Replacement {
   }
 
   /**
-   * Repeats `attempt` until it succeeds or is refused for good.
-   * @throws OperationError with the last reason when the time is over
+   * Retries `attempt` until it succeeds or fails permanently.
+   * @throws OperationError with the last reason on timeout
    */
   async #retryUntil(what: string, limitMs: number, attempt: () => Promise<boolean>): Promise<true> {
     const spinner = await this.#reporter.startProgress(what);

@@ -1,22 +1,18 @@
-/** Finds the keys and folders that changed most often recently, with limited memory. */
+/** Finds the most frequently changed recent keys and prefixes, using bounded memory. */
 import { bytesToLatin1 } from '../../base/bytes.ts';
 
 /** Maximum number of names that are counted in one interval; above this, rare ones are dropped. */
 const namesMax = 10_000;
-/** Names are cut after this many bytes, since keys may have a megabyte. */
+/** Names are truncated to this many bytes, since a key may be a megabyte long. */
 const nameBytesMax = 256;
-/** Maximum number of levels of folders that are counted for each key. */
+/** Maximum number of prefix levels that are counted for each key. */
 const levelsMax = 8;
-/**
- * A folder is not listed if at least this share of its changes belongs to a single key or folder in
- * it.
- */
+/** A prefix is not listed if a single key or prefix under it accounts for at least this fraction of its changes. */
 const dominantShare = 0.8;
 
 /**
- * Counts the most frequent names (Misra and Gries). When there are too many, the median count is
- * subtracted from all, and names without a rest are removed. So a count may be too low, by at most
- * `lost`.
+ * Counts the most frequent names (Misra and Gries). When there are too many, the median count is subtracted from all,
+ * and names that reach zero are dropped. So a count may be too low by at most `lost`.
  */
 export class HeavyHitterCounter {
   counts = new Map<string, number>();
@@ -71,7 +67,7 @@ export class HotKeyTracker {
     return hottest(this.#sum('keys'), most);
   }
 
-  /** Folders in which several keys change; each is the deepest folder that contains them. */
+  /** Prefixes under which several keys change; each is the longest prefix that contains them. */
   folders(most: number): HotKeyCount[] {
     const sums = this.#sum('folders');
     const largest = new Map<string, number>();

@@ -14,8 +14,8 @@ import { formatRpcError } from '../../client/rpc-error-text.ts';
 /** Maximum number of members that are read; a longer list is a mistake. */
 const membersMax = 64;
 /**
- * Leases can only be counted by listing all of them. So do it rarely, ms, and stop when there are
- * very many.
+ * Interval between lease counts, ms. Counting requires listing all leases, so it is done rarely and stops when there
+ * are very many.
  */
 const leasesEveryMs = 10_000;
 const leasesMax = 100_000;
@@ -42,8 +42,8 @@ export interface RequestRates {
 }
 
 /**
- * Figures of one member; those that it does not report are undefined. Times are for the slowest
- * percent since the last reading, in ms.
+ * Metrics of one member; those that it does not report are undefined. Latencies are the 99th percentile since the last
+ * sample, in ms.
  */
 export interface MemberLoad {
   readonly id: string;
@@ -57,7 +57,7 @@ export interface MemberLoad {
   readonly writeMs?: number | undefined;
   readonly syncMs?: number | undefined;
   readonly dbBytes?: number | undefined;
-  /** Number of log entries by which it lags behind the newest one of any member. */
+  /** Number of log entries by which this member lags behind the most advanced one. */
   readonly lag?: number | undefined;
 }
 
@@ -66,7 +66,7 @@ export interface ClusterLoad {
   readonly revision: number;
   /** Undefined when there are too many leases to count, or without permission. */
   readonly leases?: number | undefined;
-  /** Empty when only a gRPC proxy answers, which does not tell who the members are. */
+  /** Empty if only a gRPC proxy responds, which does not report the members. */
   readonly members: readonly MemberLoad[];
 }
 
@@ -117,7 +117,7 @@ export class ClusterLoadSampler {
     );
     const members = readings.map((reading, i) => {
       const load = computeMemberLoad(reading, this.#before.get(reading.member.ID), newest);
-      // A member that does not answer may still run, and one that answers may be cut off.
+      // An unresponsive member may still be running, and a responsive one may be partitioned.
       const { presence, why } = found[i] ?? {};
       return presence === 'unreachable' || presence === 'cut-off' ? { ...load, away: why } : load;
     });
@@ -206,7 +206,7 @@ export class ClusterLoadSampler {
   }
 }
 
-/** Whether what was read comes from this member, as far as can be told. */
+/** Whether a sample comes from this member, as far as can be determined. */
 const isReadingFromMember = ({ ID }: Member, { status, metrics }: MemberReading): boolean =>
   (status?.header?.memberId ?? ID) === ID && (memberIdFromMetrics(metrics) ?? ID) === ID;
 

@@ -1,7 +1,6 @@
 /**
- * Sends signed requests to a bucket. Repeats them in the same cases as AWS's own programs, with
- * increasing pauses and a limited number of attempts. Source: AWS SDKs reference guide, "Retry
- * behavior"; S3 API reference, "Error responses".
+ * Sends signed requests to a bucket. Retries in the same cases as the AWS tools, with exponential backoff and a limited
+ * number of attempts. Source: AWS SDKs reference guide, "Retry behavior"; S3 API reference, "Error responses".
  */
 import { AwsV4Signer } from 'aws4fetch';
 import { createHash, type Hash } from 'node:crypto';
@@ -21,23 +20,20 @@ import { xmlRootName, xmlElementText } from './s3-xml.ts';
 const attempts = 5;
 const pauseMs = 250;
 /**
- * Time limits for the first attempt of a small request, and for later ones. The first is short, since
- * a lost connection never answers, and changes of a continuous backup wait meanwhile. Each attempt
- * has twice the time of the one before, for services that are slow.
+ * Timeout for the first attempt of a small request, and the maximum for later ones. The first is short, since a dead
+ * connection never responds and the changes of a continuous backup wait meanwhile. The timeout doubles with each
+ * attempt, to allow for slow services.
  */
 const timeoutMs = 5000;
 const timeoutMsMax = 30_000;
-/** The slowest connection for which the time limits are enough, bytes per ms. */
+/** The lowest throughput that the timeouts allow for, bytes per ms. */
 const bytesPerMsMin = 50;
-/** Time limit for the only attempt to remove leftover files after a signal to stop. */
+/** Timeout for the single attempt to remove leftover files after a stop signal. */
 const cleanupTimeoutMs = 5_000;
-/**
- * Services refuse requests whose time differs by more than 15 minutes. AWS's programs correct a
- * difference of more than 5 minutes.
- */
+/** Services reject requests with a clock skew above 15 minutes. The AWS tools correct a skew above 5 minutes. */
 const skewMaxMs = 5 * 60_000;
 
-/** Temporary errors, for which another attempt is useful whatever the HTTP status is. */
+/** Transient errors, which are retried regardless of the HTTP status. */
 const transientErrorCodes = new Set([
   'BandwidthLimitExceeded',
   'InternalError',
@@ -56,14 +52,14 @@ const transientErrorCodes = new Set([
   'TooManyRequestsException',
 ]);
 const transientStatuses: readonly number[] = [408, 429, 500, 502, 503, 504, 509];
-/** Services refuse expired or revoked credentials with any of these, and with error codes of their own. */
+/** Services reject expired or revoked credentials with any of these statuses, and with vendor-specific error codes. */
 const authFailureStatuses: readonly number[] = [400, 401, 403];
 
 export interface S3RequestOptions {
   readonly query?: Readonly<Record<string, string>>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | undefined;
-  /** Time limit for each attempt. Without it, the request is small, or only its body is large. */
+  /** Timeout for each attempt. Omit it if the request is small, or if only its body is large. */
   readonly timeoutMs?: number;
 }
 
@@ -91,7 +87,7 @@ const realTime: S3RetryClock = {
 };
 
 export class S3Client {
-  /** Name of the place, for error messages. */
+  /** Name of the backup location, for error messages. */
   readonly #name: string;
   readonly #settings: S3Settings;
   readonly #stop: AbortSignal | undefined;
@@ -111,11 +107,10 @@ export class S3Client {
   }
 
   /**
-   * Sends a request, and repeats it if the network or the service fails.
+   * Sends a request, and retries if the network or the service fails.
    *
-   * @param name  name of a file below the prefix; empty for the bucket itself
-   * @throws BackupError if the status is not among `statuses`, or if an answer with status 200
-   * contains an error
+   * @param name  name of a file under the prefix; empty for the bucket itself
+   * @throws BackupError if the status is not among `statuses`, or if a response with status 200 contains an error
    */
   async ask(
     method: string,
@@ -127,7 +122,7 @@ export class S3Client {
     const headers = { ...ask.headers, ...checksums(ask.body) };
     const stop = method === 'DELETE' ? undefined : this.#stop;
     const bodyMs = Math.ceil((ask.body?.length ?? 0) / bytesPerMsMin);
-    /** The first refusal. It is final unless a reload gives other credentials. */
+    /** The first authentication failure. It is final unless a reload yields different credentials. */
     let refusal: { readonly credentials: S3Credentials; readonly answer: S3Response } | undefined;
     for (let attempt = 1; ; attempt++) {
       stop?.throwIfAborted();
@@ -205,7 +200,7 @@ export class S3Client {
     return { ...answer, code: parseErrorCode(answer) };
   }
 
-  /** Whether another attempt with the same credentials may succeed. Corrects the clock difference for it. */
+  /** Whether a retry with the same credentials may succeed. Also corrects the clock skew for the retry. */
   #isRetryable(answer: S3Response | undefined): boolean {
     if (answer === undefined) return true;
     const { status, headers, code } = answer;
@@ -221,7 +216,7 @@ export class S3Client {
     return new BackupError(`${url.origin} does not answer: ${innermostMessage(error)}`, undefined, { cause: error });
   }
 
-  /** Converts an answer to an error. */
+  /** Converts a response to an error. */
   refused(name: string, { status, headers, body, code }: S3Response): BackupError {
     const text = body.toString('utf8');
     const region = getResponseHeader(headers, 'x-amz-bucket-region') || xmlElementText(text, 'Region');

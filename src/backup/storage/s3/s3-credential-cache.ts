@@ -1,4 +1,4 @@
-/** Keeps the credentials for a bucket, and reloads them before they expire and after they were refused. */
+/** Caches the credentials for a bucket, and reloads them before they expire or after they are rejected. */
 import { BackupError } from '../../backup-error.ts';
 import type { S3Credentials } from './s3-credentials.ts';
 
@@ -6,7 +6,7 @@ export type S3CredentialLoader = (stop?: AbortSignal) => Promise<S3Credentials>;
 
 /** Credentials are reloaded this long before they expire, or after half of their lifetime if that is later, ms. */
 const marginMs = 5 * 60_000;
-/** The shortest time between two scheduled reloads, ms. By a clock that is ahead, all credentials have expired. */
+/** Minimum time between scheduled reloads, ms. If the local clock is ahead, all credentials appear to have expired. */
 const reloadGapMs = 1000;
 /** After a scheduled reload has failed, the old credentials are used for this long before the next attempt, ms. */
 const retryMs = 10_000;

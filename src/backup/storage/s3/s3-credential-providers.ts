@@ -168,7 +168,7 @@ function parseCredentials(fields: Fields, issuer: string): S3Credentials {
   const [accessKeyId, secretAccessKey] = [text('AccessKeyId'), text('SecretAccessKey')];
   if (accessKeyId === '' || secretAccessKey === '')
     throw new BackupError(`${issuer} returned no AccessKeyId and SecretAccessKey`);
-  // Without a valid expiry, they are replaced when the service refuses them.
+  // Credentials without a valid expiry are replaced when the service rejects them.
   const expiresMs = Date.parse(text('Expiration')) || undefined;
   return { accessKeyId, secretAccessKey, sessionToken: text('SessionToken') || undefined, expiresMs };
 }

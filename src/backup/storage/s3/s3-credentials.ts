@@ -21,7 +21,7 @@ export type S3CredentialSource =
     }
   | { readonly kind: 'container'; readonly url: URL; readonly token: string; readonly tokenFile: string };
 
-/** Settings of a profile for which only AWS's own programs can get credentials. */
+/** Profile settings for which only the AWS tools can obtain credentials. */
 const unsupported = ['sso_session', 'sso_start_url', 'sso_account_id', 'login_session', 'credential_source'];
 const ecsAgent = '169.254.170.2';
 /** The only hosts that may serve container credentials without TLS: this machine, and the agents of ECS and EKS. */
@@ -48,7 +48,7 @@ export function chooseCredentialSource(env: AwsEnvironment, profile: AwsProfile)
   const { name, settings, files, fault } = profile;
   if (fault !== undefined) throw fault;
   const setting = (key: string): string => settings.get(key) ?? '';
-  // Exported variables could not be renewed, so advise a command.
+  // Exported variables cannot be refreshed, so recommend `credential_process`.
   const viaAws = `set AWS_PROFILE to another profile with \`credential_process = aws configure export-credentials --profile ${name}\``;
   const sessionName = variable('AWS_ROLE_SESSION_NAME') || setting('role_session_name') || 'tsetcd-backup';
   if (setting('role_arn') !== '') {

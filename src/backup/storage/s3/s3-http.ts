@@ -33,10 +33,7 @@ export interface S3HttpRoute {
  * characters. Parts of files have 16 MiB.
  */
 const responseBytesMax = 32 * 1024 * 1024;
-/**
- * Some services never close idle connections, and a command that runs for years opens new ones for
- * each backup.
- */
+/** Some services never close idle connections, and a long-running command opens new ones for each backup. */
 const idleMsMax = 10_000;
 
 export class S3HttpClient {
@@ -58,7 +55,7 @@ export class S3HttpClient {
     this.#secure = new https.Agent({ keepAlive: true, timeout: idleMs, ...this.#trust });
   }
 
-  /** Resolves when the answer is complete, whatever its status is. Does not follow redirects. */
+  /** Resolves when the response is complete, regardless of its status. Does not follow redirects. */
   async send(url: URL, { method, headers, body, signal }: S3HttpRequest): Promise<S3HttpResponse> {
     const length = body === undefined ? {} : { 'content-length': String(body.length) };
     const request = await this.#request(url, { method, signal, headers: { ...headers, ...length } });

@@ -1,6 +1,6 @@
 /**
- * Reads the configuration files of AWS's programs. Source: AWS CLI user guide, "Configuration and
- * credential file settings". Indented lines are read as in botocore's configloader.
+ * Reads the configuration files of the AWS tools. Source: AWS CLI user guide, "Configuration and credential file
+ * settings". Indented lines are read as in botocore's configloader.
  */
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -20,7 +20,7 @@ export interface AwsProfile {
   readonly name: string;
   /** False if neither file has the profile. */
   readonly found: boolean;
-  /** The settings of both files. If both have one, that of the credentials file is used. */
+  /** The merged settings of both files. The credentials file takes precedence. */
   readonly settings: AwsConfigSection;
   /**
    * The settings of each file separately. An access key id and its secret must come from the same

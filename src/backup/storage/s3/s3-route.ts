@@ -26,8 +26,8 @@ export function loadTrustedCaCertificates(bundle: string, env: AwsEnvironment): 
 }
 
 /**
- * Returns the proxy for a URL; undefined if there is none. As in most programs, variables in lower
- * case come first. @throws BackupError
+ * Returns the proxy for a URL; undefined if there is none. As in most programs, lowercase variables take precedence.
+ * @throws BackupError
  */
 export function httpProxyForUrl(url: URL, env: AwsEnvironment): URL | undefined {
   const name = url.protocol === 'https:' ? 'https_proxy' : 'http_proxy';

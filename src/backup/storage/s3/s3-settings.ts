@@ -13,10 +13,10 @@ import { loadTrustedCaCertificates, httpProxyForUrl } from './s3-route.ts';
 export interface S3Settings extends S3HttpRoute {
   /** URL of the bucket, without a slash at its end. */
   readonly bucketUrl: string;
-  /** Common beginning of all object names: empty, or with a slash at the end. */
+  /** Common prefix of all object names: empty, or ending with a slash. */
   readonly prefix: string;
   readonly region: string;
-  /** Reads the files again and asks the issuer, each time. */
+  /** Rereads the files and queries the issuer on every call. */
   readonly loadCredentials: S3CredentialLoader;
 }
 
@@ -29,8 +29,7 @@ const hostName = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
 
 /**
  * @param place  `s3://BUCKET/PREFIX`
- * @param endpoint  URL of a service other than Amazon's; if empty, the environment and the profile
- * decide
+ * @param endpoint  URL of a service other than Amazon's; if empty, it is taken from the environment or the profile
  * @throws BackupError
  */
 export function resolveS3Settings(place: string, endpoint: string, env: AwsEnvironment): S3Settings {
@@ -118,10 +117,7 @@ function bucketUrlAtEndpoint(endpoint: string, bucket: string, profile: AwsProfi
   return `${url.origin}${path}/${bucket}`;
 }
 
-/**
- * Domains of Amazon's separate partitions, by the beginning of their region names. All other
- * regions use the first one.
- */
+/** Domains of the AWS partitions, by region name prefix. All other regions use the first one. */
 const domains: readonly (readonly [begin: string, domain: string])[] = [
   ['', 'amazonaws.com'],
   ['cn-', 'amazonaws.com.cn'],

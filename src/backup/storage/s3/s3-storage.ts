@@ -1,6 +1,6 @@
 /**
- * Backups in a bucket of any S3 service. Large files are first stored in a temporary file without a
- * name, since they need random access. It disappears even if the process is killed.
+ * Backups in a bucket of any S3 service. Large files need random access, so they are staged in an anonymous temporary
+ * file, which disappears even if the process is killed.
  */
 import { createHash } from 'node:crypto';
 import type { Disk, DiskFile } from '../../../base/disk.ts';
@@ -23,7 +23,7 @@ import { findXmlElements, escapeXml, xmlRootName, xmlElementText } from './s3-xm
 const partBytesMin = 16 * 1024 * 1024;
 const partsMax = 10_000;
 const partTimeoutMs = 5 * 60_000;
-/** Each attempt whose answer comes too late leaves an upload behind. */
+/** Each attempt that times out may leave an orphaned multipart upload. */
 const beginTimeoutMs = 30_000;
 
 export interface S3StorageOptions {
@@ -83,7 +83,7 @@ export class S3Storage implements BackupStorage {
     // Some services do not support multipart uploads, or do not let every user list them.
     const statuses = 'uploads' in query ? [200, 400, 403, 404, 405, 501] : [200];
     let from: Readonly<Record<string, string>> = {};
-    // A writer that may not delete leaves millions of files, so the number of pages has no limit.
+    // A writer without delete permission accumulates millions of files, so the number of pages is unlimited.
     for (const seen = new Set<string>(); !seen.has(JSON.stringify(from));) {
       seen.add(JSON.stringify(from));
       const asked = { ...query, ...from, prefix: this.#prefix + begin, 'encoding-type': 'url' };
@@ -132,7 +132,7 @@ export class S3Storage implements BackupStorage {
     return name.startsWith(this.#prefix + backupFilePrefix);
   }
 
-  /** These times decide whether a run is considered dead, so never invent one. */
+  /** These times decide whether a run is considered dead, so never fall back to a default. */
   #parseTime(text: string): number {
     const ms = Date.parse(text);
     if (Number.isNaN(ms)) throw new BackupError(`the service of ${this.name} does not report modification times`);
@@ -163,7 +163,7 @@ export class S3Storage implements BackupStorage {
       getResponseHeader(headers, 'content-length'),
       getResponseHeader(headers, 'last-modified'),
     ];
-    // Some proxies remove these headers from answers without a body. Then list the file instead.
+    // Some proxies strip these headers from responses without a body. Fall back to a listing.
     if (bytes === '' || written === '') return (await this.list()).find((one) => one.name === name);
     return { name, bytes: Number(bytes), changedMs: this.#parseTime(written) };
   }
@@ -220,7 +220,7 @@ export class S3Storage implements BackupStorage {
         try {
           if (uploadId !== undefined) await this.#abortUpload(name, uploadId);
         } finally {
-          // The upload may have succeeded although its answer was lost.
+          // The upload may have succeeded although its response was lost.
           await this.remove(name);
         }
       },
@@ -235,7 +235,7 @@ export class S3Storage implements BackupStorage {
       const body = readPart(file, at, pieceBytes);
       const { headers } = await this.#client.ask('PUT', name, [200], { query, body, timeoutMs: partTimeoutMs });
       this.#progress?.('upload', Math.min(bytes, at + pieceBytes), bytes);
-      // Some proxies remove the ETag header. Without encryption by the service, the tag is the MD5.
+      // Some proxies strip the ETag header. Without server-side encryption, the ETag is the MD5.
       const tag = getResponseHeader(headers, 'etag') || `"${createHash('md5').update(body).digest('hex')}"`;
       parts += `<Part><PartNumber>${n}</PartNumber><ETag>${escapeXml(tag)}</ETag></Part>`;
     }
@@ -245,8 +245,7 @@ export class S3Storage implements BackupStorage {
       body,
       timeoutMs: partTimeoutMs,
     });
-    // If the answer to the first request was lost, the repeated request finds no upload, but the
-    // file exists.
+    // If the response to the first request was lost, the retry finds no upload, but the file exists.
     if (done.status !== 200 && (await this.stat(name))?.bytes !== bytes) throw this.#client.refused(name, done);
   }
 

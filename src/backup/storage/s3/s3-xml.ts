@@ -1,6 +1,6 @@
 /**
- * A minimal XML reader for the answers of S3. Their elements have no attributes that matter, and do
- * not contain elements of the same name. Texts may contain entities.
+ * A minimal XML reader for S3 responses. Their elements have no relevant attributes and do not contain elements of the
+ * same name. Text may contain entities.
  */
 
 /** Returns the inner XML of all elements with this name. */

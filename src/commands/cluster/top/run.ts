@@ -1,4 +1,4 @@
-/** Reads and shows the figures, once or until the user quits. */
+/** Samples and shows the metrics, once or until the user quits. */
 import { lookup } from 'node:dns/promises';
 import { isatty } from 'node:tty';
 import { isUtf8 } from 'node:buffer';
@@ -16,11 +16,11 @@ import { type HotKeysSummary, renderTopLines } from './view.ts';
 import { sleep } from '../../../base/sleep.ts';
 import { processTimers } from '../../../host/process-timers.ts';
 
-/** Maximum number of keys and folders in a plain report. */
+/** Maximum number of keys and prefixes in a plain report. */
 const shownMax = 20;
 /** Number of intervals whose changes are counted, so that the list does not change too quickly. */
 const intervalsKept = 5;
-/** How long to wait for one answer, ms, so that an absent member does not delay the others. */
+/** Timeout of one probe, ms, so that an unreachable member does not delay the others. */
 const probeTimeoutMsMax = 2_000;
 const interrupted = 130;
 

@@ -1,12 +1,12 @@
-/** Draws a page on the terminal again and again, and reports typed keys. */
+/** Redraws a full-screen page on the terminal, and reports keystrokes. */
 import { writeControlSequences } from '../../process/output.ts';
 import { escapeTextForTerminal } from '../../../base/text/quote.ts';
 import { openTerminalInput } from '../../../host/platform/terminal.ts';
 
 const escape = '\x1b[';
 /**
- * Switches to the alternate screen and hides the cursor. The terminal cuts long lines, since it
- * knows the width of each character.
+ * Switches to the alternate screen and hides the cursor. The terminal truncates long lines, since it knows the width of
+ * each character.
  */
 const begin = `${escape}?1049h${escape}?25l${escape}?7l`;
 const end = `${escape}?7h${escape}?25h${escape}?1049l`;
