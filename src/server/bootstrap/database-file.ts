@@ -118,6 +118,14 @@ export function createDatabaseLayout(disk: Disk, snapDir: string): void {
   writePlaceholder(disk, snapDir);
 }
 
+/**
+ * The transaction id for an export. An export is recognized by its meta pages, which are otherwise the
+ * same in all files of one size: that of another restore or member would pass for this one.
+ */
+export function exportTransactionId(clock: Pick<Clock, 'wall'>, consistentIndex: number): number {
+  return Math.max(0, Math.floor(clock.wall())) + consistentIndex;
+}
+
 /** Records that `db` is a current export, so that a start need not convert it. @throws DiskError */
 export function markDatabaseExported(disk: Disk, snapDir: string): void {
   writeExportMark(disk, snapDir, readMetaPages(disk, databasePathsIn(snapDir).db));
@@ -239,7 +247,8 @@ export async function exportStoreToBbolt({ disk, clock, log, snapDir, backend }:
     return false;
   }
   const start = clock.mono();
-  const snapshot = new BoltSnapshot({ view: backend.view(), clock, transaction: backend.consistentIndex });
+  const transaction = exportTransactionId(clock, backend.consistentIndex);
+  const snapshot = new BoltSnapshot({ view: backend.view(), clock, transaction });
   let head: Uint8Array | undefined;
   let at = 0;
   try {

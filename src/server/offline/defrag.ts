@@ -59,7 +59,7 @@ async function defragBolt(tool: OfflineToolContext, path: string): Promise<Offli
     const store = new BoltStore(new BoltReader(file));
     const unknown = store.unknownBuckets;
     if (unknown.length > 0) throw new OfflineToolError(`buckets unknown to etcd: ${unknown.join(', ')}`);
-    return { bytesBefore: file.size(), bytesAfter: await writeStoreAsBoltFile(tool, store, path, file) };
+    return { bytesBefore: file.size(), bytesAfter: await writeStoreAsBoltFile(tool, store, path, { replaced: file }) };
   } finally {
     file.close();
   }

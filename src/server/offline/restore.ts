@@ -23,7 +23,7 @@ import {
   type MemberId,
 } from '../../raft/types.ts';
 import { type DataDirPaths, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
-import { createDatabaseLayout, markDatabaseExported, resolveDatabasePath } from '../bootstrap/database-file.ts';
+import { createDatabaseLayout, exportTransactionId, markDatabaseExported, resolveDatabasePath } from '../bootstrap/database-file.ts';
 import { findInitialClusterProblem } from '../bootstrap/initial-cluster.ts';
 import { PeerUrlComparer } from '../bootstrap/url-comparer.ts';
 import { parseUrlListFlag, FlagValueError } from '../config/flag-values.ts';
@@ -349,7 +349,7 @@ async function buildStore(
 async function exportRestoredStore(tool: OfflineToolContext, paths: DataDirPaths): Promise<void> {
   const store = await openReadOnlyStore({ ...tool, salvage: undefined }, paths.backendDir, { locked: true });
   try {
-    await writeStoreAsBoltFile(tool, store, paths.databaseFile);
+    await writeStoreAsBoltFile(tool, store, paths.databaseFile, { transaction: exportTransactionId(tool.clock, 0) });
   } finally {
     store.close();
   }

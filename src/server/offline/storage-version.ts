@@ -133,7 +133,7 @@ async function migrateBolt(
       if (value !== undefined) others.push([entry, utf8Bytes(value)]);
       return others.sort((a, b) => Buffer.compare(a[0], b[0]));
     };
-    await writeStoreAsBoltFile(tool, { rows: () => store.rows(), entries }, path, file);
+    await writeStoreAsBoltFile(tool, { rows: () => store.rows(), entries }, path, { replaced: file });
     return { from, to };
   } finally {
     file.close();

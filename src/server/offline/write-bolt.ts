@@ -5,21 +5,28 @@ import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { parentDirPath } from '../../store/files.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 
+interface BoltFileOptions {
+  /** The open file at the same path, if the content is read from it. It is closed before it is replaced. */
+  readonly replaced?: DiskFile;
+  /** The file's last transaction id; 0 by default. */
+  readonly transaction?: number;
+}
+
 /**
- * @param replaced  the open file under `path`, if `content` is read from it. Closed before it is replaced
  * @throws DiskError, StoreCorruptError, BoltFormatError. An existing file under `path` is then unchanged.
  */
 export async function writeStoreAsBoltFile(
   tool: OfflineToolContext,
   content: Pick<StoreContent, 'rows' | 'entries'>,
   path: string,
-  replaced?: DiskFile,
+  { replaced, transaction }: BoltFileOptions = {},
 ): Promise<number> {
   const { disk, clock } = tool;
   const temporary = `${parentDirPath(path)}/db.tmp.new`;
   const snapshot = new BoltSnapshot({
     view: { rows: () => content.rows(), entries: (bucket) => content.entries(bucket), release: () => undefined },
     clock,
+    transaction,
   });
   const file = disk.open(temporary, { write: true, create: true, truncate: true, mode: 0o600 });
   try {

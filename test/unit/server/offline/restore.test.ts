@@ -259,6 +259,18 @@ describe('restore', () => {
     expect(reconcileDatabaseFile(disk, '/out/member/snap')).toBe('store');
   });
 
+  it('for etcd leaves a bbolt file that a member tells from that of another restore of the same size', async () => {
+    const { disk, tool } = await prepared();
+    const restoreAt = (wall: number, options: Partial<SnapshotRestoreOptions>): Promise<unknown> => {
+      const clock = Object.assign(new RealClock(), { wall: () => wall });
+      return restoreSnapshot({ ...tool, clock }, { ...restoreDefaults, exportsBbolt: true, ...options });
+    };
+    await restoreAt(1000, {});
+    await restoreAt(2000, { dataDir: '/bumped', bumpRevision: 1000, markCompacted: true });
+    store(disk, '/out/member/snap/db', load(disk, '/bumped/member/snap/db'));
+    expect(reconcileDatabaseFile(disk, '/out/member/snap')).toBe('changed');
+  });
+
   it('refuses a directory that is not empty, and leaves what it began for all to see', async () => {
     const { disk, tool } = await prepared();
     store(disk, '/s.db', load(disk, '/s.db').subarray(0, -100));
