@@ -56,8 +56,16 @@ describe.skipIf(!hasImages)("kubeadm's control plane", { timeout: 300_000 }, () 
     await deploy({ replicas: 5 });
     expect([await readTemplate(), await readInitialCluster()]).toEqual([template, '']);
     await expect(deploy({ tls: { existingSecret: '' } })).rejects.toThrow('peer URLs of a cluster cannot change');
-    // Nor can those of a new release, next to the volumes of the old one.
+    await expect(deploy({ config: { 'wal-dir': '/wal' } })).rejects.toThrow('config.wal-dir is not supported');
+    // Nor can those of a new release, next to any volume of the old one.
     await plane.helm('uninstall', 'db', '--namespace=strict');
+    const claims = '/api/v1/namespaces/strict/persistentvolumeclaims';
+    await eventually('the first claim to be deleted', async () => {
+      const left = await plane.list<{ metadata: { name: string } }>(claims);
+      if (left.every(({ metadata }) => metadata.name !== 'data-db-tsetcd-0')) return true;
+      await plane.request('DELETE', `${claims}/data-db-tsetcd-0`);
+      return false;
+    });
     await deploy({});
     expect(await readInitialCluster()).toBe('');
   });

@@ -19,7 +19,12 @@ member.
 {{- if $current }}
 {{- $mayBootstrap = eq (get $current "initial-cluster") $initialCluster }}
 {{- else }}
-{{- $mayBootstrap = not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name)) }}
+{{- $mayBootstrap = true }}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+{{- if regexMatch (printf "^data-%s-[0-9]+$" (regexQuoteMeta $name)) .metadata.name }}
+{{- $mayBootstrap = false }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 apiVersion: v1

@@ -3,6 +3,11 @@
 {{- if and .Values.restore.args (ne (int .Values.replicas) 1) }}
 {{- fail "restore.args needs replicas=1: restore one member, then remove restore.args and scale up" }}
 {{- end }}
+{{- range $flag := list "data-dir" "wal-dir" "config-file" }}
+{{- if not (kindIs "invalid" (index ($.Values.config | default dict) $flag)) }}
+{{- fail (printf "config.%s is not supported: a pod would take its volume for an empty one, and replace its member at every start" $flag) }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
