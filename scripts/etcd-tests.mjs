@@ -44,7 +44,7 @@ const exceptions = new Map([
     'TestHTTPLivezReadyzHandler',
     [
       /^corrupt$/,
-      'kills a member and changes its database as a bbolt file; the store of a member that did not stop in order is a directory',
+      'kills a member and changes its database as a bbolt file; a killed member leaves only a placeholder there',
     ],
   ],
   [

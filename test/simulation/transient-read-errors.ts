@@ -26,7 +26,7 @@ export class TransientReadErrors {
     const until = world.now + ms;
     const random = world.random(`read errors ${machine.number} ${world.events}`);
     machine.disk.failsRead = (path) => {
-      if (!/\/db\/[^/]+\.seg(\.tmp)?$/.test(path)) return false;
+      if (!/\/db\.store\/[^/]+\.seg(\.tmp)?$/.test(path)) return false;
       const file = `${machine.name} ${path.replace(/\.tmp$/, '')}`;
       const mayBegin = !this.#failsIn.has(file) && world.now < until && (this.#isDeleting || !onlyCompactions);
       if (mayBegin && canRecover(machine) && random.float() < chance) this.#failsIn.set(file, world.events);

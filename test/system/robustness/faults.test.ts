@@ -58,8 +58,8 @@ describe('a disk that fails (F-1)', () => {
   it.each([
     ['a sync of the WAL', /\.wal$/, 'sync', 'EIO'],
     ['a write to the WAL', /\.wal$/, 'write', 'ENOSPC'],
-    ['a sync of the store', /\/db\//, 'sync', 'EIO'],
-    ['a write to the store', /\/db\//, 'write', 'ENOSPC'],
+    ['a sync of the store', /\/db\.store\//, 'sync', 'EIO'],
+    ['a write to the store', /\/db\.store\//, 'write', 'ENOSPC'],
   ] as const)('%s stops the member: no answer, no second try', async (_what, path, kind, code) => {
     const disk = new FailingDisk(new RealClock());
     const running = await startOn(disk);
