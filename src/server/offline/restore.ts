@@ -23,7 +23,12 @@ import {
   type MemberId,
 } from '../../raft/types.ts';
 import { type DataDirPaths, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
-import { createDatabaseLayout, exportTransactionId, markDatabaseExported, resolveDatabasePath } from '../bootstrap/database-file.ts';
+import {
+  createDatabaseLayout,
+  exportTransactionId,
+  markDatabaseExported,
+  resolveDatabasePath,
+} from '../bootstrap/database-file.ts';
 import { findInitialClusterProblem } from '../bootstrap/initial-cluster.ts';
 import { PeerUrlComparer } from '../bootstrap/url-comparer.ts';
 import { parseUrlListFlag, FlagValueError } from '../config/flag-values.ts';
