@@ -76,7 +76,7 @@ it('people have the way to an error on lines of its own, and braces only around 
   log.info('m');
   log.named('a').error('e', { x: 1, y: 'z' });
   expect(lines[0]).toMatch(/^\S+\tinfo\tlog\/log-lines\.test\.ts:\d+\tm\n$/);
-  expect(lines[1]).toMatch(/^\S+\terror\ta\thost\/\S+\te\t\{"x": 1, "y": "z"\}\nat .*\n/);
+  expect(lines[1]).toMatch(/^\S+\terror\ta\tlog\/\S+\te\t\{"x": 1, "y": "z"\}\nat .*\n/);
   expect(lines[1]?.endsWith('\n')).toBe(true);
 });
 

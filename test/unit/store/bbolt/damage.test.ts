@@ -71,10 +71,10 @@ describe('a damaged file', () => {
       const problem = problemOf(file.subarray(0, bytes));
       expect(problem, `${bytes} bytes`).toBeDefined();
     }
-    expect(problemOf(file.subarray(0, file.length - 1))?.message).toContain('cut short');
+    expect(problemOf(file.subarray(0, file.length - 1))?.message).toContain('truncated');
     // The bytes that count are told: what follows may be a digest.
     expect(problemOf(Buffer.concat([file, Buffer.alloc(32)]), file.length)).toBeUndefined();
-    expect(problemOf(file, file.length - 1)?.message).toContain('cut short');
+    expect(problemOf(file, file.length - 1)?.message).toContain('truncated');
   });
 
   it('of another kind is refused', () => {
