@@ -365,6 +365,9 @@ export interface FileSizeAndCrc {
   readonly crc: number;
 }
 
+/** An open file, of which only the first `bytes` belong to the store; or all of a small file's content. */
+export type OpenedStoreFile = { readonly file: DiskFile; readonly bytes: number } | Uint8Array;
+
 /** One of the files that a store consists of. */
 export interface StoreFile {
   readonly name: string;
@@ -381,17 +384,17 @@ export interface StoreFile {
    */
   sum: FileSizeAndCrc | undefined;
   /**
-   * Opens the file for reading. Only its first `bytes` belong to the store.
+   * Opens the file for reading. The reader closes it; so does the release of the files.
    * @throws StoreClosedError, DiskError
    */
-  open(): { readonly file: DiskFile; readonly bytes: number };
+  open(): OpenedStoreFile;
   /** Releases this file early, if it is no longer needed while the others still are. */
   release?(): void;
 }
 
 /**
  * The whole store at one position in the raft log, as files that another member can use unchanged.
- * They stay on the disk until `release`.
+ * They stay on the disk until `release`, or until another store is about to replace this one.
  */
 export interface StoreFiles {
   readonly consistentIndex: number;

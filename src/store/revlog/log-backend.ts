@@ -504,12 +504,14 @@ export class LogBackend implements Backend {
   }
 
   /**
-   * Prepares this store for replacement: ends any defragmentation, and starts no further checkpoint or rewrite. Commits
-   * and reads continue. Resolves in an event loop turn in which no file in the directory is being created, renamed or
-   * removed, since the file names belong to the new store afterwards.
+   * Prepares this store for replacement: ends any defragmentation, file transfer and scan of old rows, and starts no
+   * further checkpoint or rewrite. Commits and reads continue. Resolves in an event loop turn in which no file in the
+   * directory is being created, renamed or removed, since the file names belong to the new store afterwards.
    */
   retire(): Promise<void> {
     this.#parts.isRetired = true;
+    // Windows does not rename a directory that contains an open file.
+    for (const holder of this.#parts.fileHolders) holder.release();
     return new Promise((resolve) => {
       const look = (): void =>
         this.commit(() => {

@@ -28,15 +28,17 @@ import type { StoreComponents } from './store-components.ts';
 /** Maximum time for which a reader may keep the index from reusing its old pages, ms. */
 export const pinnedMsMax = 10 * 60_000;
 
-type OldRowsDependencies = Pick<StoreComponents, 'disk' | 'dir' | 'clock' | 'pages' | 'checkpoints' | 'isDisposed'>;
+type OldRowsDependencies = Pick<
+  StoreComponents,
+  'disk' | 'dir' | 'clock' | 'pages' | 'checkpoints' | 'fileHolders' | 'isDisposed' | 'isRetired'
+>;
 
 /** Undefined if the index cannot be written or read now. */
 export async function openOldRows(parts: OldRowsDependencies, below: number): Promise<OldRevisionScan | undefined> {
-  if (parts.isDisposed) return undefined;
+  const isGone = (): boolean => parts.isDisposed || parts.isRetired;
+  if (isGone()) return undefined;
   const written = await parts.checkpoints.next(false).catch(() => undefined);
-  const held =
-    written === undefined || parts.isDisposed ? undefined : pinCheckpoint(parts.disk, parts.dir, parts.pages);
-  held?.descriptor.close();
+  const held = written === undefined || isGone() ? undefined : pinCheckpoint(parts.disk, parts.dir, parts.pages);
   return held === undefined ? undefined : new IndexedRows(parts, held, below);
 }
 
@@ -54,6 +56,7 @@ class IndexedRows extends LeafCellView implements OldRevisionScan {
   constructor(parts: OldRowsDependencies, held: PinnedCheckpoint, below: number) {
     super();
     this.#parts = parts;
+    parts.fileHolders.add(this);
     this.#pinned = held;
     this.#below = below;
     this.#pageIn = mapSlotsToPages(held.table);
@@ -80,6 +83,7 @@ class IndexedRows extends LeafCellView implements OldRevisionScan {
   release(): void {
     if (this.#released) return;
     this.#released = true;
+    this.#parts.fileHolders.delete(this);
     this.#limit.cancel();
     this.#thread.close();
     this.#pinned.pagesFile.close();

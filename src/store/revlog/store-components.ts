@@ -62,6 +62,8 @@ export class StoreComponents {
   isClosing = false;
   /** Another store is about to replace this one: no further checkpoint or rewrite begins. */
   isRetired = false;
+  /** Readers that have their own files open in the directory. Each removes itself when it is released. */
+  readonly fileHolders = new Set<{ release(): void }>();
   /** A raft entry is being applied over several event loop turns. */
   isEntryOpen = false;
   #isIndexLost = false;

@@ -26,23 +26,29 @@ import type { StoreComponents } from './store-components.ts';
  */
 const unindexedBytesMax = 1024 * 1024;
 
+type FilesDependencies = Pick<
+  StoreComponents,
+  'disk' | 'dir' | 'log' | 'pages' | 'commits' | 'checkpoints' | 'fileHolders' | 'isDisposed' | 'isRetired'
+>;
+
 /**
  * Commits, and resolves when the commit's files can be read. Calls `fixed` in the event loop turn that fixes the
  * commit's content.
  * @throws StoreClosedError, DiskError
  */
 export async function commitAndPinFiles(
-  parts: Pick<StoreComponents, 'disk' | 'dir' | 'log' | 'pages' | 'commits' | 'checkpoints' | 'isDisposed'>,
+  parts: FilesDependencies,
   fixed: (index: number, term: number) => void,
 ): Promise<StoreFiles> {
-  const { disk, dir, log, pages, commits, checkpoints } = parts;
+  const { commits, checkpoints } = parts;
+  const isGone = (): boolean => parts.isDisposed || parts.isRetired;
   // The files are still valid if the checkpoint fails. A closed store takes no checkpoint.
-  if (checkpoints.bytesSince > unindexedBytesMax && !parts.isDisposed)
-    await checkpoints.next(false).catch(() => undefined);
-  if (parts.isDisposed) throw new StoreClosedError();
+  if (checkpoints.bytesSince > unindexedBytesMax && !isGone()) await checkpoints.next(false).catch(() => undefined);
+  if (isGone()) throw new StoreClosedError();
   let files: StoreFiles | undefined;
   commits.onNext((commit) => {
-    files = new CommittedFiles(disk, log, commit, pinIndexFiles(disk, dir, pages));
+    if (parts.isRetired) return;
+    files = new CommittedFiles(parts, commit);
     fixed(commit.consistentIndex, commit.consistentTerm);
   });
   try {
@@ -51,12 +57,13 @@ export async function commitAndPinFiles(
     files?.release();
     throw error;
   }
+  if (parts.isRetired) throw new StoreClosedError();
   invariant(files !== undefined, 'a commit was made');
   return files;
 }
 
 class CommittedFiles implements StoreFiles {
-  readonly #log: SegmentStore;
+  readonly #parts: FilesDependencies;
   readonly #pinned: readonly LogSegmentFile[];
   readonly consistentIndex: number;
   readonly consistentTerm: number;
@@ -68,8 +75,11 @@ class CommittedFiles implements StoreFiles {
   /**
    * Call it in the turn in which the commit was encoded. The files can be read once it is durable.
    */
-  constructor(disk: Disk, log: SegmentStore, commit: CommitRecord, index: readonly StoreFile[]) {
-    this.#log = log;
+  constructor(parts: FilesDependencies, commit: CommitRecord) {
+    const { disk, dir, log, pages } = parts;
+    const index = pinIndexFiles(disk, dir, pages);
+    this.#parts = parts;
+    parts.fileHolders.add(this);
     this.#pinned = log.pin();
     this.consistentIndex = commit.consistentIndex;
     this.consistentTerm = commit.consistentTerm;
@@ -85,7 +95,8 @@ class CommittedFiles implements StoreFiles {
     if (this.#released) return;
     this.#released = true;
     for (const file of this.files) file.release?.();
-    this.#log.unpin(this.#pinned);
+    this.#parts.fileHolders.delete(this);
+    this.#parts.log.unpin(this.#pinned);
   }
 }
 
@@ -97,6 +108,8 @@ class Segment implements StoreFile {
   readonly #end: number | undefined;
   readonly name: string;
   readonly bytesAbout: number;
+  #opened: DiskFile | undefined;
+  #released = false;
 
   constructor(disk: Disk, log: SegmentStore, file: LogSegmentFile, end: number | undefined) {
     this.#disk = disk;
@@ -116,8 +129,14 @@ class Segment implements StoreFile {
 
   open(): { readonly file: DiskFile; readonly bytes: number } {
     // The name may belong to another store by now.
-    if (this.#log.isClosed) throw new StoreClosedError();
+    if (this.#log.isClosed || this.#released) throw new StoreClosedError();
     const file = this.#disk.open(this.#file.path, { write: false });
+    this.#opened = file;
     return { file, bytes: this.#end ?? file.size() };
+  }
+
+  release(): void {
+    this.#released = true;
+    this.#opened?.close();
   }
 }

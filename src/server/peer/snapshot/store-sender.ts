@@ -98,7 +98,9 @@ export async function writeStoreTransferBody(
 }
 
 async function writeFile(to: UploadBodyWriter, from: StoreFile, reader: ChunkReader, uncached: boolean): Promise<void> {
-  const { file, bytes } = from.open();
+  const opened = from.open();
+  if (opened instanceof Uint8Array) return writeContent(to, from.name, opened);
+  const { file, bytes } = opened;
   try {
     await to.write(lengthPrefixedJson({ name: from.name, bytes }));
     const checksum = createFileChecksum(from.name);
@@ -117,6 +119,17 @@ async function writeFile(to: UploadBodyWriter, from: StoreFile, reader: ChunkRea
   } finally {
     file.close();
   }
+}
+
+async function writeContent(to: UploadBodyWriter, name: string, content: Uint8Array): Promise<void> {
+  await to.write(lengthPrefixedJson({ name, bytes: content.length }));
+  const checksum = createFileChecksum(name);
+  for (let at = 0; at < content.length && !to.isOver; at += chunkBytes) {
+    const piece = content.subarray(at, at + chunkBytes);
+    checksum.push(piece);
+    await to.write(piece);
+  }
+  await to.write(uint32Buffer(checksum.value));
 }
 
 function isSame(a: StoreFile['sum'], b: StoreFile['sum']): boolean {

@@ -4,8 +4,7 @@
  */
 import type { Clock } from '../../../base/clock.ts';
 import { type Disk, DiskError, type DiskFile } from '../../../base/disk.ts';
-import { invariant } from '../../../base/invariant.ts';
-import type { StoreFile } from '../../backend.ts';
+import { StoreClosedError, type StoreFile } from '../../backend.ts';
 import { indexPageBytes } from '../../index/page-format.ts';
 import type { IndexPageStore } from '../../index/page-store.ts';
 import { tryUnlink } from '../../files.ts';
@@ -20,23 +19,34 @@ import {
 } from './pinned-checkpoint.ts';
 
 /**
- * Pins the checkpoint until both files are released. Returns no files if there is no usable checkpoint: the other
+ * Pins the checkpoint until the page file is released. Returns no files if there is no usable checkpoint: the other
  * member then builds its index from the segments.
  */
 export function pinIndexFiles(disk: Disk, dir: string, pages: IndexPageStore): readonly StoreFile[] {
   const held = pinCheckpoint(disk, dir, pages);
   if (held === undefined) return [];
-  const { state, table, descriptor, descriptorBytes, pagesFile } = held;
-  const { layout } = table;
+  const { state, table, descriptor, pagesFile } = held;
+  // No sum is kept, since the next checkpoint has other files.
+  const common = { indexLayout: table.layout, sum: undefined };
+  const bytes = usedSlotCount(table) * indexPageBytes;
+  let isReleased = false;
   return [
-    new PinnedIndexFile({ name: checkpointFileName, file: descriptor, bytes: descriptorBytes, layout }),
-    new PinnedIndexFile({
+    { ...common, name: checkpointFileName, bytesAbout: descriptor.length, open: () => descriptor },
+    {
+      ...common,
       name: state.pagesName,
-      file: pagesFile,
-      bytes: usedSlotCount(table) * indexPageBytes,
-      layout,
-      unpin: () => pages.unpin(),
-    }),
+      bytesAbout: bytes,
+      open() {
+        if (isReleased) throw new StoreClosedError();
+        return { file: pagesFile, bytes };
+      },
+      release() {
+        if (isReleased) return;
+        isReleased = true;
+        pagesFile.close();
+        pages.unpin();
+      },
+    },
   ];
 }
 
@@ -102,46 +112,5 @@ function* checkIndex(disk: Disk, dir: string, { state, table }: LoadedCheckpoint
     return false;
   } finally {
     file?.close();
-  }
-}
-
-interface PinnedIndexFileOptions {
-  readonly name: string;
-  readonly file: DiskFile;
-  readonly bytes: number;
-  readonly layout: number;
-  readonly unpin?: () => void;
-}
-
-class PinnedIndexFile implements StoreFile {
-  readonly name: string;
-  readonly bytesAbout: number;
-  readonly indexLayout: number;
-  /** No checksum is kept, since the files change with every checkpoint. */
-  sum: undefined;
-  /** Undefined once handed to the reader, which then has to close it. */
-  #file: DiskFile | undefined;
-  #unpin: (() => void) | undefined;
-
-  constructor({ name, file, bytes, layout, unpin }: PinnedIndexFileOptions) {
-    this.name = name;
-    this.bytesAbout = bytes;
-    this.indexLayout = layout;
-    this.#file = file;
-    this.#unpin = unpin;
-  }
-
-  open(): { readonly file: DiskFile; readonly bytes: number } {
-    const file = this.#file;
-    invariant(file !== undefined, 'a file of the index is read once');
-    this.#file = undefined;
-    return { file, bytes: this.bytesAbout };
-  }
-
-  release(): void {
-    this.#file?.close();
-    this.#file = undefined;
-    this.#unpin?.();
-    this.#unpin = undefined;
   }
 }

@@ -9,31 +9,33 @@ import { checkpointFileName, decodeCheckpoint, type LoadedCheckpoint } from './c
 export const pagesPerReadBlock = 256;
 
 export interface PinnedCheckpoint extends LoadedCheckpoint {
-  readonly descriptor: DiskFile;
-  readonly descriptorBytes: number;
+  /** The content of `index.ckpt`. The file is not kept open, since Windows could not replace it then. */
+  readonly descriptor: Uint8Array;
   readonly pagesFile: DiskFile;
 }
 
 /**
- * The caller closes both files, and calls `pages.unpin`. Until then the index's file only grows.
+ * The caller closes `pagesFile`, and calls `pages.unpin`. Until then the index's file only grows.
  * Undefined if there is no checkpoint that can be read.
  */
 export function pinCheckpoint(disk: Disk, dir: string, pages: IndexPageStore): PinnedCheckpoint | undefined {
   if (!pages.isCheckpointed) return undefined;
-  let descriptor: DiskFile | undefined;
+  let file: DiskFile | undefined;
   try {
-    descriptor = disk.open(`${dir}/${checkpointFileName}`, { write: false });
-    const content = Buffer.allocUnsafeSlow(descriptor.size());
-    const { loaded } = decodeCheckpoint(content.subarray(0, descriptor.read(content, 0)));
+    file = disk.open(`${dir}/${checkpointFileName}`, { write: false });
+    const content = Buffer.allocUnsafeSlow(file.size());
+    const descriptor = content.subarray(0, file.read(content, 0));
+    const { loaded } = decodeCheckpoint(descriptor);
     if (loaded !== undefined) {
       const pagesFile = disk.open(`${dir}/${loaded.state.pagesName}`, { write: false });
       pages.pin();
-      return { ...loaded, descriptor, descriptorBytes: content.length, pagesFile };
+      return { ...loaded, descriptor, pagesFile };
     }
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
+  } finally {
+    file?.close();
   }
-  descriptor?.close();
   return undefined;
 }
 

@@ -91,7 +91,7 @@ describe('a move', () => {
     });
     const entries = (bucket: BucketName): [Uint8Array, Uint8Array][] =>
       content.entries(bucket).map(([key, value]) => [key, utf8Text(key) === 'confState' ? stale : value]);
-    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path);
+    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path, file);
     const { memberId } = await migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/back' });
     const backend = openAt(disk, '/back/member/snap/db.store');
     expect(backend.confState?.voters).toEqual([memberId]);
@@ -101,7 +101,8 @@ describe('a move', () => {
   it('takes one member of an old cluster only with all others', async () => {
     const { disk, tool } = await members();
     const path = '/etcd/member/snap/db';
-    const content = new BoltStore(new BoltReader(disk.open(path, { write: false })));
+    const file = disk.open(path, { write: false });
+    const content = new BoltStore(new BoltReader(file));
     const other: [Uint8Array, Uint8Array] = [
       utf8Bytes('abc'),
       utf8Bytes('{"id":2748,"peerURLs":["http://10.0.0.2:2380"],"name":"m2"}'),
@@ -110,7 +111,7 @@ describe('a move', () => {
       if (bucket === 'cluster') return [[utf8Bytes('clusterVersion'), utf8Bytes('3.4.0')]];
       return bucket === 'members' ? [...content.entries(bucket), other] : content.entries(bucket);
     };
-    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path);
+    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path, file);
     const move = { dataDir: '/etcd', ...plainMove, to: '/back' };
     await expect(migrateFromEtcd(tool, move)).rejects.toThrow('a cluster older than 3.6');
     expect(disk.stat('/back')).toBeUndefined();
@@ -133,12 +134,13 @@ describe('a move', () => {
     expect(disk.stat('/x')).toBeUndefined();
     // A store ahead of the log.
     const path = '/etcd/member/snap/db';
-    const content = new BoltStore(new BoltReader(disk.open(path, { write: false })));
+    const file = disk.open(path, { write: false });
+    const content = new BoltStore(new BoltReader(file));
     const entries = (bucket: BucketName): [Uint8Array, Uint8Array][] =>
       content
         .entries(bucket)
         .map(([key, value]) => [key, utf8Text(key) === 'consistent_index' ? encodeMetaIndex(99) : value]);
-    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path);
+    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path, file);
     await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow(
       'ends at index 1',
     );

@@ -33,7 +33,10 @@ it.each([
   const segmentBytes = files.files
     .filter((f) => f.indexLayout === undefined)
     .map((f) => f.open())
-    .reduce((sum, { file, bytes }) => (file.close(), sum + bytes), 0);
+    .reduce(
+      (sum, opened) => sum + (opened instanceof Uint8Array ? opened.length : (opened.file.close(), opened.bytes)),
+      0,
+    );
   const last = files.files.at(-1);
   Object.assign(last ?? {}, { bytesAbout: (last?.bytesAbout ?? 0) + moreBytes });
   const [read, written] = [countUncached(leader.disk), countUncached(receiver.disk)];

@@ -108,5 +108,6 @@ export function readFile(m: Machine, path: string): Uint8Array {
 export function putFile(m: Machine, path: string, bytes: Uint8Array): void {
   const file = m.disk.open(path, { write: true, create: true, truncate: true });
   file.write(bytes, 0);
+  file.close();
   m.disk.settle();
 }

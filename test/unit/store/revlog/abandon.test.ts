@@ -117,6 +117,7 @@ it.each([false, true])(
     const rows = view.rows();
     rows.next();
     if (!inMemory) await settle(clock, old.releaseMemory());
+    await settle(clock, old.retire());
     old.abandon();
     disk.rename(dir, '/data/snap/former');
     const next = open(disk, clock, { verify: false });

@@ -1,22 +1,27 @@
 // The files of a store as of one commit: a copy of them, made while the store goes on, opens as the store of that moment.
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { Disk } from '../../../../src/base/disk.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { StoreClosedError, type StoreFiles } from '../../../../src/store/backend.ts';
+import { type OpenedStoreFile, StoreClosedError, type StoreFiles } from '../../../../src/store/backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
+import { applyWindowsRules } from '../../../support/windows-disk.ts';
 import { compare, drawOp, drive, kvBytes, Model, type Op, open, settle, turns } from './harness.ts';
+
+function readAll(opened: OpenedStoreFile): Uint8Array {
+  if (opened instanceof Uint8Array) return opened;
+  const content = Buffer.alloc(opened.bytes);
+  expect(opened.file.read(content, 0)).toBe(opened.bytes);
+  opened.file.close();
+  return content;
+}
 
 /** Copies one more file. @returns false when all are there */
 function copyNext(disk: Disk, files: StoreFiles, dir: string): boolean {
   const next = files.files.find((f) => disk.stat(`${dir}/${f.name}`) === undefined);
   if (next === undefined) return false;
-  const { file, bytes } = next.open();
-  const content = Buffer.alloc(bytes);
-  expect(file.read(content, 0)).toBe(bytes);
-  file.close();
   const copy = disk.open(`${dir}/${next.name}`, { write: true, create: true });
-  copy.write(content, 0);
+  copy.write(readAll(next.open()), 0);
   copy.close();
   return true;
 }
@@ -105,4 +110,44 @@ it('are refused at once by a closed store, also when its index lacks much', asyn
   backend.abandon();
   const asked = backend.files(() => undefined);
   await expect(settle(clock, asked)).rejects.toThrow(StoreClosedError);
+});
+
+describe('on Windows', () => {
+  /** A store with a checkpoint of its index. `list` makes another one. */
+  async function setUp() {
+    const clock = new FakeClock();
+    const disk = new MemoryDisk(clock);
+    applyWindowsRules(disk);
+    disk.mkdir('/data/snap', 0o700);
+    const backend = open(disk, clock);
+    const key = Buffer.from('key');
+    backend.append({ main: 2, sub: 0, tombstone: false, key, kv: kvBytes(key, 2, key, 0n), lease: 0n });
+    backend.setConsistentIndex(1, 1);
+    const list = () => settle(clock, backend.oldRows(3));
+    const pin = () => backend.files(() => undefined);
+    (await list())?.release();
+    const files = await settle(clock, pin());
+    expect(files.files[0]?.name).toBe('index.ckpt');
+    return { clock, disk, backend, files, list, pin };
+  }
+
+  it('the index is written while the files are sent', async () => {
+    const { list } = await setUp();
+    expect(await list()).toBeDefined();
+  });
+
+  it('a store is replaced while its files are sent and its old rows are listed', async () => {
+    const { clock, disk, backend, files, list, pin } = await setUp();
+    const rows = await list();
+    files.files.at(-1)?.open();
+    const askedBefore = pin().catch((error: unknown) => error);
+    await settle(clock, backend.retire());
+    expect(await askedBefore).toBeInstanceOf(StoreClosedError);
+    await expect(settle(clock, pin())).rejects.toThrow(StoreClosedError);
+    expect(await list()).toBeUndefined();
+    backend.abandon();
+    disk.rename('/data/snap/db', '/data/snap/former');
+    expect(await rows?.next(() => undefined)).toBe('expired');
+    for (const file of files.files.slice(1)) expect(() => file.open()).toThrow(StoreClosedError);
+  });
 });

@@ -182,7 +182,9 @@ it('a large table is written in several steps, and the former file counts until 
   const place = new Place();
   const small = new RevisionTimesTable();
   small.add(5, 100, 'a');
-  place.save(place.open(), small);
+  const former = place.open();
+  place.save(former, small);
+  former.close();
   const table = new RevisionTimesTable();
   for (let i = 1; i < 600_000; i++) table.add(i, 1000 + i, 'a');
   place.open().write(table, 0);
