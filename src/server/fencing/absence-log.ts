@@ -5,7 +5,7 @@ import { byId, hasServedIn, leaderlessMs } from './decide.ts';
 import type { FencingTransport, Members, MemberTimes } from './evidence.ts';
 import type { Markers } from './markers.ts';
 
-/** How often the times on the disk are renewed, seconds. */
+/** How often the times on disk are updated, in seconds. */
 const saveSeconds = 5;
 
 export interface AbsenceLogOptions {
@@ -36,14 +36,14 @@ export class AbsenceLog {
     this.#startedMs = clock.mono();
     this.#isCreated = markers.has('gone-on-without');
     this.isComplete = this.#isCreated || members().length < 2 || !hasServedIn(members(), memberId);
-    // Take the space for the file while the disk has some.
+    // Reserve space for the file before the disk can fill up.
     if (this.isComplete && !this.#isCreated) this.#save();
   }
 
   /** For each absent member, how long ago the cluster last had a leader without it, in seconds. */
   get secondsAgo(): MemberTimes {
     this.update();
-    // If a time seems to lie in the future, the clock is wrong.
+    // A time in the future means that the clock is wrong.
     return new Map([...this.#until].map(([id, until]) => [id, Math.max(0, this.#nowSeconds - until)]));
   }
 
@@ -57,7 +57,7 @@ export class AbsenceLog {
   update(): void {
     const { clock, memberId, members, transport, isLed } = this.#options;
     const [now, all, hasLeader] = [this.#nowSeconds, members(), isLed()];
-    // Members that it has not met since a recent start may have been forced because its cluster was lost.
+    // Shortly after a start, a peer that has not connected yet may have been forced because the cluster was lost.
     const isEstablished = clock.mono() - this.#startedMs >= leaderlessMs;
     this.#leaderSinceMs = hasLeader ? (this.#leaderSinceMs ?? clock.mono()) : undefined;
     const before = [...this.#until.keys()].join();

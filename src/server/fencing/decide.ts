@@ -17,8 +17,8 @@ export const leaderlessMs = 30_000;
 /** How long a cluster may take to return when a machine needs repair, or a store is large, ms. */
 const outageMs = 10 * 60_000;
 /**
- * Times that are apart by up to this do not show which event was later, seconds: clocks are corrected, and a
- * member that is killed has not saved its last time.
+ * Two times within this many seconds of each other cannot be ordered: clocks are adjusted, and a killed member
+ * has not saved its latest time.
  */
 const slackSeconds = 10;
 
@@ -75,7 +75,7 @@ export const rules = {
     },
     'emptied-voter': {
       action: 'wait',
-      // If nobody else has data, or if most have lost theirs, the data here is the best that is left.
+      // If no other member has data, or most have lost theirs, this member's data is the best that is left.
       when: ({ role, emptied, peerId, memberId, own }) =>
         role === 'voter' &&
         emptied.has(peerId) &&
@@ -163,7 +163,7 @@ export const missedFirstStart = (e: Pick<Evidence['message'], 'role' | 'theirs' 
 
 /**
  * The member that removed this one when it was forced after the cluster had been lost. It need not be the sender:
- * members that have joined it since say the same.
+ * members that have joined it since send the same notice.
  */
 export const findForcingMember = (e: Evidence['notice']): MemberId | undefined =>
   [...e.reports].find(([id, { forcedOut }]) => forcedOut.has(e.memberId) && !wasForcedWhileLed(e, id))?.[0];

@@ -54,12 +54,12 @@ export interface Evidence {
     readonly hasLeft: boolean;
     /** The copy from before the rescue, if the member has run with it since. */
     readonly newerCopy: string | undefined;
-    /** False for a copy at another address, which the others never meet. */
+    /** False for a copy at another address, which the others never connect to. */
     readonly isAtOwnAddress: boolean;
     readonly serving: { readonly url: string; readonly theirs: Members | undefined } | undefined;
-    /** The others that run with their data. */
+    /** The other members that are running with their data. */
     readonly running: Members;
-    /** The members that ran when an earlier start was refused: `stopped` if they refuse connections. */
+    /** The members that were running when an earlier start was refused: `stopped` if they refuse connections. */
     readonly earlier: 'none' | 'stopped' | 'unknown';
   };
   /** The first raft message of a peer in a role. */
@@ -75,11 +75,11 @@ export interface Evidence {
     readonly elapsedMs: number;
     /** Whether an earlier answer of the peer was a reason to wait. */
     readonly wasDoubted: boolean;
-    /** Voters that have served, and now know nobody who has. */
+    /** Voters that have served, and now list no member as having served. */
     readonly emptied: ReadonlySet<MemberId>;
     /** The newest write of a voter that missed this member's first start, looked up in the store here. */
     readonly write: 'present' | 'missing' | 'compacted' | 'unknown';
-    /** The lists of the other voters, if the peer has served by its own account only. */
+    /** The lists of the other voters, if the peer claims to have served and this member has no record of that. */
     readonly witnesses: readonly (Members | undefined)[];
   };
   /** An unknown member calls one that is alone, and knows it as one that has served. */
@@ -92,7 +92,7 @@ export interface Evidence {
     readonly isDiverged: boolean;
     /** Whether the peer was found to be possibly forced at an earlier notice. */
     readonly isSuspect: boolean;
-    /** True unless this member has just started: its cluster may have been given up while it was down. */
+    /** True unless this member has just started: its cluster may have been abandoned while it was down. */
     readonly isEstablished: boolean;
     readonly hasOtherLeader: boolean;
     /** How many peers have sent a notice since there is no leader, and for how long. */
@@ -115,11 +115,11 @@ export interface Evidence {
     /** The newest revision of any peer, and that of the leader or, for the leader, of any follower. */
     readonly newest: number;
     readonly theirs: number | undefined;
-    /** Since the leader is known. It may apply entries later than this member, so one comparison proves nothing. */
+    /** Time since the leader became known. The leader may apply entries later than this member, so one comparison proves nothing. */
     readonly elapsedMs: number;
     readonly hasMajorityRestored: boolean;
     readonly hasEmptyPeers: boolean;
-    /** For how long such a peer has got entries only, which will not bring it the backup. */
+    /** How long an empty peer has received only log entries, which do not contain the backup. */
     readonly emptyFollowerMs: number;
     /** The hash at `restoredRev`, compared with the leader's. */
     readonly hash: 'equal' | 'different' | 'unknown';

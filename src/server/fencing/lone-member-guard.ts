@@ -1,9 +1,9 @@
 /**
  * Guards a member that is alone in its cluster and is called by a member that it does not know.
  *
- * A founder that lost its disk after its cluster grew, or got an old copy back, knows nobody to ask, but the others
- * keep calling it. So do the members of the former cluster after a restore or a forced start. They are refused
- * for ever: when this cluster has grown again, this member's vote could otherwise make one of them the leader.
+ * If the first member of a cluster that has since grown loses its disk, or is given an old copy of it, it knows no peer
+ * to ask, but the others keep connecting to it. So do the members of the former cluster after a restore or a forced
+ * start. They are refused permanently: once this cluster has grown again, this member's vote could otherwise elect one.
  */
 import type { Log } from '../../base/log.ts';
 import type { RaftConfig } from '../../raft/machine.ts';
@@ -37,9 +37,9 @@ export class LoneMemberGuard {
   readonly #markers: Markers;
   readonly #log: Pick<Log, 'warn'>;
   readonly #former: Set<MemberId>;
-  /** Calls that came before this member knew its ids. */
+  /** Requests that arrived before this member knew its IDs. */
   readonly #earlyRequests: Headers[] = [];
-  /** By the ids and peer URLs of the callers. Undefined: to be asked when this member has started. */
+  /** Probes by caller ID and peer URLs; undefined if the probe waits until this member has started. */
   readonly #callers = new Map<string, Promise<void> | undefined>();
   #own: LocalMemberInfo | undefined;
   #isAloneByChoice: boolean;
@@ -92,7 +92,7 @@ export class LoneMemberGuard {
     await Promise.all(this.#callers.values());
   }
 
-  /** Must be called when the member begins to serve clients: from then on, it may have writes that nobody else has. */
+  /** Must be called when the member begins to serve clients: from then on, it may have writes that no other member has. */
   serves(): void {
     if (this.#own?.cluster.members().length !== 1) return;
     this.#isAloneByChoice ||= wasRestored(this.#own.raft);
@@ -116,8 +116,8 @@ export class LoneMemberGuard {
     if (action === 'stop') own.onStop();
     if (action !== 'ignore') return;
     this.#log.warn(
-      'refusing a member of the former cluster, which runs with its old data: this one was restored or forced into a new cluster. ' +
-        'Stop that one, and let it join with an empty data directory',
+      'refusing a member of the former cluster, which is running with its old data: this member was restored or forced into a new cluster. ' +
+        'Stop that member, and join it with an empty data directory',
       { 'remote-peer-id': from, 'peer-urls': urls },
     );
     this.#markers.tryWrite('sole-by-choice', this.#former.add(BigInt(`0x${from}`)));

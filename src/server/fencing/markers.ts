@@ -19,7 +19,7 @@ const titles = {
 type MarkerName = keyof typeof titles;
 export const markerFileNames = Object.keys(titles) as readonly MarkerName[];
 
-/** Longest file that is read, in bytes: enough for some hundred members. */
+/** Longest file that is read, in bytes: enough for several hundred members. */
 const fileBytesMax = 16_384;
 /** Size of the absence log, in bytes. It is padded and overwritten in place, which works on a full disk. */
 const reservedBytes = 1024;
@@ -40,21 +40,21 @@ export class Markers {
     return this.#disk.stat(`${this.#dir}/${name}`)?.isDirectory === false;
   }
 
-  /** The members in a file, with their times or 0. Empty if it cannot be read: the member must start all the same. */
+  /** The members in a file, with their times or 0. Empty if it cannot be read: the member must start anyway. */
   read(name: MarkerName): Map<MemberId, number> {
     const path = `${this.#dir}/${name}`;
     try {
       if (this.#disk.stat(path) === undefined) return new Map();
       return parseMemberTimes(readFileHeadText(this.#disk, path, fileBytesMax).split('\n'));
     } catch (error) {
-      // The members in this one would be let in again.
+      // Without this file, the members that it lists would be accepted again.
       if (name === 'sole-by-choice') throw error;
       this.#log.warn('failed to read a marker file; continuing without it', { path, error: String(error) });
       return new Map();
     }
   }
 
-  /** @param sync  false while the member serves, since a sync could hold it up. @throws DiskError */
+  /** @param sync  false while the member serves, since a sync could block it. @throws DiskError */
   write(name: MarkerName, members: MemberTimes | ReadonlySet<MemberId>, { sync = true } = {}): void {
     const path = `${this.#dir}/${name}`;
     const lines = 'get' in members ? formatMemberTimes(members) : [...members].map(formatIdAsHex);
@@ -79,7 +79,7 @@ export class Markers {
     try {
       this.write(name, ...rest);
     } catch (error) {
-      // Outdated times would say that the cluster has had no leader since.
+      // Outdated times would imply that the cluster has had no leader since.
       if (name === 'gone-on-without') tryUnlink(this.#disk, path);
       const message = 'failed to write a marker file: after a restart, this member may misjudge its peers';
       if (!this.#warned.has(name)) this.#log.warn(message, { path, error: String(error) });

@@ -8,7 +8,7 @@ import { hasServed } from '../membership/cluster.ts';
 import { decide, hasServedIn, listsAsNew, missedFirstStart, type Verdict, voters } from './decide.ts';
 import type { Evidence, FencingTransport, Members, PeerNewestWrite } from './evidence.ts';
 
-/** Maximum number of messages that wait for one answer. Raft sends again what is dropped. */
+/** Maximum number of messages that wait for one answer. Raft resends dropped messages. */
 const waitingMax = 64;
 
 type Role = Evidence['message']['role'];
@@ -71,7 +71,7 @@ export class PeerAdmission {
     return (!this.#hadLeader && role !== 'candidate') || this.#mayBeFormerMember(peerId, role);
   }
 
-  /** A member of a former cluster may want to lead at any time. */
+  /** A member of a former cluster may start an election at any time. */
   #mayBeFormerMember(peerId: MemberId, role: Role): boolean {
     return (role === 'leader' || role === 'candidate') && listsAsNew(peerId)(this.#options.members());
   }
@@ -82,7 +82,7 @@ export class PeerAdmission {
     const answers = await this.#gather(peerId, role);
     const waiting = check.waiting.splice(0);
     if (this.#isStopped) return;
-    // With a leader, this member may have published itself meanwhile.
+    // If a leader appeared in the meantime, this member may already have published its client URLs.
     const isNeeded = this.#needsCheck(peerId, role);
     const history = { hadLeader: this.#hadLeader, wasDoubted: check.wasDoubted, emptied: this.#emptied };
     const elapsedMs = clock.mono() - check.sinceMs;
@@ -115,12 +115,12 @@ export class PeerAdmission {
     const write = missedFirstStart({ role, theirs, peerId, memberId })
       ? await this.#findNewestWrite(peerId)
       : 'unknown';
-    // The peer may have caught up meanwhile. Only if it has not, the write is from before this member's first start.
+    // Ask again: the write predates this member's first start only if the peer has not caught up in the meantime.
     const now = write === 'missing' || write === 'compacted' ? await ask(peerId) : theirs;
     return { theirs: now ?? theirs, write: now === undefined ? 'unknown' : write, witnesses: [] };
   }
 
-  /** All members of one cluster have the same bytes for a row. */
+  /** Looks up the peer's newest write in the local store. All members of one cluster store the same bytes for a row. */
   async #findNewestWrite(peerId: MemberId): Promise<Evidence['message']['write']> {
     const { transport, revision, rowCopy } = this.#options;
     const newest = await new Promise<PeerNewestWrite | undefined>((resolve) =>
@@ -149,18 +149,18 @@ function senderRole({ type, reject }: Message): Role | undefined {
 function describeDoubt(rule: Verdict<'message'>['rule']): string {
   if (rule === 'emptied-voter')
     return (
-      'another member has lost its data, so its vote does not count: others, which are away, may have writes that this one lacks. Start those. ' +
-      'If they are gone for good, stop this member and that one, and go on with the data that is left: tsetcd cluster rescue'
+      'another member has lost its data, so its vote does not count: members that are down may have writes that this one lacks. Start those members. ' +
+      'If they are permanently lost, stop this member and that one, and recover from the remaining data: tsetcd cluster rescue'
     );
   if (rule === 'former-member')
     return (
-      'another member runs with the data of a former cluster, from before a restore, and must not lead this one. ' +
+      'another member is running with the data of a former cluster, from before a restore, and must not lead this one. ' +
       'Stop it, keep its directory if you may need it, and replace that member: tsetcd cluster replace'
     );
   if (rule === 'unverifiable-write')
     return (
       'another member has writes from before this one first served, and may belong to a cluster that was bootstrapped again, so its vote does not count. ' +
-      'Start the other members. If it was only down since then, start this one with --unsafe-skip-fencing'
+      'Start the other members. If that member has merely been down since then, restart this one with --unsafe-skip-fencing'
     );
-  return 'another member does not know that this one has served; it may have lost its data, so its vote counts only if no leader appears for half a minute';
+  return 'another member does not know that this one has served; it may have lost its data, so its vote counts only if no leader appears within 30 seconds';
 }

@@ -15,17 +15,17 @@ export const wasRestored = ({ snapshotTerm }: Pick<RaftLog, 'snapshotTerm'>): bo
 
 /**
  * Whether a member has bootstrapped or restored a cluster, and had no leader since. With `--pre-vote=false`, such a
- * member raises its own term while it is alone, and has voted for nobody but itself.
+ * member raises its own term while it is alone, and has voted only for itself.
  */
 export function hasNeverSeenLeader({ hardState, entries, snapshotTerm }: RaftLog, memberId: MemberId): boolean {
   const lastTerm = entries.at(-1)?.Term ?? snapshotTerm;
   return hardState.term === 1 || (lastTerm === 1 && hardState.vote === memberId);
 }
 
-/** Records whom the entries of a forced start remove, and when. @throws DiskError */
+/** Records which members the entries of a forced start remove, and when. @throws DiskError */
 export function recordForcedRemovals(markers: Markers, added: readonly Entry[], nowMs: number): void {
   const removed = findRemovals(added).map(({ nodeId }) => [nodeId, Math.floor(nowMs / 1000)] as const);
-  // With the flag left in its settings, a member that is alone already is forced again at each start.
+  // With the flag left in its configuration, a member that is already alone is forced again at each start.
   if (removed.length > 0) markers.write('forced-out', new Map([...markers.read('forced-out'), ...removed]));
 }
 
@@ -47,14 +47,14 @@ function findRemovals(entries: readonly Entry[]): ReturnType<typeof ConfChangeCo
 }
 
 /**
- * Returns the members that this one has removed to go on alone, if nothing was written in its cluster
- * since: it can still return to them without losing anything. Read from the log, since the store forgets
- * them early, and may lie in another directory than the log.
+ * Returns the members that this one removed when it was forced, if nothing has been written in its cluster
+ * since: it can still rejoin them without losing anything. They are read from the log, since the store drops
+ * them early, and may be in a different directory than the log.
  */
 export function findRejoinableMembers(entries: readonly Entry[]): readonly ClusterMember[] {
   const since = entries.slice(entries.findLastIndex((entry) => !isForcedStartEntry(entry)) + 1);
   return findRemovals(since).map(({ nodeId, context }) =>
-    // An etcd and older releases do not say where the member was.
+    // An etcd and older releases do not record the member's URLs.
     context.length > 0
       ? decodeMemberContext(context).member
       : { id: nodeId, name: '', peerUrls: [], clientUrls: [], isLearner: false },
@@ -62,9 +62,9 @@ export function findRejoinableMembers(entries: readonly Entry[]): readonly Clust
 }
 
 /**
- * Requests that cost nothing when the others never get them: reads, and what a leader does by itself, such
- * as ending a lease whose time is over. A client may also ask for some of the latter, but the others come
- * to the same.
+ * Requests that can be discarded without loss: reads, and what a leader proposes by itself, such as revoking
+ * an expired lease. A client may also request some of the latter, but the other members reach the same state
+ * on their own.
  */
 const discardableRequests: ReadonlySet<string> = new Set<keyof InternalRaftRequest>([
   'ID',
@@ -85,11 +85,11 @@ const discardableRequests: ReadonlySet<string> = new Set<keyof InternalRaftReque
   'alarm',
 ]);
 
-/** Whether a member that goes on alone may have this entry although nobody has written anything there. */
+/** Whether a forced member may have this entry even though no client has written to it. */
 export function isForcedStartEntry({ Type, Data }: Entry): boolean {
   if (Type === EntryType.EntryConfChange) return ConfChangeCodec.decode(Data).id === 0n;
   if (Type !== EntryType.EntryNormal) return false;
-  // A new leader begins with an empty entry; etcd 3.5 announced itself by the former API.
+  // A new leader begins with an empty entry; etcd 3.5 published its attributes through the v2 API.
   if (Data.length === 0 || isV2Request(Data)) return true;
   return Object.entries(InternalRaftRequest.decode(Data)).every(
     ([name, value]) => value === undefined || discardableRequests.has(name),

@@ -27,7 +27,7 @@ export interface RemovalNoticeHandlerOptions {
   readonly members: () => Members;
   readonly absences: Pick<AbsenceLog, 'secondsWithLeader' | 'isComplete'>;
   readonly report: () => PartitionReport;
-  /** `forcedBy`: the forced member that has removed this one; `noMemberId` if nobody says so. */
+  /** `forcedBy`: the forced member that has removed this one; `noMemberId` if no peer reports one. */
   readonly onRemoved: (forcedBy: MemberId) => void;
 }
 
@@ -37,7 +37,7 @@ export class RemovalNoticeHandler {
   readonly #diverged: Set<MemberId>;
   readonly #suspects = new Set<MemberId>();
   readonly #warned = new Set<MemberId>();
-  /** Since when each peer sends notices, monotonic ms; cleared when a leader appears or is lost. */
+  /** When each peer's first notice arrived, in monotonic ms; cleared when a leader appears or is lost. */
   readonly #senders = new Map<MemberId, number>();
   readonly #startedMs: number;
   #hadOtherLeader = false;
@@ -83,7 +83,7 @@ export class RemovalNoticeHandler {
     if (nowMs - (this.#senders.get(peerId) ?? nowMs) >= connectedMs) this.#markDiverged(peerId);
   }
 
-  /** Forgets diverged peers that are back with their former data: they may be forced again for a good reason. */
+  /** Forgets diverged peers that have rejoined with their former data: a later forced start may be legitimate. */
   forgetRejoined(): void {
     const { clock, transport, markers } = this.#options;
     const back = [...this.#diverged].filter(
@@ -124,9 +124,9 @@ export class RemovalNoticeHandler {
     if (this.#warned.has(peerId)) return;
     this.#warned.add(peerId);
     this.#options.log.warn(
-      'another member says that this one was removed, but the cluster has a leader and goes on: that member was probably forced into a new cluster (--force-new-cluster, cluster rescue) while it was cut off, or while the others were down. ' +
-        'Clients that reach it see other data. If it was cut off, stop it, keep its directory if clients have written there, and replace that member: tsetcd cluster replace. ' +
-        'If it was rescued on purpose, and is to go on, stop this member and the others of its cluster instead, and keep their directories',
+      'another member says that this one was removed, but the cluster has a leader and continues: that member was probably forced into a new cluster (--force-new-cluster, cluster rescue) while it was cut off, or while the others were down. ' +
+        'Clients that reach it see different data. If it was cut off, stop it, keep its directory if clients have written there, and replace that member: tsetcd cluster replace. ' +
+        'If it was rescued on purpose and should keep running, stop this member and the rest of this cluster instead, and keep their directories',
       { 'remote-peer-id': peerId },
     );
   }

@@ -1,9 +1,9 @@
 /**
  * Compares this member's data with that of the others before it serves for the first time.
  *
- * Members that are restored from a backup begin with the same raft log as members of a new cluster.
- * When some are restored and others begin empty, or with another backup, raft does not notice, and
- * each would serve data of its own.
+ * Members that are restored from a backup start with the same raft log as members of a new cluster.
+ * When some are restored and others start empty, or from another backup, raft does not notice, and
+ * each would serve different data.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { RaftStatus } from '../../raft/machine.ts';
@@ -26,9 +26,9 @@ const hashedBytesMax = 64 * 1024 * 1024;
 /** Pause before an undecided comparison is repeated, ms. */
 const retryDelayMs = 50;
 /**
- * How long an etcd may read its rows to tell its newest revision, ms: enough for some 10 GB. It only
+ * How long an etcd may scan its rows to report its newest revision, ms: enough for about 10 GB. It only
  * reads them when it has data that this member lacks. Most likely it was restored then, so its silence
- * must not count as consent.
+ * must not count as agreement.
  */
 const etcdReadMs = 60_000;
 
@@ -51,7 +51,7 @@ export interface RestoredDataCheckOptions {
 
 export interface DataMismatch {
   readonly message: string;
-  /** If so, it must not vote again: with others that lack the same data, it would elect one of them. */
+  /** Whether this member lacks data. It must not vote again then: it could elect a member that lacks the same data. */
   readonly isLacking: boolean;
 }
 
@@ -66,9 +66,9 @@ export async function findDataMismatch(options: RestoredDataCheckOptions): Promi
   for (; !member.stopped; await pause()) {
     const { leader } = member;
     const isLeader = leader === member.memberId;
-    // Clients may have written to the others for long, so that the leader has a higher revision than the
-    // backup without its data. Those writes come here, too: with them, this member must not be ahead. And
-    // an etcd reads all its rows if it has newer ones than this member, and holds up writes meanwhile.
+    // Catch up first. A leader without the backup may have passed the backup's revision through later writes;
+    // this member is ahead of it only after applying them. Also, an etcd that has newer rows than this member
+    // scans all its rows to answer, which delays writes.
     const isCurrent = leader !== noMemberId && (isLeader || (await hasRead()));
     const revisionBefore = member.kv.currentRev;
     const revisions = isCurrent ? await fetchRevisions(options) : undefined;
@@ -141,11 +141,11 @@ async function compareHashWithLeader(options: RestoredDataCheckOptions): Promise
 
 function describeMismatch(memberId: MemberId, isLacking: boolean): DataMismatch {
   // The others have acknowledgements of this member, so it must not come back empty as the same one.
-  const rejoin = `remove this member, and let it join with an empty data directory: tsetcd member remove ${formatIdAsHex(memberId)}; tsetcd server --join`;
+  const rejoin = `remove this member, and join it with an empty data directory: tsetcd member remove ${formatIdAsHex(memberId)}; tsetcd server --join`;
   const message = isLacking
-    ? 'the other members were restored from a backup, and this one lacks data of it: it was started with an empty data directory before they ran, or restored from an older backup. ' +
-      `It has served nobody. To go on, ${rejoin}. If too few members have the backup for that, stop all, and restore each from the same file`
-    : 'this member was restored from a backup, but the others run without that data: they were started with empty data directories, or restored from another backup. ' +
-      `It has served nobody. To continue with the backup, stop all members, and restore each from the same file. To continue without it, ${rejoin}`;
+    ? 'the other members were restored from a backup, and this one lacks data from it: it was started with an empty data directory before they were running, or restored from an older backup. ' +
+      `It has served no clients. To continue, ${rejoin}. If too few members have the backup for that, stop all members, and restore each from the same file`
+    : 'this member was restored from a backup, but the others are running without that data: they were started with empty data directories, or restored from another backup. ' +
+      `It has served no clients. To continue with the backup, stop all members, and restore each from the same file. To continue without it, ${rejoin}`;
   return { message, isLacking };
 }

@@ -46,15 +46,15 @@ export async function checkEmptyStart(
   ]);
   if (there?.clusterId === clusterId)
     return (
-      `member ${id} runs at ${elsewhere.join(',')} with its data, and must not start here a second time, with an empty data directory. Leave it there. ` +
-      'For a further member, start with another --name, addresses of its own, and --join'
+      `member ${id} is already running at ${elsewhere.join(',')} with its data, and must not also start here with an empty data directory. Leave it running there. ` +
+      'To add a member, start it with a different --name, its own addresses, and --join'
     );
   return (
     `member ${id} has already been bootstrapped, but its data directory is empty: writes that it acknowledged could be lost. ` +
     (serving === undefined
-      ? 'The others have no leader, so they cannot replace it now. Start all members that have their data. ' +
-        'If those are no majority, go on with the newest of them, which tsetcd cluster rescue finds, and let this one join it'
-      : `Unless it runs elsewhere with its data, remove it from the cluster and add it again: etcdctl member remove ${id}; etcdctl member add ${name} --peer-urls=${peerUrls.join(',')}`)
+      ? 'The others have no leader, so they cannot replace it now. Start all members that still have their data. ' +
+        'If they are not a majority, recover from the newest of them with tsetcd cluster rescue, and then join this member to it'
+      : `Unless it is running elsewhere with its data, remove it from the cluster and add it again: etcdctl member remove ${id}; etcdctl member add ${name} --peer-urls=${peerUrls.join(',')}`)
   );
 }
 
@@ -68,10 +68,10 @@ export async function checkDataStart(
   // A forced new cluster does not talk to the members of the old one.
   if (config.forceNewCluster || config.skipFencing) return undefined;
   const members = readStoredMembers(backend);
-  // The store of a member that is still joining may contain only the founder.
+  // The store of a member that is still joining may list only the first member.
   const isAlone = members.length === 1 && members[0]?.id === own.memberId;
   const now = await fetchCurrentMembers(options, own, isAlone ? initialUrls : otherUrls(members, own.memberId));
-  // It has removed the others, so it would never hear that it was replaced, and clients would write to it.
+  // A forced member has removed the others, so it would never learn that it was replaced, and clients would write to it.
   const hasLeft = isAlone && now.length > 0 && !now.some(byId(own.memberId));
   const isHere = (m: ClusterMember): boolean => m.peerUrls.some((url) => config.initialAdvertisePeerUrls.includes(url));
   const successor = hasLeft ? now.find((m) => !hasServed(m) && isHere(m)) : undefined;
@@ -79,17 +79,17 @@ export async function checkDataStart(
   const { rule } = decide('dataStart', { successor, runningAt });
   const id = formatIdAsHex(own.memberId);
   const choice =
-    'To join it, start with an empty data directory, and keep this one. To continue with this data instead, stop the members of that cluster';
+    'To join that cluster, keep this directory and start with an empty one. To continue with this data instead, stop the members of that cluster';
   if (rule === 'replaced')
-    return `the cluster waits for a new member at ${successor?.peerUrls.join(',')}, but ${paths.dataDir} holds the data of member ${id}, which has left that cluster and would go on alone. ${choice}`;
+    return `the cluster is waiting for a new member at ${successor?.peerUrls.join(',')}, but ${paths.dataDir} holds the data of member ${id}, which has left that cluster and would run as a separate cluster. ${choice}`;
   if (rule === 'copied')
     return (
-      `member ${id} runs already, at ${runningAt}, and ${paths.dataDir} is a copy of its data: of two processes that answer as one member, either could lose acknowledged writes. ` +
-      'For a further member, start with an empty data directory and --join. If this one is to take the place of the other, stop that first'
+      `member ${id} is already running at ${runningAt}, and ${paths.dataDir} is a copy of its data: two processes with one member ID could lose acknowledged writes. ` +
+      'To add a member, start with an empty data directory and --join. To replace the other process, stop it first'
     );
   if (hasLeft)
     options.log.warn(
-      `this member is alone, and a cluster with the same id runs without it: clients see other data there than here. ${choice}`,
+      `this member is alone, and a cluster with the same ID is running without it: the two serve different data. ${choice}`,
       { 'data-dir': paths.dataDir, 'peer-urls': now.flatMap((m) => m.peerUrls) },
     );
   return undefined;
@@ -107,14 +107,14 @@ async function fetchCurrentMembers(
     return found.members;
   });
   const now = await Promise.any(answers).catch((): Members => []);
-  // Members that start empty compute the ids of the first day from their flags.
+  // Members that start empty compute the original member IDs from their flags.
   const wasRemoved = ({ id }: ClusterMember): boolean =>
     backend.get('members_removed', utf8Bytes(formatIdAsHex(id))) !== undefined;
   if (now.some(byId(memberId)) || !now.some((m) => !hasServed(m) && wasRemoved(m))) return now;
-  // No refusal, since the member that has answered may be the only one that lost its data.
+  // Only a warning, since the member that answered may be the only one that lost its data.
   log.warn(
-    'another member does not know this one, and waits for one that was removed: the others may have bootstrapped the cluster again, with empty data directories. ' +
-      `Then this may be the only copy of the former data. To continue with it, stop all members and see: tsetcd cluster rescue ${dataDir} --dry-run`,
+    'another member does not know this one, and is waiting for a member that was removed: the others may have bootstrapped the cluster again with empty data directories. ' +
+      `If so, this may be the only copy of the former data. To continue with it, stop all members and see: tsetcd cluster rescue ${dataDir} --dry-run`,
     { 'data-dir': dataDir },
   );
   return [];
@@ -129,7 +129,7 @@ async function findRunningTwin(
 ): Promise<string | undefined> {
   if (join?.found?.memberId === own.memberId && join.found.clusterId === own.clusterId)
     return 'one of the endpoints of --join';
-  // A copy of a single member disturbs nobody, unless it is going to join a cluster.
+  // A copy of a single-member cluster is harmless, unless it is going to join a cluster.
   if (members.length < 2 && join === undefined) return undefined;
   const urls = new Set([...members, ...now].filter(byId(own.memberId)).flatMap((m) => m.peerUrls));
   // No other process can listen where this one listens.
@@ -144,9 +144,9 @@ interface ForcedMember extends MemberIdentity {
 }
 
 /**
- * Checks a start that would remove the others: `--force-new-cluster` is often left in the settings, and machines
- * that were given up may return after a rescue. A refusal is recorded, since a supervisor starts the member again
- * and again, and one of these starts would come while it does not reach the others.
+ * Checks a start that would remove the others: `--force-new-cluster` is often left in the configuration, and machines
+ * that were considered lost may return after a rescue. A refusal is recorded, since a supervisor keeps restarting
+ * the member, and one of those starts could coincide with a network partition.
  */
 export async function checkForcedStart(options: StartCheckOptions, forced: ForcedMember): Promise<string | undefined> {
   const { config, disk, paths, log } = options;
@@ -167,7 +167,7 @@ export async function checkForcedStart(options: StartCheckOptions, forced: Force
   return undefined;
 }
 
-/** @param ranBefore  the members in the marker; an older release has listed none */
+/** @param ranBefore  the members in the marker; the marker of an older release lists none */
 async function gatherForcedStart(
   { config, remote, backend, log }: StartCheckOptions,
   { memberId, clusterId, left, newerCopy }: ForcedMember,
@@ -179,7 +179,7 @@ async function gatherForcedStart(
   const [ownUrls, urls] = [own.find(byId(memberId))?.peerUrls ?? [], otherUrls(own, memberId)];
   const asked = remote?.serves !== undefined && ownUrls.length > 0 && urls.length > 0 ? remote : undefined;
   if (asked !== undefined)
-    log.info('looking whether other members run, since this one would end them by going on alone', {
+    log.info('checking whether other members are running, since forcing a new cluster would remove them', {
       'peer-urls': urls,
     });
   const runs = async ({ peerUrls }: ClusterMember): Promise<boolean> => {
@@ -187,14 +187,14 @@ async function gatherForcedStart(
       asked?.members(peerUrls, peerGraceMs, true),
       asked?.isStartingAt?.(peerUrls, peerGraceMs),
     ]);
-    // A member that lost its data knows nobody who has served. It has no writes, and gives this one no majority.
+    // A member that lost its data lists no member as having served. It has no writes, and does not count toward a majority.
     const hasData = known?.clusterId === clusterId && known.members.some(hasServed);
     return starts === true || (hasData && known.members.some(byId(memberId)));
   };
   const earlierUrls = others
     .filter((m) => ranBefore?.length === 0 || ranBefore?.includes(m.id))
     .flatMap((m) => m.peerUrls);
-  // Ask everything at once: each request to a machine that is gone takes the whole time.
+  // Send all requests at once: each request to an unreachable machine takes the full timeout.
   const [isAtOwnAddress = false, url, areRunning, areStopped] = await Promise.all([
     // The advertised address has no effect after the first start, so it may differ from the real one.
     [...ownUrls].sort().join() === [...config.initialAdvertisePeerUrls].sort().join() ||
@@ -224,44 +224,44 @@ function describeForcedStartRefusal(
   const { dataDir, walDir } = options.config;
   if (rule === 'outdated-rescue')
     return (
-      `${dataDir} was forced into a new cluster (cluster rescue), but this member has run with the copy ${newerCopy} since: here it would serve older data, and end the other members. ` +
+      `${dataDir} was forced into a new cluster (cluster rescue), but this member has since run with the copy ${newerCopy}: with this directory it would serve older data and remove the other members. ` +
       `Start it with --data-dir ${newerCopy}${walDir === '' ? '' : ` --wal-dir ${newerCopy}.wal`}. ${outdatedDataCopyMessage(dataDir)}`
     );
   const what = hasLeft
-    ? 'this one, which was forced into a new cluster (cluster rescue) while they were away,'
+    ? 'this member, which was forced into a new cluster (cluster rescue) while they were down,'
     : '--force-new-cluster';
   const remedy = hasLeft ? preRescueCopyAdvice(options) : 'Start it without the flag';
-  const override = 'To continue with this data alone, stop the others first, and start it with --force-new-cluster';
+  const override = 'To force a new cluster from this data, stop the others first, and start it with --force-new-cluster';
   if (rule === 'others-ran')
-    return `the other members ran at an earlier start, and may still do: ${what} would end them. ${remedy}. ${override}; if their machines are down, add --unsafe-skip-fencing`;
+    return `the other members were running at an earlier start, and may still be: ${what} would remove them. ${remedy}. ${override}; if their machines are down, add --unsafe-skip-fencing`;
   if (rule === 'quorum-possible')
-    return `${other?.name || 'a member'} runs at ${other?.peerUrls.join(',')}, and with this one the cluster has a majority: ${what} would end that member, and lose the writes that it has missed. ${remedy}. ${override}`;
+    return `${other?.name || 'a member'} is running at ${other?.peerUrls.join(',')}, and with this member the cluster has a majority: ${what} would remove that member, and lose the writes that this one has missed. ${remedy}. ${override}`;
   const there = serving?.theirs?.find(byId(memberId));
   if (serving?.theirs !== undefined && there === undefined)
-    return `the cluster serves without this member, says ${serving.url}: another one was rescued, too, or this one was removed. To join it, start with an empty data directory and --join, and keep ${dataDir}. ${override}`;
+    return `the cluster is serving without this member, according to ${serving.url}: another member was also rescued, or this one was removed. To join the cluster, start with an empty data directory and --join, and keep ${dataDir}. ${override}`;
   if (hasLeft && there !== undefined && !hasServed(there))
     return (
-      `the other members serve, says ${serving?.url}, but have bootstrapped the cluster again without this data: this one would end them, and lose what was written there since. ` +
-      `To continue with theirs, keep ${dataDir}, and replace this member: tsetcd cluster replace. ${override}`
+      `the other members are serving, according to ${serving?.url}, but have bootstrapped the cluster again without this data: this member would remove them, and lose what was written there since. ` +
+      `To continue with their data, keep ${dataDir}, and replace this member: tsetcd cluster replace. ${override}`
     );
-  return `the other members serve, says ${serving?.url}: ${what} would end them, and lose the writes that it has missed. ${remedy}. ${override}`;
+  return `the other members are serving, according to ${serving?.url}: ${what} would remove them, and lose the writes that this member has missed. ${remedy}. ${override}`;
 }
 
 /** A restored member has the same ids and a shorter log, so a copy from before the restore seems to be newer. */
 export const outdatedDataCopyMessage = (dataDir: string): string =>
-  `But if ${dataDir} was restored from a backup after that copy was last used, the copy is the older one. Then, or to continue with ${dataDir} all the same, move the copy away`;
+  `But if ${dataDir} was restored from a backup after that copy was last used, the copy is the older one. In that case, or to continue with ${dataDir} anyway, move the copy elsewhere`;
 
 /** How to start with the data from before the rescue. */
 function preRescueCopyAdvice({ config: { dataDir, walDir }, disk }: StartCheckOptions): string {
   const beside = `${dataDir.replace(/(?<=.)\/+$/, '')}.before-rescue`;
-  // This directory may be a copy itself: one that was rescued in its turn, or one that was started with
-  // the log that the rescue has changed.
+  // This directory may itself be such a copy: it was rescued later, or was started with the WAL that the
+  // rescue changed.
   const copy =
     disk.stat(beside) === undefined ? beside.replace(/\.before-rescue(\.\d+)?(?=\.before-rescue$)/, '') : beside;
-  const log = walDir === '' ? '' : `, with --wal-dir at the copy of its log beside that (${copy}.wal)`;
+  const log = walDir === '' ? '' : `, and with --wal-dir set to the copy of its WAL (${copy}.wal)`;
   return (
-    `Start it with the copy of its data directory that the rescue kept: ${copy}, or before-rescue in it; of several, the one with the highest number${log}. ` +
-    // --force-new-cluster keeps none.
+    `Start it with the copy of its data directory that the rescue kept: ${copy}, or before-rescue inside the data directory (if there are several, the one with the highest number)${log}. ` +
+    // --force-new-cluster keeps no copy.
     'Without a copy, replace this member: tsetcd cluster replace'
   );
 }

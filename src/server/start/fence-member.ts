@@ -37,11 +37,11 @@ export function fenceMember(options: FenceMemberOptions, member: Member, transpo
 }
 
 const restoredAloneMessage =
-  'this member was restored from a backup, and the others know it as one that has served: they run with their former data. ' +
+  'this member was restored from a backup, and the others know it as one that has served: they are running with their former data. ' +
   'To continue with the backup, stop them, restore each from the same file, and start this one again. ' +
   'To continue with their data, remove this member from the cluster and add it again with an empty data directory';
 
 const rebootstrappedMessage = (dataDir: string): string =>
-  `the other members have bootstrapped this cluster again, without the data in ${dataDir}: most of them were started with empty data directories, or with those of a backup. ` +
+  `the other members have bootstrapped this cluster again, without the data in ${dataDir}: most of them were started with empty data directories, or restored from a backup. ` +
   'Nothing was changed here, and this may be the only copy of the former data. To continue with it, stop the others and see: ' +
-  `tsetcd cluster rescue ${dataDir} --dry-run. To continue with theirs, keep this directory, and start this member with an empty one`;
+  `tsetcd cluster rescue ${dataDir} --dry-run. To continue with their data, keep this directory, and start this member with an empty one`;

@@ -115,14 +115,14 @@ describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (
     await runs(last);
     for (const m of cluster.members.slice(0, 2)) m.spawn();
     expect(await last.exit).toEqual({ code: 20, signal: null });
-    expect(last.log).toContain('this one lacks data of it');
+    expect(last.log).toContain('this one lacks data from it');
     for (const m of cluster.members.slice(0, 2)) await m.ready();
     expect(await valueOn(a, 'old')).toBe('value');
     // Nor while they are away: with others like it, it would elect a leader.
     for (const m of cluster.members.slice(0, 2)) await m.stop();
     last.spawn();
     expect(await last.exit).toEqual({ code: 20, signal: null });
-    expect(last.log).toContain('this one lacks data of it');
+    expect(last.log).toContain('this one lacks data from it');
     // With others like it, it would serve without the backup.
     expect(last.log).not.toContain('--unsafe-skip-fencing');
   }, 300_000);
@@ -138,6 +138,6 @@ describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (
       last.spawn({ ETCD_SNAPSHOT_COUNT: '10' });
       expect(await last.exit).toEqual({ code: 20, signal: null });
     }
-    expect(last.log).toContain('the others run without that data');
+    expect(last.log).toContain('the others are running without that data');
   }, 300_000);
 });

@@ -149,7 +149,7 @@ it('a copy of the data of a member that runs is refused', { timeout: 180_000 }, 
       });
       copy.spawn();
       expect(await copy.exit).toEqual({ code: 1, signal: null });
-      expect(copy.log).toMatch(/member [0-9a-f]+ runs already, at http:/);
+      expect(copy.log).toMatch(/member [0-9a-f]+ is already running at http:/);
     }
   } finally {
     await c.remove();

@@ -116,7 +116,7 @@ describe('a member that joins', () => {
 
   it('is not told to remove itself while it runs with its data on another machine', async () => {
     const refused = join({ members: [a, started] });
-    await expect(refused).rejects.toThrow('member b runs at http://10.0.0.2:2380 with its data');
+    await expect(refused).rejects.toThrow('member b is already running at http://10.0.0.2:2380 with its data');
     await expect(refused).rejects.not.toThrow('member remove');
   });
 

@@ -68,10 +68,10 @@ async function start(
 describe('a copy of the data of a member', () => {
   it('is refused while that member runs, at its old address or a new one', async () => {
     await expect(start({ running: { 'http://10.0.0.1:2380': 1n } })).rejects.toThrow(
-      /^member 1 runs already, at http:\/\/10\.0\.0\.1:2380, and copy is a copy of its data: .*stop that first$/,
+      /^member 1 is already running at http:\/\/10\.0\.0\.1:2380, and copy is a copy of its data: .*stop it first$/,
     );
     const moved = memberOf(1n, 'http://10.0.0.9:2380');
-    await expect(start({ now: [moved, two], running: { 'http://10.0.0.9:2380': 1n } })).rejects.toThrow('runs already');
+    await expect(start({ now: [moved, two], running: { 'http://10.0.0.9:2380': 1n } })).rejects.toThrow('is already running');
   });
 
   it('starts when nobody answers there, or another member', async () => {
@@ -84,7 +84,7 @@ describe('a copy of the data of a member', () => {
     await start({ running, args: ['--force-new-cluster'] });
     await start({ running, args: ['--unsafe-skip-fencing'] });
     await start({ running, members: [one] });
-    await expect(start({ running, members: [one], args: ['--join=10.0.0.1'] })).rejects.toThrow('runs already');
+    await expect(start({ running, members: [one], args: ['--join=10.0.0.1'] })).rejects.toThrow('is already running');
   });
 
   it('is not looked for where this process listens itself', async () => {
@@ -99,7 +99,7 @@ describe('with --join', () => {
 
   it('data is refused when its member has answered at an endpoint', async () => {
     await expect(start({ members: [one], found: alone }, alone)).rejects.toThrow(
-      'runs already, at one of the endpoints of --join',
+      'is already running at one of the endpoints of --join',
     );
   });
 
@@ -140,14 +140,14 @@ describe('a member that went on alone, and is started to join its former cluster
 
   it('is refused when that waits for a new member at its address', async () => {
     await expect(start({ members: [one], now: [two, memberOf(3n, 'http://10.0.0.1:2380')], args })).rejects.toThrow(
-      /^the cluster waits for a new member at http:\/\/10\.0\.0\.1:2380, but copy holds the data of member 1, .*empty data directory/,
+      /^the cluster is waiting for a new member at http:\/\/10\.0\.0\.1:2380, but copy holds the data of member 1, .*start with an empty one/,
     );
   });
 
   it('is refused with the flags of a founder, too', async () => {
     const now = [two, memberOf(3n, 'http://10.0.0.1:2380')];
     await expect(start({ members: [one], now, args: args.slice(0, -1) })).rejects.toThrow(
-      'the cluster waits for a new member',
+      'the cluster is waiting for a new member',
     );
   });
 

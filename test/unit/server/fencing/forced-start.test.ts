@@ -76,9 +76,9 @@ function start(how: Case): Promise<void> {
   ).then(refuseStartIf);
 }
 
-it('is refused: it would end them', async () => {
+it('is refused: it would remove them', async () => {
   await expect(start({})).rejects.toThrow(
-    `the other members serve, says ${url(2n)}: --force-new-cluster would end them`,
+    `the other members are serving, according to ${url(2n)}: --force-new-cluster would remove them`,
   );
 });
 
@@ -87,20 +87,20 @@ const rescued: Case = { flags: [], left: all.slice(1) };
 
 it('is refused after a rescue, too, and names the directory that joins them again', async () => {
   await expect(start(rescued)).rejects.toThrow(
-    /^the other members serve, says \S+: this one, which was forced into a new cluster .* would end them.* the copy of its data directory that the rescue kept: \/data\.before-rescue,/,
+    /^the other members are serving, according to \S+: this member, which was forced into a new cluster .* would remove them.* the copy of its data directory that the rescue kept: \/data\.before-rescue,/,
   );
   await expect(start({ ...rescued, serving: 'nobody', running: [3n] })).rejects.toThrow(
-    'with this one the cluster has a majority',
+    'with this member the cluster has a majority',
   );
-  await expect(start({ ...rescued, now: all.slice(1) })).rejects.toThrow('the cluster serves without this member');
+  await expect(start({ ...rescued, now: all.slice(1) })).rejects.toThrow('the cluster is serving without this member');
 });
 
 it('is refused when the store does not know them any more, or nobody tells their members', async () => {
-  await expect(start({ ...rescued, known: all.slice(0, 1) })).rejects.toThrow('the other members serve');
+  await expect(start({ ...rescued, known: all.slice(0, 1) })).rejects.toThrow('the other members are serving');
   await expect(start({ ...rescued, known: all.slice(0, 1), serving: 'nobody', running: [3n] })).rejects.toThrow(
     'has a majority',
   );
-  await expect(start({ ...rescued, running: [] })).rejects.toThrow('the other members serve');
+  await expect(start({ ...rescued, running: [] })).rejects.toThrow('the other members are serving');
 });
 
 it('is refused after a rescue when the others have founded the cluster again, without its data', async () => {
@@ -119,7 +119,7 @@ it.each([{}, rescued])(
     );
     const later = { ...how, ...nobody, disk };
     await expect(start(later)).rejects.toThrow(
-      /^the other members ran at an earlier start.* add --unsafe-skip-fencing$/,
+      /^the other members were running at an earlier start.* add --unsafe-skip-fencing$/,
     );
     await start({ ...later, flags: ['--force-new-cluster', '--unsafe-skip-fencing'] });
     await expect(start(later)).resolves.toBeUndefined();
@@ -138,9 +138,9 @@ it('succeeds with the flag when those that ran are stopped, although another mac
     disk,
     remote: { isStoppedAt: (urls) => Promise.resolve(urls.every((u) => u === url(id))) },
   });
-  await expect(start(stopped(3n))).rejects.toThrow('ran at an earlier start');
+  await expect(start(stopped(3n))).rejects.toThrow('were running at an earlier start');
   // Without the flag, nobody has asked for this start: they may only be restarting.
-  await expect(start({ ...rescued, ...stopped(2n) })).rejects.toThrow('ran at an earlier start');
+  await expect(start({ ...rescued, ...stopped(2n) })).rejects.toThrow('were running at an earlier start');
   await start(stopped(2n));
   expect(disk.list('member')).toEqual([]);
 });
@@ -150,13 +150,13 @@ it('is refused by a note that was stored by the first version with notes', async
   const note = disk.open('member/others-ran', { write: true, create: true });
   note.write(readFileSync(join(import.meta.dirname, '../../../data/stores/others-ran-1.txt')), 0);
   note.close();
-  await expect(start({ ...rescued, ...nobody, disk })).rejects.toThrow(/^the other members ran at an earlier start/);
+  await expect(start({ ...rescued, ...nobody, disk })).rejects.toThrow(/^the other members were running at an earlier start/);
 });
 
 it('names the copy of the log, too, when that lies elsewhere', async () => {
   for (const dataDir of ['/data', '/data/', '/data.before-rescue', '/data.before-rescue.2/'])
     await expect(start({ ...rescued, flags: ['--wal-dir=/wal'], dataDir })).rejects.toThrow(
-      /kept: \/data\.before-rescue, .*--wal-dir at the copy of its log beside that \(\/data\.before-rescue\.wal\)/,
+      /kept: \/data\.before-rescue, .*--wal-dir set to the copy of its WAL \(\/data\.before-rescue\.wal\)/,
     );
 });
 
@@ -170,14 +170,14 @@ it('names the copy of a copy that was rescued in its turn', async () => {
 
 it('is refused at the former address, whatever the flags advertise', async () => {
   await expect(start({ at: 'http://localhost:2380', reached: url(1n) })).rejects.toThrow(
-    '--force-new-cluster would end them',
+    '--force-new-cluster would remove them',
   );
 });
 
 it('says why it waits, since members that are gone may take long to give no answer', async () => {
   const said: string[] = [];
   await start({ serving: 'nobody', running: [], said });
-  expect(said).toEqual([expect.stringContaining('looking whether other members run')]);
+  expect(said).toEqual([expect.stringContaining('checking whether other members are running')]);
 });
 
 it('asks everything at once, since each question to a machine that is gone takes seconds', async () => {
@@ -208,7 +208,7 @@ it.each<[string, Case]>([
   ['the second of two runs', { ...nobody, running: [2n], known: [own, second] }],
   ['a learner runs', { ...nobody, running: [2n], known: [own, { ...second, isLearner: true }] }],
 ])('is refused when %s, which needs only this one to serve', async (_, how) => {
-  await expect(start(how)).rejects.toThrow('with this one the cluster has a majority');
+  await expect(start(how)).rejects.toThrow('with this member the cluster has a majority');
 });
 
 it.each<[string, Case]>([

@@ -93,7 +93,7 @@ async function compare({
   return round;
 }
 
-const lacks = 'this one lacks data of it';
+const lacks = 'this one lacks data from it';
 
 describe('a member that has served nobody yet', () => {
   it('serves at once when the leader has no more than it, and after a while when that gives no answer', async () => {
@@ -160,7 +160,7 @@ describe('a member that has served nobody yet', () => {
 
   it('is refused beside a leader with another backup that ends at the same revision', async () => {
     const restored: There = { own: [8], rounds: [[[2n, 8]]], restoredRev: 8 };
-    await expect(compare({ ...restored, hashes: [1, 2] })).rejects.toThrow('the others run without that data');
+    await expect(compare({ ...restored, hashes: [1, 2] })).rejects.toThrow('the others are running without that data');
     // Such an accident is not to be expected of large ones, which take long to read.
     for (const more of [{ hashes: [1, undefined] }, { leader: 1n }, { bytes: 1e9 }, { restoredRev: 0 }] as const)
       expect(await compare({ ...restored, hashes: [1, 2], ...more })).toBe(1);
@@ -168,7 +168,7 @@ describe('a member that has served nobody yet', () => {
 
   it('is refused beside a leader without its backup to which clients have written more than that', async () => {
     await expect(compare({ own: [8, 28], rounds: [[[2n, 25]]], restoredRev: 8, hashes: [1, 2] })).rejects.toThrow(
-      'the others run without that data',
+      'the others are running without that data',
     );
   });
 
@@ -184,13 +184,13 @@ describe('a member that has served nobody yet', () => {
     };
     expect(await compare({ ...busy, restoredRev: 8 })).toBeGreaterThan(3);
     await expect(compare({ ...busy, restoredRev: 8, hashes: [1, 2] })).rejects.toThrow(
-      'the others run without that data',
+      'the others are running without that data',
     );
   });
 
   it('is refused beside a leader without its backup, unless that leader goes soon', async () => {
     await expect(compare({ own: [8], rounds: [[[2n, 1]]], restoredRev: 8 })).rejects.toThrow(
-      'the others run without that data',
+      'the others are running without that data',
     );
     expect(await compare({ own: [8], rounds: [[[2n, 1]], [[2n, 8]]], restoredRev: 8 })).toBe(2);
   });
@@ -206,7 +206,7 @@ describe('a member that has served nobody yet', () => {
     expect(await compare({ ...restored, rounds: [...Array.from({ length: 500 }, () => round(1)), round(8)] })).toBe(
       501,
     );
-    await expect(compare({ ...restored, replicating: [2n] })).rejects.toThrow('the others run without that data');
+    await expect(compare({ ...restored, replicating: [2n] })).rejects.toThrow('the others are running without that data');
     // The one that lacked it has stopped. This one may go on when others come.
     expect(await compare({ ...restored, rounds: [round(1), round()] })).toBeGreaterThan(2);
   });
