@@ -85,11 +85,7 @@ export const rules = {
     'foreign-write': { action: 'stop', when: (e) => missedFirstStart(e) && e.write === 'missing' },
     'unverifiable-write': {
       action: 'wait',
-      // Only the members of a bootstrap or restore have a name before they serve.
-      when: (e) =>
-        missedFirstStart(e) &&
-        e.write === 'compacted' &&
-        e.theirs?.some((m) => m.name !== '' && !hasServed(m)) === true,
+      when: (e) => missedFirstStart(e) && e.write === 'compacted' && !listsAsAdded(e.theirs, e.memberId),
     },
     'unaware-voter': { action: 'wait', when: (e) => missedFirstStart(e) && e.elapsedMs < leaderlessMs },
   },
@@ -156,6 +152,12 @@ export const hasServedIn = (list: Members | undefined, id: MemberId): boolean =>
 /** Whether a list has this member as one that has never served. */
 export const listsAsNew = (id: MemberId) => (list: Members | undefined) =>
   list?.some((m) => m.id === id && !hasServed(m)) === true;
+
+/**
+ * Whether a list has this member from `member add`, which proves a common history: such an ID includes the time,
+ * so no bootstrap or restore repeats it. Members of a bootstrap or restore have a name before they serve.
+ */
+const listsAsAdded = (list: Members | undefined, id: MemberId): boolean => list?.find(byId(id))?.name === '';
 
 /** Whether a voter has served, and does not know that this member has. */
 export const missedFirstStart = (e: Pick<Evidence['message'], 'role' | 'theirs' | 'peerId' | 'memberId'>): boolean =>
