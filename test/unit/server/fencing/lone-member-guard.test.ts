@@ -6,6 +6,7 @@ import type { ClusterMember } from '../../../../src/server/membership/member-jso
 import type { RemoteClusterView } from '../../../../src/server/membership/remote-cluster.ts';
 import { LoneMemberGuard } from '../../../../src/server/fencing/lone-member-guard.ts';
 import { Markers } from '../../../../src/server/fencing/markers.ts';
+import { nextTurn } from '../../../support/wait.mjs';
 import { clock } from '../bootstrap/harness.ts';
 
 const member = (id: bigint, more: Partial<ClusterMember> = {}): ClusterMember => ({
@@ -163,16 +164,18 @@ it.each([
   const stopsFor = async (w: World, from: string): Promise<number> => {
     w.stops = 0;
     w.lone.refuses(call(from));
-    await w.lone.started();
+    await nextTurn();
     return w.stops;
   };
   const first = new World(grown, markers);
   first.recovered(0, how);
+  await first.lone.started();
   const before = await stopsFor(first, '2');
   first.lone.serves();
   const after = await stopsFor(first, '3');
   const second = new World(grown, markers);
   second.recovered();
+  await second.lone.started();
   expect([before, after, await stopsFor(second, '4')]).toEqual(expected);
   // Those that did not stop it stay refused.
   expect([...markers.read('sole-by-choice').keys()]).toEqual([2n, 3n, 4n].filter((_, i) => expected[i] === 0));
