@@ -2,96 +2,163 @@
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { command, freePorts, MemberProcess, program, run, scratch } from '../../support/member.ts';
+import type { Kind } from '../../support/cluster.ts';
+import {
+  command,
+  freePorts,
+  MemberProcess,
+  program,
+  reference,
+  referenceBin,
+  run,
+  scratch,
+} from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
-it('rolling restore, disaster recovery, forced new cluster and member replacement', async () => {
+const kill = (...members: MemberProcess[]) => Promise.all(members.map((m) => m.stop('SIGKILL')));
+const peerUrl = (m: MemberProcess): string => `http://127.0.0.1:${m.options.peerPort}`;
+const initialCluster = (members: readonly MemberProcess[]): string =>
+  members.map((m) => `${m.options.name}=${peerUrl(m)}`).join();
+
+/** Starts three members, writes `old`, saves a snapshot, and writes `later`. Each machine has the tools of its kind. */
+async function startCluster(kinds: readonly Kind[]) {
   const place = scratch();
   const link = (name: string): string => join(place.dir, name);
   for (const name of ['etcd', 'etcdctl', 'etcdutl']) symlinkSync(program, link(name));
   const ports = await freePorts(6);
-  const peerUrl = (i: number): string => `http://127.0.0.1:${ports[i + 3]}`;
-  const initialCluster = (...numbers: number[]): string => numbers.map((i) => `m${i}=${peerUrl(i)}`).join();
-  const all = [0, 1, 2].map(
-    (i) =>
+  const all = kinds.map(
+    (kind, i) =>
       new MemberProcess({
         name: `m${i}`,
+        kind,
         link: link('etcd'),
         dataDir: join(place.dir, `m${i}`),
         clientPort: ports[i] ?? 0,
         peerPort: ports[i + 3] ?? 0,
         initialCluster: '',
-        env: { ETCD_INITIAL_CLUSTER: initialCluster(0, 1, 2) },
       }),
   );
   const [a, b, c] = all as [MemberProcess, MemberProcess, MemberProcess];
-  const kill = (...members: MemberProcess[]) => Promise.all(members.map((m) => m.stop('SIGKILL')));
   onTestFinished(() => kill(...all).then(() => place.remove()));
-  const tool = async (name: string, ...args: string[]): Promise<string> => {
-    const [file = '', ...words] = [...command.slice(0, -1), link(name), ...args];
-    const { code, stdout, stderr } = await run(file, words);
+  const tryTool = (m: MemberProcess, name: string, ...args: string[]) => {
+    const tool = m.options.kind === 'etcd' ? [join(referenceBin, name)] : [...command.slice(0, -1), link(name)];
+    const [file = '', ...words] = [...tool, ...args];
+    return run(file, words);
+  };
+  const tool = async (...args: Parameters<typeof tryTool>): Promise<string> => {
+    const { code, stdout, stderr } = await tryTool(...args);
     expect(code, stderr).toBe(0);
     return stdout;
   };
-  const etcdctl = (m: MemberProcess, ...args: string[]) => tool('etcdctl', `--endpoints=${m.endpoint}`, ...args);
+  const etcdctl = (m: MemberProcess, ...args: string[]) => tool(m, 'etcdctl', `--endpoints=${m.endpoint}`, ...args);
   const keys = async (m: MemberProcess) => (await etcdctl(m, 'get', '', '--prefix', '--keys-only')).match(/\S+/g);
+  const start = (m: MemberProcess, env = {}): void => m.spawn({ ETCD_INITIAL_CLUSTER: initialCluster(all), ...env });
+  const serve = async (): Promise<void> => {
+    for (const m of all) start(m);
+    for (const m of all) await m.ready();
+  };
   const snapshot = join(place.dir, 'snapshot.db');
   const restore = async (m: MemberProcess, ...more: string[]): Promise<void> => {
     await kill(m);
     rmSync(m.options.dataDir, { recursive: true });
     const own = [`--name=${m.options.name}`, `--data-dir=${m.options.dataDir}`, ...more];
-    const urls = [
-      `--initial-advertise-peer-urls=${peerUrl(all.indexOf(m))}`,
-      `--initial-cluster=${initialCluster(0, 1, 2)}`,
-    ];
-    await tool('etcdutl', 'snapshot', 'restore', snapshot, ...own, ...urls);
+    const urls = [`--initial-advertise-peer-urls=${peerUrl(m)}`, `--initial-cluster=${initialCluster(all)}`];
+    await tool(m, 'etcdutl', 'snapshot', 'restore', snapshot, ...own, ...urls);
   };
-  const serve = async (): Promise<void> => {
-    for (const m of all) m.spawn();
-    for (const m of all) await m.ready();
+  /** A change is refused until the members have been connected for five seconds. */
+  const changeMembers = (...args: string[]) =>
+    until('the change to be accepted', async () => {
+      const { code, stderr } = await tryTool(a, 'etcdctl', `--endpoints=${a.endpoint}`, 'member', ...args);
+      if (code === 0) return true;
+      expect(stderr).toContain('unhealthy cluster');
+      return sleep(1000).then(() => false);
+    });
+  /** Adds `m` with an empty data directory to the cluster of `members`. */
+  const add = async (m: MemberProcess, members: readonly MemberProcess[]): Promise<void> => {
+    rmSync(m.options.dataDir, { recursive: true });
+    await changeMembers('add', `${m.options.name}`, `--peer-urls=${peerUrl(m)}`);
+    start(m, { ETCD_INITIAL_CLUSTER: initialCluster([...members, m]), ETCD_INITIAL_CLUSTER_STATE: 'existing' });
+    await m.ready();
   };
   await serve();
   await etcdctl(a, 'put', 'old', 'value');
   await etcdctl(a, 'snapshot', 'save', snapshot);
   await etcdctl(a, 'put', 'later', 'value');
+  return { a, b, c, all, etcdctl, keys, start, serve, restore, changeMembers, add };
+}
+
+const forced = { ETCD_FORCE_NEW_CLUSTER: 'true' };
+
+for (const kinds of [
+  ['tsetcd', 'tsetcd', 'tsetcd'],
+  ['etcd', 'etcd', 'etcd'],
+  ['tsetcd', 'etcd', 'tsetcd'],
+] as Kind[][])
+  it.skipIf(kinds.includes('etcd') && reference('etcd') === undefined)(
+    `disaster recovery, member replacement and a forced new cluster: ${kinds.join(', ')}`,
+    async () => {
+      const { a, b, c, all, etcdctl, keys, start, restore, changeMembers, add } = await startCluster(kinds);
+
+      // Disaster recovery with a new token, one machine after another.
+      for (const m of all) {
+        await restore(m, '--initial-cluster-token=recovered');
+        start(m);
+      }
+      for (const m of all) await m.ready();
+      expect(await Promise.all(all.map(keys))).toEqual([['old'], ['old'], ['old']]);
+
+      // A member is replaced.
+      const [id = ''] = /^\w+(?=, started, m2,)/m.exec(await etcdctl(a, 'member', 'list')) ?? [];
+      await c.stop();
+      await a.ready();
+      await changeMembers('remove', id);
+      await add(c, [a, b]);
+      // A forced start keeps what its member knew to be committed, which comes with later writes.
+      for (const key of ['new', 'new', 'new']) await etcdctl(a, 'put', key, 'value');
+      expect(await keys(c)).toEqual(['new', 'old']);
+
+      // The majority is lost. The survivor is forced, and the cluster grows again.
+      await kill(...all);
+      start(a, forced);
+      await a.ready();
+      await add(b, [a]);
+      expect(await Promise.all([a, b].map(keys))).toEqual([
+        ['new', 'old'],
+        ['new', 'old'],
+      ]);
+    },
+    180_000,
+  );
+
+it('a refused start succeeds when its cause is gone, or with --unsafe-skip-fencing', async () => {
+  const { a, b, c, all, etcdctl, keys, start, serve, restore, add } = await startCluster(['tsetcd', 'tsetcd', 'tsetcd']);
 
   // One machine after another, under the old token. Each is refused while a member with the former data runs.
   for (const m of [a, b]) {
     await restore(m);
-    m.spawn();
+    start(m);
     expect(await m.exit).toMatchObject({ code: 20 });
   }
   await restore(c);
   await serve();
   expect(await Promise.all(all.map(keys))).toEqual([['old'], ['old'], ['old']]);
-
-  // Disaster recovery.
-  await Promise.all(all.map((m) => restore(m, '--initial-cluster-token=recovered')));
-  await serve();
-  // A forced start keeps what its member knew to be committed, which comes with later writes.
   for (const key of ['new', 'new', 'new']) await etcdctl(a, 'put', key, 'value');
 
   // A forced new cluster is refused while the others run, and succeeds when they are stopped.
   await kill(a);
-  a.spawn({ ETCD_FORCE_NEW_CLUSTER: 'true' });
+  start(a, forced);
   expect(await a.exit).toMatchObject({ code: 1 });
   await kill(b, c);
-  a.spawn({ ETCD_FORCE_NEW_CLUSTER: 'true' });
+  start(a, forced);
   await a.ready();
   expect(await keys(a)).toEqual(['new', 'old']);
 
-  // A member is replaced.
-  rmSync(b.options.dataDir, { recursive: true });
-  await etcdctl(a, 'member', 'add', 'm1', `--peer-urls=${peerUrl(1)}`);
-  const joining = { ETCD_INITIAL_CLUSTER: initialCluster(0, 1), ETCD_INITIAL_CLUSTER_STATE: 'existing' };
-  b.spawn(joining);
-  await b.ready();
-  expect(await keys(b)).toEqual(['new', 'old']);
-
   // The flag overrides a refusal whose cause remains.
+  await add(b, [a]);
   await kill(a);
-  a.spawn({ ETCD_FORCE_NEW_CLUSTER: 'true' });
+  start(a, forced);
   expect(await a.exit).toMatchObject({ code: 1 });
-  a.spawn({ ETCD_FORCE_NEW_CLUSTER: 'true', ETCD_UNSAFE_SKIP_FENCING: 'true' });
+  start(a, { ...forced, ETCD_UNSAFE_SKIP_FENCING: 'true' });
   await a.ready();
   expect((await etcdctl(a, 'member', 'list')).trim().split('\n')).toHaveLength(1);
-}, 120_000);
+}, 180_000);
