@@ -231,7 +231,8 @@ function describeForcedStartRefusal(
     ? 'this member, which was forced into a new cluster (cluster rescue) while they were down,'
     : '--force-new-cluster';
   const remedy = hasLeft ? preRescueCopyAdvice(options) : 'Start it without the flag';
-  const override = 'To force a new cluster from this data, stop the others first, and start it with --force-new-cluster';
+  const override =
+    'To force a new cluster from this data, stop the others first, and start it with --force-new-cluster';
   if (rule === 'others-ran')
     return `the other members were running at an earlier start, and may still be: ${what} would remove them. ${remedy}. ${override}; if their machines are down, add --unsafe-skip-fencing`;
   if (rule === 'quorum-possible')

@@ -60,6 +60,17 @@ async function forceApart(s: Stage, { asEtcd = false } = {}): Promise<Three> {
   return [a, b, c];
 }
 
+/** c is forced so soon after a and b have started without it that their absence logs do not list it. */
+async function forceAfterStart(s: Stage): Promise<Three> {
+  const [a, b, c] = await s.bootstrap();
+  s.kill(a, b, c);
+  s.isolate(c);
+  await s.serve(a, b);
+  await s.force(c);
+  s.heal();
+  return [a, b, c];
+}
+
 /** Takes a backup, and then all three lose their disks. */
 async function loseAll(s: Stage): Promise<[...Three, Uint8Array]> {
   const [a, b, c] = await s.bootstrap();
@@ -222,6 +233,8 @@ export const accidents = {
     const [a, , c, backup] = await loseAll(s);
     await s.restore(backup, c);
     s.runAsEtcd(a);
+    // So that c becomes the leader.
+    a.extraFlags = ['--election-timeout=10000'];
     await s.launch(a);
     await s.startFenced(c);
     await s.stopped(c);
@@ -279,12 +292,7 @@ export const accidents = {
     await s.expectKeys([c], 'old', 'new');
   },
   async 'forced: just after the majority has started'(s) {
-    const [a, b, c] = await s.bootstrap();
-    s.kill(a, b, c);
-    s.isolate(c);
-    await s.serve(a, b);
-    await s.force(c);
-    s.heal();
+    const [a, b] = await forceAfterStart(s);
     await s.pass(20_000);
     await s.expectKeys([a, b], 'old');
   },
@@ -327,5 +335,38 @@ export const accidents = {
     await s.startFenced(c);
     await s.pass(5000);
     await s.expectKeys([a, b], 'old', 'new');
+  },
+
+  // New accidents go last, so that the first seed of each stays the same.
+  async 'emptied: the majority, which grows again without the third member'(s) {
+    const [a, b, c] = await s.bootstrap({ grown: true });
+    await s.put(c, 'old', 12);
+    await s.compact(c);
+    await s.age(a, b, c);
+    s.kill(c);
+    s.wipe(a, b);
+    await s.serve(a);
+    await s.addMember(a, b);
+    await s.serve(b);
+    await s.put(a, 'new');
+    await returnWithoutLeader(s, [a, b, c], 45_000);
+  },
+  async 'emptied: the majority, whose leader has a higher term'(s) {
+    const [a, b, c] = await s.bootstrap();
+    s.kill(c);
+    s.wipe(a, b);
+    await s.serve(a, b);
+    await s.put(a, 'new');
+    await s.age(a, b);
+    await s.startFenced(c);
+    await s.stopped(c);
+    await s.expectKeys([a, b], 'new');
+  },
+  async 'forced: just after the majority has started, which then restarts'(s) {
+    const [a, b] = await forceAfterStart(s);
+    await s.pass(3000);
+    s.kill(a, b);
+    await s.serve(a, b);
+    await s.expectKeys([a, b], 'old');
   },
 } satisfies Record<string, (s: Stage) => Promise<void>>;

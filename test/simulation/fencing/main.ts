@@ -10,38 +10,38 @@ type RowName = { [S in keyof typeof rules]: keyof (typeof rules)[S] }[keyof type
 const names = Object.keys(accidents) as (keyof typeof accidents)[];
 const accidentOf = (seed: number): keyof typeof accidents => names[(seed - 1) % names.length] as keyof typeof accidents;
 
-/** For each row of the decision table, the accident that fails without it. */
-const neededBy: Record<RowName, keyof typeof accidents> = {
-  emptied: 'emptied: joins as an existing member',
-  replaced: 'forced: while cut off, and started again after it was replaced',
-  copied: 'copied: starts beside the original',
-  'outdated-rescue': 'copied: the rescued directory, after the member has run with the copy',
-  'others-serve': 'forced: while the others serve, and again when they are stopped',
-  'quorum-possible': 'forced: while another one needs only this one',
-  'others-ran': 'forced: while the others serve, and again when they are stopped',
-  'silent-peer': 'emptied: meets a peer that is too busy to answer',
-  'known-as-served': 'emptied: starts before the others',
-  'former-member': 'restored: a former member returns as an etcd',
-  'foreign-leader': 'emptied: the majority, which has a leader',
-  'emptied-voter': 'emptied: an etcd votes',
-  'foreign-write': 'emptied: the majority, which has no leader',
-  'unverifiable-write': 'emptied: the majority, and the former data is compacted',
-  'unaware-voter': 'emptied: the majority, with an etcd',
-  'alone-by-choice': 'restored: the founder alone, and the former members return',
-  'alone-by-mistake': 'emptied: the founder of a cluster that has grown',
-  'diverged-peer': 'forced: an etcd, and later the majority has a long outage',
-  'has-leader': 'forced: an etcd, and later the majority has a long outage',
-  'minority-notice': 'forced: an etcd, and the majority returns slowly',
-  'forced-while-led': 'forced: just after the majority has started',
-  'possibly-forced': 'forced: an etcd, and the majority returns slowly',
-  removed: 'forced: after the majority was lost, which then returns',
-  'lacks-backup': 'restored: two, after the third has started empty',
-  'leader-lacks-backup': 'restored: one, after the others have started empty',
-  'minority-restored': 'restored: one, beside an empty etcd',
-  'other-backup': 'restored: from two backups with the same revision',
+/** For each row of the decision table, a seed that fails without it. */
+const failingSeeds: Record<RowName, number> = {
+  emptied: 1,
+  replaced: 26,
+  copied: 10,
+  'outdated-rescue': 11,
+  'others-serve': 19,
+  'quorum-possible': 20,
+  'others-ran': 19,
+  'silent-peer': 3,
+  'known-as-served': 2,
+  'former-member': 13,
+  'foreign-leader': 28,
+  'emptied-voter': 4,
+  'foreign-write': 6,
+  'unverifiable-write': 27,
+  'unaware-voter': 8,
+  'alone-by-choice': 14,
+  'alone-by-mistake': 9,
+  'diverged-peer': 29,
+  'has-leader': 25,
+  'minority-notice': 24,
+  'forced-while-led': 22,
+  'possibly-forced': 24,
+  removed: 21,
+  'lacks-backup': 15,
+  'leader-lacks-backup': 16,
+  'minority-restored': 17,
+  'other-backup': 18,
 };
-/** How many seeds of that accident are tried. Most rows fail at the first; some need a certain leader. */
-const seedsPerRowMax = 8;
+/** How many seeds of the same accident are tried, since a change to the server may change what a seed does. */
+const seedsPerRowMax = 4;
 
 /** @returns the first broken rule */
 async function runAccident(seed: number, trace?: Trace): Promise<string | undefined> {
@@ -70,25 +70,28 @@ export async function runAccidents(from: number, seeds: number, trace: Trace): P
   return failed;
 }
 
-/** Runs each accident. Then switches off each row in turn, and looks for a seed that passes with it and fails without. @returns the number of problems */
+/**
+ * Runs each accident. Then switches off each row in turn, and looks for a seed that passes with it and fails without.
+ *
+ * @returns the number of failed seeds and of rows without such a seed
+ */
 export async function switchOffRows(): Promise<number> {
-  // These seeds need not be run with each row again.
-  let missed = await runAccidents(1, names.length, undefined);
+  let problems = await runAccidents(1, names.length, undefined);
   const rows = Object.values(rules).flatMap((table) => Object.entries<{ when: unknown }>(table));
   for (const [name, row] of rows) {
     const { when } = row;
-    const first = names.indexOf(neededBy[name as RowName]) + 1;
     let found: string | undefined;
     for (let i = 0; i < seedsPerRowMax && found === undefined; i++) {
-      const seed = first + i * names.length;
+      const seed = failingSeeds[name as RowName] + i * names.length;
       row.when = () => false;
       const failure = await runAccident(seed);
       row.when = when;
-      if (failure !== undefined && (i === 0 || (await runAccident(seed)) === undefined))
-        found = `seed ${seed}: ${failure.slice(0, 100)}`;
+      // The first seed of each accident has run above.
+      if (failure !== undefined && (seed <= names.length || (await runAccident(seed)) === undefined))
+        found = `seed ${seed} (${accidentOf(seed)}): ${failure.slice(0, 100)}`;
     }
-    if (found === undefined) missed++;
-    console.log(`${name}: ${found ?? 'NOT NEEDED'}`);
+    if (found === undefined) problems++;
+    console.log(`${name}: ${found ?? 'NO SEED FAILS'}`);
   }
-  return missed;
+  return problems;
 }

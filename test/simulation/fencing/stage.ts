@@ -1,5 +1,5 @@
 /** What an accident does to a simulated cluster, and what must hold meanwhile. The seed decides roles, delays and sizes. */
-import { Cluster as ClusterRpc, KV } from '../../../src/api/gen/methods.ts';
+import { Cluster as ClusterRpc, KV, Maintenance } from '../../../src/api/gen/methods.ts';
 import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
 import { silentLog } from '../../../src/base/log.ts';
 import type { SeededRandom } from '../../../src/base/random.ts';
@@ -20,8 +20,8 @@ import { SimClock, World } from '../world.ts';
 const pollMs = 100;
 /** Time for anything that must happen. */
 const limitMs = 90_000;
-/** Far more than any accident needs. Members with different histories may reject each other's entries without end. */
-const eventsMax = 300_000;
+/** Twice what the longest accident needs. Members with different histories may reject each other's entries without end. */
+const eventsMax = 100_000;
 
 export class Stage {
   readonly world: World;
@@ -46,7 +46,6 @@ export class Stage {
   }
 
   #check(): void {
-    if (this.world.events > eventsMax) this.world.fail('the members do not come to rest');
     for (const m of this.fenced)
       if (m.process?.channel !== undefined) this.world.fail(`${m.name} serves clients with data of another history`);
     const ids = this.cluster.machines.flatMap((m) => m.process?.server?.member.memberId ?? []);
@@ -69,14 +68,22 @@ export class Stage {
     return [a, b, c];
   }
 
+  /** Counts after each event, since duplicated rejections multiply while almost no time passes. */
+  #runFor(ms: number, isDone?: () => boolean): Promise<void> {
+    return this.world.runTo(this.world.now + ms, () => {
+      if (this.world.events > eventsMax) this.world.fail('the members exchange messages without end');
+      return isDone?.() === true;
+    });
+  }
+
   /** Lets at least this time pass. */
   async pass(ms: number): Promise<void> {
-    await this.world.runTo(this.world.now + ms * (1 + this.random.float() / 4));
+    await this.#runFor(ms * (1 + this.random.float() / 4));
     if (this.world.failure !== undefined) throw new Error(this.world.failure);
   }
 
   async until(what: string, holds: () => boolean): Promise<void> {
-    if (!holds()) await this.world.runTo(this.world.now + limitMs, holds);
+    if (!holds()) await this.#runFor(limitMs, holds);
     if (!holds()) this.world.fail(`waited in vain for ${what}`);
     await this.pass(0);
   }
@@ -243,9 +250,11 @@ export class Stage {
     while ((m.process?.server?.member.kv.currentRev ?? revision) < revision) await this.put(m, key, 1);
   }
 
+  /** Also defragments: until then, compacted rows can still be read from the disk. */
   async compact(m: Machine): Promise<void> {
     const revision = m.process?.server?.member.kv.currentRev ?? 0;
     await this.#call(m, (channel) => channel.unary(KV.compact, { revision, physical: true }).catch(() => undefined));
+    await this.#call(m, (channel) => channel.unary(Maintenance.defragment, {}));
     await this.pass(5000);
   }
 

@@ -131,7 +131,11 @@ for (const kinds of [
   );
 
 it('a refused start succeeds when its cause is gone, or with --unsafe-skip-fencing', async () => {
-  const { a, b, c, all, etcdctl, keys, start, serve, restore, add } = await startCluster(['tsetcd', 'tsetcd', 'tsetcd']);
+  const { a, b, c, all, etcdctl, keys, start, serve, restore, add } = await startCluster([
+    'tsetcd',
+    'tsetcd',
+    'tsetcd',
+  ]);
 
   // One machine after another, under the old token. Each is refused while a member with the former data runs.
   for (const m of [a, b]) {

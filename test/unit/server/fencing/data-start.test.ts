@@ -71,7 +71,9 @@ describe('a copy of the data of a member', () => {
       /^member 1 is already running at http:\/\/10\.0\.0\.1:2380, and copy is a copy of its data: .*stop it first$/,
     );
     const moved = memberOf(1n, 'http://10.0.0.9:2380');
-    await expect(start({ now: [moved, two], running: { 'http://10.0.0.9:2380': 1n } })).rejects.toThrow('is already running');
+    await expect(start({ now: [moved, two], running: { 'http://10.0.0.9:2380': 1n } })).rejects.toThrow(
+      'is already running',
+    );
   });
 
   it('starts when nobody answers there, or another member', async () => {

@@ -150,7 +150,9 @@ it('is refused by a note that was stored by the first version with notes', async
   const note = disk.open('member/others-ran', { write: true, create: true });
   note.write(readFileSync(join(import.meta.dirname, '../../../data/stores/others-ran-1.txt')), 0);
   note.close();
-  await expect(start({ ...rescued, ...nobody, disk })).rejects.toThrow(/^the other members were running at an earlier start/);
+  await expect(start({ ...rescued, ...nobody, disk })).rejects.toThrow(
+    /^the other members were running at an earlier start/,
+  );
 });
 
 it('names the copy of the log, too, when that lies elsewhere', async () => {

@@ -178,8 +178,18 @@ describe('the vote for a member that returns with its data', () => {
     ['is followed by silence', { revision: 10, row: undefined }, [list(2), undefined], 'wait wait'],
     ['is compacted here', { revision: 4, row: row('fourth') }, [list(2)], 'wait wait'],
     ['is corrupt here', { revision: 6, row: row('sixth') }, [list(2)], 'wait wait'],
-    ['is compacted here, and it does not list this member', { revision: 4, row: row('fourth') }, [added.slice(1)], 'wait wait'],
-    ['is compacted here, and it saw this member being added', { revision: 4, row: row('fourth') }, [added], 'wait accept'],
+    [
+      'is compacted here, and it does not list this member',
+      { revision: 4, row: row('fourth') },
+      [added.slice(1)],
+      'wait wait',
+    ],
+    [
+      'is compacted here, and it saw this member being added',
+      { revision: 4, row: row('fourth') },
+      [added],
+      'wait accept',
+    ],
   ])('of a voter that missed its first start, and whose newest write %s', async (_, newest, answers, expected) => {
     const m = new Member();
     m.newest = newest;

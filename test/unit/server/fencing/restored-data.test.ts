@@ -206,7 +206,9 @@ describe('a member that has served nobody yet', () => {
     expect(await compare({ ...restored, rounds: [...Array.from({ length: 500 }, () => round(1)), round(8)] })).toBe(
       501,
     );
-    await expect(compare({ ...restored, replicating: [2n] })).rejects.toThrow('the others are running without that data');
+    await expect(compare({ ...restored, replicating: [2n] })).rejects.toThrow(
+      'the others are running without that data',
+    );
     // The one that lacked it has stopped. This one may go on when others come.
     expect(await compare({ ...restored, rounds: [round(1), round()] })).toBeGreaterThan(2);
   });
