@@ -258,7 +258,11 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
 
   it('are shown in their folders, from wherever one came to them', async () => {
     const many = Array.from({ length: 3_000 }, (_, i) => `long/${String(i).padStart(5, '0')}`);
-    await Promise.all(many.map((key) => at.client.put(key, '')));
+    for (let i = 0; i < many.length; i += 100)
+      await at.client
+        .txn()
+        .then(...many.slice(i, i + 100).map((key) => op.put(key, '')))
+        .commit();
     await put({ 'a/b/c': 'deep', z: '' });
     const opened = await at.open('a/b/c');
     const { page } = opened;
