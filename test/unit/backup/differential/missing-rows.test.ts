@@ -44,10 +44,10 @@ it('one flipped bit never makes it a list of other rows', () => {
     const bytes = Buffer.from(whole);
     const at = from + (bit >>> 3);
     bytes[at] = (bytes[at] as number) ^ (1 << (bit & 7));
-    expect(() => DifferentialBackup.in(fileOf(bytes))).toThrow('damaged');
+    expect(() => DifferentialBackup.in(fileOf(bytes))).toThrow('corrupt');
   }
   const compacted = Buffer.from(whole.toString('latin1').replace('"compacted":700', '"compacted":300'), 'latin1');
-  expect(() => DifferentialBackup.in(fileOf(compacted))).toThrow('damaged');
+  expect(() => DifferentialBackup.in(fileOf(compacted))).toThrow('corrupt');
 });
 
 describe('a file', () => {
