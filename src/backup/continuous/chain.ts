@@ -44,7 +44,7 @@ export function contiguousSegmentsAfter(
 ): ParsedSegmentName[] {
   const found: ParsedSegmentName[] = [];
   let last = revision;
-  /** Of the segments that follow `last`: the one that reaches furthest, and the furthest with a plausible time. */
+  /** The segment after `last` that reaches furthest, and the furthest one with a plausible time. */
   let [any, timed]: (ParsedSegmentName | undefined)[] = [];
   const goOn = (): boolean => {
     const next = timed ?? any;

@@ -222,7 +222,7 @@ describe('a check', () => {
     const twin = join(place.dir, 'twin');
     await createCa(twin, { name: 'test CA', days: 10, nowMs: now, force: false });
     expect(bad('m1', { caFile: join(other, 'ca.crt') })).toEqual([
-      expect.stringMatching(/^error chain: no authority in .* has signed it; the issuer is CN=test CA/),
+      expect.stringMatching(/^error chain: no CA in .* has signed it; the issuer is CN=test CA/),
     ]);
     expect(bad('m1', { caFile: join(twin, 'ca.crt') })).toEqual([
       expect.stringMatching(

@@ -48,7 +48,7 @@ class Following {
     this.#ended = new Promise((resolve) => this.child.once('close', resolve));
   }
 
-  async ready(how = /^(following|going on with) every change/m): Promise<this> {
+  async ready(how = /^(following every change|resuming the continuous backup)/m): Promise<this> {
     await until(`the backup to say ${how}`, () => how.test(this.told));
     return this;
   }

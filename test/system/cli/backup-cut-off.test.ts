@@ -28,7 +28,7 @@ it('begins, goes on and ends with all changes while a member is cut off', { time
     NO_COLOR: '1',
     TMPDIR: place.dir,
   };
-  for (const begun of [/^following every change/m, /^going on with every change/m]) {
+  for (const begun of [/^following every change/m, /^resuming the continuous backup/m]) {
     let told = '';
     const run = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous'], {
       cwd: place.dir,

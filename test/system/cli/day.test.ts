@@ -232,7 +232,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect([seen.code, seen.stdout]).toEqual(kind === 'etcd' ? [1, ''] : [0, 'then']);
     const back = await tsetcd(['rollback', 'past', `--to=${between}`]);
     if (kind === 'etcd')
-      return expect([back.code, back.stderr]).toEqual([1, expect.stringContaining('only those of tsetcd do')]);
+      return expect([back.code, back.stderr]).toEqual([1, expect.stringContaining('only tsetcd members do')]);
     expect(back).toMatchObject({ code: 0, stdout: 'changed 1\n' });
     expect(await client.getText('past')).toBe('then');
     expect((await tsetcd(['rollback', 'past', '--to=10h'])).stderr).toMatch(/remember times since 20/);

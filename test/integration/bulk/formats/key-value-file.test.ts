@@ -174,7 +174,7 @@ describe('what is read', () => {
     for (const content of ['a\nb\n', 'a,b,c\n', 'a;b,c\n', 'a, b\n'])
       await expect(read(content, table)).rejects.toMatchObject({
         kind: 'invalidInput',
-        message: expect.stringContaining('cannot identify the columns?') as string,
+        message: expect.stringContaining('cannot identify the columns') as string,
       });
   });
 

@@ -102,7 +102,7 @@ it('one that has stopped gets no vote, since it would be missed at once', async 
   try {
     for (const [terminal, ...flags] of [[true], [false], [false, '--dry-run']] as const) {
       const { code, stderr } = await promote({ terminal }, ...flags);
-      expect([code, stderr]).toEqual([1, expect.stringContaining('nothing was done: m8 does not run (')]);
+      expect([code, stderr]).toEqual([1, expect.stringContaining('nothing was done: m8 is not running (')]);
     }
     expect(one.asked).not.toContain('MemberPromote');
     // etcdctl asks nobody.

@@ -174,7 +174,7 @@ describe('a member that serves', () => {
     refusals = [errors.unhealthy, errors.unhealthy];
     const ran = await replace();
     expect(ran.stderr).toMatch(
-      /^.*\nm3 is away \(.*\), and until it is running the cluster accepts no new member: start it, or replace that one first\nadded m4/,
+      /^.*\nm3 is down \(.*\), and until it is running the cluster accepts no new member: start it, or replace that one first\nadded m4/,
     );
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
   });

@@ -138,7 +138,7 @@ Forcing a new cluster from m1:
   m1: log up to index 2 of term 1 (/m1)
 
 Forcing a new cluster from m1:
-  Everything on its log is kept.
+  Its whole log is kept.
   Its directory is copied first, which takes up to 102 MB; 159 MB are free on that disk.
 `);
   });
