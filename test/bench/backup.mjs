@@ -45,7 +45,7 @@ function follow() {
 
 async function write(client) {
   // Text, since the backup compresses what it writes.
-  const text = readFileSync(join(top, 'CHANGELOG.md'), 'latin1');
+  const text = readFileSync(join(top, 'ARCHITECTURE.md'), 'latin1');
   const value = () =>
     text.slice((at = Math.floor(Math.random() * (text.length - Number(flags.bytes)))), at + Number(flags.bytes));
   const started = performance.now();
