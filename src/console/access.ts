@@ -1,4 +1,4 @@
-/** Reaches the cluster with the rights of one visitor. */
+/** Access to the cluster with the permissions of one console user. */
 import type { Client } from '../client/client.ts';
 import type { ClientOptions } from '../client/options.ts';
 
@@ -22,14 +22,14 @@ export function loginClientOptions(
 export interface ClusterAccess {
   /** Empty when nobody has logged in. */
   readonly user: string;
-  /** The user whom a token or a certificate names. It counts only while authentication is enabled. */
+  /** The user named by a token or a certificate. Applies only while authentication is enabled. */
   readonly certified?: string | undefined;
   readonly client: Client;
-  /** A client of one member, by its client URLs. The access keeps and closes these clients. */
+  /** Returns a client for the member with these client URLs. This object caches and closes such clients. */
   member(clientUrls: readonly string[]): Client;
   /**
-   * Endpoints of members that do not answer at the URLs they advertise, for example behind a tunnel
-   * or a published port.
+   * Alternative endpoints for members that are unreachable at their advertised URLs, for example behind a tunnel or a
+   * published port.
    */
   readonly detours: Map<bigint, readonly string[]>;
   /**
@@ -37,18 +37,15 @@ export interface ClusterAccess {
    * serves the console.
    */
   use?(endpoints: readonly string[]): void;
-  /** The options for network connections to members, to find out why one does not answer. */
+  /** Network options for connecting to members, used to diagnose why one does not respond. */
   readonly network: ClientOptions;
   /** The text of a member's `/metrics`. */
   metrics(clientUrls: readonly string[]): Promise<string>;
   close(): void;
 }
 
-/** The name under which the cluster knows a visitor; empty if it knows none. */
+/** The user name that the cluster sees; empty for an anonymous client. */
 export const effectiveUserName = ({ user, certified }: ClusterAccess): string => user || (certified ?? '');
 
-/**
- * Longest wait for an answer of the cluster, ms. Slow operations such as a defragmentation get
- * more.
- */
+/** Timeout of a call to the cluster, ms. Slow operations such as defragmentation have a longer one. */
 export const clusterCallTimeoutMs = 5_000;

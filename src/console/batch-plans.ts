@@ -1,4 +1,4 @@
-/** Turns what a page asks for into a plan: the changes of many keys at one revision. */
+/** Turns a batch request from the page into a plan: a list of key changes computed at one revision. */
 import { createHash } from 'node:crypto';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { bytesToLatin1, compareBytes, emptyBytes, hasPrefix, prefixEnd, utf8Bytes } from '../base/bytes.ts';
@@ -24,7 +24,7 @@ import {
 } from './protocol.ts';
 import { readRangePages } from './reads.ts';
 
-/** Ranges of one request. */
+/** Maximum number of ranges in one request. */
 const rangesMax = 10_000;
 
 export interface PlanContext extends Pick<ConsoleRequest, 'access' | 'clock' | 'signal'> {
@@ -37,7 +37,7 @@ export interface PlanContext extends Pick<ConsoleRequest, 'access' | 'clock' | '
 export interface BatchPlanner {
   /** Equal for requests that have the same plan at the same revision. */
   readonly identity: unknown;
-  /** Empty if only the plan knows its keys. */
+  /** Empty if the keys are known only after planning. */
   readonly reads: readonly WireRange[];
   readonly writes: readonly WireRange[];
   plan(context: PlanContext): AsyncIterable<ReversibleChange | KeyConflict>;
@@ -65,7 +65,7 @@ export function parseBatch(batch: KeyBatchOperation | undefined): BatchPlanner {
 export const planId = (batch: KeyBatchOperation, revision: number): string =>
   JSON.stringify([revision, batch?.what, parseBatch(batch).identity]);
 
-/** Returns a batch without the content of its file. It has the same plan id. */
+/** Returns the batch with the imported file's content replaced by its digest. The plan id stays the same. */
 export function summarizeBatch(batch: KeyBatchOperation): KeyBatchOperation {
   return batch.what === 'import' ? { ...batch, content: { sha256: digestContent(batch) } } : batch;
 }
@@ -85,7 +85,7 @@ export async function* listSentChanges(
 
 function parseDeletion(batch: DeleteBatch): BatchPlanner {
   const ranges = mergeOverlappingRanges(requireArrayField(batch.ranges, 'ranges', rangesMax).map(parseWireRange));
-  // Values that are newer than those that the page showed are not deleted.
+  // Keys modified since the page displayed them are not deleted.
   const seen = new Map(
     (requireArrayField(batch.seen ?? [], 'seen keys', rangesMax) as readonly DisplayedKeyRevision[]).map((one) => [
       bytesToLatin1(parseJsonBytes(one.key, 'a seen key')),
@@ -173,7 +173,7 @@ function parseImport(batch: ImportBatch): BatchPlanner {
   return { identity, reads: to.length === 0 ? [] : [keyRange(to)], writes: [keyRange(to)], plan };
 }
 
-/** The console keeps no saved values: the history has them. */
+/** The console does not store saved values; it reads them from the key's history. */
 function parsePut(key: Uint8Array): BatchPlanner {
   async function* plan(context: PlanContext): AsyncGenerator<ReversibleChange, void> {
     const [before] = await new BatchedKeyReader(createCaller(context), context.revision).find([key]);
@@ -206,7 +206,7 @@ async function* readKeyValues(
 ): AsyncGenerator<KeyValue, undefined> {
   for await (const { kvs } of readRangePages(access, range, { keysOnly, signal, revision })) {
     yield* kvs;
-    // The console may run inside a member, which serves other clients between two pages.
+    // Yield between pages: the console may run inside a member that must keep serving other clients.
     await new Promise<void>((resolve) => clock.defer(resolve));
   }
   return undefined;

@@ -1,10 +1,9 @@
 /**
- * The changes of many keys that are under way. Those that touch the same keys run one after the
- * other, in the order in which they were asked for: a deletion and its undo at the same time would
- * leave some keys deleted and others not.
+ * Schedules running batches (changes of many keys). Batches that touch the same keys run sequentially, in request
+ * order: a deletion running concurrently with its undo would leave only some keys deleted.
  *
- * A connection can die without a word, and then its page is gone while its change goes on. So every
- * page of the same user hears of the change, and can stop it.
+ * A connection can drop silently, leaving a batch running without its page. Therefore every page of the same user is
+ * notified of the batch and can stop it.
  */
 import { once } from 'node:events';
 import { compareBytes, isUnboundedRangeEnd } from '../base/bytes.ts';
@@ -13,12 +12,12 @@ import { BadRequest, exclusiveEnd, toAccessRange, type WireRange } from './bytes
 import { type JobSpec, JobStore } from './jobs.ts';
 import type { BatchProgressMessage, JsonBytes, RunningBatch } from './protocol.ts';
 
-/** A page that has taken no line for this long, ms, is gone. */
+/** A page that has not read a progress line for this long, ms, is considered disconnected. */
 const pageStallTimeoutMs = 30_000;
-/** A plan waits this long for changes of its keys to end, ms. */
+/** How long planning waits for running batches on the same keys to finish, ms. */
 const planMs = 2_000;
 
-/** A page that has lost a run asks again under the same `id`. */
+/** After a lost connection, the page retries with the same `id`. */
 export interface BatchRunOptions extends Pick<JobSpec, 'id' | 'user' | 'plan' | 'ranges'> {
   readonly what: RunningBatch['what'];
   /** Aborted when the page has disconnected. */
@@ -33,8 +32,8 @@ export class BatchRunScheduler {
   readonly #listeners = new Set<() => void>();
 
   /**
-   * Adds a change. It stops an earlier one that its page has lost, or that it undoes.
-   * @param work  begins when all earlier changes of the same keys have ended
+   * Schedules a batch. Stops an earlier batch that this one retries or undoes.
+   * @param work  starts when all earlier batches on the same keys have finished
    */
   async run(options: BatchRunOptions, work: (run: BatchRun) => Promise<void>): Promise<void> {
     const run = new BatchRun(options);
@@ -58,9 +57,9 @@ export class BatchRunScheduler {
   }
 
   /**
-   * Resolves when no change of these keys is under way. A plan that was made in the midst of one would
-   * list only some of the keys that its user means.
-   * @throws BadRequest if that takes too long
+   * Resolves when no batch is running on these keys. A plan computed during a batch would list only some of the
+   * intended keys.
+   * @throws BadRequest on timeout
    */
   async rest(ranges: readonly WireRange[], clock: Clock): Promise<void> {
     const running = [...this.#runs].filter(({ options }) => rangesOverlap(options.ranges, ranges));
@@ -78,7 +77,7 @@ export class BatchRunScheduler {
       );
   }
 
-  /** The changes that this user's pages have begun. */
+  /** The running batches started by this user's pages. */
   of(user: string): readonly RunningBatch[] {
     return [...this.#runs]
       .filter(({ options }) => options.user === user)
@@ -91,21 +90,21 @@ export class BatchRunScheduler {
       }));
   }
 
-  /** The changes that are lost when the console ends: those under way, and interrupted ones. */
+  /** The batches that would be lost if the console exited: running and interrupted ones. */
   get unfinished(): readonly { readonly keys: readonly JsonBytes[]; readonly revision: number }[] {
     return this.jobs.all
       .filter(({ isActive, isOffered }) => isActive || isOffered)
       .map(({ spec: { ranges, revision } }) => ({ keys: ranges.map((range) => toAccessRange(range).start), revision }));
   }
 
-  /** Stops a change, and resolves when it has ended. */
+  /** Stops a batch, and resolves when it has finished. */
   async stop(user: string, id: string): Promise<void> {
     const run = [...this.#runs].find(({ options }) => options.user === user && options.id === id);
     run?.stop();
     await run?.ended;
   }
 
-  /** Calls `listener` when a change begins, ends or was taken up again. Returns a function that ends this. */
+  /** Calls `listener` when a batch starts, finishes or is resumed. Returns an unsubscribe function. */
   listen(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
@@ -119,7 +118,7 @@ export class BatchRunScheduler {
 export class BatchRun {
   readonly options: BatchRunOptions;
   readonly ended: Promise<void>;
-  /** Resolves when the change is to stop. */
+  /** Resolves when the batch is asked to stop. */
   readonly stopped: Promise<unknown>;
   /** Aborted when nothing more may be written. */
   readonly signal: AbortSignal;
@@ -136,18 +135,21 @@ export class BatchRun {
 
   readonly stop = (): void => this.#stop.abort();
 
-  /** Sends a line to the page, and stops if the page takes none any more. Resolves to whether it was sent. */
+  /**
+   * Sends a progress line to the page, and stops the batch if the page no longer reads. Resolves to whether it was
+   * sent.
+   */
   async report(line: BatchProgressMessage): Promise<boolean> {
     this.done = line.done;
     const { page, clock, send } = this.options;
     if (page.aborted) return false;
     const timer = clock.after(pageStallTimeoutMs, this.stop);
-    // The page may go at any moment, which also aborts this change.
+    // The page may disconnect at any moment, which also aborts this batch.
     const sent = send(line).then(() => true);
     return Promise.race([sent.catch(() => false), this.stopped.then(() => false)]).finally(() => timer.cancel());
   }
 
-  /** The error of a change that was stopped while its page is there. */
+  /** The error for a batch that was stopped while its page is still connected. */
   get refusal(): Error {
     return new BadRequest('This was stopped in another tab, or is being undone.');
   }

@@ -1,4 +1,4 @@
-/** Converts bytes, ranges and ids between the forms of the wire and of the page. */
+/** Converts bytes, ranges and ids between their gRPC form and the JSON form used by the page. */
 import { isUtf8 } from 'node:buffer';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import {
@@ -12,7 +12,7 @@ import {
 } from '../base/bytes.ts';
 import type { ConsoleErrorResponse, JsonBytes, JsonKeyValue, KeyMetadata, AccessRange } from './protocol.ts';
 
-/** The error for a question that makes no sense. */
+/** The error for an invalid request. */
 export class BadRequest extends Error {
   readonly reason: ConsoleErrorResponse['reason'];
 
@@ -44,8 +44,8 @@ export function parseHexIdField(text: unknown, what: string): bigint {
 }
 
 /**
- * A range as gRPC has it: a single key without `rangeEnd`, otherwise the keys from `key` up to
- * `rangeEnd`. A `rangeEnd` of one zero byte means no end.
+ * A key range in gRPC form: a single key if `rangeEnd` is empty, otherwise `[key, rangeEnd)`. A `rangeEnd` of one zero
+ * byte means unbounded.
  */
 export interface WireRange {
   readonly key: Uint8Array;
@@ -78,8 +78,8 @@ export const exclusiveEnd = ({ key, rangeEnd }: WireRange): Uint8Array =>
   rangeEnd.length === 0 ? keyAfter(key) : rangeEnd;
 
 /**
- * Returns the same keys as sorted ranges that do not overlap. Users select a folder and a key in
- * it, and roles may allow the same keys twice.
+ * Merges ranges into sorted, non-overlapping ones. A user may select both a prefix and a key under it, and several
+ * roles may grant the same keys.
  */
 export function mergeOverlappingRanges(given: readonly WireRange[]): readonly WireRange[] {
   const ranges: WireRange[] = [];

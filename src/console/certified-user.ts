@@ -1,16 +1,16 @@
-/** Finds out as whom a cluster knows a client that does not log in with a name. */
+/** Determines the user name of a client that authenticates with a token or certificate instead of a password. */
 import { X509Certificate } from 'node:crypto';
 import type { ClientOptions } from '../client/options.ts';
 import { reloadChannelTls } from '../wire/channel-options.ts';
 
-/** The user whom the token names, or else the common name of the certificate; empty without both. */
+/** The user named by the token, or else the certificate's common name; empty if there is neither. */
 export function userFromTokenOrCert({ token, tls }: Pick<ClientOptions, 'token' | 'tls'>): string {
   try {
     if (token !== undefined) return parseJwtUser(token);
     const cert = reloadChannelTls(tls)?.cert;
     return cert === undefined ? '' : (/^CN=(.*)$/m.exec(new X509Certificate(cert).subject)?.[1] ?? '');
   } catch {
-    // The cluster accepts them or refuses them. Here they only help to show less.
+    // The cluster validates the credentials. Here they only determine what the page shows.
     return '';
   }
 }

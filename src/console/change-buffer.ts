@@ -1,7 +1,4 @@
-/**
- * Collects events of the store for the page: a limited number at a time, each with the beginning of
- * its value.
- */
+/** Buffers watch events for the page: a limited number at a time, each with a preview of its value. */
 import type { Event } from '../api/gen/mvccpb.ts';
 import { asBuffer, utf8Bytes } from '../base/bytes.ts';
 import { idToHex, toJsonBytes, type WireRange } from './bytes.ts';
@@ -49,7 +46,7 @@ export class FeedChangeBuffer {
   }
 }
 
-/** Returns a test for the events that belong to what a visitor looks at. */
+/** Returns a filter for the events that match what the user is viewing. */
 export function createFocusFilter(range: WireRange, text: string): (event: Event) => boolean {
   const wanted = asBuffer(utf8Bytes(text));
   return ({ kv }) =>

@@ -1,11 +1,10 @@
 /**
- * Finds out which cluster the console reaches. Its endpoints may lead to another one than before: a
- * port is forwarded anew, a name gets another address, a member is set up anew.
+ * Detects which cluster the console is connected to. The same endpoints may later lead to a different cluster, for
+ * example after a port forward or DNS record changes, or a member is recreated.
  *
- * The id of a cluster is made of its token and its first members' URLs, so that clusters that were
- * set up alike have the same one. What tells them apart is their past: a proof names some keys, a
- * revision, and a hash of what these keys were at that revision. No cluster changes its past, until
- * a compaction removes it.
+ * A cluster ID is derived from the cluster token and the initial members' URLs, so identically configured clusters
+ * share it. They differ in their history: a proof consists of some keys, a revision, and a hash of these keys at that
+ * revision. History is immutable until it is compacted.
  */
 import { createHash } from 'node:crypto';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
@@ -16,19 +15,18 @@ import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { BadRequest, idToHex, parseWireRange, toAccessRange, type WireRange } from './bytes.ts';
 import type { AccessRange } from './protocol.ts';
 
-/** Members answer this at once, even without a leader. Longest wait of a page that is loading, ms. */
+/** Timeout of the status call while a page loads, ms. Members answer it immediately, even without a leader. */
 const statusMs = 2_000;
-/** Keys of a proof. */
+/** Number of keys in a proof. */
 const provingKeys = 50;
 /**
- * A proof also contains the values if they take no more bytes than this: two clusters that one script
- * has filled may differ in nothing else. Larger values would cost too much, since each change reads
- * them again.
+ * A proof also hashes the values if they total at most this many bytes: two clusters filled by the same script may
+ * differ in nothing else. Larger values would be too expensive, since every write reads them again.
  */
 const valuesBytes = 200 * 1024;
-/** So many values are read first, to learn whether all would take too much. */
+/** Number of values sampled to estimate whether all of them exceed the size limit. */
 const sampledKeys = 5;
-/** A proof names the end of its keys unless it is longer than this, bytes: it travels in a header. */
+/** Maximum length of the range end in a proof, bytes. The proof is sent in an HTTP header. */
 const endBytesMax = 1024;
 
 /** Returns the id of the cluster; empty if it does not answer. */
@@ -44,16 +42,16 @@ interface Proof {
   readonly hash: string;
 }
 
-/** What a proof of the store says about the cluster that the console reaches. */
+/** A proof that identifies the store of the connected cluster. */
 export interface StoreIdentityProof {
-  /** Names the cluster and its past, as the page sends it with each change. */
+  /** Identifies the cluster and its history. The page sends it with every write. */
   readonly proof: string;
   readonly revision: number;
 }
 
 /**
- * Reads the first keys of a range, and returns what proves later that the store is the same.
- * @param before  the last proof, or an empty text
+ * Reads the first keys of a range, and returns a proof with which the same store can be recognized later.
+ * @param before  the previous proof, or an empty string
  * @throws RpcError
  */
 export async function createStoreIdentityProof(
@@ -63,12 +61,12 @@ export async function createStoreIdentityProof(
   signal: AbortSignal,
 ): Promise<StoreIdentityProof> {
   if (before !== '') {
-    // The visitor may have lost the right to read these keys, and their values may have grown.
+    // The user may have lost permission to read these keys, and their values may have grown.
     const same = await prove(access, parseProof(before.split('/')[1] ?? ''), signal).catch(() => undefined);
-    // Most of them may be deleted.
+    // Most of these keys may have been deleted.
     if (same !== undefined && same.keys >= provingKeys / 2) return same;
   }
-  // On a slow way, large values do not arrive in time.
+  // On a slow connection, large values do not arrive in time.
   const sample = await access.client
     .call(KV.range, { ...range, limit: sampledKeys }, { timeoutMs: clusterCallTimeoutMs, signal })
     .catch(() => undefined);
@@ -96,7 +94,7 @@ async function prove(
   const revision = header?.revision ?? 0;
   const isLarge = exceedsValueBudget(kvs);
   const last = kvs.at(-1);
-  // In a range without its end, etcd counts all keys at each read.
+  // Bound the range: otherwise etcd counts all keys on every read.
   const hasEnd = last !== undefined && kvs.length === provingKeys && last.key.length <= endBytesMax;
   const proof: Proof = {
     range: hasEnd ? toAccessRange({ key: read.key, rangeEnd: keyAfter(last.key) }) : range,
@@ -114,7 +112,7 @@ const exceedsValueBudget = (kvs: readonly KeyValue[]): boolean =>
 function hashKeyValues(kvs: readonly KeyValue[], keysOnly: boolean): string {
   const hash = createHash('sha256');
   for (const { key, createRevision, modRevision, version, ...rest } of kvs) {
-    // Without the values, etcd from 3.7 on sends no leases.
+    // Since 3.7, etcd omits leases from keys-only responses.
     const { value, lease } = keysOnly ? { value: emptyBytes, lease: 0n } : rest;
     hash.update(`${createRevision} ${modRevision} ${version} ${lease} ${key.length} ${value.length} `);
     hash.update(key).update(value);
@@ -123,9 +121,8 @@ function hashKeyValues(kvs: readonly KeyValue[], keysOnly: boolean): string {
 }
 
 /**
- * @param shown  the cluster that the page shows: its id, or a proof of its store; empty or undefined
- * if the page does not know it
- * @throws RpcError if no member answers: whoever answers next may belong to another cluster
+ * @param shown  the cluster that the page shows: its ID or a store proof; empty or undefined if unknown
+ * @throws RpcError if no member responds: the next one to respond could belong to another cluster
  */
 export async function isConnectedToOtherCluster(
   access: ClusterAccess,
@@ -145,7 +142,7 @@ export async function isConnectedToOtherCluster(
   }
 }
 
-/** Whether the cluster has the same id as in this proof, and another past. */
+/** Whether the cluster has the same ID as in this proof, but a different history. */
 export async function isStoreReplaced(access: ClusterAccess, shown: string, signal: AbortSignal): Promise<boolean> {
   const [id, proof = ''] = shown.split('/');
   const past = proof === '' ? undefined : await compareHistory(access, parseProof(proof), signal);
@@ -158,26 +155,23 @@ function parseProof(text: string): Proof {
     const proof = JSON.parse(Buffer.from(text, 'base64url').toString()) as Proof;
     if (Number.isSafeInteger(proof.revision) && proof.revision > 0) return proof;
   } catch {
-    // It was not made here.
+    // The proof was not created by the console.
   }
   throw new BadRequest('the store proof is not valid');
 }
 
-/** The error for a change that was meant for another cluster than the console reaches. */
+/** The error for a write intended for a different cluster than the connected one. */
 export class ClusterMismatchError extends Error {
   override readonly message = 'The console reaches another cluster now: nothing was changed there.';
 }
 
 interface HistoryComparison {
-  /** The id of the cluster that answered, if it named it. */
+  /** The ID of the responding cluster, if the response contained it. */
   readonly id: string | undefined;
   readonly isSame: boolean;
 }
 
-/**
- * Returns undefined if nobody can tell: the revision is compacted, or the visitor lost the right to
- * read these keys.
- */
+/** Returns undefined if the result is unknown: the revision is compacted, or the user may no longer read these keys. */
 async function compareHistory(
   { client }: ClusterAccess,
   proof: Proof,
@@ -200,7 +194,7 @@ async function compareHistory(
       return await read(true);
     } catch (error) {
       if (!isFutureRevisionError(error)) throw error;
-      // This member may be behind the others. A linearizable read is never older than what was seen.
+      // This member may be lagging. A linearizable read never returns a revision older than one already seen.
       return await read(false);
     }
   } catch (error) {

@@ -1,11 +1,10 @@
 /**
- * The console: a page and the methods behind it, as one HTTP handler. `tsetcd ui` serves it on
- * loopback, a member on URLs of its own.
+ * The web console: the page and its API methods as one HTTP handler. `tsetcd ui` serves it on loopback; a member serves
+ * it on dedicated URLs.
  *
- * A browser also runs pages of others. So a request is answered only if its Host header names this
- * server, its Origin is this server's, and it has the visitor's token in a header, which no other
- * page can send. The page itself contains no secret, loads nothing from elsewhere, and runs only
- * its own scripts.
+ * The browser also runs pages from other sites. A request is therefore accepted only if its Host header names this
+ * server, its Origin is this server's, and it carries the session token in a header, which other sites cannot send. The
+ * page itself contains no secret, loads no external resources, and runs only its own scripts.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -67,9 +66,9 @@ import {
 import { isConnectedToOtherCluster, ClusterMismatchError, fetchConnectedClusterId } from './cluster-identity.ts';
 import { ConsoleSessionStore } from './sessions.ts';
 
-/** Concurrent logins. Each costs the cluster a slow hash. */
+/** Maximum number of concurrent logins. Each one makes the cluster compute a slow password hash. */
 const loginsMax = 4;
-/** Keys and folders of a change that the log names. */
+/** Maximum number of keys and prefixes logged for one change. */
 const namedMax = 10;
 /** An invitation is valid for this long, ms. */
 const invitationTtlMs = 60_000;
@@ -81,7 +80,7 @@ export interface ConsoleOptions {
   readonly log: Log;
   /** Refuses all changes. */
   readonly readOnly: boolean;
-  /** Host names that are accepted without TLS, besides addresses and `localhost`. */
+  /** Host names that are accepted without TLS, in addition to IP addresses and `localhost`. */
   readonly hosts: readonly string[];
   /** The URLs that browsers use when there is a proxy. */
   readonly publicUrls: readonly string[];
@@ -89,16 +88,13 @@ export interface ConsoleOptions {
   readonly publicFlag: string;
   /** A client without credentials, to check names and passwords. */
   readonly client: Client;
-  /** Opens the cluster for a user who has just logged in. */
+  /** Creates the cluster access for a user who has just logged in. */
   open(login: LoginCredentials, token: string, request: HttpRequest): ClusterAccess;
-  /**
-   * The message for visitors without access while the cluster has no users, so that nobody can log
-   * in.
-   */
+  /** The message shown to unauthorized visitors while authentication is disabled and logging in is impossible. */
   readonly withoutUsers: string;
   /**
-   * Returns the access of visitors without a login; undefined if they are refused. Not called for
-   * requests that a proxy forwarded.
+   * Returns the cluster access for anonymous visitors; undefined if they are rejected. Not called for requests
+   * forwarded by a proxy.
    */
   guest?: ((request: HttpRequest) => ClusterAccess | undefined) | undefined;
   readonly program: string;
@@ -139,7 +135,7 @@ const methods: { readonly [M in Exclude<ConsoleMethodName, 'me' | 'ticket'>]: Me
   administer: handleAuthChange,
 };
 
-/** Tells nginx to pass each line on at once. It would otherwise collect kilobytes first. */
+/** Makes nginx forward each line immediately instead of buffering several kilobytes. */
 const streamHeaders = { 'content-type': 'application/x-ndjson; charset=utf-8', 'x-accel-buffering': 'no' };
 
 const commonHeaders = {
@@ -178,8 +174,8 @@ export class WebConsole {
   }
 
   /**
-   * Creates an invitation for one visit, which soon expires: other users of the machine may see the
-   * command line that opens the browser.
+   * Creates a short-lived, single-use invitation: other users of the machine can see the command line that opens the
+   * browser.
    */
   inviteOnce(access: ClusterAccess): string {
     const secret = randomBytes(24).toString('base64url');
@@ -200,8 +196,8 @@ export class WebConsole {
   }
 
   /**
-   * Answers questions over WebSocket, too. A browser opens only a few other connections to a
-   * server, and each page keeps one for its feed.
+   * Also serves requests over WebSocket. Browsers allow only a few HTTP connections per server, and each page's change
+   * feed would occupy one.
    */
   readonly upgrade: UpgradeHandler = (request, socket, head) => {
     if (this.#refusal(request) === undefined)
@@ -237,7 +233,7 @@ export class WebConsole {
   #findRefusalReason(request: HttpRequest): string | undefined {
     const name = parseHostHeader(request.host);
     const proxied = `Behind a proxy, start it with ${this.#options.publicFlag} and the address that browsers use.`;
-    // With TLS, the certificate has already proven the name.
+    // With TLS, the certificate has already verified the host name.
     if (!request.secure && isIP(name) === 0 && name !== 'localhost' && !this.#hosts.has(name))
       return `This console is not known as ${JSON.stringify(name)}. Call it by its address. ${proxied}`;
     const origin = request.headers.get('origin')?.toLowerCase();
@@ -344,8 +340,8 @@ export class WebConsole {
   }
 
   /**
-   * Finds the access that belongs to a token. A login counts only while the cluster has users:
-   * without them, a name proves nothing.
+   * Returns the cluster access for a session token. A login is valid only while authentication is enabled: otherwise
+   * the cluster accepts any user name.
    */
   async #accessForToken(token: string): Promise<ClusterAccess | undefined> {
     const session = this.#sessions.find(token);
@@ -361,7 +357,7 @@ export class WebConsole {
     return isForwardedByProxy(request) || this.#publicOrigins.size > 0 ? undefined : this.#options.guest?.(request);
   }
 
-  /** Asks the cluster again, since the page keeps this answer until it is reloaded. */
+  /** Queries the cluster again, since the page keeps this response until it is reloaded. */
   async #refuseUnauthenticated(response: HttpResponse): Promise<void> {
     if (await this.#logins.hasUsers(true)) fail(response, 401, { error: 'log in first', reason: 'login' });
     else fail(response, 401, { error: this.#options.withoutUsers, reason: 'closed' });
@@ -420,10 +416,10 @@ export class WebConsole {
   }
 }
 
-/** The cluster's reasons to refuse somebody who has to log in, or log in again. */
+/** The etcd errors that mean that the user has to log in, or log in again. */
 const needLogin: ReadonlySet<string> = new Set(['authFailed', 'invalidAuthToken', 'userEmpty']);
 
-/** What the cluster's terse refusals mean, and what to do. */
+/** Explanations and advice for terse etcd errors. */
 const hints: Readonly<Record<string, string>> = {
   unhealthy:
     'The change was refused because it could cost the quorum: a member is down, or has been connected for less than 5 seconds. Restart or remove the members that are down first.',
@@ -434,10 +430,7 @@ const hints: Readonly<Record<string, string>> = {
 const learnerText =
   'This endpoint is a learner, which only copies the data: others are needed to follow or change them. Start the console with the endpoint of a member that votes.';
 
-/**
- * The answer for an error of the visitor or of the cluster; undefined for a fault of the console
- * itself.
- */
+/** Converts a request error or cluster error to a response; undefined for a bug in the console itself. */
 function errorToFailure(
   error: unknown,
   isWrite: boolean,
@@ -470,7 +463,7 @@ function errorToFailure(
   };
 }
 
-/** Reports a failure. In a stream that has begun, the last line says why it ends. */
+/** Sends an error response. If a stream has already started, the error is its last line. */
 function sendFailure(response: HttpResponse, status: number, failure: ConsoleErrorResponse): void {
   if (response.headSent) response.end(`${JSON.stringify(failure)}\n`);
   else fail(response, status, failure);

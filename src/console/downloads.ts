@@ -1,7 +1,4 @@
-/**
- * Files for the browser to save. A link cannot carry the visitor's token, so it contains a ticket,
- * which is valid for one download and for a short time.
- */
+/** File downloads. A link cannot carry the session token, so it contains a short-lived, single-use ticket. */
 import { randomBytes } from 'node:crypto';
 import { Lease, Maintenance } from '../api/gen/methods.ts';
 import { Code, RpcError } from '../api/status.ts';
@@ -20,13 +17,10 @@ import { waitForResponseDrain } from './http.ts';
 
 const ticketsMax = 1_000;
 const ticketMs = 60_000;
-/** Ranges of one export. */
+/** Maximum number of ranges in one export. */
 const rangesMax = 10_000;
 
-/**
- * Writes the whole answer. A failure before the first byte is reported; a later one breaks the
- * download off.
- */
+/** Writes the entire response. A failure before the first byte is reported; a later one aborts the download. */
 type Writer = (response: HttpResponse, signal: AbortSignal) => Promise<void>;
 
 export class DownloadTickets {
@@ -80,12 +74,12 @@ const parseRanges = (ranges: unknown): readonly WireRange[] =>
   mergeOverlappingRanges(requireArrayField(ranges, 'ranges', rangesMax).map(parseWireRange));
 
 /**
- * An export has the lifetime of each lease, which members tell only while there is a leader.
+ * An export includes the TTL of each lease, which members can report only while there is a leader.
  * @throws BadRequest if a key has a lease
  */
 async function refuseLeased(access: ClusterAccess, ranges: readonly WireRange[], signal: AbortSignal): Promise<void> {
   for (const range of ranges)
-    // Without the values, etcd from 3.7 on sends no leases.
+    // Since 3.7, etcd omits leases from keys-only responses.
     for await (const { kvs } of readRangePages(access, range, { keysOnly: false, signal })) {
       const leased = kvs.find(({ lease }) => lease !== 0n);
       if (leased !== undefined)
@@ -128,10 +122,7 @@ function fileName(text: string, otherwise: string): string {
   return safe === '' ? otherwise : safe.slice(0, 100);
 }
 
-/**
- * Returns a name such as `m0-2026-03-04-0215.db`, in UTC, so that several backups can lie in one
- * folder.
- */
+/** Returns a name such as `m0-2026-03-04-0215.db`, in UTC, so that several backups can be saved in one directory. */
 function datedName(name: string, clock: Clock, ending: string): string {
   const time = new Date(clock.wall()).toISOString();
   return `${name}-${time.slice(0, 10)}-${time.slice(11, 16).replace(':', '')}.${ending}`;
@@ -169,10 +160,7 @@ async function sendSnapshot(
   response.end();
 }
 
-/**
- * The prefix of the exported keys, which `import --to` replaces; empty for several folders, and for
- * other ranges.
- */
+/** The prefix of the exported keys, which `import --to` replaces; empty unless the export is exactly one prefix. */
 function prefixOf([first, ...others]: readonly WireRange[]): Uint8Array {
   const isFolder = first !== undefined && others.length === 0 && equalBytes(first.rangeEnd, prefixEnd(first.key));
   return isFolder ? first.key : emptyBytes;

@@ -1,7 +1,7 @@
-/** Helpers for requests and answers. */
+/** Helpers for HTTP requests and responses. */
 import type { HttpRequest, HttpResponse } from '../wire/http.ts';
 
-/** Resolves when the response takes more data, or when the client has disconnected. */
+/** Resolves when the response can accept more data, or when the client has disconnected. */
 export function waitForResponseDrain(response: HttpResponse, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
@@ -22,8 +22,7 @@ export function parseHostHeader(host: string): string {
 }
 
 /**
- * Headers that proxies add. No page can make a browser send them, and a visitor who adds them only
- * loses rights.
+ * Headers that proxies add. No page can make a browser send them, and a client that forges them only loses permissions.
  */
 const proxyHeaders = [
   'forwarded',

@@ -1,19 +1,19 @@
 /**
- * The changes that were made from the console. A job is one plan of one user, and has one state:
+ * Tracks the changes made from the console. A job is one plan of one user, and is in one of these states:
  *
  *     planned → running → done ────────→ undoing → undone
  *                  ↓↑                     ↑  ↓↑
  *              interrupted ───────────────┘ undo-interrupted
  *
- * Its undo makes the plan again from the history, and inverts it. The history may be compacted
- * within minutes, so a job also keeps its changes in memory until a page has learned how it ended.
+ * An undo recomputes the plan from the history and inverts it. The history may be compacted within minutes, so a job
+ * also keeps its changes in memory until a page has received its outcome.
  */
 import { bytesToLatin1 } from '../base/bytes.ts';
 import type { ReversibleChange } from '../bulk/planned-change.ts';
 import type { WireRange } from './bytes.ts';
 import type { JobState, JobSummary } from './protocol.ts';
 
-/** Jobs that are kept, of all users and of one. */
+/** Maximum number of jobs kept: in total, and per user. */
 const jobsMax = 1_000;
 const userJobsMax = 200;
 /** Memory for the requests of all jobs, which may contain files, bytes. */
@@ -27,11 +27,11 @@ export interface JobSpec extends Pick<JobSummary, 'id' | 'batch' | 'revision'> {
   readonly user: string;
   /** Identifies the plan. */
   readonly plan: string;
-  /** The cluster that its page showed: its id, or a proof of its store. */
+  /** The cluster that the page showed: its ID or a store proof. */
   readonly cluster: string;
-  /** When it began, ms since 1970. */
+  /** Start time, ms since the epoch. */
   readonly time: number;
-  /** The keys that it may write. */
+  /** The keys that the job may write. */
   readonly ranges: readonly WireRange[];
 }
 
@@ -39,16 +39,16 @@ export class Job {
   readonly spec: JobSpec;
   readonly requestBytes: number;
   state: JobState = 'planned';
-  /** How many changes of the plan were sent. An undo leaves the keys of later ones to others. */
+  /** Number of planned changes sent so far. An undo does not touch the keys of later changes. */
   cursor = 0;
   done = 0;
   /** It wrote nothing after this revision. Unknown until all its changes were answered. */
   lastRevision = Infinity;
-  /** Whether the next page of its user offers to finish or undo it. */
+  /** Whether the next page that this user opens offers to finish or undo the job. */
   isOffered = false;
-  /** The keys that it skipped, in latin1. An undo skips them, too. */
+  /** The keys that the job skipped, in latin1. An undo skips them, too. */
   readonly skipped = new Set<string>();
-  /** The revisions that its undo wrote. */
+  /** The revisions written by the undo. */
   readonly undoRevisions = new Set<number>();
   /** All changes that were sent, by key; undefined if they are not kept. */
   recorded: Map<string, ReversibleChange> | undefined = new Map();
@@ -63,7 +63,7 @@ export class Job {
     return this.state === 'running' || this.state === 'undoing';
   }
 
-  /** The revision of the last write of its undo; 0 if there was none. */
+  /** The revision of the undo's last write; 0 if there was none. */
   get undoneAt(): number {
     return [...this.undoRevisions].at(-1) ?? 0;
   }
@@ -76,7 +76,7 @@ export class Job {
   }
 }
 
-/** The state of a job after a run, which made all of its changes, perhaps some, or certainly none. */
+/** The state of a job after a run that wrote all of its changes, possibly some, or definitely none. */
 export function stateAfterRun(before: JobState, isUndo: boolean, written: 'all' | 'some' | 'none'): JobState {
   if (written === 'none') return before;
   if (isUndo) return written === 'all' ? 'undone' : 'undo-interrupted';
@@ -95,7 +95,7 @@ export class JobStore {
     return this.of(user).find(({ spec }) => spec.plan === plan);
   }
 
-  /** Adds a job. Above a limit it replaces the oldest ones, first those that are not offered. */
+  /** Adds a job. Above a limit, evicts the oldest jobs, starting with those that are not offered to the user. */
   add(spec: JobSpec): Job {
     this.remove(this.find(spec.user, spec.plan));
     const job = new Job(spec);
@@ -112,7 +112,7 @@ export class JobStore {
     return job;
   }
 
-  /** Adds a job whose changes were all sent, without a run. */
+  /** Adds an already completed job, without running it. */
   addDone(spec: JobSpec): Job {
     const job = this.add(spec);
     job.state = 'done';
@@ -125,7 +125,7 @@ export class JobStore {
     return this.all.some(({ undoRevisions }) => undoRevisions.has(revision));
   }
 
-  /** Takes the current revision of the store: undos of later revisions were in another store. */
+  /** Forgets undos later than `revision`, the store's current revision: they were written to a different store. */
   forgetUndosAfter(revision: number): void {
     for (const job of this.all) if (job.undoneAt > revision) job.undoRevisions.clear();
   }
@@ -134,7 +134,7 @@ export class JobStore {
     this.all = this.all.filter((one) => one !== job);
   }
 
-  /** Keeps changes that are about to be sent. If they do not fit, the job keeps none. */
+  /** Records changes that are about to be sent. If they exceed the memory limit, the job records none. */
   record(job: Job, changes: readonly ReversibleChange[]): void {
     for (const change of changes) {
       const key = bytesToLatin1(change.key);

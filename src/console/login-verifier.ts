@@ -1,7 +1,6 @@
 /**
- * Checks names and passwords with the cluster. A cluster without users accepts calls under any
- * name, so a login would prove nothing there: logins are refused, and sessions end that began
- * before authentication was disabled.
+ * Verifies user names and passwords against the cluster. With authentication disabled, a cluster accepts any name, so a
+ * login would prove nothing: logins are then rejected, and existing sessions end.
  */
 import { Auth, KV } from '../api/gen/methods.ts';
 import { RpcError } from '../api/status.ts';
@@ -10,13 +9,13 @@ import type { Client } from '../client/client.ts';
 import { etcdErrorName } from '../client/errors.ts';
 import { clusterCallTimeoutMs, type LoginCredentials } from './access.ts';
 
-/** The answer whether the cluster has users is kept for this long, ms. */
+/** How long the authentication status is cached, ms. */
 const authStatusCacheMs = 2_000;
-/** A visitor waits this long for a new answer, ms, before the last one counts. */
+/** How long a request waits for a fresh status before using the cached one, ms. */
 const authStatusWaitMs = 300;
 
 const anyKey = { key: new Uint8Array(1), countOnly: true, serializable: true };
-/** Refusals that only a cluster with users sends. */
+/** Errors that a cluster returns only with authentication enabled. */
 const authErrors: ReadonlySet<string> = new Set(['authFailed', 'userEmpty', 'permissionDenied']);
 
 export class LoginVerifier {
@@ -34,8 +33,8 @@ export class LoginVerifier {
   }
 
   /**
-   * Returns the cluster's token for this user; undefined when the cluster has no users. @throws
-   * RpcError when it refuses the login
+   * Returns the cluster's token for this user; undefined if authentication is disabled.
+   * @throws RpcError if the cluster rejects the login
    */
   async tokenFor(login: LoginCredentials): Promise<string | undefined> {
     try {
@@ -50,10 +49,9 @@ export class LoginVerifier {
   }
 
   /**
-   * Whether the cluster has users. While the cluster does not answer, the last answer counts.
+   * Whether authentication is enabled. While the cluster does not respond, the cached result is used.
    *
-   * @param now  wait for the cluster even if its last answer is new. Concurrent callers share one
-   * question.
+   * @param now  wait for the cluster even if the cached result is fresh. Concurrent callers share one request.
    */
   async hasUsers(now = false): Promise<boolean> {
     const known = this.#known;
@@ -70,16 +68,16 @@ export class LoginVerifier {
     return answer ?? this.#cacheAuthEnabled(known.users);
   }
 
-  /** Also asks these endpoints: the given ones may be dead, while a visitor has found other members. */
+  /** Adds these endpoints: the configured ones may be down, while a session has discovered other members. */
   follow(endpoints: readonly string[]): void {
     const wanted = [...new Set([...this.#given, ...endpoints])];
     if (wanted.join() !== this.#client.endpoints.join()) this.#client.endpoints = wanted;
   }
 
   /**
-   * Reads a key without a name. With authentication enabled, a member refuses that at once, even
-   * without a leader. Only if it does not, a token is requested without a name: a certificate may
-   * name a user, too. Members need a majority to refuse that, and log it as a failed login.
+   * Reads a key anonymously. With authentication enabled, a member rejects this immediately, even without a leader. A
+   * successful read is inconclusive, since a certificate may identify a user, so a token is then requested with an
+   * empty name. That request needs a quorum, and is logged as a failed login.
    */
   async #probeAuthEnabled(): Promise<boolean> {
     try {

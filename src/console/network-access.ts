@@ -1,11 +1,11 @@
-/** Reaches the cluster over the network, with the options that all commands have. */
+/** Access to the cluster over the network, using the connection options common to all commands. */
 import { Client } from '../client/client.ts';
 import { type ClientOptions, parseEndpoint } from '../client/options.ts';
 import { httpGetText } from '../wire/fetch-text.ts';
 import { type ClusterAccess, loginClientOptions, type LoginCredentials } from './access.ts';
 import { userFromTokenOrCert } from './certified-user.ts';
 
-/** How long a member that refuses connections is tried again, ms. The views ask it every few seconds. */
+/** How long to retry a member that refuses connections, ms. The views poll it every few seconds. */
 const reachMs = 300;
 
 export class NetworkClusterAccess implements ClusterAccess {
@@ -21,7 +21,7 @@ export class NetworkClusterAccess implements ClusterAccess {
     this.client = new Client(options);
   }
 
-  /** Opens the same cluster for another user, without any rights of the first. */
+  /** Opens the same cluster as another user, without inheriting this user's permissions. */
   as(login: LoginCredentials, token: string): NetworkClusterAccess {
     return new NetworkClusterAccess({ ...this.#options, token: undefined, ...loginClientOptions(login, token) });
   }
@@ -34,7 +34,7 @@ export class NetworkClusterAccess implements ClusterAccess {
     const name = clientUrls.join();
     let client = this.#members.get(name);
     if (client === undefined) {
-      // The page waits for the answer of a member that is down, too.
+      // Fail fast, since the page also waits for members that are down.
       client = new Client({ ...this.#options, endpoints: clientUrls, failFast: true, reachTimeoutMs: reachMs });
       this.#members.set(name, client);
     }

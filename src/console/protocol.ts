@@ -1,7 +1,4 @@
-/**
- * The questions of the page and the answers of the server: JSON by POST, with one type for each
- * method's question and answer.
- */
+/** The console's API: JSON over POST, with a request type and a response type for each method. */
 import type { HealthFinding, MemberOverview } from '../client/health/cluster-health.ts';
 
 export type {
@@ -14,24 +11,27 @@ export type {
 /** Methods that change something. A read-only console refuses them. */
 export const mutatingMethods: ReadonlySet<string> = new Set(['save', 'carryOut', 'operate', 'administer']);
 
-/** Methods that are refused when the console reaches another cluster than the page shows. */
+/** Methods that are rejected when the console is connected to a different cluster than the page shows. */
 export const clusterBoundMethods: ReadonlySet<string> = new Set([...mutatingMethods, 'ticket']);
-/** The header in which the page names the cluster that it shows: the newest proof that its feed has sent, or the id. */
+/**
+ * The header in which the page identifies the cluster that it shows: the latest store proof from its feed, or the
+ * cluster ID.
+ */
 export const clusterIdentityHeader = 'x-cluster';
 
 /**
- * The header in which the page sends the visitor's token. `Authorization` may belong to a proxy that
- * asks for a password of its own.
+ * The header in which the page sends the session token. `Authorization` may be used by a proxy that requires its own
+ * password.
  */
 export const sessionTokenHeader = 'x-console-token';
 
-/** Largest question, bytes: twice the largest value that a server accepts by default, in base64. */
+/** Maximum request size, bytes: twice the largest value that a server accepts by default, in base64. */
 export const consoleRequestBytesMax = 8 * 1024 * 1024;
 
 /** Largest file to import, bytes. The console may run inside a member, which does nothing else while it parses one. */
 export const importFileBytesMax = 1024 * 1024;
 
-/** Text where the bytes are UTF-8, else base64. */
+/** A string if the bytes are valid UTF-8, otherwise base64. */
 export type JsonBytes = string | { readonly base64: string };
 
 /** The keys from `start` up to `end`; without `end`, all keys from `start` on. */
@@ -55,7 +55,7 @@ export interface JsonKeyValue extends KeyMetadata {
   readonly size: number;
 }
 
-/** A range of keys that a visitor may use: the whole key space, or what the roles allow. */
+/** A range of keys that a user may access: the whole key space, or what the user's roles allow. */
 export interface AccessRange extends JsonKeyRange {
   /** The range is the single key `start`. */
   readonly single?: boolean | undefined;
@@ -65,13 +65,13 @@ export interface CurrentUserInfo {
   readonly user: string;
   /** The cluster has authentication enabled, and the visitor has not logged in. */
   readonly needsLogin: boolean;
-  /** The cluster did not say what the visitor may do. The page asks again. */
+  /** The cluster did not report the user's permissions. The page retries. */
   readonly unsure?: boolean | undefined;
   readonly readOnly: boolean;
-  /** The visitor may do everything: authentication is disabled, or the user has the role root. */
+  /** The user may do everything: authentication is disabled, or the user has the root role. */
   readonly admin: boolean;
   readonly roots: readonly AccessRange[];
-  /** Where the visitor may write; empty if the console is read-only. */
+  /** The ranges that the user may write; empty if the console is read-only. */
   readonly writable: readonly AccessRange[];
   readonly clusterId: string;
   readonly endpoints: readonly string[];
@@ -79,7 +79,7 @@ export interface CurrentUserInfo {
   readonly context?: ConsoleContext | undefined;
 }
 
-/** The context of the command line that names the cluster. */
+/** The CLI context that names the cluster. */
 export interface ConsoleContext {
   readonly name: string;
   readonly protected: boolean;
@@ -126,14 +126,14 @@ export interface FeedKeyChange {
   readonly preview: JsonBytes;
 }
 
-/** The changes that a visitor looks at. They are sent even while others come too fast. */
+/** The changes that the user is viewing. They are sent even while other changes are skipped for arriving too fast. */
 export interface FeedFocus {
   readonly range: AccessRange;
   /** Only changes whose key or value contains this text. */
   readonly text: string;
 }
 
-/** Changes that came within a short time. */
+/** Changes that arrived within one batching window. */
 export interface FeedChangeBatch {
   readonly changes: readonly FeedKeyChange[];
   /** The number of changes that came too fast to be sent. */
@@ -155,27 +155,23 @@ export interface FeedMessage extends FeedChangeBatch {
   /** Why the cluster does not serve normally; absent while it does. */
   readonly trouble?: ClusterProblem | undefined;
   /**
-   * Set on the last line of a feed whose store is another one than the page has seen: the cluster
-   * was restored from a backup, or set up anew. Its revisions are older, so a watch would stay
-   * silent.
+   * Set on the last line of a feed if the store differs from the one that the page has seen: the cluster was restored
+   * from a backup or recreated. Its revisions are lower, so a watch would deliver nothing.
    */
   readonly replaced?: boolean | undefined;
   /** The id of the cluster in which the changes happen; absent if its server does not name it. */
   readonly clusterId?: string | undefined;
-  /**
-   * Names the cluster and its past, so that a cluster with the same id can be told apart. Set when it
-   * has changed.
-   */
+  /** Identifies the cluster and its history, to distinguish clusters with the same ID. Set when it has changed. */
   readonly proof?: string | undefined;
-  /** Changes of many keys that are under way; absent if there are none. */
+  /** The running batches; absent if there are none. */
   readonly running?: readonly RunningBatch[] | undefined;
-  /** The ids of interrupted ones; absent if there are none. */
+  /** The ids of interrupted batches; absent if there are none. */
   readonly interrupted?: readonly string[] | undefined;
 }
 
 /**
- * A problem that every view shows. `silent`: no member answers. `cut-off`: the member that serves
- * the console has lost the others.
+ * A problem that every view shows. `silent`: no member responds. `cut-off`: the member that serves the console is
+ * partitioned from the others.
  */
 export interface ClusterProblem {
   readonly kind: 'silent' | 'no-leader' | 'cut-off' | 'no-space' | 'corrupt';
@@ -198,7 +194,7 @@ export interface SearchProgressMessage {
     readonly (KeyMetadata & { readonly excerpt?: string | undefined; readonly secret?: true })[] | undefined;
   readonly scanned: number;
   readonly total: number;
-  /** Set on the last line: `all` keys were searched, or the answer is `full`. */
+  /** Set on the last line: `all` keys were searched, or the result is `full` (the match limit was reached). */
   readonly end?: 'all' | 'full' | undefined;
 }
 
@@ -234,7 +230,7 @@ export interface LeaseSummary {
 
 export interface LockSummary {
   readonly name: JsonBytes;
-  /** The first one holds the lock, or leads. The others wait in this order. */
+  /** The first one holds the lock or is the leader. The others wait in this order. */
   readonly holders: readonly {
     readonly key: JsonBytes;
     readonly lease: string;
@@ -289,7 +285,7 @@ export type AdminOperation =
   | { readonly what: 'add-member'; readonly peerUrls: readonly string[]; readonly learner: boolean }
   | { readonly what: 'promote-member'; readonly member: string }
   | { readonly what: 'remove-member'; readonly member: string }
-  /** Refused when other keys than these are attached to the lease now. */
+  /** Rejected if the keys attached to the lease are no longer exactly these. */
   | {
       readonly what: 'revoke-lease';
       readonly lease: string;
@@ -320,7 +316,7 @@ export interface DeleteBatch {
   readonly seen?: readonly DisplayedKeyRevision[] | undefined;
 }
 
-/** Makes the keys with a prefix what they were at the revision `to`. */
+/** Restores the keys with a prefix to their state at revision `to`. */
 export interface RollbackBatch {
   readonly what: 'rollback';
   readonly prefix: JsonBytes;
@@ -330,11 +326,11 @@ export interface RollbackBatch {
 export interface ImportBatch {
   readonly what: 'import';
   readonly name: string;
-  /** The file. In the summary of a job, its digest stands for it. */
+  /** The file content. In a job summary, it is replaced by its digest. */
   readonly content: JsonBytes | { readonly sha256: string };
   /** Replaces the prefix of an export, and is prepended to the keys of other files. Empty keeps all names. */
   readonly prefix: string;
-  /** Otherwise keys that exist are skipped. */
+  /** If false, existing keys are skipped. */
   readonly overwrite: boolean;
 }
 
@@ -342,7 +338,7 @@ export interface ImportBatch {
 export type KeyBatchOperation =
   DeleteBatch | CopyMoveBatch | RollbackBatch | ImportBatch | { readonly what: 'put'; readonly key: JsonBytes };
 
-/** What a plan says about some keys: the notes of a rollback, and why an import skips a key. */
+/** Remarks on keys in a plan: the notes of a rollback, and the reasons why an import skips a key. */
 export type PlanNote = 'ended' | 'foreign' | 'lock' | 'keepsLease' | 'leased' | 'exists' | 'hasLease';
 
 export interface KeyDiff {
@@ -378,19 +374,19 @@ export interface BatchProgressMessage {
   readonly done: number;
   /** The number of keys that were skipped, since somebody else changed them after the plan was made. */
   readonly lost: number;
-  /** The names of those that no earlier line has named, up to a limit. */
+  /** The skipped keys that no earlier line has listed, up to a limit. */
   readonly lostKeys: readonly JsonBytes[];
-  /** Set on the first line if another change of the same keys has to end before. */
+  /** Set on the first line if another batch on the same keys has to finish first. */
   readonly waits?: boolean | undefined;
   readonly end?: boolean | undefined;
 }
 
-/** A change of many keys that a page of this user has begun, and that has not ended. */
+/** A running batch (a change of many keys) started by a page of this user. */
 export interface RunningBatch {
   readonly id: string;
   /** `back`: an undo. */
   readonly what: KeyBatchOperation['what'] | 'back';
-  /** The first key or folder, and the number of all. */
+  /** The first key or prefix, and the total number of ranges. */
   readonly key: JsonBytes;
   readonly ranges: number;
   readonly done: number;
@@ -413,13 +409,13 @@ export interface JobSummary {
 export interface RecentChange extends JobSummary {
   /** Milliseconds since 1970. */
   readonly time: number;
-  /** Its history is compacted: it has no diff and no undo any more. */
+  /** The change's history is compacted, so its diff and undo are no longer available. */
   readonly isCompacted: boolean;
 }
 
 /** A change of users, roles or permissions. */
 export type AuthChangeRequest =
-  /** With a permission, the user gets it from a new role of the same name. */
+  /** A permission, if given, is granted through a new role of the same name. */
   | {
       readonly what: 'add-user';
       readonly name: string;
@@ -437,7 +433,7 @@ export type AuthChangeRequest =
   /** Enables or disables authentication. */
   | { readonly what: 'switch'; readonly on: boolean };
 
-/** The question and the answer of each method. A stream answers with lines of JSON. */
+/** The request (`ask`) and response (`answer`) of each method. A streaming method responds with JSON lines. */
 export interface ConsoleMethods {
   me: { ask: object; answer: CurrentUserInfo };
   folder: {
@@ -498,8 +494,8 @@ export interface ConsoleMethods {
       /** The revision that was edited; 0 if the key must not exist. */
       readonly expected: number;
       /**
-       * The key is deleted after this many seconds, or with this lease; lease 0 means never. Without
-       * both, an existing key keeps its lease.
+       * The key is deleted after this many seconds, or with this lease; lease 0 means never. If neither is set, an
+       * existing key keeps its lease.
        */
       readonly ttl?: number | undefined;
       readonly lease?: string | undefined;
@@ -508,25 +504,25 @@ export interface ConsoleMethods {
   };
   /** The remaining seconds of a lease; -1 if it has expired. */
   left: { ask: { readonly lease: string }; answer: { readonly ttl: number } };
-  /** Lists the changes that would be made. With `asOf`, it uses the keys as an earlier plan did. */
+  /** Lists the changes that would be made. With `asOf`, reads the keys at the revision of an earlier plan. */
   plan: {
     ask: KeyBatchOperation & { readonly asOf?: number | undefined; readonly withDiff?: boolean };
     answer: BatchPlan;
   };
-  /** Makes the changes that were planned at a revision. With `back`, takes back those that were made. */
+  /** Applies the changes that were planned at a revision. With `back`, undoes those that were applied. */
   carryOut: {
     ask: {
       readonly batch: KeyBatchOperation;
       readonly revision: number;
       readonly back?: boolean | undefined;
-      /** Names the change for `stop`. The page repeats a change that it has lost under the same id. */
+      /** The batch's id, for `stop`. After a lost connection the page retries with the same id. */
       readonly id?: string | undefined;
     };
     answer: BatchProgressMessage;
   };
-  /** Stops a change of many keys that a page of the same user has begun. */
+  /** Stops a batch started by any page of the same user. */
   stop: { ask: { readonly id: string }; answer: object };
-  /** Changes of this user that were interrupted, or whose end no page has seen. */
+  /** This user's changes that were interrupted, or whose outcome no page has received. */
   interrupted: { ask: object; answer: { readonly changes: readonly JobSummary[] } };
   /** The user does not want to finish or undo this change. */
   forget: { ask: Pick<JobSummary, 'batch' | 'revision'>; answer: object };
@@ -557,7 +553,7 @@ export interface ConsoleMethods {
     };
     answer: FeedMessage;
   };
-  /** With `brief`, the connections between members that all answer are not checked. */
+  /** With `brief`, the connections between members are not checked as long as all of them respond. */
   cluster: { ask: { readonly brief?: boolean | undefined }; answer: ClusterOverview };
   figures: { ask: object; answer: { readonly members: readonly MemberMetricsSample[] } };
   leases: {
@@ -593,18 +589,18 @@ export type ConsoleResponse<M extends ConsoleMethodName> = ConsoleMethods[M]['an
 export type ValueKind = 'text' | 'kubernetes' | 'binary';
 export type ServerDecodedFormat = 'kubernetes' | 'proto';
 
-/** What is added to the reason when a change got no answer. */
+/** Appended to the error message when a write got no response. */
 export const unknownOutcomeSuffix = 'Whether anything was changed is not known: look before you try again.';
 
-/** The answer to a question that failed. */
+/** The response to a failed request. */
 export interface ConsoleErrorResponse {
   readonly error: string;
-  /** The change may have been made: its answer was lost. */
+  /** The change may have been applied: its response was lost. */
   readonly mayBeDone?: boolean | undefined;
   /**
-   * `login`: the token is unknown or has expired. `closed`: the same, and nobody can log in, since
-   * the cluster has no users. `other-cluster`: the page shows another one than the console reaches.
-   * `outdated`: the keys of a change are not as they were when it was planned.
+   * `login`: the token is unknown or has expired. `closed`: the same, but logging in is impossible because
+   * authentication is disabled. `other-cluster`: the page shows a different cluster than the console is connected to.
+   * `outdated`: the keys have changed since the batch was planned.
    */
   readonly reason?: 'login' | 'closed' | 'denied' | 'read-only' | 'other-cluster' | 'outdated' | undefined;
 }

@@ -1,4 +1,4 @@
-/** Reads ranges for the console: without a quorum when there is none, and long ranges in pages. */
+/** Range reads for the console: falls back to serializable reads without a quorum, and pages through long ranges. */
 import { KV } from '../api/gen/methods.ts';
 import { keyAfter } from '../base/bytes.ts';
 import type { RangeRequest, RangeResponse } from '../api/gen/etcdserverpb.ts';
@@ -10,11 +10,10 @@ import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { type WireRange } from './bytes.ts';
 import { hasAlternativeEndpoints, isClusterLeaderless, useEndpointsWithLeader } from './methods/cluster-health.ts';
 
-/** After a read found no quorum, the visitor's reads do not wait for one for this long, ms. */
+/** After a read found no quorum, the user's reads do not wait for one for this long, ms. */
 const leaderlessMs = 5_000;
 /**
- * The first page of a long read has few keys, since each may have a value of a megabyte. Later
- * pages grow up to the second number.
+ * The first page of a long read has few keys, since each value may be a megabyte. Later pages grow up to `pageKeysMax`.
  */
 const pageKeysMin = 8;
 const pageKeysMax = 4_096;
@@ -24,16 +23,16 @@ const pageKeysMax = 4_096;
  */
 const pageBytes = 128 * 1024;
 
-/** The time on the monotonic clock until which a visitor's reads go without a quorum. */
+/** The monotonic time until which a user's reads do not wait for a quorum. */
 const leaderlessUntil = new WeakMap<ClusterAccess, number>();
 
 /**
- * Visitors whose last read had a quorum. For the others, it is first asked whether there is a leader:
- * without one, members hold reads back until their timeout.
+ * Sessions whose last read had a quorum. For other sessions, a read first checks for a leader: without one, members
+ * block reads until they time out.
  */
 const lastReadHadQuorum = new WeakSet<ClusterAccess>();
 
-/** Reads linearizably; if the cluster has no leader, reads what one member has. */
+/** Reads linearizably or, if the cluster has no leader, from one member's local state. */
 export async function readRangeWithStaleFallback(
   access: ClusterAccess,
   request: MessageInit<RangeRequest>,
@@ -58,7 +57,7 @@ export async function readRangeWithStaleFallback(
     if (signal?.aborted === true || !isWithoutQuorum(error)) throw error;
     lastReadHadQuorum.delete(access);
   }
-  // One member may have lost the others, who go on: it would answer with old data.
+  // One member may be partitioned from the majority, and would return stale data.
   if (hasAlternativeEndpoints(access) && (await useEndpointsWithLeader(access, options))) {
     try {
       return await access.client.call(KV.range, request, options);
@@ -72,7 +71,7 @@ export async function readRangeWithStaleFallback(
   return answer;
 }
 
-/** @param key  one that the visitor may read; empty for the first possible key */
+/** @param key  a key that the user may read; empty for the first possible key */
 export async function readCurrentRevision(
   access: ClusterAccess,
   key: Uint8Array,
@@ -99,8 +98,8 @@ export interface KeyValuePage {
 }
 
 /**
- * Reads all pairs of a range at one revision. If that revision is compacted meanwhile, and the
- * caller did not name it, the rest is read at a later one.
+ * Reads all key-value pairs of a range at one revision. If that revision is compacted meanwhile and the caller did not
+ * specify it, the rest is read at a later revision.
  */
 export async function* readRangePages(
   access: ClusterAccess,

@@ -17,7 +17,7 @@ const secretLine = new RegExp(
   `^(([ \\t]*)(?:- |export )?[\\w.-]*${word}[ \\t]*[:=][ \\t]*)(?:${blockScalar}|\\S.*)`,
   'gim',
 );
-/** A field of JSON. Objects, booleans and null are no secrets. */
+/** A JSON field. Objects, booleans and null are not secrets. */
 const secretField = new RegExp(`(${word}"\\s*:\\s*)(?:"(?:[^"\\\\]|\\\\.)+(?:"|$)|\\d[\\d.e+-]*)`, 'gi');
 /** A parameter of a URL or connection string, and the password before a URL's host. */
 const secretParameter = new RegExp(`(${word}=)[^\\s&;"\\\\]+|(://[^\\s:/@"]*:)[^\\s/@"\\\\]+(?=@|…$)`, 'gi');

@@ -1,21 +1,19 @@
 /**
- * The sessions of visitors. The page sends its random token in a header with every request; other
- * pages cannot send that header.
+ * Console sessions. The page sends its random token in a header with every request; other sites cannot send that
+ * header.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import type { Clock } from '../base/clock.ts';
 import type { ClusterAccess } from './access.ts';
 
-/** Sessions that are kept at once. Another login ends the session that was unused for longest. */
+/** Maximum number of sessions. Another login evicts the least recently used session. */
 const sessionsMax = 100;
 /** A session ends after this time without a request, ms. */
 const idleMs = 8 * 3_600_000;
 
 export interface ConsoleSession {
   readonly access: ClusterAccess;
-  /**
-   * The session belongs to the address that the program printed, and lasts as long as the console.
-   */
+  /** The session belongs to the URL that the program printed, and lasts as long as the console runs. */
   readonly lasting: boolean;
   usedMs: number;
 }
@@ -24,17 +22,14 @@ const keyOf = (token: string): string => createHash('sha256').update(token).dige
 
 export class ConsoleSessionStore {
   readonly #clock: Clock;
-  /**
-   * The keys are digests of the tokens, so that the time of a look-up reveals nothing about a
-   * token.
-   */
+  /** Keyed by token digest, so that look-up timing reveals nothing about a token. */
   readonly #byToken = new Map<string, ConsoleSession>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Returns the token that the visitor has to send. */
+  /** Creates a session, and returns the token that the page has to send. */
   add(access: ClusterAccess, options: { readonly lasting?: boolean } = {}): string {
     if (this.#byToken.size >= sessionsMax) {
       const [oldest] = [...this.#byToken].filter(([, s]) => !s.lasting).sort(([, a], [, b]) => a.usedMs - b.usedMs);

@@ -1,6 +1,6 @@
-/** The flags with which a member starts that was added to a running cluster. */
+/** Builds the startup flags for a member that was added to a running cluster. */
 
-/** The name that its user replaces. */
+/** A placeholder that the user replaces with the member's name. */
 const namePlaceholder = 'NAME';
 
 export interface NamedMember {

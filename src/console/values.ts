@@ -23,7 +23,7 @@ export function detectValueKind(value: Uint8Array): ValueKind {
 }
 
 /**
- * Returns the content as JSON in one line.
+ * Returns the content as single-line JSON.
  * @throws BadRequest for a value that cannot be decoded
  */
 export async function decodeValueToJson(
@@ -48,7 +48,7 @@ export async function listSchemaMessageTypes(schema: string): Promise<readonly s
   return mapDecodeErrors(() => listProtoMessageTypes(schema));
 }
 
-/** Reports a value that cannot be decoded as the visitor's error, not the console's. */
+/** Reports an undecodable value as a bad request, not as an internal error. */
 function mapDecodeErrors<T>(work: () => T): T {
   try {
     return work();

@@ -1,6 +1,6 @@
 /**
- * Keeps the process within a limit on its addresses (`ulimit -v`, systemd's `LimitAS`). V8 reserves
- * far more addresses than it uses, and aborts the process when it then lacks some for a heap or a thread.
+ * Keeps the process within an address space limit (`ulimit -v`, systemd's `LimitAS`). V8 reserves far more address
+ * space than it uses, and aborts the process if none is left for a heap or a thread.
  */
 import { disableWebAssembly } from '../base/web-assembly.ts';
 import { processMetricReaders } from './process-metrics.ts';
@@ -10,7 +10,7 @@ const sufficientAddressBytes = 128 * 1024 ** 3;
 
 /** Whether the limit is so low that reservations could use it up. */
 export function isAddressSpaceLimited(): boolean {
-  // 0 means that the system does not tell its limit.
+  // 0 means that the system does not report a limit.
   const limit = processMetricReaders.virtualBytesMax();
   return limit > 0 && limit < sufficientAddressBytes;
 }

@@ -218,7 +218,7 @@ export class Failpoints implements FailpointController {
   }
 }
 
-/** Ends the process like a Go panic: a line on stderr and exit code 2, without closing anything. */
+/** Exits like a Go panic: a line on stderr and status 2, without closing anything. */
 function exitWithPanic(text: string): never {
   writeSync(2, `panic: ${text}\n`);
   process.removeAllListeners('exit');
@@ -292,8 +292,7 @@ function handleFailpointRequest(
 const loopbackHosts: readonly string[] = ['127.0.0.1', 'localhost', '::1'];
 
 /**
- * Parses `host:port`, which must be a local address: whoever can reach this port can end the
- * process.
+ * Parses `host:port`, which must be a loopback address: anyone who can reach this port can kill the process.
  * @throws FailpointError
  */
 export function parseLoopbackAddress(text: string): { readonly host: string; readonly port: number } {

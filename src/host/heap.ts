@@ -32,9 +32,9 @@ export function limitHeapGrowth(): void {
 }
 
 /**
- * Call this in a program that runs for long and allocates little. V8 takes it for idle and collects
- * its whole heap every eight seconds, which would be a fourth of a backup's CPU time. Without
- * incremental marking, V8 collects the heap only when it has grown.
+ * Call this in a long-running program that allocates little. V8 considers it idle and runs a full collection every
+ * eight seconds, which would be a quarter of a backup's CPU time. Without incremental marking, V8 collects only when
+ * the heap has grown.
  */
 export function collectGarbageOnGrowthOnly(): void {
   setFlagsFromString('--no-incremental-marking');
@@ -43,8 +43,7 @@ export function collectGarbageOnGrowthOnly(): void {
 /** Interval of checks whether the member is idle, ms. */
 const idleCheckIntervalMs = 5_000;
 /**
- * Use of one processor below which a member counts as idle. Ticks and heartbeats take a tenth of
- * this.
+ * CPU usage (as a fraction of one core) below which a member counts as idle. Ticks and heartbeats take a tenth of this.
  */
 const idleCpuFraction = 0.03;
 /** Number of consecutive idle checks before memory is freed. */
@@ -88,9 +87,9 @@ export function collectGarbageWhenIdle(clock: Clock, heap: HeapControl): Timer {
   });
 }
 
-/** Growth of the memory in buffers after which V8 collects by itself, whatever the memory limit. */
+/** Growth of buffer memory after which V8 collects by itself, regardless of the memory limit. */
 const v8ExternalGrowthBytes = 64 * 2 ** 20;
-/** Interval of checks of that memory under a small limit, ms. */
+/** Interval for checking buffer memory under a small memory limit, ms. */
 const externalCheckIntervalMs = 50;
 
 /**

@@ -1,14 +1,14 @@
 /**
- * Another thread for a worker that does one long job without ever returning to its event loop. The
- * worker posts jobs to its helper, and later waits for the answers, which come in the same order.
- * The member's main thread starts the helper and sees whether it ends.
+ * A helper thread for a worker that runs one long job without returning to its event loop. The worker posts jobs to the
+ * helper, and later blocks on the results, which arrive in order. The member's main thread starts the helper and
+ * watches for its exit.
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 
-/** What a helper needs. Whoever passes it on transfers the port. */
+/** The helper's end of the channel. The port must be transferred when this is posted to another thread. */
 export interface HelperThreadChannel {
   readonly port: MessagePort;
-  /** Shared memory: the number of changes that the worker should look at, and 1 when the helper has ended. */
+  /** Shared memory: a counter that wakes the worker, and a flag that is 1 once the helper has exited. */
   readonly state: Int32Array;
 }
 
@@ -27,7 +27,10 @@ export class HelperThread<Job, Answer> {
     this.#port.postMessage(job);
   }
 
-  /** Waits for the next answer. @returns undefined if the helper has ended before it */
+  /**
+   * Blocks until the next result arrives.
+   * @returns undefined if the helper exited first
+   */
   take(): Answer | undefined {
     for (;;) {
       const seen = Atomics.load(this.#state, 0);
@@ -52,7 +55,7 @@ export function serveHelperJobs<Job, Answer>({ port, state }: HelperThreadChanne
   });
 }
 
-/** Tells the worker that its helper has ended. */
+/** Notifies the worker that its helper has exited. */
 export function notifyHelperExited({ state }: Pick<HelperThreadChannel, 'state'>): void {
   Atomics.store(state, 1, 1);
   wake(state);

@@ -1,7 +1,7 @@
 /**
- * Limits the freed memory that the C library keeps: after megabytes were freed, it keeps that much
- * for later. The single executable can change this itself, since it has Node's foreign function
- * interface. For other installations, the service unit sets it in the environment.
+ * Limits the freed memory that the C library retains: after megabytes are freed, it keeps that much for reuse. The
+ * single executable configures this itself, through Node's foreign function interface. For other installations, the
+ * service unit sets it in the environment.
  */
 import { isLinux } from './platform/os.ts';
 import { readEmbeddedAsset } from './single-executable.ts';

@@ -11,7 +11,7 @@ export interface RouteDestination {
   readonly port: number;
 }
 
-/** Towards the first of the hosts that has an address and a route; undefined when none has. */
+/** The local address for the first destination that resolves and has a route; undefined if there is none. */
 export async function findOutboundAddress(destinations: readonly RouteDestination[]): Promise<string | undefined> {
   for (const destination of destinations) {
     const address = await localAddress(destination);

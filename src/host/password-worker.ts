@@ -1,7 +1,6 @@
 /**
- * The event loop's side of the bcrypt worker: a limited queue and one thread, which starts when it
- * is first needed. Concurrent comparisons of the same password and hash share one result, so that a
- * whole fleet can log in for the price of one.
+ * The event loop's side of the bcrypt worker: a bounded queue and one lazily started thread. Concurrent comparisons of
+ * the same password and hash share one result, so that many clients can log in for the cost of one.
  */
 import type { Worker } from 'node:worker_threads';
 import { startWorkerThread } from './start-worker.ts';

@@ -1,4 +1,4 @@
-/** Figures of the process for metrics, computed only when these are read. */
+/** Process metrics, computed only when they are read. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { isLinux, isWindows } from './platform/os.ts';
@@ -14,7 +14,10 @@ function readStatmBytes(field: number): number {
   }
 }
 
-/** `process.memoryUsage()`, which throws on Linux without `/proc`. The peak resident size then stands for the current one. */
+/**
+ * Wraps `process.memoryUsage()`, which throws on Linux without `/proc`. The peak resident size is then reported as the
+ * current one.
+ */
 export function readMemoryUsage(): NodeJS.MemoryUsage {
   try {
     return process.memoryUsage();
@@ -32,7 +35,10 @@ export function readMemoryUsage(): NodeJS.MemoryUsage {
 
 let reportedFdLimit: number | undefined;
 
-/** The descriptor limit where there is no `/proc`, as on macOS; 0 if there is none. A report takes long, so only one is made. */
+/**
+ * The file descriptor limit on systems without `/proc`, such as macOS; 0 if there is none. Cached, since a process
+ * report is slow.
+ */
 function readReportedFdLimit(): number {
   if (reportedFdLimit !== undefined || isWindows) return reportedFdLimit ?? 0;
   const report = process.report as NodeJS.ProcessReport & { excludeNetwork?: boolean };
@@ -91,7 +97,7 @@ export const processMetricReaders = {
       const value = (name: string): number => Number(values[names.indexOf(name)] ?? 0);
       return { received: value('InOctets'), sent: value('OutOctets') };
     } catch {
-      // The system has no such file, so the figures are unknown.
+      // The system has no such file, so the values are unknown.
       return { received: 0, sent: 0 };
     }
   },

@@ -9,7 +9,7 @@ import { raiseSignal } from './platform/signals.ts';
 export const ExitCode = {
   Startup: 1,
   Usage: 2,
-  /** The data was refused: wrong checksums, a gap, a newer version, or another member's data. */
+  /** The data is unusable: wrong checksums, a gap, a newer version, or another member's data. */
   DataRefused: 20,
   /** A write or sync failed. */
   Disk: 21,
@@ -18,8 +18,8 @@ export const ExitCode = {
 } as const;
 
 /**
- * Interval of log lines during a normal stop, ms. A stop may take any time, as in etcd; send a
- * second signal to end it.
+ * Interval of log lines during a graceful shutdown, ms. As in etcd, a shutdown has no time limit; a second signal
+ * aborts it.
  */
 const shutdownLogIntervalMs = 5000;
 
@@ -29,17 +29,16 @@ const shutdownLogIntervalMs = 5000;
  */
 export const signalDebounceMs = 200;
 
-/** Logs a last line, flushes the log, and ends the process. */
+/** Flushes the log and exits the process. */
 export function flushLogAndExit(log: HostLog | undefined, code: number): never {
   log?.flush();
   process.exit(code);
 }
 
 /**
- * On SIGTERM or SIGINT, stops the member normally, then ends the process by the same signal, as
- * etcd does, so that the parent sees 143 or 130. As pid 1, which signals do not end by default,
- * exits with 0. A second signal ends the process at once. Closing the terminal has the same effect;
- * without a terminal (`nohup`, a service), SIGHUP is ignored.
+ * On SIGTERM or SIGINT, shuts the member down gracefully, then re-raises the signal, as etcd does, so that the parent
+ * sees 143 or 130. As PID 1, where signals have no default action, exits with status 0. A second signal exits
+ * immediately. Closing the terminal has the same effect; without a terminal (`nohup`, a service), SIGHUP is ignored.
  */
 export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
   const names = { SIGTERM: 'terminated', SIGINT: 'interrupt', SIGHUP: 'hangup' } as const;
@@ -58,8 +57,7 @@ export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
       log.flush();
       if (process.pid === 1) process.exit(0);
       raiseSignal(signal);
-      // The signal arrives in this turn. The timer prevents the process from ending before it, with
-      // code 0.
+      // The signal arrives in this event loop turn. The timer keeps the process from exiting with status 0 before that.
       setTimeout(() => process.exit(128 + constants.signals[signal]), 1000);
     };
     const start = performance.now();
@@ -95,7 +93,7 @@ export function disableDebuggerSignal(log: HostLog): void {
   });
 }
 
-/** Ends the process after an uncaught error (rule F-13), with the exit code from `codeOf`. */
+/** Exits after an uncaught error (rule F-13), with the status from `codeOf`. */
 export function exitOnUncaughtError(log: HostLog, codeOf: (error: unknown) => number): void {
   const die = (error: unknown): void => {
     const fields =

@@ -45,9 +45,9 @@ class OneShotTimer implements Timer {
 }
 
 /**
- * A timer with a steady rhythm, like Go's tickers: a late tick does not delay the next ones, and
- * missed ticks are skipped. Node's own interval starts again after each late tick. On a busy
- * machine, ticks of 100 ms came every 107 ms, and elections took that much longer.
+ * A fixed-rate timer, like Go's tickers: a late tick does not delay the next ones, and missed ticks are skipped. Node's
+ * own interval restarts after each late tick: on a busy machine, 100 ms ticks came every 107 ms, and elections took
+ * that much longer.
  */
 class IntervalTimer implements Timer {
   readonly #ms: number;

@@ -1,4 +1,4 @@
-/** Node's own figures: delays of the event loop, garbage collection and heap size. */
+/** Node's runtime metrics: event loop delay, garbage collection and heap size. */
 import { constants, monitorEventLoopDelay, performance, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { Histogram } from '../base/metrics.ts';

@@ -6,7 +6,7 @@ import { Worker, type WorkerOptions } from 'node:worker_threads';
 import { isAddressSpaceLimited } from './address-space.ts';
 import { workerFileUrl, embeddedWorkerSources } from './worker-sources.ts';
 
-/** Addresses for a worker's machine code, MiB, under a low limit. V8 would reserve up to 512. */
+/** Address space for a worker's machine code under a low address space limit, MiB. V8 would reserve up to 512. */
 const codeRangeSizeMb = 32;
 
 /** @param name  the name of its source file in `src/host/workers` or `src/workers` */

@@ -1,4 +1,4 @@
-/** Runs long work on stores in a separate thread, which ends with the job. */
+/** Runs long store-building jobs in a separate thread, which exits when the job is done. */
 import type { Worker } from 'node:worker_threads';
 import type { Log, LogFields } from '../base/log.ts';
 import { type HelperThreadChannel, notifyHelperExited } from './helper-thread.ts';
@@ -22,11 +22,11 @@ export interface StoreBuildJob {
   readonly unsafeNoFsync: boolean;
   /** Sizes for a member with little memory, which also starts no further threads; absent: the store's defaults. */
   readonly memory?: StoreMemory | undefined;
-  /** For a thread that helps another one with its job. */
+  /** Set for a helper thread. */
   readonly helper?: HelperThreadChannel;
 }
 
-/** A line for the log, a wish for another thread, or the end of the job. */
+/** A log line, a request for a helper thread, or the end of the job. */
 export type StoreBuildMessage =
   | { readonly level?: undefined; readonly helper: HelperThreadChannel }
   | { readonly level: 'info' | 'warn' | 'error'; readonly message: string; readonly fields: LogFields | undefined }
@@ -61,7 +61,7 @@ function run(job: StoreBuildJob, log?: Log): Promise<void> {
   });
 }
 
-/** Starts another thread for a job. If that fails, the first one does its work. */
+/** Starts a helper thread for a job. If that fails, the job's own thread does the helper's work. */
 function startHelper(job: StoreBuildJob, helper: HelperThreadChannel, log: Log | undefined): Worker | undefined {
   const ended = (): void => notifyHelperExited(helper);
   const failed = (error: unknown): void => {
@@ -95,8 +95,8 @@ export function createStoreBuilder({
 }
 
 /**
- * Builds the index of a store that has none; resolves when it is synced, or when the store has
- * damaged rows, which only the member itself may judge.
+ * Builds the index of a store that has none. Resolves when the index is synced, or when the store has corrupt rows,
+ * which are left for the member to handle.
  * @throws StoreBuildError
  */
 export function createIndexBuilder({

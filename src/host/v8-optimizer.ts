@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import type { Clock } from '../base/clock.ts';
 import { realHeapControl } from './heap.ts';
 
-/** V8's flags for a new member, and for later. */
+/** V8's flags during warm-up (`young`) and afterwards (`grown`). */
 interface OptimiserFlags {
   readonly young: string;
   readonly grown: string;
@@ -18,10 +18,10 @@ const interruptBudgetFlags: OptimiserFlags = {
   young: `--interrupt-budget=${8 * budgetBytes}`,
   grown: `--interrupt-budget=${budgetBytes}`,
 };
-/** From V8 13 (Node 24) on there is also a fast compiler, which is sufficient for that time. */
+/** Since V8 13 (Node 24) there is also a fast mid-tier compiler, which is sufficient during warm-up. */
 const compilerTierFlags: OptimiserFlags = { young: '--turbo-filter=-*', grown: '--turbo-filter=*' };
 
-/** CPU time after which a member is no longer new, ms: about 1,500 requests. */
+/** CPU time after which a member's warm-up is over, ms: about 1,500 requests. */
 const warmUpCpuMs = 900;
 const checkIntervalMs = 200;
 

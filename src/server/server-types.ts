@@ -25,7 +25,7 @@ export interface ServerOptions {
   readonly config: ServerConfig;
   readonly disk: Disk;
   readonly clock: Clock;
-  /** The time by which leases expire, if tests move it; default: `clock`. */
+  /** The clock by which leases expire, for tests that advance it; default: `clock`. */
   readonly leaseClock?: Pick<Clock, 'mono'> | undefined;
   readonly random: Random;
   readonly log: Log;
@@ -71,14 +71,11 @@ export interface ServerOptions {
   readonly buildIndex?: ((dir: string, log: Log) => Promise<void>) | undefined;
   /** Called at intervals during a long start, to show that the member is not stuck. */
   readonly onLongStart?: (() => void) | undefined;
-  /**
-   * After a normal stop, leaves `member/snap/db` as a bbolt file, so that etcd and its tools can
-   * continue with it.
-   */
+  /** After a graceful shutdown, leaves `member/snap/db` as a bbolt file, so that etcd and its tools can use it. */
   readonly databaseFile?: boolean | undefined;
   /**
-   * Whether to convert a directory that etcd has created, as a newer etcd does with an older one's:
-   * set when the program was called as `etcd`. Otherwise such a directory is refused.
+   * Whether to convert a directory created by etcd, as a newer etcd upgrades an older one's. Set when the program was
+   * invoked as `etcd`. Otherwise such a directory is refused.
    */
   readonly upgradesEtcd?: boolean | undefined;
   /**
@@ -87,8 +84,8 @@ export interface ServerOptions {
    */
   readonly onBuilt?: ((server: RunningServer) => void) | undefined;
   /**
-   * Called when the member cannot continue: its disk failed, or it was removed from the cluster. It
-   * acknowledges nothing afterwards; the caller must end the process or the embedded member.
+   * Called when the member cannot continue: its disk failed, or it was removed from the cluster. It acknowledges
+   * nothing afterwards; the caller must exit the process or stop the embedded member.
    */
   readonly onFatal: (error: Error) => void;
 }
@@ -96,7 +93,7 @@ export interface ServerOptions {
 export interface StorageSizes {
   readonly walSegmentBytes: number;
   readonly store: Pick<BackendOptions, 'segmentBytes' | 'cacheBytes' | 'checkpointBytes' | 'indexRunBytes'>;
-  /** Number of applied entries after which raft's log in memory is shortened. */
+  /** Number of applied entries after which raft's in-memory log is compacted. */
   readonly logCutEntries: number;
   /**
    * Maximum number of bytes of entries in one raft message; a larger entry gets a message of its
@@ -122,9 +119,9 @@ export interface RunningServer {
   readonly clientUrls: readonly string[];
   readonly peerUrls: readonly string[];
   readonly metricsUrls: readonly string[];
-  /** Opens a channel to this member inside the process. `address`: where its caller comes from. */
+  /** Opens an in-process channel to this member. `address`: the caller's remote address. */
   channel(address?: string): InProcessChannel;
-  /** Breaks the connections of the clients on its ports. */
+  /** Drops all client connections on this member's ports. */
   dropConnections(): void;
   /**
    * Empties caches; call this while the member is idle.

@@ -60,7 +60,7 @@ export class MemberRemovedError extends Error {
 
 /**
  * Resolves once the member serves clients.
- * @throws the reason why it cannot start: BootstrapError, DataRefused, DiskError, WalError, …
+ * @throws the reason why it cannot start: BootstrapError, UnusableDataError, DiskError, WalError, …
  */
 export async function startServer(options: ServerOptions): Promise<RunningServer> {
   const undo: CleanupStack = [];
@@ -94,7 +94,7 @@ class FatalErrorLatch {
   };
 }
 
-/** Starts all parts. Each step adds to `undo` how to close what it has opened. */
+/** Starts all components. Each step pushes its cleanup onto `undo`. */
 async function startComponents(
   options: ServerOptions,
   undo: CleanupStack,
@@ -105,8 +105,8 @@ async function startComponents(
 
   const walThread = disk.thread('wal', true);
   undo.push(() => walThread.close());
-  // Other members make the log necessary at once. Start its thread now with an empty job, while
-  // everything else is read and opened.
+  // A member with peers needs the WAL thread immediately. Start it now with an empty job, in parallel with the rest of
+  // startup.
   if (config.initialCluster.size > 1) walThread.submit([], () => undefined);
   const ports = listen ? await reservePorts(config, log, undo, options.figures) : emptyMemberPorts;
   // Unusable certificates must prevent the start before any data is changed.
@@ -124,8 +124,8 @@ async function startComponents(
   log.info('bootstrapping cluster');
   log.info('bootstrapping storage');
   const peers = listen && options.transport === undefined ? await import('./peer/peer-network.ts') : undefined;
-  // Other starting members ask this one for its cluster. Answer at once that there is none yet, so
-  // that they need not wait.
+  // Other starting members ask this one for its cluster. Reply immediately that there is none yet, so that they need
+  // not wait.
   const starting = startupPeerHandler(store.backend);
   let peerHandler = starting;
   const remote = options.remote ?? peers?.createRemoteClusterClient(config, clock, log, peerTls);
@@ -215,7 +215,7 @@ async function startComponents(
   options.onBuilt?.(running);
 
   const corruption = new CorruptionMonitor(member, transport);
-  // Before raft starts, so that a member with other data never votes, and is not asked for its hash.
+  // Before raft starts, so that a member with inconsistent data never votes, and is not asked for its hash.
   if (config.initialCorruptCheck && initialized) await corruption.checkAtStart();
   await new Promise<void>((resolve) => {
     // A member that is stopped during its start never serves.
@@ -340,12 +340,15 @@ async function recoverRaftState(
   return state;
 }
 
-/** @param forcedBy  see `RemovalNoticeHandlerOptions.onRemoved`; undefined if this member's own log tells that it was removed */
+/**
+ * @param forcedBy  see `RemovalNoticeHandlerOptions.onRemoved`; undefined if the removal is in this member's own log
+ */
 function reportRemoval(log: Log, fatality: FatalErrorLatch, forcedBy: MemberId | undefined): void {
   const error = 'the member has been permanently removed from the cluster';
   if (!fatality.removed) {
     log.warn('server error', { error });
-    // The others may serve where this member does not reach them, and only it may have the last writes.
+    // After a forced removal, the other members may still be serving out of this member's reach, and it may have the
+    // only copy of the latest writes.
     const message = 'data-dir used by this member must be removed';
     if (forcedBy === undefined) log.warn(message);
     else if (forcedBy === noMemberId)
@@ -405,8 +408,8 @@ function createRunningServer({ clock, log }: ServerOptions, parts: ServerCompone
     releaseMemory: () => store.backend.releaseMemory(),
     async stop() {
       if (!fatality.removed) {
-        // Clients first, while the member still works: after a change of leader, their pending
-        // calls would fail.
+        // Drain clients first, while the member still works: their pending calls would fail after the leadership
+        // transfer.
         await front?.drain();
         await endWaits();
         await new Promise<void>((resolve) => member.handOver(resolve));
@@ -444,7 +447,7 @@ function bindMetrics(
   if (hasher.stats !== undefined) metrics.bindPasswords(hasher.stats, logins);
 }
 
-/** Serves the peer ports; `handler` answers from the beginning. */
+/** Serves the peer ports; `handler` handles requests from the start. */
 async function servePeers(
   options: ServerOptions,
   ports: MemberPorts,

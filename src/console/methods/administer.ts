@@ -84,7 +84,7 @@ async function deleteUnusedRole({ client }: ClusterAccess, role: string): Promis
   if (!found.some(({ roles }) => roles.includes(role))) await client.call(Auth.roleDelete, { role }, callOptions);
 }
 
-/** As the command `auth enable` does, gives the user root the role root if it is missing. */
+/** Like the `auth enable` command, grants the root role to the root user if it is missing. */
 async function enableAuth({ client }: ClusterAccess): Promise<void> {
   try {
     await client.call(Auth.authEnable, {}, callOptions);
@@ -112,8 +112,8 @@ async function addRole(access: ClusterAccess, name: string, permission: ConsoleP
 }
 
 /**
- * Adds a user. With a permission, the user gets it from a new role of the same name. If a step
- * fails, the earlier ones are undone.
+ * Adds a user. A permission, if given, is granted through a new role of the same name. If a step fails, the earlier
+ * steps are rolled back.
  */
 async function addUser(
   access: ClusterAccess,
@@ -156,8 +156,8 @@ async function grant({ client }: ClusterAccess, name: string, { type, range }: C
 }
 
 /**
- * Adds a permission to those of a role. The cluster keeps one for each range, and a new one would
- * replace it: who may write would only read afterwards.
+ * Adds a permission to a role, merging it with an existing one. The cluster keeps one permission per range, so simply
+ * granting read access would replace write access.
  */
 async function extendPermission(access: ClusterAccess, role: string, permission: ConsolePermission): Promise<void> {
   const { key, rangeEnd } = parseWireRange(permission.range);

@@ -1,6 +1,6 @@
 /**
- * Plans, applies and undoes changes of many keys. A plan lists the changes at one revision. Each
- * write compares the revision of its key, so that nobody else's write is lost.
+ * Plans, applies and undoes changes of many keys. A plan lists the changes at one revision. Each write compares its
+ * key's mod revision, so that no concurrent write is lost.
  */
 import { randomUUID } from 'node:crypto';
 import { bytesToLatin1, emptyBytes } from '../../base/bytes.ts';
@@ -28,9 +28,9 @@ import { readCurrentRevision } from '../reads.ts';
 import { type ConsoleRequest, requireArrayField, requireStringField, requireUintField } from './request.ts';
 import { resolveUserPermissions } from './users.ts';
 
-/** Keys that a plan names. */
+/** Maximum number of keys listed in a plan response. */
 const namedMax = 100;
-/** Skipped keys that a run names, and that a job remembers. */
+/** Maximum number of skipped keys that a run reports and a job remembers. */
 const skippedMax = 10_000;
 
 export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<ConsoleResponse<'plan'>> {
@@ -39,7 +39,7 @@ export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<
   await runs.rest(planner.reads, clock);
   let revision = ask.asOf === undefined ? 0 : requireUintField(ask.asOf, 'the revision');
   if (revision === 0) {
-    // The visitor may lack the permission to read other keys than those of the batch.
+    // The user may not have permission to read keys outside the batch.
     const [range] =
       planner.reads.length > 0
         ? planner.reads
@@ -62,7 +62,7 @@ export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<
   return { ...plan, notes, diff: diffs?.list };
 }
 
-/** Returns the new name of a moved key, so that visitors notice a missing `/` in what they typed. */
+/** Returns the new name of a moved key, so that users notice a missing `/` in their input. */
 function movedKeyName(batch: KeyBatchOperation, key: Uint8Array): Uint8Array {
   if (batch.what !== 'move') return key;
   const rest = key.subarray(parseJsonBytes(batch.from, 'the first name').length);
@@ -102,7 +102,10 @@ export async function handleApplyBatch(received: ConsoleRequest<'carryOut'>): Pr
   return undefined;
 }
 
-/** @throws ClusterMismatchError; BadRequest if an undo has restored some keys since the plan: only those would stay */
+/**
+ * @throws ClusterMismatchError
+ * @throws BadRequest if an undo has restored some keys since planning: the plan would skip exactly those keys
+ */
 async function findOrAddJob({ access, ask, runs, signal }: ConsoleRequest<'carryOut'>, spec: JobSpec): Promise<Job> {
   const isUndo = ask.back === true;
   const isUndoneSince = (job: Job): boolean =>
@@ -131,7 +134,7 @@ async function runJob(request: ConsoleRequest<'carryOut'>, job: Job, run: BatchR
   const caller: RpcCaller = {
     commandTimeoutMs: clusterCallTimeoutMs,
     async call(method, message) {
-      // The endpoint may lead to another cluster since the last transaction.
+      // The endpoint may have switched to another cluster since the last transaction.
       await request.checkCluster();
       signal.throwIfAborted();
       runs.jobs.record(job, unsent);
@@ -178,11 +181,11 @@ async function runJob(request: ConsoleRequest<'carryOut'>, job: Job, run: BatchR
     if (writer.refusal !== undefined) throw writer.refusal;
     if (!isUndo) job.lastRevision = writer.header?.revision ?? job.lastRevision;
     isReported = await report(true);
-    // It can be tried again when the later changes of its keys are undone.
+    // The undo can be retried once the later changes to its keys are undone.
     if (isUndo && lost > 0 && countDone() === 0) written = 'none';
   } catch (error) {
     written = countDone() + writer.unanswered > 0 ? 'some' : 'none';
-    // Without a line, the page takes it that nothing was written.
+    // Without a progress line, the page assumes that nothing was written.
     if (written === 'some') await report();
     throw signal.aborted ? run.refusal : error;
   } finally {

@@ -1,4 +1,4 @@
-/** Shows changes without making any: the jobs of a user, their diffs, and the difference of two prefixes. */
+/** Read-only methods about changes: a user's jobs, their diffs, and the diff of two prefixes. */
 import { KV } from '../../api/gen/methods.ts';
 import { diffKeyValues } from '../../bulk/key-value-diff.ts';
 import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
@@ -15,12 +15,12 @@ import { readCurrentRevision } from '../reads.ts';
 import { type ConsoleRequest, mapWithConcurrency, requireUintField } from './request.ts';
 import { rangesCover, resolveUserPermissions } from './users.ts';
 
-/** Jobs that are checked against the cluster at a time. */
+/** Number of jobs checked against the cluster concurrently. */
 const checksAtOnce = 8;
 
 type VisitorContext = Pick<ConsoleRequest, 'access' | 'runs' | 'signal'>;
 
-/** Returns the visitor's jobs in the cluster that is reached now, unless they name keys that the visitor may no longer read. */
+/** Returns the user's jobs in the connected cluster, except those with keys that the user may no longer read. */
 async function listVisibleJobs(visitor: VisitorContext, isWanted: (job: Job) => boolean): Promise<readonly Job[]> {
   const { access, runs, signal } = visitor;
   const jobs = runs.jobs.of(effectiveUserName(access)).filter(isWanted);
@@ -81,7 +81,7 @@ export async function handleCompare(request: ConsoleRequest<'compare'>): Promise
   return { ...diffs.list, same };
 }
 
-/** Asks the members for the newest revision at a time, as `rollback --to` does. */
+/** Asks the members for the latest revision at a given time, as `rollback --to` does. */
 export async function handleRevisionAt(request: ConsoleRequest<'revisionAt'>): Promise<ConsoleResponse<'revisionAt'>> {
   const { access, ask } = request;
   const second = requireUintField(ask.second, 'the time');

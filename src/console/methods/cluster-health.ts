@@ -1,7 +1,4 @@
-/**
- * Finds out what keeps the cluster from serving, by a question that each member answers at once,
- * without the others.
- */
+/** Detects why the cluster is not serving, using the Status call, which each member answers immediately and locally. */
 import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { Code, errors, RpcError } from '../../api/status.ts';
 import type { CallOptions } from '../../wire/channel.ts';
@@ -11,14 +8,14 @@ import { fetchMemberList, rootCauseMessage, reachableMemberUrls } from './cluste
 import { mapWithConcurrency } from './request.ts';
 
 const statusMs = 2_000;
-/** Endpoints that are asked when one knows no leader. */
+/** Maximum number of endpoints queried when one reports no leader. */
 const endpointsMax = 16;
 /**
- * Members answer that question at once. When several are asked whether there is a leader, one that is
- * cut off without a word holds the answer up for no longer than this, ms.
+ * Timeout when several members are asked whether there is a leader, ms. Members answer immediately, so this limits the
+ * delay caused by one that is silently partitioned.
  */
 const silentMs = 1_000;
-/** Known addresses of the members are used for this long, ms. */
+/** How long the members' addresses are cached, ms. */
 const addressesMs = 60_000;
 
 interface Addresses {
@@ -43,7 +40,7 @@ export async function detectClusterProblem(
       return alarmProblem(status);
     }
   } catch (error) {
-    // A member that refuses this visitor still runs.
+    // A member that rejects this user is still running.
     if (!(error instanceof RpcError) || (error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded))
       return undefined;
     silence = error;
@@ -62,18 +59,18 @@ export async function detectClusterProblem(
   return undefined;
 }
 
-/** Endpoints that get no calls, since others are better. */
+/** Endpoints that are excluded from calls because healthier ones exist. */
 const excludedEndpoints = new WeakMap<ClusterAccess, readonly string[]>();
 
-/** Whether there is a choice between endpoints. */
+/** Whether there is more than one endpoint to choose from. */
 export const hasAlternativeEndpoints = (access: ClusterAccess): boolean =>
   access.client.endpoints.length > 1 || excludedEndpoints.has(access);
 
 /**
- * Leaves out members that have lost the others, who go on without them: such a member holds calls back
- * until their timeout, and answers others with old data. It gets calls again when it knows a leader.
- * While nobody knows one, members that do not answer are left out.
- * @returns whether one of the endpoints knows a leader
+ * Excludes members that are partitioned from the majority: such a member blocks some calls until they time out, and
+ * answers others with stale data. It is included again once it has a leader. While no member has a leader, unresponsive
+ * members are excluded.
+ * @returns whether any endpoint has a leader
  */
 export async function useEndpointsWithLeader(access: ClusterAccess, options: CallOptions): Promise<boolean> {
   const { endpoints } = access.client;
@@ -88,11 +85,11 @@ export async function useEndpointsWithLeader(access: ClusterAccess, options: Cal
       ),
   );
   const hasLed = knowLeader.includes(true);
-  /** What members say that are left out: that they know no leader, or nothing. */
+  /** The result that excludes a member: no leader (false) or no response (undefined). */
   const worst = hasLed ? false : undefined;
   const lost = knowLeader.every((one) => one === undefined) ? [] : all.filter((_, i) => knowLeader[i] === worst);
   const led = all.filter((endpoint) => !lost.includes(endpoint));
-  // Another question may have changed the endpoints meanwhile.
+  // A concurrent request may have changed the endpoints.
   if (
     access.use === undefined ||
     led.join() === endpoints.join() ||
@@ -122,9 +119,8 @@ export async function isClusterLeaderless(access: ClusterAccess, options: CallOp
 }
 
 /**
- * Passes on an answer that needs a leader. Without one, members hold the question back until its
- * timeout.
- * @throws RpcError at once if there is no leader
+ * Awaits a response that needs a leader. Without a leader, members would block the request until it times out.
+ * @throws RpcError immediately if there is no leader
  */
 export async function failFastWithoutLeader<T>(
   access: ClusterAccess,
@@ -136,7 +132,7 @@ export async function failFastWithoutLeader<T>(
   return answer;
 }
 
-/** Returns the URLs of the members that answer, and whose status is right. */
+/** Returns the URLs of the members that respond with an acceptable status. */
 async function findRespondingUrls(
   access: ClusterAccess,
   members: readonly (readonly string[])[],
@@ -182,7 +178,7 @@ async function noteAddresses(
   const now = performance.now();
   const known = addresses.get(access);
   if (known !== undefined && (await hasClusterChanged(access, known, clusterId, options))) {
-    // The former cluster may still answer elsewhere: its members must get no more calls.
+    // The previous cluster may still respond at other addresses; its members must get no more calls.
     access.use?.(access.network.endpoints);
     excludedEndpoints.delete(access);
     addresses.delete(access);
@@ -190,12 +186,12 @@ async function noteAddresses(
   }
   if ((known?.at ?? -Infinity) + addressesMs > now) return;
   const members = await fetchMemberList(access, options).catch(() => []);
-  // A single member has no others. With default flags, all such clusters have the same id.
+  // A single-member cluster has nothing to fail over to. With default flags, all such clusters have the same ID.
   const urls = members.length === 1 ? [] : members.flatMap((m) => reachableMemberUrls(access, m));
   if (members.length > 0) addresses.set(access, { at: now, clusterId, urls });
 }
 
-/** Whether the given endpoints lead to another cluster than before, perhaps after a silence. */
+/** Whether the configured endpoints now lead to a different cluster, possibly after an outage. */
 async function hasClusterChanged(
   access: ClusterAccess,
   known: Addresses,
@@ -213,8 +209,7 @@ async function hasClusterChanged(
 }
 
 /**
- * Looks for members behind other endpoints than those that were given, and goes on with them.
- * Returns whether there are any.
+ * Looks for members at endpoints other than the configured ones, and switches to them. Returns whether any were found.
  */
 async function failOverToOtherMembers(access: ClusterAccess, options: CallOptions): Promise<boolean> {
   if (access.use === undefined) return false;

@@ -13,14 +13,14 @@ import { idToHex } from '../bytes.ts';
 import type { ConsoleResponse, HealthFinding, MemberOverview, MemberStatus } from '../protocol.ts';
 import { mapWithConcurrency, type ConsoleRequest } from './request.ts';
 
-/** A healthy member answers at once. Longest wait for a status, ms. */
+/** Timeout of a status call, ms. A healthy member responds immediately. */
 const statusMs = 2_000;
 export const memberCallConcurrency = 16;
-/** The result of a check of the members and their connections is kept for this long, ms. */
+/** How long a diagnosis of the members and their connections is cached, ms. */
 const diagnosisCacheMs = 10_000;
-/** An answer waits this long for the first such check when a member does not serve, ms. */
+/** How long a response waits for the first diagnosis when a member is not serving, ms. */
 const diagnosisWaitMs = 1_000;
-/** From this number of voters on, all may serve although two of them have no connection. */
+/** With at least this many voters, all can be serving even though two of them cannot reach each other. */
 const partialPartitionVotersMin = 3;
 
 /** The URLs at which a member is reached from here; empty for a member that has not started yet. */
@@ -32,9 +32,9 @@ export function reachableMemberUrls(access: ClusterAccess, member: Member): read
 export const isGrpcProxyMember = ({ ID }: Member): boolean => ID === 0n;
 
 /**
- * Finds the member itself. Its URLs may lead to others, too: charts for Kubernetes let each member
- * also advertise the address of the whole service.
- * @throws RpcError if none of them leads to it
+ * Connects to exactly this member. Its URLs may also lead to other members: Kubernetes charts make each member
+ * advertise the service address, too.
+ * @throws RpcError if no URL leads to the member
  */
 export async function connectToMember(
   access: ClusterAccess,
@@ -54,7 +54,7 @@ export async function connectToMember(
   });
 }
 
-/** Finds members at the given endpoints that do not answer at the URLs they advertise. */
+/** Probes the configured endpoints for members that are unreachable at their advertised URLs. */
 async function findAlternateEndpoints(access: ClusterAccess, options: CallOptions): Promise<void> {
   await mapWithConcurrency(access.client.endpoints, memberCallConcurrency, async (endpoint) => {
     const status = await access
@@ -65,11 +65,11 @@ async function findAlternateEndpoints(access: ClusterAccess, options: CallOption
   });
 }
 
-/** Reads the list of members linearizably; without a leader, as one member knows it. */
+/** Reads the member list linearizably or, without a leader, from one member's local state. */
 export async function fetchMemberList(access: ClusterAccess, options: CallOptions): Promise<Member[]> {
   const list = (linearizable: boolean): Promise<MemberListResponse> =>
     access.client.call(Cluster.memberList, { linearizable }, options);
-  // A member without a leader holds the first question back until its timeout.
+  // A member without a leader blocks the linearizable request until it times out.
   const withoutLeader = async (): Promise<MemberListResponse> => {
     const { leader } = await access.client.status(options);
     if (leader !== 0n) throw new Error('there is a leader');
@@ -135,7 +135,7 @@ export async function handleClusterState({
   const isImpaired = members.some((m) => m.status === undefined || m.status.leader === '');
   if (isImpaired || (brief !== true && members.filter((m) => !m.learner).length >= partialPartitionVotersMin)) {
     const { latest, found: soon } = diagnoseMembers(access, known, members, clock);
-    // The page does not wait for the whole check. Later answers contain the rest.
+    // The page does not wait for the complete diagnosis. Later responses include it.
     const patience = new Promise<readonly MemberHealth[]>((resolve) =>
       clock.after(isImpaired ? diagnosisWaitMs : 0, () => resolve([])),
     );
@@ -162,20 +162,19 @@ export async function handleClusterState({
 }
 
 interface Diagnosis {
-  /** The members' answers that led to this check. */
+  /** The member statuses that this diagnosis is for. */
   readonly about: string;
   readonly untilMs: number;
   readonly found: Promise<readonly MemberHealth[]>;
-  /** The last result for the same answers, also while they are checked again. */
+  /** The last result for the same statuses. Remains available while they are diagnosed again. */
   latest: readonly MemberHealth[] | undefined;
 }
 const diagnoses = new WeakMap<ClusterAccess, Diagnosis>();
 
 /**
- * Finds out whether members that do not serve are gone, cut off, refuse this visitor, or are only
- * unreachable from here, and whether those that serve are connected with each other. This takes
- * seconds and many connections, so the result is kept for a while, as long as it concerns the same
- * members.
+ * Determines whether members that are not serving are down, partitioned, rejecting this user, or only unreachable from
+ * here, and whether the serving members can reach each other. This takes seconds and many connections, so the result is
+ * cached for a while, as long as it concerns the same members.
  */
 function diagnoseMembers(
   access: ClusterAccess,
@@ -197,9 +196,7 @@ function diagnoseMembers(
   return judgement;
 }
 
-/**
- * The innermost cause says why nobody answered; the outer error only says that the time is over.
- */
+/** The innermost cause says why no member responded; the outer error only reports a timeout. */
 export function rootCauseMessage(error: unknown): string {
   let at = error as Error;
   while (at.cause instanceof Error) at = at.cause;

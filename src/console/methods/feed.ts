@@ -1,6 +1,6 @@
 /**
- * Sends changes as they happen. Changes that come faster than anybody reads are counted, not sent,
- * so that no queue grows.
+ * Streams key changes to the page. Changes that arrive too fast to read are counted instead of sent, so that no queue
+ * grows.
  */
 import type { Event } from '../../api/gen/mvccpb.ts';
 import type { Watcher } from '../../client/watch.ts';
@@ -14,22 +14,22 @@ import { requireArrayField, requireUintField, type ConsoleRequest, requireString
 import { detectClusterProblem } from './cluster-health.ts';
 
 /**
- * Changes are collected for this long, ms. Then one line contains up to `changesMax` of them, and
- * up to `focusedMax` of those in focus.
+ * Changes are batched for this long, ms. One line then contains up to `changesMax` of them, and up to `focusedMax` of
+ * those that the user is viewing.
  */
 const batchWindowMs = 200;
 const changesMax = 100;
 const focusedMax = 1_000;
 /** Without changes, a line is sent after this time, ms, so that no proxy closes the connection. */
 const keepAliveMs = 15_000;
-/** Interval at which the cluster is asked whether it serves, ms. */
+/** Interval between cluster health checks, ms. */
 const healthCheckMs = 2_000;
 /**
- * Interval at which the store is proven anew, ms. An old proof is worth nothing after a compaction,
- * and clusters compact every few minutes.
+ * Interval at which the store proof is renewed, ms. A compaction invalidates older proofs, and clusters may compact
+ * every few minutes.
  */
 const proofMs = 60_000;
-/** Ranges of one feed. A user's roles may name that many. */
+/** Maximum number of ranges in one feed. A user's roles may grant that many. */
 const rangesMax = 1_000;
 
 export async function handleChangeFeed(question: ConsoleRequest<'feed'>): Promise<undefined> {
@@ -41,7 +41,7 @@ export async function handleChangeFeed(question: ConsoleRequest<'feed'>): Promis
     // Changes rarely come alone, so wait for more.
     if (following.hasChanges && !following.ended)
       await new Promise<void>((resolve) => clock.after(batchWindowMs, resolve));
-    // Only as the first answer does a refusal let the page ask for a login.
+    // The page can prompt for a login only if the error is the first response.
     if (following.failure !== undefined && !following.hasChanges) break;
     const line = await following.line();
     if (!signal.aborted) await send(line);
@@ -70,12 +70,12 @@ class FeedSession {
   #from = 0;
   #problem: ClusterProblem | undefined;
   #sentProblem: ClusterProblem | undefined;
-  /** A watch was opened, perhaps in another store than the page has seen. */
+  /** A watch was opened, possibly on a different store than the page has seen. */
   #isDoubtful = false;
   /** A member opened a watch at an older revision than one that was seen before. */
   #isBehind = false;
   #isReplaced = false;
-  /** Names the store; empty while it is unknown. */
+  /** Identifies the store; empty while unknown. */
   #proof: string;
   #provenAt = -Infinity;
   #sentProof: string;
@@ -190,7 +190,7 @@ class FeedSession {
     let before = access.client.endpoints;
     while (!this.ended) {
       this.#problem = await detectClusterProblem(access, signal).catch(() => undefined);
-      // The watches would stay with members that get no more calls, so the page has to open another feed.
+      // The watches would stay on excluded members, so the page has to open a new feed.
       const { endpoints } = access.client;
       if (before.some((endpoint) => !endpoints.includes(endpoint))) this.#end(undefined);
       before = endpoints;
@@ -208,9 +208,8 @@ class FeedSession {
   }
 
   /**
-   * Finds out whether the store is another one than the page has seen. A member that is behind the
-   * others may open a watch at an old revision, too, but a linearizable read is never older than what
-   * was seen before it.
+   * Checks whether the store differs from the one that the page has seen. A lagging member may also open a watch at an
+   * old revision, but a linearizable read never returns a revision older than one already seen.
    */
   async #checkStore(): Promise<void> {
     const { access, ask, clock, signal } = this.#question;
@@ -237,7 +236,7 @@ class FeedSession {
     this.#wake?.();
   }
 
-  /** Takes what has not been sent yet. */
+  /** Returns everything that has not been sent yet as one message. */
   async line(): Promise<FeedMessage> {
     const opens = !this.#sentOpened && this.#unopened === 0;
     if (opens) await this.#addLastChange().catch(() => undefined);

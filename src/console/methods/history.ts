@@ -5,11 +5,11 @@ import { parseJsonBytes, idToHex, toJsonBytes } from '../bytes.ts';
 import type { ConsoleResponse, KeyHistoryVersion } from '../protocol.ts';
 import type { ConsoleRequest } from './request.ts';
 
-/** Versions in an answer: the newest ones. */
+/** Maximum number of versions in a response. The newest ones are returned. */
 const versionsMax = 500;
 /**
- * An answer contains values up to the first size, and up to the second size in total. The page asks
- * for other values when somebody opens them.
+ * Size limits for the values in a response: per value, and in total. The page fetches omitted values when the user
+ * opens them.
  */
 const valueBytesMax = 64 * 1024;
 const allBytesMax = 4 * 1024 * 1024;
@@ -26,7 +26,7 @@ export async function handleKeyHistory({
     timeoutMs: clusterCallTimeoutMs,
     signal,
   });
-  // Without their times, the changes are still useful.
+  // The history is still useful without timestamps.
   const written = await fetchRevisionTimesAndUsers(
     access.client,
     key,

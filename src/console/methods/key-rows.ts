@@ -17,7 +17,7 @@ import { detectValueKind, previewValue } from '../values.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
 import { type ConsoleRequest, mapWithConcurrency, requireArrayField, requireUintField } from './request.ts';
 
-/** An answer ends at this many rows, bytes of values read, or leases, each of which costs a call. */
+/** Limits per response: rows, bytes of values read, and leases (each lease needs a call). */
 const rowsMax = 10_000;
 const valueBytesMax = 8 * 1024 * 1024;
 const leasesMax = 500;

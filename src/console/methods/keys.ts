@@ -1,4 +1,4 @@
-/** Reads a key, and writes it if nobody else has written it meanwhile. */
+/** Reads a key, and writes it unless it was modified concurrently. */
 import { randomUUID } from 'node:crypto';
 import { KV, Lease } from '../../api/gen/methods.ts';
 import { compare, op } from '../../client/client.ts';

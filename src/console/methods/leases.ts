@@ -9,13 +9,13 @@ import type { ConsoleResponse, LeaseSummary, LockSummary, AdminOperation } from 
 import { mapWithConcurrency, requireArrayField, requireUintField, type ConsoleRequest } from './request.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
 
-/** Leases of a page: by default, and at most. */
+/** Leases per page: default and maximum. */
 const pageSize = 100;
 const pageMax = 1_000;
 const atOnce = 16;
-/** Keys of a lease that an answer names. The others are counted. */
+/** Maximum number of keys listed per lease. The rest are only counted. */
 const keysMax = 20;
-/** Leases that are searched for locks. */
+/** Maximum number of leases searched for locks. */
 const lockLeasesMax = 2_000;
 
 async function sortedLeases(access: ClusterAccess, signal: AbortSignal): Promise<bigint[]> {
@@ -33,7 +33,8 @@ const firstLeaseKeys = (keys: readonly Uint8Array[]): readonly Uint8Array[] =>
   [...keys].sort(compareBytes).slice(0, keysMax);
 
 /**
- * Ends a lease and its keys, if these are the keys that the visitor has seen. @throws BadRequest
+ * Revokes a lease, provided that its keys are still those that the user has seen.
+ * @throws BadRequest
  */
 export async function revokeLeaseIfUnchanged(
   access: ClusterAccess,

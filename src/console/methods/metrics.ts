@@ -1,4 +1,4 @@
-/** Reads from a member's metrics the figures that the plots show. */
+/** Extracts the plotted values from a member's metrics. */
 import { parseMetricSamples } from '../../client/health/metrics-text.ts';
 import { idToHex } from '../bytes.ts';
 import type { ConsoleResponse, PlotMetricName, MemberMetricsSample } from '../protocol.ts';
@@ -7,9 +7,7 @@ import { mapWithConcurrency, type ConsoleRequest } from './request.ts';
 
 const listMs = 2_000;
 
-/**
- * The metrics that are summed for each figure. With `labels`, only series that contain them count.
- */
+/** The metric that is summed for each plotted value. With `labels`, only matching series are included. */
 const series: Readonly<Record<PlotMetricName, { readonly name: string; readonly labels?: string }>> = {
   puts: { name: 'etcd_mvcc_put_total' },
   ranges: { name: 'etcd_mvcc_range_total' },

@@ -1,7 +1,4 @@
-/**
- * Carries out an administrator's operations on members and data. The page has asked for
- * confirmation.
- */
+/** Performs administrative operations on members and data. The page has already asked for confirmation. */
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, KV, Maintenance } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
@@ -14,9 +11,7 @@ import { fetchMemberList, connectToMember } from './cluster.ts';
 import { revokeLeaseIfUnchanged } from './leases.ts';
 import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './request.ts';
 
-/**
- * Longest wait for slow operations, ms: a defragmentation, or a compaction until the space is free.
- */
+/** Timeout of slow operations (defragmentation, physical compaction), ms. */
 const slowMs = 10 * 60_000;
 const urlsMax = 100;
 

@@ -1,6 +1,6 @@
 /**
- * Lists the key space as folders. A page costs one read for each folder in it, however many keys
- * the folder has: the next read begins after the last key that the folder could have.
+ * Lists the key space as a tree of prefixes. A page costs one read per prefix, regardless of its number of keys: the
+ * next read starts at the prefix's range end.
  */
 import { hasPrefix, isUnboundedRangeEnd, keyAfter, prefixEnd, utf8Bytes } from '../../base/bytes.ts';
 import { BadRequest, parseJsonBytes, toJsonBytes, parseWireRange } from '../bytes.ts';
@@ -14,16 +14,16 @@ import {
   requireStringField,
 } from './request.ts';
 
-/** Entries of a page: by default, and at most. */
+/** Entries per page: default and maximum. */
 const pageDefault = 200;
 const pageMax = 5_000;
 /**
- * The first read of a page asks for few keys. While reads find keys only, and no folders, they grow
- * up to the second number.
+ * The first read of a page requests `readMin` keys. While reads find only keys and no prefixes, the limit grows up to
+ * `readMax`.
  */
 const readMin = 16;
 const readMax = 1_000;
-/** Ranges that one question counts, and how many of them at once. */
+/** Maximum number of ranges that one request counts, and how many are counted concurrently. */
 const countsMax = 500;
 const countsAtOnce = 4;
 
@@ -48,7 +48,7 @@ export async function handleListPrefix({
       { key, rangeEnd: within.rangeEnd, limit: size, keysOnly: true },
       signal,
     );
-    // Later reads may lack what was written before the place at which they began.
+    // Use the revision of the first read: later reads miss writes to keys before their start key.
     if (revision === 0) revision = header?.revision ?? 0;
     let open: Uint8Array | undefined;
     for (const kv of kvs) {
@@ -63,7 +63,7 @@ export async function handleListPrefix({
     }
     const last = kvs.at(-1);
     if (last === undefined || (!more && open === undefined)) return { entries, revision };
-    // The next read begins after the last folder or key.
+    // The next read starts after the last prefix or key.
     key = open === undefined ? keyAfter(last.key) : prefixEnd(open);
     if (isUnboundedRangeEnd(key)) return { entries, revision };
     if (

@@ -1,4 +1,4 @@
-/** The arguments of a console method, and checks for questions, which anybody may have written. */
+/** The arguments of a console method, and validators for untrusted request fields. */
 import type { Clock } from '../../base/clock.ts';
 import type { ClusterAccess } from '../access.ts';
 import type { BatchRunScheduler } from '../batch-runs.ts';
@@ -9,18 +9,18 @@ export interface ConsoleRequest<M extends ConsoleMethodName = ConsoleMethodName>
   readonly access: ClusterAccess;
   readonly ask: ConsoleParams<M>;
   readonly clock: Clock;
-  /** Aborted when the visitor has disconnected. */
+  /** Aborted when the client has disconnected. */
   readonly signal: AbortSignal;
-  /** The changes of many keys that are under way. */
+  /** The running batches. */
   readonly runs: BatchRunScheduler;
-  /** The cluster that the page shows: its id, or a proof of its store; empty if it does not know it. */
+  /** The cluster that the page shows: its ID or a store proof; empty if unknown. */
   readonly cluster: string;
   /**
-   * Finds out whether the console still reaches the cluster that the page shows.
+   * Checks that the console is still connected to the cluster that the page shows.
    * @throws ClusterMismatchError, RpcError
    */
   checkCluster(): Promise<void>;
-  /** Sends a line of a stream; resolves when there is room for the next. */
+  /** Sends a line of a stream; resolves when the next line can be written. */
   send(line: ConsoleResponse<M>): Promise<void>;
 }
 
@@ -30,7 +30,10 @@ export function requireStringField(value: unknown, what: string): string {
   return value;
 }
 
-/** A whole number from 0 on. @throws BadRequest */
+/**
+ * Requires a non-negative integer.
+ * @throws BadRequest
+ */
 export function requireUintField(value: unknown, what: string): number {
   if (!Number.isSafeInteger(value) || (value as number) < 0)
     throw new BadRequest(`${what} is not a non-negative integer`);

@@ -1,4 +1,4 @@
-/** Searches keys, and on request values, and sends what it finds while it continues. */
+/** Searches keys, and optionally values, and streams the matches. */
 import { isUnboundedRangeEnd, prefixEnd, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { mergeOverlappingRanges, toKeyMetadata, parseWireRange, type WireRange } from '../bytes.ts';
@@ -8,11 +8,11 @@ import { readRangePages } from '../reads.ts';
 import { maskSecrets } from '../secrets.ts';
 import { requireArrayField, type ConsoleRequest, requireStringField } from './request.ts';
 
-/** Finds of one search. Nobody reads more. */
+/** Maximum number of matches in one search. Nobody reads more. */
 const matchesMax = 1_000;
-/** Ranges of one search. A user's roles may name that many. */
+/** Maximum number of ranges in one search. A user's roles may grant that many. */
 const rangesMax = 1_000;
-/** Characters of a value that are sent before and after a find. */
+/** Number of context characters sent before and after a match in a value. */
 const contextChars = 40;
 
 type Matcher = (kv: KeyValue) => { readonly excerpt?: string; readonly secret?: true } | undefined;
@@ -92,7 +92,7 @@ export async function handleSearch({ access, ask, signal, clock, send }: Console
       }
       shown += found.length;
       await send({ found, scanned, total: before + total });
-      // The console may run inside a member, which serves other clients between two pages.
+      // Yield between pages: the console may run inside a member that must keep serving other clients.
       await new Promise<void>((resolve) => clock.defer(resolve));
     }
     before += known;

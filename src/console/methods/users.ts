@@ -1,4 +1,4 @@
-/** Users, roles and their permissions, and the answer to "may this user…?". */
+/** Lists users, roles and their permissions, and checks what a user may do. */
 import type { Permission as WirePermission } from '../../api/gen/authpb.ts';
 import { Auth } from '../../api/gen/methods.ts';
 import { compareBytes, isUnboundedRangeEnd, keyAfter } from '../../base/bytes.ts';
@@ -21,7 +21,7 @@ function toConsolePermission({ permType, key, rangeEnd }: WirePermission): Conso
   return { type: permissionTypeNames[permType] ?? 'read', range: toAccessRange({ key, rangeEnd }) };
 }
 
-/** Returns an answer for servers that do not implement a method. */
+/** Returns an error handler that falls back to `answer` if the server does not implement the method. */
 function ifUnimplemented<T>(answer: T): (error: unknown) => T {
   return (error) => {
     if (error instanceof RpcError && error.code === Code.Unimplemented) return answer;
@@ -40,8 +40,8 @@ async function fetchRolePermissions(
 export async function handleListUsers({ access, signal }: ConsoleRequest<'users'>): Promise<ConsoleResponse<'users'>> {
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
   const lists = Promise.all([
-    // Servers before etcd 3.5 have no such method. With authentication enabled, only a logged-in
-    // user gets the other two answers.
+    // Servers before etcd 3.5 lack this method. With authentication enabled, the other two calls succeed only for a
+    // logged-in user.
     access.client.call(Auth.authStatus, {}, options).catch(ifUnimplemented({ enabled: access.user !== '' })),
     access.client.call(Auth.userList, {}, options),
     access.client.call(Auth.roleList, {}, options),
@@ -109,7 +109,7 @@ export async function handleCheckPermission({
 }
 
 export interface UserPermissions {
-  /** The user whose rights these are, if a token or a certificate names it. */
+  /** The user who has these permissions, if named by a token or a certificate. */
   readonly user?: string;
   readonly needsLogin: boolean;
   readonly unsure?: boolean;
@@ -120,13 +120,13 @@ export interface UserPermissions {
 
 const everything: AccessRange = { start: '' };
 
-/** Longest wait for the visitor's rights, ms. The page shows nothing before. */
+/** Timeout for fetching the user's permissions, ms. The page shows nothing until then. */
 const permissionsTimeoutMs = 2_000;
 
-/** The last answers of clusters that could tell. */
+/** The last permissions that the cluster was able to report. */
 const cachedPermissions = new WeakMap<ClusterAccess, UserPermissions>();
 
-/** Finds out what a visitor may see and do. Without a majority, the last answer counts. */
+/** Determines what a user may see and do. Without a quorum, the last known permissions are used. */
 export async function resolveUserPermissions(access: ClusterAccess, signal: AbortSignal): Promise<UserPermissions> {
   const found = await fetchPermissions(access, signal);
   if (found.unsure === true) return { ...(cachedPermissions.get(access) ?? found), unsure: true };
@@ -134,7 +134,7 @@ export async function resolveUserPermissions(access: ClusterAccess, signal: Abor
   return found;
 }
 
-/** A refused list of users shows whether the visitor has to log in. */
+/** Lists the users as a probe: the error shows whether a login is required. */
 async function fetchPermissions(access: ClusterAccess, signal: AbortSignal): Promise<UserPermissions> {
   const options = { timeoutMs: permissionsTimeoutMs, signal };
   const user = effectiveUserName(access);
@@ -142,7 +142,7 @@ async function fetchPermissions(access: ClusterAccess, signal: AbortSignal): Pro
     // With authentication enabled, only an administrator may list the users; otherwise everybody
     // may.
     const answer = access.client.call(Auth.userList, {}, options);
-    // Without a leader, members hold the question back until its timeout.
+    // Without a leader, members block the request until it times out.
     if (await Promise.race([answer.then(() => false), isClusterLeaderless(access, options)])) return assumedPermissions;
     await answer;
     return { needsLogin: false, admin: true, roots: [everything], writable: [everything] };
@@ -155,17 +155,17 @@ async function fetchPermissions(access: ClusterAccess, signal: AbortSignal): Pro
   return fetchUserPermissions(access, user, options).catch((error: unknown) => {
     if (!(error instanceof RpcError)) throw error;
     if (error.code === Code.DeadlineExceeded || error.code === Code.Unavailable) return assumedPermissions;
-    // A certificate may name somebody who is no user.
+    // A certificate's common name may not be an existing user.
     if (unknownUserErrors.has(etcdErrorName(error.status))) return unauthenticatedUser;
     throw error;
   });
 }
 
 const unauthenticatedUser: UserPermissions = { needsLogin: true, admin: false, roots: [], writable: [] };
-/** The cluster's reasons to refuse somebody who is none of its users. */
+/** The etcd errors for a client that is not a known user. */
 const unknownUserErrors: ReadonlySet<string> = new Set(['userEmpty', 'userNotFound', 'invalidAuthToken']);
 
-/** The visitor's rights while the cluster cannot tell them. Forbidden actions are refused later. */
+/** The permissions assumed while the cluster cannot report them. The cluster still rejects forbidden actions. */
 const assumedPermissions: UserPermissions = {
   needsLogin: false,
   unsure: true,

@@ -1,4 +1,4 @@
-/** Sends questions to the console's server. */
+/** Sends API requests to the console's server. */
 import {
   type ConsoleResponse,
   type ConsoleParams,
@@ -26,9 +26,9 @@ import {
 import { ConsoleRequestError } from './request-error.ts';
 
 /**
- * Takes the token from the address that the program has printed, and removes it there, so that no
- * history and no link contains it. A browser that the program opened brings an invitation instead,
- * and exchanges it for a token.
+ * Reads the token from the URL that the program printed, and removes it from the address bar, so that it ends up in no
+ * history entry or link. If the program opened the browser, the URL contains an invitation instead, which is exchanged
+ * for a token.
  */
 export async function consumeTokenFromUrl(): Promise<void> {
   const [, kind, secret = ''] = tokenUrlHashPattern.exec(location.hash) ?? [];
@@ -40,7 +40,7 @@ export async function consumeTokenFromUrl(): Promise<void> {
 
 async function requestToken(method: string, question: object, keep: (token: string) => void): Promise<void> {
   const { token } = (await (await post(method, question)).json()) as { token: string };
-  // Early questions without the token have useless answers.
+  // Responses prefetched without the token are useless.
   prefetches.clear();
   keep(token);
 }
@@ -48,8 +48,8 @@ async function requestToken(method: string, question: object, keep: (token: stri
 let deniedHandler: (() => void) | undefined;
 
 /**
- * Sets the handler for changes of what the visitor may do: when a question is refused for lack of
- * rights, another tab has logged in, or the console reaches another cluster.
+ * Sets the handler that is called when the user's permissions may have changed: a request was denied, another tab
+ * logged in, or the console is connected to a different cluster.
  */
 export function onPermissionsChange(handler: () => void): void {
   deniedHandler = handler;
@@ -59,14 +59,14 @@ export function onPermissionsChange(handler: () => void): void {
 const publicMethods: ReadonlySet<string> = new Set(['login', 'enter']);
 
 function post(name: string, ask: object, signal?: AbortSignal): Promise<Response> {
-  // The cluster that the question was meant for, though it may wait for a login.
+  // Capture the intended cluster now, since the request may have to wait for a login.
   const cluster = currentClusterIdentity();
   return withToken(name, signal, (token) => postOnce(name, ask, { token, cluster }, signal));
 }
 
 /**
- * Repeats a question with another token if its token has expired. The refused question has had no
- * effect. A change is repeated only for the user who asked for it.
+ * Retries a request with a new token if its token has expired. The rejected request had no effect. A write is retried
+ * only for the same user.
  */
 async function withToken<T>(
   name: string,
@@ -138,7 +138,7 @@ async function postOnce(
   throw await readResponseError(name, response);
 }
 
-/** The error for a question that did not reach the console, or whose answer was lost. */
+/** The error for a request that did not reach the console, or whose response was lost. */
 function noResponseError(name: string, error: string): ConsoleRequestError {
   return new ConsoleRequestError(
     mutatingMethods.has(name) ? { error: `${error}. ${unknownOutcomeSuffix}`, mayBeDone: true } : { error },
@@ -149,14 +149,14 @@ function noResponseError(name: string, error: string): ConsoleRequestError {
 const isJson = ({ headers }: Response): boolean =>
   /^application\/(json|x-ndjson)\b/.test(headers.get('content-type') ?? '');
 
-/** Characters of a refusal that are shown. */
+/** Maximum number of characters shown of an error response. */
 const reasonMax = 500;
 /** Statuses with which a proxy says that it cannot reach the console. */
 const gatewayErrorStatuses: ReadonlySet<number> = new Set([502, 503, 504]);
 
 /**
- * Returns the reason of a refusal. A proxy answers with pages of its own, and the console refuses
- * foreign pages with plain text.
+ * Extracts the error from a failed response, which may not be JSON: a proxy sends its own error pages, and the console
+ * rejects cross-origin requests with plain text.
  */
 async function readResponseError(name: string, response: Response): Promise<ConsoleRequestError> {
   const { status, headers } = response;
@@ -171,23 +171,20 @@ async function readResponseError(name: string, response: Response): Promise<Cons
 
 interface PrefetchedRequest {
   readonly promise: Promise<unknown>;
-  /** The answer, when it has arrived. */
+  /** The response, once it has arrived. */
   answer: unknown;
 }
 
 declare global {
-  /**
-   * The page consists of two scripts. The second uses the answers to questions that the first has
-   * sent.
-   */
+  /** The page consists of two scripts. The second uses the responses that the first has prefetched. */
   var earlyQuestions: Map<string, PrefetchedRequest> | undefined;
   var firstAnswers: Promise<unknown> | undefined;
 }
 
-/** Questions of the first view, sent before the view exists. Each answer is used once. */
+/** Requests prefetched for the first view, before it is rendered. Each response is used once. */
 const prefetches = (globalThis.earlyQuestions ??= new Map<string, PrefetchedRequest>());
 
-/** Resolves when the question is answered or has failed. */
+/** Resolves when the request has completed or failed. */
 export async function prefetchRequest<M extends ConsoleMethodName>(
   method: M,
   question: ConsoleParams<M>,
@@ -198,10 +195,7 @@ export async function prefetchRequest<M extends ConsoleMethodName>(
   asked.answer = await promise.catch(() => undefined);
 }
 
-/**
- * Returns the answer to an early question if it has arrived. A view that has it at once is drawn
- * only once.
- */
+/** Returns a prefetched response if it has arrived. A view that has it immediately renders only once. */
 export function prefetchedResponse<M extends ConsoleMethodName>(
   method: M,
   question: ConsoleParams<M>,
@@ -213,8 +207,8 @@ export function prefetchedResponse<M extends ConsoleMethodName>(
 }
 
 /**
- * Drops early questions that the first view did not use. Later views must ask again: an old answer
- * would hide what has changed since the page was loaded.
+ * Discards prefetched requests that the first view did not use. Later views must fetch again: a stale response would
+ * hide changes made since the page was loaded.
  */
 export function clearPrefetchedRequests(): void {
   prefetches.clear();
@@ -257,7 +251,7 @@ export async function logout(): Promise<void> {
 }
 
 /**
- * Passes on the lines of a stream; resolves at its end.
+ * Delivers each line of a stream; resolves when the stream ends.
  * @throws ConsoleRequestError also in the middle of the stream
  */
 export async function streamConsoleApi<M extends 'search' | 'feed' | 'carryOut'>(
@@ -284,9 +278,9 @@ export async function streamConsoleApi<M extends 'search' | 'feed' | 'carryOut'>
 }
 
 /**
- * Passes on the lines of a feed, which has no end. With HTTP/1.1, the feed uses a WebSocket:
- * browsers open only six other connections to a server, and the feeds of six tabs would block all
- * questions. With HTTP/2, all requests share a connection.
+ * Delivers the lines of the endless change feed. With HTTP/1.1, the feed uses a WebSocket: browsers open only six HTTP
+ * connections per server, so the feeds of six tabs would block all requests. With HTTP/2, all requests share one
+ * connection.
  */
 export async function streamChangeFeed(
   question: ConsoleParams<'feed'>,
@@ -304,15 +298,9 @@ export async function streamChangeFeed(
   await streamConsoleApi('feed', question, signal, onLine);
 }
 
-/**
- * The first line of a feed may take this long over a WebSocket, ms. The server sends one every 15
- * s.
- */
+/** Timeout for the first feed line over a WebSocket, ms. The server sends a line at least every 15 s. */
 const firstLineMs = 20_000;
-/**
- * False after a WebSocket without any line. Some proxies accept the connection, and forward
- * nothing.
- */
+/** Set to false when a WebSocket delivered no line. Some proxies accept the connection but forward nothing. */
 let webSocketsWork = true;
 
 /** Whether the page was loaded with HTTP/2 or later. A proxy may use HTTP/1.1 even with TLS. */
@@ -328,8 +316,8 @@ interface SocketEnd {
 }
 
 /**
- * Resolves when the connection has ended.
- * @throws ConsoleRequestError if the first answer is a refusal
+ * Resolves when the connection has closed.
+ * @throws ConsoleRequestError if the first message is an error
  */
 function streamOverWebSocket(
   question: ConsoleParams<'feed'>,

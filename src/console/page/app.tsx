@@ -37,16 +37,13 @@ import { useUndoBars } from './batch/undo-bar.tsx';
 import { UsersView } from './views/users-view.tsx';
 import { ConsoleRequestError } from './request-error.ts';
 
-/**
- * The visitor's rights are checked again after this time, ms, while they are unknown or allow
- * nothing.
- */
+/** Interval for re-checking permissions while they are unknown or allow nothing, ms. */
 const permissionsRetryMs = 5_000;
-/** The rights of a user who has some are checked again after this time, ms. */
+/** Interval for refreshing the permissions of a user who has some, ms. */
 const permissionsRefreshMs = 30_000;
-/** While a dialog keeps the page at its former cluster, the page looks again after this time, ms. */
+/** Retry interval while an open dialog keeps the page from switching to a different cluster, ms. */
 const heldMs = 1_000;
-/** The cluster's health is read this often, ms: in its own view, and for the header alone. */
+/** Polling intervals for cluster health, ms: in the cluster view, and for the header alone. */
 const clusterPollMs = 2_000;
 const healthPollMs = 5_000;
 
@@ -62,7 +59,7 @@ export function App(): JSX.Element {
         setProblem(undefined);
         clearTimeout(held.current);
         if (differsFromCurrentCluster(found.clusterId) && document.querySelector('dialog[open]') !== null) {
-          // Somebody may be writing there. The server refuses to write it to this cluster.
+          // The user may be typing in the dialog. The server refuses to write that input to the new cluster.
           held.current = setTimeout(load, heldMs);
           return;
         }
@@ -81,7 +78,7 @@ export function App(): JSX.Element {
         );
       },
       (error: ConsoleRequestError) => {
-        // Other failures keep the page, in which somebody may be writing.
+        // Keep the page on other failures, since the user may be typing.
         if (error.sessionEnded) setMe(undefined);
         setProblem(error);
       },
@@ -93,7 +90,7 @@ export function App(): JSX.Element {
   };
   useNewToken(() => {
     if (problem === undefined && me?.needsLogin !== true) return;
-    // What was asked without the token was refused.
+    // Requests sent without the token were rejected.
     clearPrefetchedRequests();
     load();
   });
@@ -142,7 +139,7 @@ interface ViewsProps {
   readonly me: CurrentUserInfo;
   /** The page showed another cluster before. */
   readonly isOther: boolean;
-  /** Called when the visitor's rights may have changed. */
+  /** Called when the user's permissions may have changed. */
   readonly onRights: () => void;
   readonly onLeave: () => void;
 }
@@ -207,7 +204,7 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
           ◐
         </button>
       </header>
-      {/* As one child, banners that come and go do not replace the view, in which somebody may be writing. */}
+      {/* The banners are one child, so that adding or removing one does not remount the view and lose typed text. */}
       <>
         {ended ?? (
           <ClusterProblemNotice
@@ -295,8 +292,8 @@ function ClusterProblemNotice({
 }
 
 /**
- * Says that the session has ended, and asks for another login in a dialog. The page stays as it is,
- * including text that somebody is writing; questions wait.
+ * Reports that the session has expired, and shows a login dialog. The page keeps its state, including unsaved text;
+ * requests wait for the login.
  */
 function useSessionEnd(onDone: () => void): JSX.Element | undefined {
   const [ended, setEnded] = useState<ConsoleRequestError>();
@@ -358,7 +355,7 @@ function useUnhandledError(
   return [failure, setFailure];
 }
 
-/** Skips the links of the page. The link is not followed, since the hash contains the open view. */
+/** A "skip to content" link. It does not navigate, since the URL hash identifies the open view. */
 function SkipLink(): JSX.Element {
   return (
     <a

@@ -17,7 +17,7 @@ export function encodeJsonBytes(bytes: Uint8Array): JsonBytes {
   }
 }
 
-/** Arguments that one call accepts. */
+/** Maximum number of arguments passed to one function call. */
 const callArgsMax = 32_768;
 
 export function toBase64(bytes: Uint8Array): string {
@@ -29,7 +29,7 @@ export function toBase64(bytes: Uint8Array): string {
 
 export const jsonBytesEqual = (a: JsonBytes, b: JsonBytes): boolean => jsonBytesMapKey(a) === jsonBytesMapKey(b);
 
-/** Returns a text that is unique to these bytes, for maps and comparisons. */
+/** Returns a string that is unique to these bytes, for map keys and comparisons. */
 export function jsonBytesMapKey(value: JsonBytes): string {
   return typeof value === 'string' ? `t${value}` : `b${value.base64}`;
 }
@@ -62,8 +62,8 @@ export function stripKeyPrefix(key: JsonBytes, prefix: JsonBytes): JsonBytes {
 }
 
 /**
- * Returns the folder that contains a key and lies directly below `prefix`: the key up to the next
- * separator. Undefined if there is none.
+ * Returns the direct child prefix of `prefix` that contains a key: the key up to the next separator. Undefined if there
+ * is none.
  */
 export function childKeyPrefix(key: JsonBytes, prefix: JsonBytes, separator: string): JsonBytes | undefined {
   if (typeof key === 'string' && typeof prefix === 'string') {
@@ -76,10 +76,7 @@ export function childKeyPrefix(key: JsonBytes, prefix: JsonBytes, separator: str
   return undefined;
 }
 
-/**
- * A part of a text as it is shown: the text itself, or an escape for characters that are invisible
- * or misleading.
- */
+/** A segment of displayed text: either literal text, or an escape sequence for invisible or misleading characters. */
 export interface DisplaySegment {
   readonly text: string;
   readonly escape: boolean;
@@ -88,27 +85,27 @@ export interface DisplaySegment {
 /** Control characters, and characters that hide, join or reverse others. */
 const invisibleChars =
   /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]+/g;
-/** Like `unseen`, without line ends and tabs. */
+/** Like `invisibleChars`, without newlines and tabs. */
 const invisibleInLines =
   /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]+/g;
 const invisibleInBytes = /[^\u0020-\u007e]+/g;
 
 /**
- * In the words of these scripts, the joiners U+200C and U+200D are ordinary letters. Between Latin
- * letters, they would only hide.
+ * In these scripts, the joiners U+200C and U+200D are ordinary parts of words. Between Latin letters, they would only
+ * be hidden characters.
  */
 const joiningScripts =
   'Arabic Syriac Nko Mongolian Devanagari Bengali Gurmukhi Gujarati Oriya Tamil Telugu Kannada Malayalam Sinhala Khmer Myanmar Tibetan';
 
 interface JoinRules {
-  /** The letters that may stand before and after a joiner in a word. */
+  /** The letters that may precede and follow a joiner in a word. */
   readonly letter: RegExp;
   readonly nextLetter: RegExp;
-  /** What may stand before and after a joiner in an emoji of several parts, such as a family. */
+  /** The characters that may precede and follow a joiner in an emoji sequence, such as a family. */
   readonly emoji: RegExp;
   readonly nextEmoji: RegExp;
 }
-/** Compiled when first needed, since browsers collect all these characters for the expressions. */
+/** Compiled lazily, since browsers have to build large character sets for these expressions. */
 let joinRules: JoinRules | undefined;
 
 function makeJoinRules(): JoinRules {
@@ -122,13 +119,11 @@ function makeJoinRules(): JoinRules {
 }
 
 /**
- * Characters around a joiner that decide whether it belongs there. An emoji has up to this many.
+ * Number of characters around a joiner that are examined to decide whether it is legitimate. An emoji has up to this
+ * many.
  */
 const nearby = 5;
-/**
- * Parts of one text. A text with more becomes a single part, since each part is an element of the
- * page.
- */
+/** Maximum number of segments per text, since each is a DOM element. A text with more becomes a single segment. */
 const partsMax = 2_000;
 
 const hex = (n: number, width: number): string => n.toString(16).padStart(width, '0');
@@ -154,15 +149,15 @@ function unescaped(escapes: string): string {
   );
 }
 
-/** @param lines  the text has lines: keep line ends and tabs */
+/** @param lines  the text is multi-line: keep newlines and tabs */
 export function toDisplaySegments(value: JsonBytes, lines = false): readonly DisplaySegment[] {
   const parts = splitSegments(value, lines);
   return parts.length <= partsMax ? parts : [{ text: parts.map((p) => p.text).join(''), escape: false }];
 }
 
 /**
- * Returns what a text with lines has between two places of its shown form, where an escape takes
- * several characters.
+ * Returns the original substring of a multi-line text between two offsets in its displayed form, in which an escape
+ * takes several characters.
  */
 export function sliceByDisplayOffsets(text: string, from: number, to: number): string {
   let at = 0;
@@ -199,7 +194,7 @@ export function toDisplayString(value: JsonBytes): string {
     .join('');
 }
 
-/** Yields lines like those of `hexdump -C`, in pieces of `length` bytes. */
+/** Yields lines like those of `hexdump -C`, in chunks of `length` bytes. */
 export function* hexDumpChunks(bytes: Uint8Array, length: number): Generator<string, void> {
   for (let from = 0; from < bytes.length; from += length) {
     let lines = '';

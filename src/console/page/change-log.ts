@@ -6,14 +6,14 @@ import type { FeedKeyChange, FeedMessage, FeedFocus } from '../protocol.ts';
 import { jsonPrefixRange, toDisplayString } from './bytes.ts';
 import type { ChangeFeedClient } from './feed.ts';
 
-/** Changes that are kept. */
+/** Maximum number of changes kept. */
 const keptMax = 5_000;
-/** Changes are drawn in groups, each only once. The newest group grows until it has this many. */
+/** Changes are rendered in groups, each only once. The newest group grows until it has this many changes. */
 const groupMin = 100;
 
 export interface ReceivedChange {
   readonly id: number;
-  /** The time at which the page received it, since an etcd stores none. */
+  /** When the page received the change. etcd itself stores no timestamps. */
   readonly at: Date;
   readonly change: FeedKeyChange;
 }
@@ -22,7 +22,7 @@ export interface ChangeGroup {
   readonly id: number;
   /** The newest first. */
   readonly changes: readonly ReceivedChange[];
-  /** The highest possible number of changes at that time that the page did not receive. */
+  /** An upper bound on the number of changes that the page missed at this point. */
   readonly missed: number;
 }
 
@@ -30,11 +30,11 @@ export interface ChangeGroup {
 export interface ChangeFilter {
   /** The prefix of the key. */
   readonly prefix: string;
-  /** A part of the key or of the value. */
+  /** A substring of the key or the value. */
   readonly part: string;
 }
 
-/** Returns what the server should look for: it sees every change, the page only some of them. */
+/** Converts the filter to a server-side focus: the server sees every change, the page only some of them. */
 export function filterToFeedFocus({ prefix, part }: ChangeFilter): FeedFocus | undefined {
   if (prefix === '' && part === '') return undefined;
   return { range: prefix === '' ? { start: '' } : jsonPrefixRange(prefix), text: part };

@@ -7,7 +7,7 @@ import { t } from './texts.ts';
 
 const copyResultMs = 1_500;
 
-/** Shows bytes as text. No character in them hides or reverses the text around them. */
+/** Shows bytes as text, escaping characters that could hide or reverse the surrounding text. */
 export function EscapedBytes({ value, lines }: { value: JsonBytes; lines?: boolean }): JSX.Element {
   return (
     <bdi>
@@ -38,7 +38,7 @@ export function Notice({
   );
 }
 
-/** Says why something cannot be shown. If the user lacks rights, `denied` says which. */
+/** Explains why something cannot be shown. If the user lacks a permission, `denied` names it. */
 export function ErrorNotice(props: {
   error: Error & { readonly reason?: string | undefined };
   denied: string;
@@ -80,13 +80,12 @@ export function CopyButton({ label, text }: { label: string; text: () => string 
   );
 }
 
-/** The buttons that change something, or lead to such a button. */
+/** Selects the buttons that make a change, or lead to such a button. */
 const actingButtons = '.primary, .danger';
 
 /**
- * A modal dialog of the browser, which keeps the focus inside. Escape calls `onClose`, which may
- * first ask the user. One gesture presses one button: neither a double click nor a held Enter key
- * confirms what the user has not read.
+ * A native modal dialog, which traps the focus. Escape calls `onClose`, which may ask for confirmation. One gesture
+ * presses only one button, so that neither a double click nor a held Enter key confirms something unread.
  */
 export function Dialog(props: {
   title: string;
@@ -97,12 +96,12 @@ export function Dialog(props: {
   const element = useRef<HTMLDialogElement>(null);
   const isOver = useRef(false);
   const titleId = useId();
-  // The cleanup of other effects would come after the dialog has left the page.
+  // A layout effect, since a normal effect's cleanup runs after the dialog has been removed from the DOM.
   useLayoutEffect(() => {
     const dialog = element.current;
     return () => {
       isOver.current = true;
-      // Closing returns the focus to where it was.
+      // Closing restores the previous focus.
       dialog?.close();
     };
   }, []);
@@ -161,8 +160,8 @@ function Opener({ dialog }: { dialog: RefObject<HTMLDialogElement | null> }): nu
 }
 
 /**
- * Returns a signal that is aborted when the component goes. A question that waits for a login is not
- * asked any more when its dialog was closed.
+ * Returns a signal that is aborted when the component unmounts, so that a request waiting for a login is not sent after
+ * its dialog was closed.
  */
 export function useUnmountSignal(): AbortSignal {
   const [gone] = useState(() => new AbortController());
@@ -208,7 +207,7 @@ export function ConfirmDialog(props: {
         {done && <pre class="told">{state.told}</pre>}
         <footer>
           <button type="button" onClick={() => props.onClose(done)}>
-            {/* What has begun is not cancelled by closing the dialog. */}
+            {/* Closing the dialog does not cancel an action that has started. */}
             {done || state.busy === true ? t.close : t.cancel}
           </button>
           {!done && (
@@ -229,11 +228,9 @@ export interface Polled<T> {
 }
 
 /**
- * Repeats a question while the view is open. The last answer stays on the page until the next one
- * arrives.
- * @param every  ms from an answer to the next question, 0 for never. A function can depend on the
- * answer.
- * @param about  when it changes, the question is repeated at once
+ * Polls while the view is open. The last response stays on the page until the next one arrives.
+ * @param every  ms from a response to the next request, 0 for never; or a function of the response
+ * @param about  when this value changes, the request is repeated immediately
  */
 export function usePolling<T>(
   load: (signal: AbortSignal) => Promise<T>,

@@ -1,7 +1,6 @@
 /**
- * The editor for long texts, as a script of its own. The page contains it as text, and runs it when
- * somebody first edits. A browser's text field would lay out the whole text at each letter; this
- * editor lays out only what is visible.
+ * The editor for long texts, as a separate script. The page embeds it as text, and runs it on the first edit. A
+ * textarea would lay out the whole text on every keystroke; this editor lays out only the visible part.
  */
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands';
 import { json } from '@codemirror/lang-json';
@@ -20,7 +19,7 @@ export interface TextEditorOptions {
   readonly language: TextLanguage;
 }
 
-/** Begins a line with the blanks of the line before, which may be tabs. All other blanks stay. */
+/** Inserts a newline followed by the previous line's indentation, which may be tabs. Other whitespace is unchanged. */
 function breakLine(view: EditorView): boolean {
   const { doc } = view.state;
   const broken = view.state.changeByRange(({ from, to }) => {
@@ -94,7 +93,7 @@ export class TextEditor {
     return !this.#view.state.doc.eq(this.#given);
   }
 
-  /** Replaces the text by another form of the same value. */
+  /** Replaces the text with a different formatting of the same value. */
   replace(text: string, language: TextLanguage): void {
     const { changed } = this;
     this.#view.dispatch({

@@ -6,19 +6,19 @@ import { isRequestAwaitingLogin, currentStoreProof, setCurrentStoreProof } from 
 import { t } from './texts.ts';
 import { ConsoleRequestError } from './request-error.ts';
 
-/** Pause before a broken feed is opened again, ms. */
+/** Delay before a failed feed is reopened, ms. */
 const pauseMs = 1_000;
-/** A new focus waits this long for the next one, ms, since the user may be typing. */
+/** Debounce time for focus changes, ms, since the user may be typing. */
 const focusDebounceMs = 200;
 
 /**
- * After this time without a line, ms, the connection counts as lost, and another is opened. The
- * server sends a line every 15 s, but the browser may never learn that a connection was cut, for
- * example while the machine slept, or that a proxy keeps the lines to itself.
+ * After this time without a line, ms, the connection is considered lost and is reopened. The server sends a line every
+ * 15 s, but the browser may never notice that the connection was dropped (for example while the machine slept), or that
+ * a proxy is buffering the lines.
  */
 const idleTimeoutMs = 40_000;
 
-/** `away`: the console's server does not answer. `refused`: it refuses the feed, with a reason. */
+/** `away`: the console's server is unreachable. `refused`: it rejected the feed, with a reason. */
 export type ChangeFeedProblem = ClusterProblem | { readonly kind: 'away' | 'refused'; readonly detail: string };
 
 /** `focus` is the one that `line.focused` belongs to. */
@@ -32,32 +32,28 @@ export class ChangeFeedClient {
   #opened = false;
   /** Ends the current stream. */
   #stop = new AbortController();
-  /**
-   * The revision that the last stream had reached when another focus ended it. The next stream
-   * continues there.
-   */
+  /** The revision that the previous stream had reached when a focus change ended it. The next stream resumes there. */
   #since: number | undefined;
-  /** The newest revision of all lines. */
+  /** The highest revision received. */
   #seen = 0;
-  /** The page shows another store than the feed follows, until it is loaded again. */
+  /** The feed follows a different store than the page shows, until the page is reloaded. */
   #isReplaced = false;
   #focusTimer: ReturnType<typeof setTimeout> | undefined;
   #idleTimer: ReturnType<typeof setTimeout> | undefined;
   /**
-   * Called with each line. The argument says why the cluster or the console does not serve;
-   * undefined if they do.
+   * Called for each line, with the reason why the cluster or the console is unavailable; undefined if both are healthy.
    */
   onTrouble: ((trouble: ChangeFeedProblem | undefined) => void) | undefined;
-  /** Called with each line that names its cluster. */
+  /** Called for each line that contains a cluster ID. */
   onCluster: ((id: string) => void) | undefined;
-  /** Called when the cluster has another store than before: what the page shows is old. */
+  /** Called when the cluster's store was replaced, so that the page shows stale data. */
   onReplaced: (() => void) | undefined;
 
   constructor(ranges: readonly AccessRange[]) {
     this.#ranges = ranges;
   }
 
-  /** Starts the feed. Called after the first drawing, which must not wait for it. */
+  /** Starts the feed. Called after the first render, which must not wait for it. */
   open(): void {
     this.#opened = true;
     void this.#run();
@@ -69,7 +65,7 @@ export class ChangeFeedClient {
   }
 
   /**
-   * Asks the server to send every change of what the user looks at, however many others there are.
+   * Asks the server to send every change to the keys that the user is viewing, regardless of the overall change rate.
    */
   look(focus: FeedFocus | undefined): void {
     const isSame = JSON.stringify(focus) === JSON.stringify(this.#focus);
@@ -87,7 +83,7 @@ export class ChangeFeedClient {
     this.#stop.abort();
   }
 
-  /** Waits for the next line. While somebody has to log in, none can come. */
+  /** Restarts the idle timer. No line can arrive while a login is pending. */
   #expectLine(): void {
     clearTimeout(this.#idleTimer);
     this.#idleTimer = setTimeout(() => (isRequestAwaitingLogin() ? this.#expectLine() : this.#reopen()), idleTimeoutMs);
@@ -125,7 +121,7 @@ export class ChangeFeedClient {
           }
           this.onTrouble?.(line.trouble);
           if (line.clusterId !== undefined) this.onCluster?.(line.clusterId);
-          // With the old proof, no change that was meant for the old store is made in the new one.
+          // Keeping the old proof prevents writes intended for the old store from reaching the new one.
           if (line.proof !== undefined && !this.#isReplaced) setCurrentStoreProof(line.proof);
           for (const listener of this.#listeners) listener(line, focus);
         });
@@ -135,7 +131,7 @@ export class ChangeFeedClient {
           continue;
         }
         const { message } = error as Error;
-        // What has changed since then is forgotten: the next stream begins with what is there now.
+        // The resume revision is compacted: the next stream starts at the current revision.
         if (since !== undefined && message.includes('compacted')) continue;
         const isThere = error instanceof ConsoleRequestError && !error.away;
         this.onTrouble?.({ kind: isThere ? 'refused' : 'away', detail: message });

@@ -1,4 +1,4 @@
-/** Sends the first view's questions while the browser still parses the rest of the page. */
+/** Prefetches the first view's data while the browser is still parsing the rest of the page. */
 import { treeFirstPageSize } from './tree/first-page-size.ts';
 import { storedKeySeparator } from './tree/separator.ts';
 import { prefetchRequest, consumeTokenFromUrl } from './api-client.ts';

@@ -2,10 +2,7 @@ import { render } from 'preact';
 import { App } from './app.tsx';
 import { t } from './texts.ts';
 
-/**
- * The first drawing waits this long for the first answers, ms, so that the page is not drawn empty
- * first.
- */
+/** How long the first render waits for the prefetched responses, ms, so that the page does not flash empty. */
 const prefetchWaitMs = 150;
 
 document.title = t.title;

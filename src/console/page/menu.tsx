@@ -1,4 +1,4 @@
-/** A menu of actions, at the place where it was opened. */
+/** A menu of actions, shown at the position where it was opened. */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 
@@ -11,7 +11,7 @@ export interface MenuItem {
 export interface ActionMenuProps {
   readonly label: string;
   readonly items: readonly MenuItem[];
-  /** In pixels of the window. */
+  /** In viewport pixels. */
   readonly place: { readonly x: number; readonly y: number };
   readonly onClose: () => void;
 }

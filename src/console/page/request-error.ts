@@ -4,7 +4,7 @@ export class ConsoleRequestError extends Error {
   readonly reason: ConsoleErrorResponse['reason'];
   /** The server did not answer. */
   readonly away: boolean;
-  /** The change that was asked for may have been made. */
+  /** The requested change may have been applied. */
   readonly mayBeDone: boolean;
 
   constructor(failure: ConsoleErrorResponse, away = false) {

@@ -1,17 +1,17 @@
-/** Remembers when the page first saw each revision, since an etcd stores no times. */
+/** Remembers when the page first saw each revision, since etcd stores no timestamps. */
 
 interface RevisionTimestamp {
   readonly revision: number;
   /**
-   * Milliseconds since 1970; undefined if the page was cut off before: the revision may be as old as
-   * the one before it.
+   * Milliseconds since the epoch; undefined if the feed was disconnected just before, so that the revision may be as
+   * old as the previous one.
    */
   readonly at: number | undefined;
 }
 
-/** Marks that are kept. Above this, every second one is dropped. */
+/** Maximum number of timestamps kept. Above this, every second one is dropped. */
 const timestampsMax = 20_000;
-/** Longest pause between the lines of an unbroken feed, ms. The server sends one every 15 s. */
+/** Longest gap between the lines of a connected feed, ms. The server sends one every 15 s. */
 const pauseMs = 20_000;
 let timestamps: RevisionTimestamp[] = [];
 let lastMessageAt = -Infinity;
@@ -26,15 +26,15 @@ export function recordRevisionTime(revision: number, at = Date.now()): void {
     timestamps = timestamps.filter((mark, i) => i % 2 === 0 || mark.at === undefined);
 }
 
-/** Forgets all revisions: the store is another one. */
+/** Forgets all revisions, after the store was replaced. */
 export function clearRevisionTimes(): void {
   timestamps = [];
   lastMessageAt = -Infinity;
 }
 
 /**
- * Returns when a revision was seen; undefined if it is older than the page, or came while the page
- * was cut off.
+ * Returns when a revision was first seen; undefined if it predates the page, or was written while the feed was
+ * disconnected.
  */
 export function revisionFirstSeenAt(revision: number): Date | undefined {
   const [first] = timestamps;
@@ -44,9 +44,9 @@ export function revisionFirstSeenAt(revision: number): Date | undefined {
 }
 
 /**
- * The time of a revision, with the date unless it is today; empty if it is unknown. The Swedish format
- * is that of ISO 8601.
- * @param time  ms since 1970, if a member knows it
+ * Formats the time of a revision, with the date unless it is today; empty if unknown. The Swedish locale is used
+ * because it formats like ISO 8601.
+ * @param time  ms since the epoch, if a member reported it
  */
 export function formatRevisionTime(revision: number, time: number | undefined): string {
   const at = time === undefined ? revisionFirstSeenAt(revision) : new Date(time);

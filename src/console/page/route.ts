@@ -16,8 +16,8 @@ export interface PageRoute {
 }
 
 /**
- * Reads an address such as `#keys/config%2Fapp` or `#prefix/config%2F`. Keys that are not text follow a second slash, in
- * base64. Addresses written by hand may lack escapes.
+ * Parses a URL hash such as `#keys/config%2Fapp` or `#prefix/config%2F`. Binary keys follow a second slash, in base64.
+ * Hand-written URLs may be unescaped.
  */
 export function parseRouteHash(hash: string): PageRoute {
   const [, view = '', text = ''] = /^#([^/]*)\/?(.*)$/s.exec(hash) ?? [];
@@ -39,8 +39,8 @@ function unescaped(text: string): string {
 }
 
 /**
- * Decodes base64. Returns undefined for other texts, and for bytes that are text, since the address
- * would contain that text itself.
+ * Decodes base64. Returns undefined if the input is not base64 or decodes to text, since the URL would contain a text
+ * key directly.
  */
 function decodeBinaryKey(base64: string): JsonBytes | undefined {
   if (!/^[A-Za-z0-9+/]+={0,2}$/.test(base64) || base64.length % 4 !== 0) return undefined;
@@ -56,7 +56,7 @@ export function formatRouteHash({ view, key, prefix }: PageRoute): string {
     : `#${name}//${encodeURIComponent(toBase64(decodeJsonBytes(bytes)))}`;
 }
 
-/** Lets the browser ask before it closes the page, as long as something would be lost. */
+/** Makes the browser ask for confirmation before closing the page, while `loses` reports unsaved work. */
 export function useUnloadWarning(loses: () => boolean): void {
   const latest = useRef(loses);
   latest.current = loses;
@@ -69,12 +69,12 @@ export function useUnloadWarning(loses: () => boolean): void {
   }, []);
 }
 
-/** The open dialogs that a step back might have to spare. */
+/** The open dialogs that may have to block back navigation. */
 const navigationGuards = new Set<{ readonly current: () => boolean }>();
 
 /**
- * Keeps the open view when the user goes back, too.
- * @param mustStay  returns whether something would be lost, and tells the user
+ * Like `useUnloadWarning`, but also blocks back navigation.
+ * @param mustStay  returns whether work would be lost, and notifies the user
  */
 export function useNavigationGuard(mustStay: () => boolean): void {
   useUnloadWarning(mustStay);
@@ -92,7 +92,7 @@ export function usePageRoute(): readonly [PageRoute, (place: PageRoute) => void]
   shown.current = formatRouteHash(place);
   useEffect(() => {
     const follow = (): void => {
-      // An address with a new token does not change the view, in which somebody may be writing.
+      // A URL with a new token does not change the view, in which the user may be typing.
       if (tokenUrlHashPattern.test(location.hash)) return;
       const next = parseRouteHash(location.hash);
       if (formatRouteHash(next) === shown.current) return;
@@ -107,7 +107,7 @@ export function usePageRoute(): readonly [PageRoute, (place: PageRoute) => void]
     };
   }, []);
   const go = (next: PageRoute): void => {
-    // A second click on the same key needs no second step back.
+    // A second click on the same key adds no history entry.
     if (formatRouteHash(next) !== location.hash) history.pushState(null, '', formatRouteHash(next));
     setPlace(next);
   };

@@ -1,24 +1,24 @@
 /**
- * The visitor's token. Each tab keeps its own; a new tab, one whose token has run out, or one that
- * asks for a login gets that of another tab of the same console. A tab whose user has logged in
- * takes no other user's token: its visitor would write under a name that the page does not show.
- * When no tab has a token for it, the page asks its visitor, and questions wait until then.
+ * The session token. Each tab keeps its own. A tab that is new, has an expired token, or shows the login form borrows a
+ * token from another tab of the same console. A logged-in tab never accepts another user's token, since it would then
+ * write as a user that the page does not show. If no tab has a suitable token, the page asks for a login, and requests
+ * wait until then.
  */
 import type { ConsoleRequestError } from './request-error.ts';
 
 /** The path of the page, with a final slash. A proxy may serve several consoles under one name. */
 export const pageBasePath = location.pathname.replace(/\/?$/, '/');
-/** Matches the hash of an address with a token or an invitation. */
+/** Matches a URL hash that contains a token or an invitation. */
 export const tokenUrlHashPattern = /^#(token|once)=([\w-]+)$/;
 const tokenStorageKey = `console-token${pageBasePath.slice(1)}`;
-/** Where a tab keeps the token that it had before its user logged in. */
+/** Storage key for the token that the tab had before the login. */
 const previousTokenStorageKey = `earlier-${tokenStorageKey}`;
 const channelName = tokenStorageKey;
-/** The event that is sent to the window when this tab has received another token. */
+/** The event dispatched on the window when this tab receives a new token. */
 export const tokenChangedEvent = 'console-token';
-/** The event that is sent to the window when somebody has logged in in another tab. */
+/** The event dispatched on the window when a user logs in in another tab. */
 const loginEvent = 'console-login';
-/** Other tabs have this long to answer, ms: while a question waits, and while a login form is open. */
+/** How long to wait for other tabs to reply, ms: while a request is waiting, and while a login form is open. */
 const otherTabsWaitMs = 250;
 const otherTabsLongWaitMs = 5_000;
 
@@ -39,16 +39,16 @@ export const currentUser = (): string | undefined => visitor;
 
 /** The id of the cluster that the page shows; empty while it is unknown. */
 let cluster = '';
-/** The newest proof of its store, which begins with its id; empty while there is none. */
+/** The latest store proof, which starts with the cluster ID; empty while there is none. */
 let proof = '';
 
 /**
- * Whether the console reaches another cluster than the page shows: another program may listen on the
- * same address now, or its endpoint leads elsewhere. The id is empty if the cluster does not answer.
+ * Whether the console is connected to a different cluster than the page shows: another process may now listen on the
+ * same address, or its endpoint may lead elsewhere. The ID is empty if the cluster does not respond.
  */
 export const differsFromCurrentCluster = (id: string): boolean => id !== '' && cluster !== '' && id !== cluster;
 
-/** Notes the cluster that the page shows from now on. Returns whether it is another one than before. */
+/** Sets the cluster that the page shows. Returns whether it differs from the previous one. */
 export function setCurrentClusterId(id: string): boolean {
   const isOther = differsFromCurrentCluster(id);
   if (id !== '') cluster = id;
@@ -56,14 +56,14 @@ export function setCurrentClusterId(id: string): boolean {
   return isOther;
 }
 
-/** Notes what proves that the console still reaches the store that the page shows. */
+/** Stores the latest proof of the store that the page shows. */
 export function setCurrentStoreProof(fresh: string): void {
   if (cluster === '' || fresh.startsWith(`${cluster}/`)) proof = fresh;
 }
 
 export const currentStoreProof = (): string | undefined => (proof === '' ? undefined : proof);
 
-/** The cluster that the page shows, as questions name it. */
+/** The identity of the displayed cluster, as sent with requests. */
 export const currentClusterIdentity = (): string => proof || cluster;
 
 export const currentToken = (): string | null => sessionStorage.getItem(tokenStorageKey);
@@ -80,8 +80,8 @@ export function saveSessionToken(token: string, earlier?: string | null): void {
 }
 
 /**
- * Keeps the token of a login. The one before may belong to the address that the program has printed:
- * it is the only one that counts when authentication is disabled again.
+ * Saves the token of a login, and keeps the previous one. That may be the token from the URL that the program printed,
+ * which is the only valid one if authentication is disabled again.
  */
 export function saveLoginToken(token: string): void {
   saveSessionToken(token, earlierToken() ?? currentToken());
@@ -117,15 +117,15 @@ export function shareTokenWithTabs(): void {
   };
 }
 
-/** Tells other tabs, which may be waiting for a login, that this tab has one. */
+/** Notifies other tabs, which may be waiting for a login, that this tab has logged in. */
 export function announceLoginToTabs(user: string): void {
   visitor = user;
   tabChannel?.postMessage('login');
 }
 
 /**
- * Takes over another tab's login while this tab asks for one: what is there now, unless the user has
- * just logged out here, and what comes later. Returns a function that ends this.
+ * While this tab shows the login form, adopts a login from another tab: an existing one (unless the user has just
+ * logged out here), or a later one. Returns an unsubscribe function.
  */
 export function adoptLoginsFromTabs(): () => void {
   const find = (): void => void askOtherTabs(otherTabsLongWaitMs, ({ user = '' }) => user !== '');
@@ -137,8 +137,8 @@ export function adoptLoginsFromTabs(): () => void {
 let asking: Promise<boolean> | undefined;
 
 /**
- * Looks for a token other than the refused one. Resolves to whether there is one.
- * @param withoutUsers  it was refused since the cluster has no users
+ * Looks for a token other than the rejected one. Resolves to whether one was found.
+ * @param withoutUsers  the token was rejected because authentication is disabled
  */
 export function findReplacementToken(refused: string | null, withoutUsers: boolean): Promise<boolean> {
   if (refused !== null) refusedTokens.add(refused);
@@ -182,17 +182,17 @@ type SignIn = (refused: ConsoleRequestError, isChange: boolean) => Promise<void>
 let signIn: SignIn | undefined;
 
 /**
- * Sets the handler that asks the user to log in when a token has expired; it resolves when there is
- * a new token. Without a handler, questions fail.
+ * Sets the handler that prompts for a login when a token has expired; it resolves when there is a new token. Without a
+ * handler, requests fail.
  */
 export function onSessionExpired(handler: SignIn | undefined): void {
   signIn = handler;
 }
 
 /**
- * Resolves when the question can be repeated.
- * @param isChange  the user wants to change something, and waits for it
- * @throws ConsoleRequestError if nobody can log in
+ * Resolves when the request can be retried.
+ * @param isChange  the request is a write that the user is waiting for
+ * @throws ConsoleRequestError if logging in is not possible
  */
 export async function renewLoginSession(refused: ConsoleRequestError, isChange: boolean): Promise<void> {
   if (signIn === undefined) throw refused;
@@ -201,7 +201,7 @@ export async function renewLoginSession(refused: ConsoleRequestError, isChange: 
   await signIn(refused, isChange).finally(() => waiting.delete(one));
 }
 
-/** Questions that wait for a login. They have had no effect. */
+/** Requests that are waiting for a login. They have had no effect. */
 const waiting = new Set<{ readonly isChange: boolean }>();
 
 export const isRequestAwaitingLogin = (): boolean => waiting.size > 0;

@@ -419,7 +419,7 @@ export const englishTexts = {
     notFinished:
       'The history was compacted meanwhile, so this cannot be finished here. Start again for the remaining keys.',
     notUndone: 'The history was compacted meanwhile, so this cannot be undone.',
-    /** Changes that another page has begun. */
+    /** Batches started by another page. */
     elsewhere: {
       delete: (n: number) => `Another tab is deleting keys: ${formatThousands(n)} so far.`,
       copy: (n: number) => `Another tab is copying keys: ${formatThousands(n)} so far.`,

@@ -1,4 +1,4 @@
-/** Light or dark: what the browser says, until the user chooses. */
+/** Light or dark theme: follows the browser's preference until the user chooses one. */
 
 const root = document.documentElement;
 
@@ -17,7 +17,7 @@ export function toggleTheme(): void {
   localStorage.setItem('theme', root.dataset['theme']);
 }
 
-/** Calls `listener` after each change of the colours. Returns a function that ends this. */
+/** Calls `listener` after each theme change. Returns an unsubscribe function. */
 export function onThemeChange(listener: () => void): () => void {
   const observer = new MutationObserver(listener);
   observer.observe(root, { attributeFilter: ['data-theme'] });

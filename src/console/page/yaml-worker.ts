@@ -1,7 +1,4 @@
-/**
- * Parses a YAML text in a worker, since a long one takes seconds. Answers with the first error, or
- * an empty text.
- */
+/** Parses YAML in a worker, since a long text takes seconds. Replies with the first error, or an empty string. */
 import { parseAllDocuments } from 'yaml';
 
 onmessage = ({ data }: MessageEvent<string>) => {

@@ -15,7 +15,10 @@ export function openAnonymousTempFile(): number {
   return fd;
 }
 
-/** Like `openAnonymousTempFile`, on a disk. `name` ends the path that messages show. @throws DiskError */
+/**
+ * Like `openAnonymousTempFile`, but through a `Disk`. `name` is the suffix of the path shown in messages.
+ * @throws DiskError
+ */
 export function openAnonymousDiskFile(disk: Disk, name: string): DiskFile {
   const path = temporaryPath(name);
   const file = disk.open(path, { write: true, create: true, exclusive: true });

@@ -6,7 +6,7 @@ import { renamePath, syncDirectory } from '../platform/file-system.ts';
 export interface AtomicWriteOptions {
   /** Permissions of the file; default 0o600. */
   readonly mode?: number;
-  /** A name beside the file that no other process uses; default `PATH.PID.tmp`. */
+  /** A temporary path in the same directory that no other process uses; default `PATH.PID.tmp`. */
   readonly temporary?: string;
 }
 
@@ -21,11 +21,11 @@ export function writeFileAtomically(
   { mode, temporary = `${path}.${process.pid}.tmp` }: AtomicWriteOptions = {},
 ): void {
   try {
-    // A process that had the same number may have left one.
+    // An earlier process with the same PID may have left this file behind.
     rmSync(temporary, { force: true });
     replaceFile(userFiles(mode), path, typeof content === 'string' ? Buffer.from(content) : content, { temporary });
   } catch (error) {
-    // It may contain a part of a key, and takes space on a full disk.
+    // The temporary file may contain part of a key, and takes space on a full disk.
     rmSync(temporary, { force: true });
     throw error;
   }
@@ -47,7 +47,7 @@ function userFiles(mode: number | undefined): ReplaceFileDisk {
       const fd = openSync(path, 'wx', mode ?? 0o600);
       return {
         write(bytes) {
-          // The umask has narrowed the mode.
+          // The umask may have removed permission bits.
           if (mode !== undefined) fchmodSync(fd, mode);
           writeFileSync(fd, bytes);
         },

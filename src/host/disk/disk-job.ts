@@ -1,7 +1,4 @@
-/**
- * The common part of both kinds of disk threads: jobs, and the handles through which they are
- * submitted.
- */
+/** Shared by both kinds of disk thread: jobs, and the handles through which they are submitted. */
 import { getSystemErrorName } from 'node:util';
 import type { DiskError, DiskFile, DiskOp, DiskThread } from '../../base/disk.ts';
 import { invariant } from '../../base/invariant.ts';
@@ -11,7 +8,7 @@ type JobDone = (error: DiskError | undefined, syncMs: number) => void;
 /** The parts of a file that a thread uses. */
 export interface DiskThreadFile extends DiskFile {
   readonly fd: number;
-  /** A descriptor that reads or writes past the page cache, if the system has that. */
+  /** A descriptor that bypasses the page cache, if the system supports that. */
   uncachedFd(): number | undefined;
   /** Keeps the descriptor open until `releaseFd` was called as many times. */
   retainFd(): void;
@@ -22,7 +19,7 @@ export interface DiskJob {
   readonly ops: readonly DiskOp[];
   readonly done: JobDone;
   readonly owner: DiskThreadHandle;
-  /** The first operation that was not passed on completely, and how many of its bytes were. */
+  /** The index of the first operation that is not fully submitted, and how many of its bytes are. */
   next: number;
   written: number;
   error: DiskError | undefined;

@@ -1,7 +1,7 @@
 /**
- * A disk thread without its own thread: jobs run one after the other on libuv's pool, and may have
- * to wait for other work of the process. A real worker thread takes 6 MB and 20 ms of CPU time to
- * start, so it is used only for jobs that clients wait for.
+ * A disk thread emulated on libuv's thread pool: jobs run sequentially, and may have to wait for other work in the
+ * process. A real worker thread takes 6 MB and 20 ms of CPU time to start, so one is used only for jobs that clients
+ * wait for.
  */
 import * as fs from 'node:fs';
 import { DiskError, type DiskOp, type DiskThread } from '../../base/disk.ts';
@@ -12,7 +12,7 @@ import { UncachedIo } from './uncached-io.ts';
 /** Zeros written at a time when space is reserved, in bytes. */
 const allocateStepBytes = 1 << 20;
 
-/** Never changed. New memory for each megabyte of the write-ahead log would make V8 collect its heap more often. */
+/** Never modified. Allocating a buffer for each megabyte of the WAL would trigger more garbage collections. */
 let sharedZeros: Uint8Array | undefined;
 
 type Done = (error: NodeJS.ErrnoException | null) => void;

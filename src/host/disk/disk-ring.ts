@@ -14,18 +14,15 @@
  */
 export const ringOpSlotCount = 256;
 /**
- * Maximum number of shared buffers that a thread knows at a time: 16 pieces of staging memory, and
- * buffers of callers that are written directly.
+ * Maximum number of shared buffers registered with a thread: 16 staging buffers, plus callers' buffers that are written
+ * directly.
  */
 export const ringBufferSlotCount = 64;
 
 /** Positions in `control`. */
 export const submittedCounterIndex = 0;
 export const completedCounterIndex = 1;
-/**
- * 1 while a wake-up message to the event loop is on its way. Jobs that finish meanwhile need no
- * other.
- */
+/** 1 while a wake-up message to the event loop is in flight. Jobs that finish meanwhile need no further message. */
 export const wakePendingFlagIndex = 2;
 const controlInts = 16;
 
@@ -80,7 +77,7 @@ export function createDiskRingView(memory: SharedArrayBuffer): DiskRing {
   };
 }
 
-/** Messages to the thread besides the ring, in the order in which operations need them. */
+/** Messages sent to the thread outside the ring, in the order in which operations need them. */
 export type DiskRingMessage =
   | { readonly buffer: SharedArrayBuffer; readonly slot: number; readonly generation: number }
   | { readonly paths: readonly string[] };

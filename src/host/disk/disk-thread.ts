@@ -13,12 +13,12 @@ import { DiskThreadHandle, errnoName, type DiskJob, diskOpErrorContext, type Dis
 import * as ring from './disk-ring.ts';
 import { startWorkerThread } from '../start-worker.ts';
 
-/** Size of one piece of shared staging memory, in bytes: about what a busy log writes at a time. */
+/** Size of one shared staging buffer, in bytes: about what a busy WAL writes at a time. */
 const stagingBytes = 1 << 18;
 /**
- * Maximum number of pieces per thread: 4 MiB. Pieces are created when needed, and reused until the
- * thread ends; when none is free, jobs wait. They are never freed earlier: the worker's garbage
- * collector would release them only after gigabytes, since the worker creates no other garbage.
+ * Maximum number of staging buffers per thread: 4 MiB. They are allocated on demand and reused until the thread exits;
+ * when none is free, jobs wait. They are never freed earlier: the worker creates no other garbage, so its collector
+ * would release them only after gigabytes.
  */
 const stagingBuffersMax = 16;
 /**
@@ -37,15 +37,14 @@ export const inlineSyncMsDefault = 0.5;
 const syncsAveraged = 32;
 const slowSyncMsMin = 5;
 /**
- * After a slow sync on the calling thread, some fast ones must follow in the disk thread before the
- * next job runs on the calling thread. With each such delay, their required number grows by this
- * factor.
+ * After a slow sync on the calling thread, several fast syncs must complete on the disk thread before a job runs inline
+ * again. Each such stall multiplies the required number by this factor.
  */
 const quickSyncsGrowth = 8;
 
 interface StagingBuffer {
   readonly bytes: Uint8Array;
-  /** The number of parts in the ring whose bytes are in this piece. */
+  /** The number of parts in the ring whose bytes are in this buffer. */
   parts: number;
 }
 
@@ -103,7 +102,7 @@ export class SharedDiskThread {
   readonly #buffers: (SharedArrayBuffer | undefined)[] = [];
   readonly #generations: number[] = new Array<number>(ring.ringBufferSlotCount).fill(0);
   #nextBuffer = 0;
-  /** The staging piece that is being filled. */
+  /** The staging buffer that is being filled. */
   #staging: StagingBuffer | undefined;
   #stagingUsed = 0;
   readonly #stagingFree: StagingBuffer[] = [];
@@ -158,13 +157,13 @@ export class SharedDiskThread {
   submit(job: DiskJob, brief: boolean): void {
     for (const op of job.ops) if ('file' in op) (op.file as DiskThreadFile).retainFd();
     if (!brief) this.#ensureWorker();
-    // While the worker starts, somewhat longer jobs run here, too.
+    // While the worker is starting, somewhat larger jobs also run inline.
     const isForHere = brief || (!this.#isUp && isSmall(job));
     if (isForHere && this.#isQuick && this.#pending === 0 && this.#broken === undefined) {
       this.#runInline(job);
       return;
     }
-    // The process must not end before its jobs are done.
+    // The process must not exit before its jobs are done.
     if (this.#jobs === 0) this.#ensureWorker().ref();
     this.#jobs++;
     this.#waiting.push(job);
@@ -208,7 +207,7 @@ export class SharedDiskThread {
     });
   }
 
-  /** The worker ends with its last handle. */
+  /** The worker exits when its last handle is closed. */
   release(): void {
     if (--this.#handles > 0) return;
     this.#onEnd();
@@ -225,7 +224,7 @@ export class SharedDiskThread {
     this.#publish();
   }
 
-  /** Puts waiting jobs into the ring, in order, while there is room. */
+  /** Puts waiting jobs into the ring, in order, while it has space. */
   #startWaiting(): void {
     let started = false;
     for (let job = this.#waiting[0]; job !== undefined && this.#broken === undefined; job = this.#waiting[0]) {
@@ -237,7 +236,7 @@ export class SharedDiskThread {
     if (started) this.#publish();
   }
 
-  /** Returns whether this was the job's last part; undefined when there is no room. */
+  /** Returns whether this was the job's last part; undefined when there is no space. */
   #startPart(job: DiskJob): boolean | undefined {
     if (this.#running.length === this.#runningFrom) this.#stagingUsed = 0;
     // One slot is reserved for ending the thread.
@@ -329,8 +328,8 @@ export class SharedDiskThread {
   }
 
   /**
-   * Adds a write of as many bytes, starting at `from`, as one piece can hold.
-   * @returns their number; undefined when no memory is free
+   * Adds a write of as many bytes, starting at `from`, as one staging buffer can hold.
+   * @returns the number of bytes; undefined when no buffer is free
    */
   #encodeWrite(op: Extract<DiskOp, { kind: 'write' }>, from: number, staged: StagingBuffer[]): number | undefined {
     const bytes =
@@ -365,16 +364,15 @@ export class SharedDiskThread {
   }
 
   /**
-   * Copies as much as one piece can hold into shared memory; undefined when none is free. The copy
-   * has the same alignment as the source, since V8 copies to shared memory by words only then, and
-   * otherwise by bytes.
+   * Copies as much as one staging buffer can hold into shared memory; undefined when no buffer is free. The copy has
+   * the same alignment as the source, since only then does V8 copy to shared memory by words instead of bytes.
    */
   #stage(bytes: Uint8Array, staged: StagingBuffer[]): Uint8Array | undefined {
     let from = ((this.#stagingUsed + 7) & ~7) + (bytes.byteOffset & 7);
     let staging = this.#staging;
     if (staging === undefined || from + bytes.length > stagingBytes) {
       if (staging === undefined || staging.parts > 0) {
-        // Pending writes still use the previous piece.
+        // Pending writes still use the previous buffer.
         staging = this.#takeStaging();
         if (staging === undefined) return undefined;
         this.#staging = staging;
@@ -448,10 +446,7 @@ export class SharedDiskThread {
     job.done(error, syncMs);
   }
 
-  /**
-   * Called when the worker has ended: expected after the last handle was closed; otherwise all jobs
-   * fail.
-   */
+  /** Called when the worker has exited. That is expected after the last handle was closed; otherwise all jobs fail. */
   #onWorkerExit(cause: unknown): void {
     if (this.#broken !== undefined) return;
     this.#drain();
@@ -474,7 +469,7 @@ export class SharedDiskThread {
   }
 }
 
-/** A worker cannot start without descriptors. Node names that error only in the message. */
+/** A worker cannot start without free file descriptors. Node reports that error code only in the message. */
 function failureCode(cause: unknown): string {
   return /\bE[MN]FILE\b/.exec(cause instanceof Error ? cause.message : '')?.[0] ?? 'EIO';
 }

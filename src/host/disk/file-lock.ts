@@ -8,7 +8,7 @@ import { readEmbeddedAsset } from '../single-executable.ts';
 
 /** Takes an exclusive lock on a file; returns false when another holder has it. */
 type TryLock = (fd: number) => boolean;
-/** Loaded with the first lock: the control tool never needs native code. */
+/** Loaded with the first lock, since client commands never need native code. */
 let loaded: TryLock | undefined;
 
 /** There is no native code to lock a file on this system, so a member can only run in memory. */
@@ -45,8 +45,8 @@ export interface RangeLocks {
 const windowsLockOffset = 2 ** 52;
 
 /**
- * Locks on Windows are mandatory: locked bytes cannot be read through another handle, even in the same process. So
- * hold a byte that no file has. etcd holds the first byte, which is only probed.
+ * Locks on Windows are mandatory: locked bytes cannot be read through another handle, even in the same process. So lock
+ * a byte beyond the end of any file. etcd locks the first byte, which is only probed here.
  */
 export function createWindowsFileLock(locks: RangeLocks): TryLock {
   return (fd) => {
@@ -58,9 +58,8 @@ export function createWindowsFileLock(locks: RangeLocks): TryLock {
 }
 
 /**
- * Loads a package from this file's folder, or from that of the program's main file: a bundle may be
- * in another place than its packages. Does not import `createRequire`, since webpack would replace
- * that call.
+ * Loads a package relative to this file or to the program's main file: a bundle may be in a different directory than
+ * its packages. Does not import `createRequire`, since webpack would replace that call.
  */
 function requirePackage(path: string): unknown {
   const { createRequire } = process.getBuiltinModule('node:module');
@@ -120,7 +119,7 @@ function loadLockPackage(load: (path: string) => unknown, target: string): Range
   }
 }
 
-/** The calls of the Windows executable, which has Node's foreign function interface instead of the package. */
+/** Locking for the Windows executable, which uses Node's foreign function interface instead of the package. */
 function loadWindowsFfiLocks(): RangeLocks {
   type Call = (...values: (number | bigint)[]) => number | bigint;
   const ffi = process.getBuiltinModule('node:ffi') as unknown as {
@@ -142,7 +141,7 @@ const setLock = 37;
 const flockBytes = 32;
 const write = 1;
 const free = 2;
-/** Attempts, since another holder may release the lock between two calls. */
+/** Number of attempts, since another holder may release the lock between two calls. */
 const attempts = 3;
 
 /** The parts of Node's foreign function interface that are used here. */

@@ -1,6 +1,6 @@
 /**
- * The owner of what a tool creates when root runs it. A member often runs as a user of its own, and
- * cannot open files of root in its data directory.
+ * Sets the owner of files that a command creates when run as root. A member often runs as a dedicated user, and cannot
+ * open root-owned files in its data directory.
  */
 import * as fs from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
@@ -11,18 +11,18 @@ export class FileOwner {
   readonly #like: string;
 
   /**
-   * @param like  a directory whose owner also gets the new files; while it does not exist, they
-   * belong to the owner of the directory in which they are created
+   * @param like  the directory whose owner gets the new files; while it does not exist, they get the owner of their
+   * parent directory
    */
   constructor(like: string) {
     this.#like = like;
   }
 
-  /** Opens a file. If that creates it, it gets its owner. */
+  /** Opens a file, and sets its owner if this call creates it. */
   open(path: string, flags: number, mode: number): number {
     if (!isRoot() || (flags & O_CREAT) === 0) return fs.openSync(path, flags, mode);
     try {
-      // Never give away a file that existed: it may be a link to somebody else's.
+      // Never chown an existing file: it may be a link to another user's file.
       const fd = fs.openSync(path, flags | O_EXCL, mode);
       this.#chown(fd, dirname(path));
       return fd;
@@ -32,7 +32,7 @@ export class FileOwner {
     }
   }
 
-  /** For new directories: `path`, and its parents up to `first`. */
+  /** Sets the owner of newly created directories: `path`, and its parents up to `first`. */
   chownDirectories(first: string, path: string): void {
     if (!isRoot()) return;
     const names = relative(first, path).split(sep);

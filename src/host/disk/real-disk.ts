@@ -142,7 +142,7 @@ class RealFile implements DiskThreadFile {
   readonly fd: number;
   readonly #isWritable: boolean;
   readonly #skipSyncs: boolean;
-  /** Null: the system refuses it. */
+  /** Null if the system does not support it. */
   #uncachedFd: number | null | undefined;
   #users = 0;
   #closed = false;

@@ -1,12 +1,12 @@
 /**
- * Reads and writes past the system's page cache (Linux's O_DIRECT). A copy of a large store would
- * otherwise push out the pages that clients' reads need, and take twice the CPU time.
+ * Direct I/O that bypasses the page cache (O_DIRECT on Linux). Copying a large store would otherwise evict the pages
+ * that client reads need, and take twice the CPU time.
  *
- * This only saves work. Whatever fails here is done again the usual way, which reports real errors.
+ * This is only an optimization. Any failure here falls back to buffered I/O, which reports real errors.
  */
 import * as fs from 'node:fs';
 
-/** The system wants positions, lengths and addresses that are multiples of the disk's sector. */
+/** Direct I/O requires offsets, lengths and addresses that are multiples of the sector size. */
 const blockBytes = 4096;
 /** Longest read or write. */
 const bytesMax = 1024 * 1024;
@@ -14,7 +14,7 @@ const bytesMax = 1024 * 1024;
 /** The constructor with its second argument, which the types of ES2023 lack. */
 type ResizableBuffer = new (bytes: number, options: { readonly maxByteLength: number }) => ArrayBuffer;
 
-/** A second descriptor of an open file. Undefined where the system or the file system has no such mode. */
+/** Opens a second, direct I/O descriptor for an open file. Undefined if the OS or file system does not support that. */
 export function openUncached(fd: number, write: boolean): number | undefined {
   if (process.platform !== 'linux') return undefined;
   try {
@@ -28,9 +28,9 @@ export function openUncached(fd: number, write: boolean): number | undefined {
   }
 }
 
-/** Does one operation at a time. Each calls `done` with the number of leading bytes that it has moved. */
+/** Runs one operation at a time. Each calls `done` with the number of leading bytes transferred. */
 export class UncachedIo {
-  /** Null: the system had none to give. */
+  /** Null if the allocation failed. */
   #memory: Uint8Array | null | undefined;
 
   read(fd: number | undefined, into: Uint8Array, position: number, done: (bytes: number) => void): void {
@@ -57,7 +57,7 @@ export class UncachedIo {
   }
 }
 
-/** Reads a file in large pieces, and hands out small ones. */
+/** Reads a file in large blocks, and serves small reads from them. */
 export class UncachedReadAhead {
   readonly #memory = alignedMemory();
   /** The part of the file that is in the memory. */
@@ -84,14 +84,14 @@ export class UncachedReadAhead {
     try {
       this.#to += fs.readSync(fd, memory, 0, memory.length, from);
     } catch {
-      // The caller reads the usual way.
+      // The caller falls back to a buffered read.
     }
   }
 }
 
 /**
- * A resizable buffer gets whole pages from the system, so it begins at one. The memory of WebAssembly
- * does too, but V8 reserves 10 GB of addresses for it, which the member would lack under `ulimit -v`.
+ * A resizable buffer is allocated in whole pages, so it is page-aligned. WebAssembly memory is too, but V8 reserves 10
+ * GB of address space for it, which the member may not have under `ulimit -v`.
  */
 function alignedMemory(): Uint8Array | null {
   try {

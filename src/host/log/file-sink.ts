@@ -1,8 +1,7 @@
 /**
- * Writes a log to a file through libuv's pool, one write at a time. Lines that a full or slow disk
- * does not accept are dropped and counted; `losses` is told at once, and the file contains the
- * number as soon as it can be written again. A partly written line is completed first, so that
- * every row of the file is one line.
+ * Writes a log to a file through libuv's pool, one write at a time. Lines that a full or slow disk does not accept are
+ * dropped and counted: `losses` is notified immediately, and the count is written to the file once it is writable
+ * again. A partially written line is completed first, so that log lines never run together.
  */
 import { closeSync, fstatSync, mkdirSync, openSync, readSync, statSync, write, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -12,7 +11,7 @@ import type { LogSink } from './log-sink.ts';
 
 /** Maximum number of lines per write to a rotating file. */
 const linesPerWriteMax = 10_000;
-/** How long `flush` waits for a pending write when the process ends, ms. */
+/** How long `flush` waits for a pending write when the process exits, ms. */
 const flushMs = 500;
 const lineEnd = 0x0a;
 
@@ -21,7 +20,7 @@ export interface LogLossObserver {
   began(why: string): void;
   /** Called when the file can be written again, with the number of missing lines. */
   ended(dropped: number): void;
-  /** Called when somebody has deleted the file, and a new one begins. */
+  /** Called when the file was deleted externally and a new one is created. */
   deleted(): void;
 }
 
@@ -46,7 +45,7 @@ export class FileLogSink implements LogSink {
   #dropReason = '';
   /** Number of lines dropped since the last successful write. */
   #missing = 0;
-  /** The missing part of the file's last line. */
+  /** The unwritten remainder of the file's last line. */
   #rest: Buffer | undefined;
   #writing = false;
   /** Size of the file after the pending write. */
@@ -56,7 +55,7 @@ export class FileLogSink implements LogSink {
   constructor(fd: number, options: FileLogSinkOptions) {
     this.#fd = fd;
     this.#options = options;
-    // The file ends within a line: its last process was killed, or the disk was full.
+    // The file ends mid-line: the previous process was killed, or the disk was full.
     if (options.path !== undefined && endsWithinLine(options.path)) this.#rest = Buffer.of(lineEnd);
   }
 
@@ -107,8 +106,8 @@ export class FileLogSink implements LogSink {
   }
 
   /**
-   * Begins a new file if somebody has deleted this one: what is written to it would be lost with it.
-   * Returns the reason if that fails. A file that was moved is continued.
+   * Creates a new file if this one was deleted, since further writes would be lost. Returns the reason if that fails. A
+   * file that was only renamed stays in use.
    */
   #reopenIfDeleted(): string | undefined {
     const { path, losses } = this.#options;
@@ -133,7 +132,7 @@ export class FileLogSink implements LogSink {
     return bytes;
   }
 
-  /** Takes as many lines as fit in the file, and replaces a full file first. */
+  /** Takes as many lines as fit in the file, rotating a full file first. */
   #takeForFile(rotated: RotatingLogFile): Buffer {
     let room = rotated.bytesMax - fstatSync(this.#fd).size;
     if (Buffer.byteLength(this.#lines[0] ?? '') > room && room < rotated.bytesMax) {
@@ -179,8 +178,8 @@ export class FileLogSink implements LogSink {
   }
 
   /**
-   * Handles a failed write, from `bytes` on. The member must continue, so these lines and all
-   * waiting ones are dropped.
+   * Handles a failed write; `bytes` is the unwritten part. The member must keep running, so these lines and all queued
+   * ones are dropped.
    */
   #handleWriteFailure(bytes: Buffer, withinLine: boolean, why: string): void {
     const cut = withinLine ? bytes.indexOf(lineEnd) + 1 : 0;
@@ -213,7 +212,7 @@ export class FileLogSink implements LogSink {
     try {
       writeSync(this.#fd, bytes);
     } catch {
-      // The process ends, and nobody can be informed.
+      // The process is exiting, so there is nowhere to report this.
     }
   }
 
@@ -230,7 +229,7 @@ export class FileLogSink implements LogSink {
   }
 }
 
-/** Some network file systems count no links, so look at the path, too. */
+/** Some network file systems always report zero links, so also check the path. */
 function isDeleted(fd: number, path: string): boolean {
   const { nlink, ino } = fstatSync(fd);
   if (nlink > 0) return false;
@@ -257,7 +256,7 @@ function endsWithinLine(path: string): boolean {
   }
 }
 
-/** Blocks this thread; only for the end of the process. */
+/** Blocks this thread; only for use at process exit. */
 export function sleepBlocking(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

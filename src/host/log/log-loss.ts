@@ -1,4 +1,4 @@
-/** Timestamps of log lines, and the line in a log that says how many others are missing. */
+/** Timestamps of log lines, and the log line that reports how many lines were dropped. */
 
 const pad = (n: number, width: number): string => String(n).padStart(width, '0');
 

@@ -1,6 +1,6 @@
 export interface LogSink {
   write(line: string): void;
-  /** Writes everything that is waiting, on this thread; for the end of the process. */
+  /** Writes all queued lines synchronously; for use at process exit. */
   flush(): void;
   close(): void;
 }

@@ -25,10 +25,7 @@ const backlogBytesMax = 1 << 20;
 const retryMs = 10;
 /** How long `flush` waits for a full pipe when the process ends, ms. */
 const flushMs = 500;
-/**
- * Number of equal messages per second that are all written; after those, only every
- * `sampleEvery`-th is.
- */
+/** Log sampling: each second, the first `sampleFirst` identical messages are written, then every `sampleEvery`-th. */
 const sampleFirst = 100;
 const sampleEvery = 100;
 
@@ -52,8 +49,7 @@ export function createLog(options: LoggerOptions): HostLog {
 }
 
 /**
- * Opens `stderr`, `stdout`, `default` (stderr) or a file. `rotation`: replaces the file when it is
- * full.
+ * Opens `stderr`, `stdout`, `default` (stderr) or a file. With `rotation`, the file is rotated when it is full.
  * @throws the file system's error.
  */
 export function openLogSink(
@@ -64,7 +60,7 @@ export function openLogSink(
 ): LogSink {
   if (output === 'default' || output === 'stderr') return openStream(2);
   if (output === 'stdout') return openStream(1);
-  // Create the folder only for rotating files, as etcd does.
+  // Create the directory only for rotating files, as etcd does.
   if (rotation !== undefined) mkdirSync(dirname(output), { recursive: true, mode: 0o700 });
   const fd = openSync(output, 'a', 0o600);
   const rotated = rotation === undefined ? undefined : new RotatingLogFile(output, rotation);
@@ -192,7 +188,7 @@ export class PipeLogSink implements LogSink {
   }
 }
 
-/** A process must not end because its log's reader did. */
+/** The process must not exit just because the reader of its log did. */
 const ignoreBrokenPipe = (): void => undefined;
 
 /**
@@ -382,7 +378,7 @@ function formatLogField(value: unknown): string {
   }
 }
 
-/** @param most  with the logger's own three */
+/** @param most  the maximum number of frames, including the logger's own three */
 function callFrames(most: number): string[] {
   const holder: { stack?: string } = {};
   const limit = Error.stackTraceLimit;

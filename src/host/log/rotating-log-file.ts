@@ -1,8 +1,7 @@
 /**
- * A log file that is replaced when it is full: it is renamed to `NAME-2006-01-02T15-04-05.000.EXT`,
- * and a new one begins. Old files are compressed (`.gz`) and deleted by number and age, in the
- * background. Their names are in the order in which they were written, also after the clock was set
- * back. Source: lumberjack, which etcd uses.
+ * A log file that is rotated when it is full: it is renamed to `NAME-2006-01-02T15-04-05.000.EXT`, and a new one is
+ * created. Old files are compressed (`.gz`) and deleted by count and age, in the background. Their names sort in the
+ * order of writing, even after the clock was set back. Source: lumberjack, which etcd uses.
  */
 import { createReadStream, createWriteStream, existsSync, openSync, readdirSync, renameSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -37,9 +36,8 @@ export class RotatingLogFile {
   }
 
   /**
-   * Renames the full file and opens a new one. Undefined when that fails; the full file is then
-   * continued. It may be gone already: somebody deleted or moved it, or no new one could be opened
-   * the last time.
+   * Renames the full file and opens a new one. Returns undefined if that fails; writing then continues in the full
+   * file. The file may already be missing: it was deleted or moved, or the previous rotation could not open a new one.
    */
   replace(): number | undefined {
     try {
@@ -54,8 +52,8 @@ export class RotatingLogFile {
   }
 
   /**
-   * The time, or just after that of the newest file: that is later when the clock was set back, as at
-   * the end of summer time, and the same for two files of one millisecond.
+   * The current time, or just after the newest file's timestamp if that is not earlier: the clock may have been set
+   * back (as at the end of daylight saving time), or two files may be rotated within one millisecond.
    */
   #stamp(): string {
     const now = this.#now();
@@ -94,9 +92,9 @@ export class RotatingLogFile {
     const now = this.#now();
     const oldest = parseFileTimestamp(now) - daysMax * dayMs;
     const kept: OldFile[] = [];
-    // Delete first: on a full disk, no file could be compressed before.
+    // Delete first: on a full disk, there would be no space for compressing.
     for (const [i, file] of this.#oldFiles().entries()) {
-      // A name with a time to come does not tell the age.
+      // A timestamp in the future says nothing about the file's age.
       const isOver =
         daysMax > 0 &&
         (file.stamp > now

@@ -1,6 +1,6 @@
 /**
- * How other programs are started. Each function returns the arguments for `spawn` or `spawnSync`, so that
- * `node:child_process` is loaded only by commands that need it.
+ * Builds the command lines for starting other programs. Each function returns the arguments for `spawn` or `spawnSync`,
+ * so that `node:child_process` is loaded only by commands that need it.
  */
 import type { CommonSpawnOptions } from 'node:child_process';
 import { statSync } from 'node:fs';
@@ -41,7 +41,7 @@ export function programCommand(words: readonly string[], env: NodeJS.ProcessEnv)
   return { file, args, options: { env: exact.env } };
 }
 
-/** Opens an address in the user's browser. */
+/** Opens a URL in the user's browser. */
 export function browserCommand(url: string): SpawnArguments {
   if (isWindows) return cmdCommand('start ""', process.env, [url]);
   return { file: process.platform === 'darwin' ? 'open' : 'xdg-open', args: [url], options: {} };

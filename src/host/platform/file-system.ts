@@ -15,12 +15,12 @@ type Done = (error: NodeJS.ErrnoException | null) => void;
 const directorySyncFlags = 'O_DIRECTORY' in fs.constants ? 'r' : 'r+';
 
 /**
- * Windows lets users create a directory in `C:\`, but not open `C:\` for writing. NTFS logs all changes of names in
- * order, so the next sync within the new directory also makes its name durable.
+ * Windows lets users create a directory in `C:\`, but not open `C:\` for writing. NTFS journals all directory changes
+ * in order, so the next sync within the new directory also makes its entry durable.
  */
 const isUnsyncableParent = (error: unknown): boolean => isWindows && errorCode(error) === 'EPERM';
 
-/** Makes the names in a directory durable. */
+/** Makes a directory's entries durable. */
 export function syncDirectory(path: string): void {
   let fd: number;
   try {

@@ -1,4 +1,4 @@
-/** The operating system that this process runs on. Only `src/host` asks. */
+/** The operating system that this process runs on. Only `src/host` may check it. */
 export const isWindows = process.platform === 'win32';
 export const isLinux = process.platform === 'linux';
 

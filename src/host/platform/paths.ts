@@ -1,4 +1,4 @@
-/** Where the system keeps things, and how its paths are written. */
+/** System file locations and path syntax. */
 import { isAbsolute, join } from 'node:path';
 import { getEnv, isLinux, isWindows } from './os.ts';
 
@@ -6,10 +6,13 @@ export const hostsFilePath = isWindows
   ? join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32', 'drivers', 'etc', 'hosts')
   : '/etc/hosts';
 
-/** Undefined on Windows, which has no such file, and on macOS, whose resolver knows more than the file says. */
+/**
+ * Undefined on Windows, which has no such file, and on macOS, whose resolver configuration is not fully reflected in
+ * it.
+ */
 export const resolvConfPath = isLinux ? '/etc/resolv.conf' : undefined;
 
-/** Whether what is written to this path is discarded. The Unix name is understood everywhere. */
+/** Whether this path is the null device. `/dev/null` is accepted on every system. */
 export function isNullDevice(path: string): boolean {
   return path === '/dev/null' || (isWindows && path.toUpperCase() === 'NUL');
 }

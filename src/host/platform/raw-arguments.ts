@@ -1,6 +1,6 @@
 /**
- * Keeps the exact bytes of arguments and variables, and passes them on to other programs. Node
- * converts them to UTF-8 and loses invalid bytes. Here, these become lone surrogates (`toBytes`).
+ * Preserves the exact bytes of arguments and environment variables, and passes them on to other programs. Node decodes
+ * them as UTF-8 and loses invalid bytes. Here, invalid bytes become lone surrogates (`argumentToBytes`).
  */
 import { readFileSync } from 'node:fs';
 import { bytesToArgument } from '../../base/text/quote.ts';
@@ -12,7 +12,7 @@ export function readRawArguments(argv: readonly string[]): readonly string[] {
   return own.length === argv.length ? own : argv;
 }
 
-/** The variables; those with a replacement character are read again. */
+/** The environment variables. Any with a replacement character is read again from the kernel. */
 export function readRawEnv(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const lossy = Object.keys(env).filter((name) => env[name]?.includes('\ufffd') === true);
   if (lossy.length === 0) return env;

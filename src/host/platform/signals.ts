@@ -8,7 +8,7 @@ export function raiseSignal(signal: 'SIGHUP' | 'SIGINT' | 'SIGTERM'): void {
   process.kill(process.pid, signal);
 }
 
-/** Whether the parent is part of the same job and ignores SIGHUP, as a script does that was started by `nohup`. Linux only. */
+/** Whether the parent is part of the same job and ignores SIGHUP, like a script started by `nohup`. Linux only. */
 export function parentIgnoresHangup(): boolean {
   try {
     // The fields after the name: the process group is the third, the mask of ignored signals the 31st.

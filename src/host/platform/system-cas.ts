@@ -1,8 +1,8 @@
 /**
- * Finds the system's trusted authorities as Go programs do: in one bundle, and in folders.
- * `SSL_CERT_FILE` and `SSL_CERT_DIR` override them, as does gRPC's variable for the bundle; Node's
- * `NODE_EXTRA_CA_CERTS` adds to them. Source: crypto/x509, `root_unix.go`, `root_linux.go`.
- * Windows and macOS keep theirs in a store of their own, which Node reads from version 22.15 on.
+ * Finds the system's trusted CAs as Go programs do: in one bundle file, and in directories. `SSL_CERT_FILE` and
+ * `SSL_CERT_DIR` override them, as does gRPC's variable for the bundle; Node's `NODE_EXTRA_CA_CERTS` adds to them.
+ * Source: crypto/x509, `root_unix.go`, `root_linux.go`. Windows and macOS keep their CAs in a certificate store, which
+ * Node can read since version 22.15.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
@@ -22,8 +22,8 @@ const certDirs = ['/etc/ssl/certs', '/etc/pki/tls/certs'] as const;
 const certificatesMax = 4096;
 
 /**
- * All authorities in one PEM text, without duplicates; undefined if the system has none, for
- * example because the package is not installed.
+ * All CA certificates in one PEM text, without duplicates; undefined if the system has none, for example because the
+ * package is not installed.
  */
 export function loadSystemCAs(env: Readonly<Record<string, string | undefined>> = process.env): string | undefined {
   const found = new Set<string>();
@@ -46,8 +46,8 @@ export function loadSystemCAs(env: Readonly<Record<string, string | undefined>> 
     bundles.some(take);
     if (!isLinux && dirs === '') for (const certificate of readCertificateStore()) found.add(certificate.trim());
   }
-  // The system's folder has the same certificates as its bundle, in hundreds of files. Read it only
-  // if there is no bundle.
+  // The system's directory has the same certificates as its bundle, in hundreds of files. Read it only if there is no
+  // bundle.
   if (dirs !== '') for (const dir of dirs.split(delimiter)) readCertDir(dir, take);
   else if (file === '' && found.size === 0) for (const dir of certDirs) readCertDir(dir, take);
   if (found.size === 0) return undefined;
@@ -55,7 +55,10 @@ export function loadSystemCAs(env: Readonly<Record<string, string | undefined>> 
   return [...found].join('\n');
 }
 
-/** With Node's own list, because Windows adds a public CA to its store only when one of its own programs needs it. */
+/**
+ * Includes Node's built-in CAs, because Windows adds a public CA to its store only when one of its own programs needs
+ * it.
+ */
 function readCertificateStore(): readonly string[] {
   const tls = process.getBuiltinModule('node:tls');
   const { getCACertificates } = tls as { getCACertificates?: (type: 'system') => string[] };

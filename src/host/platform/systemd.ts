@@ -70,7 +70,7 @@ function send(link: string, state: string): boolean {
       writeSync(Number(fd), `${state}\nMAINPID=${process.pid}\n`);
       return true;
     } catch {
-      // The descriptor was closed meanwhile, like the one for reading the list.
+      // The descriptor has been closed since, like the one used to list the directory.
     }
   }
   return false;

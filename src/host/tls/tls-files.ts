@@ -1,9 +1,8 @@
 /**
- * Certificates, keys, authorities and revocation lists in files that may change at any time. Each
- * handshake checks whether they have changed (a `stat` each, some µs) and uses the current ones,
- * without a restart or closed connections. If new files are unusable, for example because the key
- * for a certificate is not written yet, the previous ones stay in use. With an unreadable
- * revocation list, all connections are refused.
+ * Certificates, keys, CAs and revocation lists in files that may change at any time. Each handshake checks whether they
+ * have changed (one `stat` each, a few µs) and uses the current ones, without a restart or closed connections. If the
+ * new files are unusable, for example because a certificate's key is not written yet, the previous ones stay in use. If
+ * a revocation list is unreadable, all connections are refused.
  */
 import { errnoText } from '../../base/text/errno-text.ts';
 import { constants, createHash, createPrivateKey, X509Certificate } from 'node:crypto';
@@ -41,7 +40,7 @@ import { crlBytesMax, normalizeCertSerial, parseRevokedSerials } from './crl.ts'
  * might leave the same timestamp. File systems have a resolution of 4 ms or more.
  */
 const racyMs = 100;
-/** Largest file with certificates, keys or authorities. A system's complete bundle has 250 KB. */
+/** Maximum size of a certificate, key or CA file. A system's complete CA bundle has 250 KB. */
 const pemBytesMax = 4 * 1024 * 1024;
 /**
  * Maximum number of certificates of one peer that are examined. OpenSSL verifies chains of up to
@@ -54,7 +53,7 @@ export interface TlsFilesOptions extends TlsInfo {
   readonly ciphers: string;
   readonly minVersion: SecureVersion;
   readonly maxVersion: SecureVersion | undefined;
-  /** Whether the member created its own certificate. As a client, it then accepts any other. */
+  /** Whether the member generated its own certificate. As a client, it then accepts any certificate. */
   readonly selfSigned: boolean;
   readonly log: Log;
 }
@@ -72,8 +71,8 @@ interface LoadedTlsFiles {
   readonly dial: SecureContextOptions;
   readonly fingerprint: string;
   /**
-   * Made from `dial` when first needed. It takes milliseconds, and an absent peer is dialled many
-   * times a second.
+   * Created lazily from `dial` and cached: that takes milliseconds, and a peer that is down is dialled many times per
+   * second.
    */
   dialContext?: SecureContext;
 }
@@ -149,9 +148,9 @@ export class TlsFiles {
   }
 
   /**
-   * Checks the server after the handshake of an outgoing connection; returns a text to refuse it:
-   * the certificate is revoked, or has none of the allowed names. With `host`, also verifies chain
-   * and name; Node was then told to accept all certificates.
+   * Checks the server after the handshake of an outgoing connection. Returns the reason for rejecting it, if its
+   * certificate is revoked or has none of the allowed names. With `host`, also verifies the chain and host name; Node's
+   * own verification is then disabled.
    */
   verifyServer(socket: TLSSocket, host?: string): string | undefined {
     // Read the name first: on the client side, Node returns the certificate only once.
@@ -220,8 +219,8 @@ export class TlsFiles {
       cert,
       key,
       honorCipherOrder: true,
-      // A resumed session would skip the verification, although authorities may have changed or a
-      // certificate may have expired.
+      // A resumed session would skip the verification, although the CAs may have changed or a certificate may have
+      // expired.
       ...(this.#requiresClientCert ? { secureOptions: constants.SSL_OP_NO_TICKET } : {}),
     };
     const dial: SecureContextOptions = { ...common, cert: clientCert, key: clientKey };
@@ -288,8 +287,8 @@ export class TlsFiles {
 const notAllowed = 'client certificate authentication failed';
 
 /**
- * Identity and timestamps of files; empty when one is missing, or so new that a further change
- * might not show.
+ * A fingerprint of the files' identities and timestamps; empty when a file is missing, or was modified so recently that
+ * another change might go unnoticed.
  */
 function statFingerprint(paths: readonly string[]): string {
   let stamp = '';
@@ -319,9 +318,7 @@ function readPem(path: string): Buffer {
   return readFile(path, pemBytesMax);
 }
 
-/**
- * Reads a bundle of authorities and checks each one: OpenSSL would silently skip unreadable ones.
- */
+/** Reads a CA bundle and checks each certificate: OpenSSL would silently skip unreadable ones. */
 function readCaBundle(path: string): { readonly bytes: Buffer; readonly authorities: X509Certificate[] } {
   const bytes = readPem(path);
   const blocks = bytes.toString('latin1').match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];

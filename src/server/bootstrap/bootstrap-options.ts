@@ -1,4 +1,4 @@
-/** Input and result of a start. */
+/** Input and result of bootstrapping a member. */
 import type { RemoteClusterSource } from '../membership/remote-cluster.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Disk, DiskError } from '../../base/disk.ts';
@@ -42,7 +42,9 @@ export interface BootstrapOptions {
    * interrupted that replacement.
    */
   readonly installDatabase: (metadata: SnapshotMetadata) => Promise<Backend>;
-  /** Finds the copy from before a rescue, if the member has run with it instead of this directory. */
+  /**
+   * Finds the pre-rescue copy of the data directory, if the member has run from that copy instead of this directory.
+   */
   readonly copyInUse?: ((own: LocalRaftLog) => Promise<string | undefined>) | undefined;
 }
 
@@ -72,19 +74,19 @@ export interface BootstrapResult {
   readonly backend: Backend;
 }
 
-/** A start that cannot work as configured. Exit code 1. */
+/** The member cannot start with this configuration. Exit code 1. */
 export class BootstrapError extends Error {
   readonly code = 'bootstrap';
   /** Set when a discovery registry refused this member. */
   discovery: { readonly token: string; readonly endpoints: readonly string[] } | undefined;
 }
 
-/** @throws BootstrapError if there is a reason */
+/** @throws BootstrapError if `reason` is set */
 export function refuseStartIf(reason: string | undefined): void {
   if (reason !== undefined) throw new BootstrapError(reason);
 }
 
-/** What a member with an empty log starts with. */
+/** The initial state of a member with an empty log. */
 export function emptyLogBootstrapState(
   { backend }: BootstrapOptions,
   wal: WAL,

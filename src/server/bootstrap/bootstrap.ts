@@ -22,7 +22,7 @@ export function isDataDirInitialized(disk: Disk, paths: DataDirPaths): boolean {
   return WAL.exists(disk, paths.walDir);
 }
 
-/** @throws BootstrapError, DataRefused, WalError, SnapshotFileError, DiskError */
+/** @throws BootstrapError, UnusableDataError, WalError, SnapshotFileError, DiskError */
 export async function bootstrap(options: BootstrapOptions): Promise<BootstrapResult> {
   const { disk, paths, log } = options;
   if (options.config.skipFencing)
@@ -41,7 +41,7 @@ export async function bootstrap(options: BootstrapOptions): Promise<BootstrapRes
     ...(options.walSegmentBytes === undefined ? {} : { segmentBytes: options.walSegmentBytes }),
   };
   if (!isDataDirInitialized(disk, paths)) return freshStart(options, walOptions, snapshotter);
-  // No refusal: a member that was killed during its first start looks the same.
+  // Only a warning: a member that was killed during its first start looks the same.
   if (options.config.walDir !== '' && options.backend.consistentIndex === 0)
     log.warn(
       'the data directory is empty, but --wal-dir contains a log: continuing as the member that wrote it. To start as a new member, empty both directories',

@@ -5,7 +5,8 @@ import type { Disk } from '../../base/disk.ts';
 const copyChunkBytes = 1024 * 1024;
 
 /**
- * Copies a file. Afterwards its content is durable, but its name may not be yet. @throws DiskError
+ * Copies a file. Afterwards its content is durable, but its directory entry may not be yet.
+ * @throws DiskError
  */
 export function copyFileDurably(disk: Disk, from: string, to: string, mode = 0o600): void {
   const source = disk.open(from, { write: false });
@@ -18,7 +19,7 @@ export function copyFileDurably(disk: Disk, from: string, to: string, mode = 0o6
       const n = source.read(buffer, at);
       if (n === 0) break;
       const piece = buffer.subarray(0, n);
-      // Do not write the unused rest of a log segment, so that it takes no space.
+      // Skip the zero-filled tail of a WAL segment, so that the copy is sparse.
       if (!piece.equals(zeros.subarray(0, n))) target.write(piece, at);
       at += n;
     }
@@ -31,8 +32,9 @@ export function copyFileDurably(disk: Disk, from: string, to: string, mode = 0o6
 }
 
 /**
- * Copies a file, or a directory with its content; does nothing if `from` does not exist. Afterwards
- * the content is durable, but the name `to` may not be yet. @throws DiskError
+ * Copies a file, or a directory with its content; does nothing if `from` does not exist. Afterwards the content is
+ * durable, but the directory entry of `to` may not be yet.
+ * @throws DiskError
  */
 export function copyTreeDurably(disk: Disk, from: string, to: string): void {
   const stat = disk.stat(from);

@@ -12,8 +12,8 @@ const dirMode = 0o700;
 /** Names that etcd and this program create directly in the data directory. */
 const knownNames = new Set(['member', 'fixtures']);
 /**
- * This file is in `member` until an offline tool has completed the directory. The tool has a lock on
- * it as long as it runs.
+ * A marker file that stays in `member` until an offline tool has finished writing the directory. The tool holds a lock
+ * on it while it runs.
  */
 export const incompleteMarkerFile = 'incomplete';
 
@@ -29,16 +29,14 @@ export interface DataDirPaths {
 }
 
 /**
- * Data that this program must not touch: damaged, from another member or program, or written by a
- * newer version. Exit code 20.
+ * Data that this program must not touch: corrupt, from another member or program, or written by a newer version. Exit
+ * code 20.
  */
 export class UnusableDataError extends Error {
   readonly code = 'data-refused';
 }
 
-/**
- * Another process has locked the directory. This is an ordinary error at the start: exit code 1.
- */
+/** Another process has locked the directory. This is an ordinary startup error: exit code 1. */
 export class DataDirLockedError extends Error {
   readonly code = 'data-dir-busy';
 }
@@ -48,7 +46,7 @@ export function stripTrailingSlashes(path: string): string {
   return path.slice(0, Math.max(withForwardSlashes(path).replace(/\/+$/, '').length, parse(path).root.length));
 }
 
-/** No path ends with a slash, so that a name with an ending lies beside the directory. */
+/** No path ends with a slash, so that appending a suffix yields a sibling of the directory. */
 export function resolveDataDirPaths(config: Pick<ServerConfig, 'dataDir' | 'walDir'>): DataDirPaths {
   const dataDir = stripTrailingSlashes(config.dataDir);
   const memberDir = `${dataDir}/member`;
@@ -64,9 +62,9 @@ export function resolveDataDirPaths(config: Pick<ServerConfig, 'dataDir' | 'walD
 }
 
 /**
- * Creates the directories and takes the lock (rule D-14). The kernel releases it when the process
- * ends, so a restart after kill -9 works.
- * @throws DataDirLockedError, DataRefused, DiskError
+ * Creates the directories and takes the lock (rule D-14). The kernel releases the lock when the process exits, so a
+ * restart after kill -9 works.
+ * @throws DataDirLockedError, UnusableDataError, DiskError
  */
 export function openDataDir(disk: Disk, paths: DataDirPaths, log: Log): DiskLock {
   makeDir(disk, paths.dataDir, log);

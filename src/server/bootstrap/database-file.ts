@@ -27,8 +27,8 @@ import { isPlaceholderPath, writePlaceholder } from './database-placeholder.ts';
 import { isPartlyRemovedDir, moveDirectory, removeDirectory } from './move-directory.ts';
 
 /**
- * Larger stores are not exported at a stop. This size takes some 3 s, and service managers allow 10
- * s or more.
+ * Larger stores are not exported at shutdown. Exporting this much takes about 3 s, and service managers allow 10 s or
+ * more.
  */
 export const bboltExportBytesMax = 256 * 1024 * 1024;
 /** Both meta pages of a bbolt file. */
@@ -53,8 +53,8 @@ export function reconcileDatabaseFile(disk: Disk, snapDir: string): DatabaseFile
   const hasPlaceholder = isPlaceholderPath(disk, db);
   if (hasStore && !hasPlaceholder) refuseNewerFormat(disk, store);
   if (!hasPlaceholder && disk.stat(db) !== undefined) {
-    // `db.exported` remains while changes are adopted. Otherwise the file would count as etcd's own
-    // after a crash.
+    // `db.exported` is kept while external changes are imported. Otherwise, after a crash, the file would be mistaken
+    // for etcd's own.
     if (!hasStore) return disk.stat(exported) === undefined ? 'foreign' : 'changed';
     if (!haveSameMetaPages(disk, db, exported)) return 'changed';
   }
@@ -70,8 +70,8 @@ export function isPlaceholderWithoutStore(disk: Disk, snapDir: string): boolean 
 }
 
 /**
- * Finds the data that the path of a `db` stands for, without changing anything: the store beside a
- * placeholder or a missing file, otherwise the path itself.
+ * Resolves the path of a `db` file to where the data really is, without changing anything: the store next to it if the
+ * file is a placeholder or missing, otherwise the path itself.
  */
 export function resolveDatabasePath(disk: Disk, db: string): string {
   const store = `${db}.store`;
@@ -83,11 +83,10 @@ export function resolveDatabasePath(disk: Disk, db: string): string {
 }
 
 /**
- * Replaces an unreadable database file by the placeholder, so that the store counts. The file was
- * only a copy for other programs, and their changes are in raft's log, too.
+ * Replaces an unreadable database file with the placeholder, so that the store is used. The file was only a copy for
+ * other programs, and their changes are in the raft log, too.
  *
- * @returns the new path of the file; undefined if there is no store beside it, and then nothing has
- * changed
+ * @returns the new path of the file; undefined if there is no store next to it, in which case nothing has changed
  * @throws DiskError
  */
 export function setAsideCorruptDatabase(disk: Disk, snapDir: string): string | undefined {
@@ -167,8 +166,8 @@ function createEmptyStoreDir(disk: Disk, snapDir: string): void {
 }
 
 /**
- * A member must start on a full disk, so that space can be freed. It then removes the export first,
- * and runs without a placeholder if even that frees nothing.
+ * A member must be able to start on a full disk, so that space can be freed. In that case the export is removed first;
+ * if even that frees nothing, the member runs without a placeholder.
  */
 function replaceByPlaceholder(disk: Disk, snapDir: string): void {
   const tryWrite = (): boolean => {
@@ -225,8 +224,8 @@ export async function closeAndExportStore(options: CloseStoreOptions): Promise<v
 }
 
 /**
- * Exports the store, which must not change any more, to a bbolt file beside it. @returns false if
- * the store is too large for that or for the disk
+ * Exports the store, which must no longer change, to a bbolt file next to it.
+ * @returns false if the store is too large to export or to fit on the disk
  * @throws DiskError, StoreCorruptError
  */
 export async function exportStoreToBbolt({ disk, clock, log, snapDir, backend }: CloseStoreOptions): Promise<boolean> {

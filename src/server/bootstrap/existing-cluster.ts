@@ -1,4 +1,4 @@
-/** Starts a member that joins a running cluster: it asks the others for the members. */
+/** Starts a member that joins a running cluster, by fetching the member list from its peers. */
 import {
   BootstrapError,
   type BootstrapResult,
@@ -30,12 +30,12 @@ const remoteMembersMs = 10_000;
 const secondStartMs = 1000;
 /** Time limit for versions: etcd's request timeout with default elections. */
 const remoteVersionMs = 7000;
-/** Time limit for the question whether the cluster is being downgraded, when that is unlikely. */
+/** Timeout for asking whether the cluster is being downgraded, when that is unlikely. */
 const remoteDowngradeMs = 1000;
 
 /**
- * A member of this cluster that has lost its data must not come back as new: its votes and
- * acknowledgements are forgotten (G-R-3).
+ * A member of this cluster that has lost its data must not rejoin as if it were new: it has forgotten its votes and
+ * acknowledgements (G-R-3).
  */
 export async function refuseAlreadyBootstrapped(options: BootstrapOptions, first: NewClusterState): Promise<void> {
   const { config, remote } = options;
@@ -48,8 +48,8 @@ export async function refuseAlreadyBootstrapped(options: BootstrapOptions, first
 }
 
 /**
- * Refuses to found a cluster when a running one waits for this member. It would get another id than
- * it has there, and the others would send it away.
+ * Refuses to bootstrap a new cluster if this member was added to a running one. It would compute a different member ID
+ * than it was assigned, and the other members would reject it.
  */
 function refuseNewClusterIfAdded(
   { members }: RemoteClusterView,
@@ -67,10 +67,9 @@ function refuseNewClusterIfAdded(
 }
 
 /**
- * The other members, when their cluster has begun before. A new member gets everything from them
- * like one that joins, so it must not begin with the first entries of a new cluster. Members that
- * were restored from a backup begin with a snapshot that has the index of those entries: raft would
- * take the new member for one that has the snapshot, and never send it.
+ * Returns the other members if their cluster is already bootstrapped. This member then gets its log from them like a
+ * joining member, and must not write the initial entries of a new cluster: members restored from a backup start with a
+ * snapshot at the index of those entries, so raft would assume that this member has the snapshot, and never send it.
  */
 export async function findBootstrappedPeers(
   options: BootstrapOptions,
@@ -82,7 +81,8 @@ export async function findBootstrappedPeers(
       const cluster = await remote?.members([url], secondStartMs, true);
       if (remote?.hasBegun === undefined || cluster?.clusterId !== first.clusterId) return [];
       if (!cluster.members.some((m) => m.id === first.memberId)) return [];
-      // It may not have answered the first question, and raft cannot tell a member that lost its data.
+      // Check again: this peer may not have answered the first check, and raft cannot detect a member that has lost its
+      // data.
       refuseStartIf(await checkEmptyStart(options, cluster, first.memberId));
       return (await remote.hasBegun(url, remoteVersionMs)) ? cluster.members : [];
     }),
@@ -98,10 +98,9 @@ export function otherInitialPeerUrls(config: ServerConfig): string[] {
 }
 
 /**
- * The members to which a joining member connects while its own store contains none. Usually it
- * waits until a leader connects to it. But if it was removed meanwhile, no leader does, and it can
- * learn that only from a member to which it connects itself. If no member is known or answers, it
- * waits.
+ * The peers that a joining member connects to while its own store has no members. Normally it waits for a leader to
+ * connect to it. But if it has been removed meanwhile, no leader will, and it can learn of the removal only by
+ * connecting to a peer itself. If no peer is known or responds, it waits.
  */
 export async function fetchRemotePeers(
   { config, remote }: BootstrapOptions,
@@ -114,8 +113,8 @@ export async function fetchRemotePeers(
 }
 
 /**
- * Starts a member that was added to a running cluster. It gets its ids from there, and everything
- * else through raft.
+ * Starts a member that was added to a running cluster. It gets its member and cluster IDs from the peers, and
+ * everything else through raft.
  */
 export async function joinExistingCluster(
   options: BootstrapOptions,
@@ -165,8 +164,8 @@ async function matchMembers(
   if (cluster.members.length !== config.initialCluster.size) throw refuse('member count is unequal');
   let own: MemberId | undefined;
   const left = new Map(cluster.members.map((m) => [formatUrls(m.peerUrls), m]));
-  // Match URLs with the same text first. Host names are resolved only for the rest, since those of
-  // a member that is down may not resolve.
+  // Match identical URLs first. Host names are resolved only for the rest, since the names of a member that is down may
+  // not resolve.
   const spelled = [...config.initialCluster].sort(
     ([, a], [, b]) => Number(left.has(formatUrls(b))) - Number(left.has(formatUrls(a))),
   );
@@ -204,7 +203,7 @@ export function checkMaxLearners({ maxLearners }: ServerConfig, members: readonl
     );
 }
 
-/** @throws BootstrapError when no member answers, or when one's cluster is not for this version. */
+/** @throws BootstrapError when no member responds, or when a member reports an incompatible cluster version. */
 async function checkVersions(
   others: readonly ClusterMember[],
   remote: RemoteClusterSource,
@@ -216,8 +215,7 @@ async function checkVersions(
     const cluster = (await remote.version(member.peerUrls, remoteVersionMs))?.cluster ?? 'not_decided';
     if (cluster !== 'not_decided') found.push({ member, cluster });
   }
-  // Only a cluster with a quorum can answer. A single member that waits for this one as its second
-  // has none.
+  // Only a cluster with a quorum can answer, and a single member that has just added this one has none.
   const patienceMs = found.some(({ cluster }) => compareMinorVersions(cluster, serverVersion) > 0)
     ? remoteVersionMs
     : remoteDowngradeMs;

@@ -56,7 +56,7 @@ export function planForceNewCluster(of: ForceNewClusterOptions): {
     };
     add(ConfChangeType.ConfChangeAddNode, memberId, encodeMemberContext({ member, isPromote }));
   }
-  // Nobody else reads the context of a removal. Here it tells later starts where the others were.
+  // Nothing else reads the context of a removal. Here it records the removed members' URLs for later starts.
   for (const member of members)
     if (member.id !== memberId)
       add(ConfChangeType.ConfChangeRemoveNode, member.id, encodeMemberContext({ member, isPromote: false }));

@@ -10,8 +10,8 @@ export interface InitialClusterConfig {
 }
 
 /**
- * @returns the problem in etcd's words; undefined if the initial cluster contains the member's name
- * and URLs, and no URL twice
+ * @returns etcd's error message; undefined if the initial cluster contains the member's name and URLs, and no duplicate
+ * URL
  */
 export async function findInitialClusterProblem(
   of: InitialClusterConfig,

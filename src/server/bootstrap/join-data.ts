@@ -1,10 +1,13 @@
-/** Checks the data that a member has against what the endpoints of `--join` have answered. */
+/** Checks a member's existing data against the cluster found at the `--join` endpoints. */
 import { readStoredMembers } from '../membership/conf-state.ts';
 import { computeClusterId, formatIdAsHex } from '../membership/ids.ts';
 import type { MemberIdentity } from '../membership/remote-cluster.ts';
 import { BootstrapError, type BootstrapOptions } from './bootstrap-options.ts';
 
-/** Refuses data that was to be removed before the member joins, if it would run alone with it. @throws BootstrapError */
+/**
+ * Refuses leftover data that should have been removed before joining, if the member would run alone with it.
+ * @throws BootstrapError
+ */
 export function checkJoinData({ config, backend, paths, log }: BootstrapOptions, own: MemberIdentity): void {
   if (config.join === undefined || config.forceNewCluster) return;
   const { found, endpoints } = config.join;

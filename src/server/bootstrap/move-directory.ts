@@ -1,9 +1,9 @@
 /**
- * Renames directories, even where the file system cannot: overlayfs refuses to rename a directory
- * that came with an image (EXDEV). Then the tree is copied, and the old one removed.
+ * Renames directories, even where the file system cannot: overlayfs refuses to rename a directory from an image layer
+ * (EXDEV). The tree is then copied, and the old one removed.
  *
- * Removing a tree takes many steps. So the directory first gets a mark, which is removed last:
- * after a crash, the remains do not count as a complete directory.
+ * Removing a tree is not atomic. The directory therefore first gets a marker file, which is removed last, so that after
+ * a crash the remains are not mistaken for a complete directory.
  */
 import { type Disk, DiskError } from '../../base/disk.ts';
 import { parentDirPath } from '../../store/files.ts';

@@ -1,6 +1,4 @@
-/**
- * Starts a new cluster: computes ids and first entries, which are the same on each member (D-11).
- */
+/** Bootstraps a new cluster: computes the IDs and initial entries, which are the same on every member (D-11). */
 import {
   BootstrapError,
   type BootstrapResult,
@@ -82,8 +80,8 @@ interface NewClusterInputs {
 }
 
 /**
- * Begins the log of a new cluster's member. Resolves when the first entries are synced, before any
- * message leaves (D-11).
+ * Writes the initial log of a new cluster's member. Resolves when the entries are synced, before any message is sent
+ * (D-11).
  */
 export async function bootstrapNewCluster(
   options: BootstrapOptions,

@@ -46,8 +46,9 @@ export interface ReceivedDatabaseOptions {
 }
 
 /**
- * Replaces the store. Calls `swapped` in the turn of the replacement, and resolves when the new store
- * is durable; never if the current one is closed first. @throws BoltFormatError, DiskError
+ * Replaces the store. Calls `swapped` synchronously with the replacement. Resolves when the new store is durable; never
+ * resolves if the current store is closed first.
+ * @throws BoltFormatError, DiskError
  */
 export async function installReceivedDatabase(
   options: ReceivedDatabaseOptions,
@@ -67,8 +68,8 @@ export async function installReceivedDatabase(
   }
 
   await former.retire();
-  // The closing store still writes files by their names, which must not belong to another store.
-  // The next start installs the received one.
+  // The closing store still writes files by path, so these paths must not belong to another store. The next start
+  // installs the received database.
   if (options.isClosing?.() === true) return new Promise(() => undefined);
   failpoint('applyBeforeOpenSnapshot');
   former.abandon();
@@ -91,9 +92,8 @@ export async function installReceivedDatabase(
   );
   if (next.consistentIndex < metadata.index) next.setConsistentIndex(metadata.index, metadata.term);
   if (metadata.confState !== undefined) {
-    // If the database is newer than its snapshot, use the members that it contains. The
-    // configuration in it may be older: after a restore, etcd leaves that unchanged until the next
-    // change.
+    // If the database is newer than its raft snapshot, derive the ConfState from its members. Its stored ConfState may
+    // be outdated: after a restore, etcd does not update it until the next configuration change.
     const members = next.consistentIndex > metadata.index ? readStoredMembers(next) : [];
     next.setConfState(members.length === 0 ? metadata.confState : confStateOfMembers(members));
   }

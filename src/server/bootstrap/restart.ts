@@ -29,7 +29,7 @@ import { UnusableDataError } from './data-dir.ts';
 import { isOnlyVoter, planForceNewCluster } from './force-new-cluster.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 
-/** What the member had when it last stopped. */
+/** The member's persisted state from its last run. */
 interface PersistedState {
   readonly memberId: MemberId;
   readonly clusterId: bigint;
@@ -124,7 +124,7 @@ function refuseMismatchedData(
   const { consistentIndex, consistentTerm } = backend;
   refuseNewerVersion(backend, serverVersion);
   if (backend.get('members_removed', utf8Bytes(formatIdAsHex(memberId))) !== undefined)
-    // Start scripts wait for this sentence of etcd's.
+    // Start scripts match this etcd message.
     throw new UnusableDataError(
       `the member has been permanently removed from the cluster (ID ${formatIdAsHex(memberId)}); its data directory must be removed`,
     );
@@ -145,7 +145,7 @@ function refuseMismatchedData(
     );
 }
 
-/** Continues with raft's former state; with `--force-new-cluster`, as the only member. */
+/** Resumes from raft's persisted state; with `--force-new-cluster`, as the only member. */
 async function resumeFromLog(
   options: BootstrapOptions,
   former: PersistedState,
@@ -183,8 +183,8 @@ async function resumeFromLog(
   const ids = { 'cluster-id': clusterId, 'local-member-id': memberId };
   if (config.forceNewCluster) {
     const committed = recovered.entries.slice(0, commit - snapshotIndex);
-    // The flag is often left in the settings. The only voter acknowledges an entry as soon as it is in
-    // its log, so after a crash, acknowledged writes lie beyond the saved commit index.
+    // The flag is often left in the configuration. A sole voter acknowledges an entry as soon as it is in its log, so
+    // after a crash, acknowledged writes may be beyond the saved commit index.
     const entries = isOnlyVoter({ config, memberId, backend, entries: committed }) ? recovered.entries : committed;
     const { hardState, added } = planForceNewCluster({
       config,
@@ -202,16 +202,16 @@ async function resumeFromLog(
   }
   checkMaxLearners(config, readStoredMembers(backend));
   log.info('restarting local member', { ...ids, 'commit-index': commit });
-  // A member that founded its cluster has the others in its log.
+  // A member that bootstrapped its cluster already has the other members in its log.
   const joins = consistentIndex === 0 && (config.initialClusterState === 'existing' || recovered.lastIndex === 0);
   const remotes = joins ? await fetchRemotePeers(options, memberId, clusterId) : [];
   return withRaft({ ...recovered.hardState, commit }, recovered.entries, remotes);
 }
 
 /**
- * Removes ids from raft's configuration that do not belong to a member. A store that an earlier
- * version converted from etcd's may contain some. They would count in every quorum and never
- * answer, so that a member might never be elected.
+ * Removes IDs that belong to no member from raft's ConfState. A store that an earlier version converted from etcd's
+ * format may contain some. They would count towards every quorum but never vote, so that no leader might ever be
+ * elected.
  */
 function checkedConfState(confState: ConfState, backend: Backend, log: Log): ConfState {
   const known = new Set(readStoredMembers(backend).map((m) => m.id));
@@ -239,8 +239,8 @@ function termOf(
 }
 
 /**
- * F-12. The cluster version is that of its oldest member, so a higher one was written by a newer
- * program.
+ * F-12. The cluster version is that of the oldest member, so data with a higher version than this program's was written
+ * by a newer release.
  */
 function refuseNewerVersion(backend: Backend, serverVersion: string): void {
   for (const [bucket, key] of [

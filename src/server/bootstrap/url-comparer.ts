@@ -33,8 +33,8 @@ export class PeerUrlComparer {
   #endMs: number | undefined;
 
   /**
-   * Use one object for all comparisons of a start: they share answers, and the time limit for
-   * resolving. Without `resolve`, only the texts are compared.
+   * Use one instance for all comparisons during startup, so that they share DNS results and the resolution timeout.
+   * Without `resolve`, URLs are compared only as strings.
    */
   constructor(clock: Pick<Clock, 'mono' | 'after'>, resolve: HostResolver | undefined) {
     this.#clock = clock;

@@ -32,7 +32,7 @@ const quotaBytesAdvised = 8 * 1024 * 1024 * 1024;
 const requestBytesAdvised = 10 * 1024 * 1024;
 const quotaBytesDefault = 2 * 1024 * 1024 * 1024;
 const peerTimeoutMsMin = 5000;
-/** With shorter intervals, progress notices would crowd out events. */
+/** With shorter intervals, progress notifications would crowd out events. */
 const progressMsMin = 100;
 
 export interface ServerConfigResult {

@@ -37,7 +37,7 @@ export interface ServerConfig {
   /** The running cluster to join. */
   readonly join: JoinConfig | undefined;
   readonly forceNewCluster: boolean;
-  /** Overrides the refusals of `fencing`. */
+  /** Skips the startup checks in `fencing`. */
   readonly skipFencing: boolean;
   readonly strictReconfigCheck: boolean;
   readonly initialElectionTickAdvance: boolean;

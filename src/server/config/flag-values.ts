@@ -55,7 +55,7 @@ export function parseFlagValue(flag: ServerFlagDef, text: string): ServerFlagVal
   }
 }
 
-/** Integers that a number cannot hold exactly become the largest exact one. */
+/** Integers beyond the safe range saturate at the largest safe integer. */
 function parseInteger(text: string, min: bigint, max: bigint): number {
   const n = min === 0n ? parseGoUint(text) : parseGoInt(text);
   if (n === undefined) throw new FlagValueError('parse error');
@@ -102,9 +102,9 @@ function checkUrl(text: string): string {
 }
 
 /**
- * Checks that etcd's clients can parse an advertised URL: in a host they accept `%` only before a
- * byte beyond ASCII, and as `%25` before a zone.
- * @throws FlagValueError with Go's words
+ * Checks that etcd's clients can parse an advertised URL: in a host, they accept `%` only for a non-ASCII byte, and as
+ * `%25` before an IPv6 zone.
+ * @throws FlagValueError with Go's message
  */
 function checkEscapes(url: string): void {
   const host = /^\s*https?:\/\/([^/?#]*)/i.exec(url)?.[1]?.replace(/%25.*/, '') ?? '';
@@ -159,7 +159,7 @@ export function parseCompactionRetention(mode: string, text: string): number {
   return mode === 'revision' ? ms * 1e6 : ms;
 }
 
-/** Formats a value as the text that gives it. */
+/** Formats a value as it would be written on the command line. */
 export function formatServerFlagValue(value: ServerFlagValue): string {
   if (typeof value === 'object') {
     return value instanceof Map

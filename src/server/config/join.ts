@@ -14,8 +14,8 @@ export interface JoinConfig {
   /** Empty: none. */
   readonly passwordFile: string;
   /**
-   * The member that answered at one of the endpoints before this one serves; undefined when none
-   * did. The ids are 0 when it refused the login.
+   * The member that responded at one of the endpoints before this member started serving; undefined if none did. The
+   * IDs are 0 if it rejected the login.
    */
   readonly found?: { readonly memberId: bigint; readonly clusterId: bigint } | undefined;
 }

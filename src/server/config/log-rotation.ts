@@ -1,4 +1,4 @@
-/** `--log-rotation-config-json`: when the log file is replaced, and what happens to old ones. */
+/** `--log-rotation-config-json`: when the log file is rotated, and what happens to old files. */
 
 import type { LogRotation } from '../../base/log.ts';
 

@@ -2,9 +2,9 @@
 import type { ServerConfig } from './config.ts';
 
 const mebibyte = 1024 * 1024;
-/** From this limit on, everything has its full size. Below, sizes shrink in proportion. */
+/** At or above this limit, caches and buffers have their full size. Below it, they shrink proportionally. */
 const fullSizeLimitBytes = 1024 * mebibyte;
-/** Smallest limit that a member was measured to serve in. Sizes do not shrink below it. */
+/** The smallest memory limit under which a member was measured to work. Sizes stop shrinking at this limit. */
 export const memoryLimitBytesMin = 128 * mebibyte;
 
 export interface MemoryBudget {
@@ -19,7 +19,7 @@ export interface MemoryBudget {
 
 const fullBudget: MemoryBudget = { cacheBytes: 96 * mebibyte, bufferBytes: 64 * mebibyte };
 
-/** The sizes for building a store beside the member; undefined where memory is no concern. */
+/** The sizes for building a store while the member is running; undefined if memory is not constrained. */
 export function reducedStoreMemory({
   backendCacheBytes,
   bufferBytes,

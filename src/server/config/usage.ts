@@ -18,8 +18,8 @@ export const serverHelpExamples = [
 ] as const;
 
 /**
- * @param program  the name by which the user called it: `etcd` through a link of that name, else
- * `tsetcd server`
+ * @param program  the name under which the program was invoked: `etcd` through a link of that name, otherwise `tsetcd
+ * server`
  */
 export function serverUsageText(program: string): string {
   const front = program === 'etcd' ? 'etcd ' : 'tsetcd ';

@@ -1,6 +1,5 @@
 /**
- * The JSON gateway over WebSocket, for clients that cannot read a streamed HTTP answer. All paths
- * of the gateway accept it.
+ * The JSON gateway over WebSocket, for clients that cannot read a streamed HTTP response. All gateway paths accept it.
  */
 import type { Duplex } from 'node:stream';
 import type { HttpRequest } from '../../wire/http.ts';

@@ -28,7 +28,7 @@ import { messageToJsonChunks, messageFromJson, messageToJson } from './proto-jso
 export interface JsonGatewayOptions extends Omit<GrpcServerOptions, 'limits'> {
   /** The largest request as protobuf: --max-request-bytes plus overhead. */
   readonly requestBytesMax: number;
-  /** Bytes that large lists may use in memory while they are sent; above this, others wait. */
+  /** Memory that large list responses may use while they are sent, bytes. Above this, further ones wait. */
   readonly heldBytesMax?: number | undefined;
 }
 
@@ -130,7 +130,7 @@ export class JsonGateway {
     const asked = callOptionsFromHeaders(request.headers);
     if ('code' in asked) return refuse(response, asked);
     request.waits = isLongLivedMethod(method);
-    // As in etcd, a certificate's name does not count as a user here.
+    // As in etcd, a certificate's common name does not authenticate a user through the gateway.
     const options = {
       ...asked,
       peer: { ...request.peer, commonName: undefined, holder: request.peer.commonName, viaGateway: true },
@@ -271,7 +271,7 @@ export class JsonGateway {
   }
 }
 
-/** The memory that an answer's list of keys takes; other answers are small. */
+/** The memory used by the key-value pairs of a response. Other responses are small. */
 function heldBytes(reply: object): number {
   const { kvs } = reply as { readonly kvs?: unknown };
   if (!Array.isArray(kvs)) return 0;
@@ -281,12 +281,12 @@ function heldBytes(reply: object): number {
   return bytes;
 }
 
-/** Without blanks in front, since places in error messages count from the value's beginning. */
+/** Strips leading whitespace, since positions in error messages count from the start of the value. */
 const trimLeadingWhitespace = (text: string): string => text.replace(/^[ \t\r\n]+/, '');
 
 const invalidUtf8: Status = { code: Code.InvalidArgument, message: 'proto: syntax error: invalid UTF-8' };
 
-/** Decodes a body, and finds where it stops being valid UTF-8; Infinity: nowhere. */
+/** Decodes a body, and finds the position of the first invalid UTF-8; Infinity if there is none. */
 function decodeUtf8Body(body: Uint8Array): { readonly text: string; readonly badAt: number } {
   try {
     return { text: new TextDecoder('utf-8', utf8Strict).decode(body), badAt: Infinity };
@@ -348,9 +348,8 @@ class JsonLinesWriter {
 const timeoutUnits: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
 
 /**
- * Converts HTTP headers to metadata: `Authorization` stays as it is (the auth store reads the token
- * from it), `Grpc-Metadata-X` becomes `x`, `X-ForwardedRequest-For` stays. `Grpc-Timeout` becomes the
- * deadline.
+ * Converts HTTP headers to gRPC metadata: `Authorization` (from which the auth store reads the token) and
+ * `X-Forwarded-For` are kept, `Grpc-Metadata-X` becomes `x`, and `Grpc-Timeout` becomes the deadline.
  */
 export function callOptionsFromHeaders(headers: ReadonlyMap<string, string>): CallOptions | Status {
   const metadata: Record<string, string> = {};

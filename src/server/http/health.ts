@@ -110,7 +110,7 @@ export class HealthPages {
       answer('RAFT NO LEADER');
       return;
     }
-    // With `serializable`, this is a liveness probe: a supervisor must not end a member that is starting.
+    // With `serializable`, this is a liveness probe: a supervisor must not kill a member that is starting.
     if (!serializable && !this.#servesClients()) {
       answer(`RANGE ERROR:${notServing}`);
       return;
@@ -130,7 +130,7 @@ export class HealthPages {
         this.#member.kv.range({ ...openEndedKeyRange(new Uint8Array(1)), rev: 0, limit: 1, countOnly: false });
         done(undefined);
       } catch (error) {
-        // The member serves all keys but the damaged one, so a supervisor must not end it.
+        // The member serves all keys except the corrupt one, so a supervisor must not kill it.
         if (error instanceof CorruptRowError) done(undefined);
         else if (error instanceof CompactedError || error instanceof FutureRevisionError) done(error.message);
         else throw error;

@@ -90,8 +90,8 @@ export class JsonReader {
    */
   refused: JsonError | undefined;
   /**
-   * Position of the string that `refused` reports. `behindHalf`: position after an unpaired
-   * surrogate, if that is the fault.
+   * Position of the string that `refused` reports. `behindHalf`: the position after an unpaired surrogate, if that is
+   * the error.
    */
   #broken: { readonly at: number; readonly behindHalf: number | undefined } | undefined;
 

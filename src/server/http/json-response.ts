@@ -1,7 +1,7 @@
 /**
- * Sends JSON answers in pieces. As text, a list takes more memory than its values, and V8 ends the
- * process when its heap is full. Other work runs between two pieces, and the next one is created
- * only when the client has read the previous ones.
+ * Sends JSON responses in chunks. As one string, a list takes more memory than its values, and V8 aborts the process
+ * when its heap is full. Other work runs between chunks, and the next chunk is created only when the client has read
+ * the previous ones.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { HttpHeaders, HttpResponse } from '../../wire/http.ts';
@@ -9,12 +9,10 @@ import type { ConnectionLoad } from '../../wire/call.ts';
 
 /** Characters written at a time, which takes about 0.1 ms. */
 const chunkChars = 64 * 1024;
-/** Longest work for one answer in one turn, ms. */
+/** Longest time spent on one response per event loop turn, ms. */
 const turnMs = 2;
 
-/**
- * The memory used by all answers of the gateway. While it is above the limit, new large lists wait.
- */
+/** The memory used by all gateway responses. While it is above the limit, new large reads wait. */
 export class ResponseMemoryBudget implements ConnectionLoad {
   largeReads = 0;
   bytes = 0;
@@ -30,8 +28,8 @@ export class ResponseMemoryBudget implements ConnectionLoad {
 }
 
 /**
- * Sends the pieces; a short answer gets a Content-Length. Calls `over` once, when the answer's data
- * is no longer needed.
+ * Sends a response in chunks; a short response gets a Content-Length. Calls `over` once, when the response's data is no
+ * longer needed.
  */
 export class ChunkedJsonResponse {
   readonly #clock: Clock;
@@ -55,7 +53,7 @@ export class ChunkedJsonResponse {
     this.#onDone = over;
   }
 
-  /** Sends until the client's buffer is full or it is time for other work. */
+  /** Sends until the client's buffer is full or the time slice is used up. */
   readonly send = (): void => {
     const response = this.#response;
     const until = this.#clock.mono() + turnMs;

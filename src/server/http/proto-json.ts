@@ -61,7 +61,7 @@ export function messageToJson(typeName: string, message: object): string {
   return `${out}}`;
 }
 
-/** Like `messageToJson`, but in pieces, so that a long list never becomes one string. */
+/** Like `messageToJson`, but in chunks, so that a long list never becomes one string. */
 export function* messageToJsonChunks(typeName: string, message: object): Generator<string, void, undefined> {
   let before = '{';
   for (const row of getMessageShape(typeName).rows) {
@@ -242,7 +242,7 @@ function valueFromJson(row: FieldRow, node: JsonNode, text: string): unknown {
       const [min, max] = ranges[kind];
       if (n === undefined || n < min || n > max) throw invalidValueError(row, node, text);
       if (kind === 'bigInt64' || kind === 'bigUint64') return n;
-      // Limited to exact numbers, as when they arrive in protobuf.
+      // Clamped to the safe integer range, as in protobuf requests.
       return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, Number(n)));
     }
   }

@@ -108,8 +108,8 @@ function rejectInvalidPath(request: HttpRequest, response: HttpResponse): boolea
 }
 
 /**
- * Redirects as Go's router does: from a folder's path to the one with a slash, and from unclean
- * paths (`//`, `.`, `..`) to clean ones. `folder`: a path that has others below it.
+ * Redirects as Go's router does: from a subtree's path to the one with a trailing slash, and from unclean paths (`//`,
+ * `.`, `..`) to clean ones. `folder`: a path that has others below it.
  */
 function redirectToCleanPath(request: HttpRequest, response: HttpResponse, folder: string | undefined): boolean {
   const { path, rest } = splitRawTarget(request.path);
@@ -156,8 +156,8 @@ function acceptsGzip(accepted: string): boolean {
 }
 
 /**
- * A member that was paused or cut off does not know what the others have written since. So it answers
- * only after it has caught up with them.
+ * A member that was paused or partitioned does not know what the others have written since, so it responds only after a
+ * linearizable read.
  */
 function serveRevision(
   { member, revisionAt }: HttpRoutesOptions,
@@ -177,7 +177,7 @@ function serveRevision(
       const refusal = { ...(JSON.parse(now) as object), revision: 0, inDoubt: true, isBehind: true };
       return sendHttpResponse(response, 200, 'application/json', `${JSON.stringify(refusal)}\n`);
     }
-    // The time is counted from the question on. Revisions have times in seconds.
+    // `ago` is relative to the arrival of the request. Revision times have a resolution of one second.
     if (query.has('ago')) query.set('ago', String(ago + Math.floor((member.clock.mono() - askedMs) / 1000)));
     sendHttpResponse(response, 200, 'application/json', revisionAt(query) ?? now);
   };
@@ -228,8 +228,7 @@ function parseRequestTarget(target: string): { readonly path: string; readonly q
 }
 
 /**
- * Whether this request may become a WebSocket, by the same rules as for other requests that a
- * foreign page may have caused.
+ * Whether this request may be upgraded to a WebSocket, by the same rules as for other possibly cross-origin requests.
  */
 export function mayUpgradeToWebSocket(
   request: HttpRequest,
@@ -296,7 +295,7 @@ function corsHeaders(request: HttpRequest, cors: readonly string[], any: boolean
   };
 }
 
-/** Wraps a response so that every answer has additional headers. */
+/** Wraps a response so that it always includes the additional headers. */
 function withHeaders(response: HttpResponse, extra: Readonly<Record<string, string>>): HttpResponse {
   return {
     head: (status, headers) => response.head(status, { ...extra, ...headers }),

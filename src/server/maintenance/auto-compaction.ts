@@ -13,7 +13,7 @@ import { completionFromCallback } from '../consensus/proposals.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 
 const hourMs = 3_600_000;
-/** Records per compaction interval; a failed compaction is repeated at the next one. */
+/** Revision samples per compaction interval. A failed compaction is retried at the next sample. */
 const samplesPerInterval = 10;
 const revisionIntervalMs = 5 * 60_000;
 
@@ -43,7 +43,7 @@ function startPeriodic(member: MemberFacade, log: Log, periodMs: number): AutoCo
     if (samples.length > samplesMax) samples.shift();
   };
   note();
-  /** The newest record that is at least one period old. */
+  /** The newest sampled revision that is at least one retention period old. */
   let allowed = 0;
   const timer = clock.every(sampleMs, () => {
     if (samples.length === samplesMax) allowed = samples[0] ?? 0;

@@ -1,11 +1,10 @@
 /**
- * Handles stored rows that cannot be read any more, because of a bad sector or a flipped bit.
+ * Handles stored rows that have become unreadable, because of a bad sector or a flipped bit.
  *
- * In a cluster, the member repairs the row with the copy of another member (`row-repairer.ts`). It
- * stops only when it cannot go on without the row and no other member has it. A single member
- * cannot get the row from elsewhere, and stopping would make all other rows unavailable, too. So it
- * continues: reads of the damaged row fail, all others are served, the CORRUPT alarm is raised, and
- * the log names each damaged row once, so that its key can be written again or deleted.
+ * In a cluster, the member repairs the row with a peer's copy (`row-repairer.ts`). It exits only if it needs the row
+ * and no peer has it. A single member cannot get the row from elsewhere, and exiting would make all other rows
+ * unavailable, too. So it keeps running: reads of the corrupt row fail, all others are served, the CORRUPT alarm is
+ * raised, and each corrupt row is logged once, so that its key can be rewritten or deleted.
  */
 import { AlarmRequest_AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
@@ -21,15 +20,12 @@ import { RowRepairPendingError, type ReportCorruptRow } from '../mvcc/errors.ts'
 
 const markKey = utf8Bytes(corruptRowsMetaKey);
 
-/** Maximum number of damaged rows that are named in the log. */
+/** Maximum number of corrupt rows that are logged. */
 const loggedRowsMax = 1000;
 /** How often a failed proposal of the alarm is repeated, and the pause between attempts. */
 const triesMax = 60;
 const retryMs = 1000;
-/**
- * Longest time for which a new member waits until all rows were read, ms: some 3 million small
- * rows.
- */
+/** Longest time that adding a member waits for the scan of all rows, ms: enough for about 3 million small rows. */
 const inspectMsMax = 3000;
 
 export interface CorruptRowHandlerOptions {
@@ -47,7 +43,7 @@ export class CorruptRowHandler {
   readonly #repairer: PeerRowRepairer;
   readonly #logged = new Set<string>();
   #member: Pick<MemberFacade, 'memberId' | 'propose'> | undefined;
-  /** Whether a damaged row was met while this was the only member. */
+  /** Whether a corrupt row was found while this was the only member. */
   #hasContinued = false;
   #closed = false;
 
@@ -69,10 +65,7 @@ export class CorruptRowHandler {
     this.#repairer.close();
   }
 
-  /**
-   * Whether this is a single member that continues to serve although CORRUPT is raised for damaged
-   * rows.
-   */
+  /** Whether this is a single member that keeps serving although CORRUPT is raised for corrupt rows. */
   get areServed(): boolean {
     return (
       !this.#options.hasPeers() && (this.#hasContinued || this.#options.backend().get('meta', markKey) !== undefined)
@@ -91,7 +84,7 @@ export class CorruptRowHandler {
 
   #continueWithoutRow(error: StoreCorruptError): void {
     const { clock, log } = this.#options;
-    // Reading a single row gives only its position; the walk that follows finds its key.
+    // A single-row read reports only the row's position; the scan that follows finds its key.
     const place = `${error.path}:${String(error.offset)}:${String(error.key !== undefined)}`;
     if (!this.#logged.has(place) && this.#logged.size < loggedRowsMax) {
       this.#logged.add(place);
@@ -108,7 +101,7 @@ export class CorruptRowHandler {
     // Deferred, since this may be in the middle of applying an entry.
     clock.defer(() => {
       this.#raiseAlarm(triesMax);
-      // One damaged row suggests others.
+      // One corrupt row suggests that there are others.
       if (!this.#closed) this.#inspect(() => undefined);
     });
   }
@@ -130,9 +123,8 @@ export class CorruptRowHandler {
   }
 
   /**
-   * Searches for damaged rows before a single member accepts a second one, which copies its data.
-   * `done` runs when all rows were read, or when that takes too long. The search ends then, since
-   * the new member checks all rows that it gets.
+   * Scans for corrupt rows before a single member accepts a second one, which copies its data. Calls `done` when all
+   * rows were read, or on timeout. A timeout ends the scan, since the new member verifies all rows that it receives.
    */
   inspect(done: () => void): void {
     const { clock } = this.#options;
@@ -140,7 +132,7 @@ export class CorruptRowHandler {
   }
 
   /**
-   * Reads all rows, to name the damaged ones that nobody has asked for yet.
+   * Reads all rows, to log the corrupt ones that no request has touched yet.
    * @param endMs  when to give up, monotonic ms
    */
   #inspect(done: () => void, endMs = Infinity): void {

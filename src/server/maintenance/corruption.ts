@@ -1,10 +1,10 @@
 /**
- * Checks that all members have the same data: before raft starts (gate InitialCorruptCheck), at
- * intervals (`--corrupt-check-time`) and after compactions (gate CompactHashCheck), by comparing
- * hashes of revisions (F-10). A single member has nothing to compare.
+ * Checks that all members have the same data, by comparing hashes of revisions (F-10): before raft starts (gate
+ * InitialCorruptCheck), periodically (`--corrupt-check-time`) and after compactions (gate CompactHashCheck). A single
+ * member has nothing to compare.
  *
- * When no key is visible, the hash shows only which compactions a member has applied
- * (`emptyKeyspaceCompactRev`), so it is not compared. Whether keys are visible is the same on all members.
+ * When the key space is empty, the hash reflects only which compactions a member has applied
+ * (`emptyKeyspaceCompactRev`), so it is not compared. All members must agree on whether the key space is empty.
  */
 import { AlarmRequest_AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -31,8 +31,8 @@ export class DataInconsistencyError extends Error {
 type PeerHashes = ReadonlyMap<MemberId, PeerKvHash | undefined>;
 
 /**
- * The value to compare for a peer: its hash, or a mark that no key is visible. Undefined when it
- * cannot be compared with our own.
+ * The value to compare for a peer: its hash, or a sentinel for an empty key space. Undefined if it cannot be compared
+ * with this member's hash.
  */
 function comparableHash(own: HashResult, peer: PeerKvHash): number | undefined {
   if (peer.compactRevision === emptyKeyspaceCompactRev) return own.bare ? undefined : emptyKeyspaceCompactRev;
@@ -83,8 +83,9 @@ export class CorruptionMonitor {
   }
 
   /**
-   * The check before raft starts. Peers that are down or starting are skipped. A different hash is
-   * this member's fault unless a majority of the voters has its own. @throws DataInconsistencyError
+   * The check before raft starts. Peers that are down or starting are skipped. On a mismatch, this member is considered
+   * corrupt unless a majority of the voters shares its hash.
+   * @throws DataInconsistencyError
    */
   async checkAtStart(): Promise<void> {
     const { memberId, cluster } = this.#member;

@@ -28,7 +28,7 @@ export function startWalAndSnapshotPurge(options: FilePurgeOptions): { stop(): v
   }
   if (config.maxWals > 0)
     log.info('started to purge file', { dir: options.walDir, suffix: 'wal', max: config.maxWals, interval });
-  // Reading a directory takes a file descriptor, and there may be none just then.
+  // Listing a directory needs a file descriptor, and the process may be temporarily out of them.
   const attempt = (purge: () => void): void => {
     try {
       purge();

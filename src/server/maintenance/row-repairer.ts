@@ -1,9 +1,9 @@
 /**
- * Fetches damaged rows of a member in a cluster from the others, and repairs them: while it runs,
- * and before its store can be opened (`start/startup-repair.ts`).
+ * Repairs a member's corrupt rows with copies fetched from its peers: at run time, and before its store can be opened
+ * (`start/startup-repair.ts`).
  *
- * Reads of such a row are refused meanwhile. Whatever must not go on without the row waits: an
- * entry whose effect depends on it, a watcher's event, a compaction.
+ * Until then, reads of such a row fail. Operations that need the row wait: applying an entry that depends on it,
+ * sending a watch event, and compaction.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Log, LogFields } from '../../base/log.ts';
@@ -11,13 +11,13 @@ import type { PeerTransport } from '../consensus/peer-transport.ts';
 import type { StoreCorruptError, Revision } from '../../store/backend.ts';
 import type { LogBackend } from '../../store/revlog/log-backend.ts';
 
-/** Rows that are fetched at a time; further ones wait until a reader meets them again. */
+/** Maximum number of rows fetched at a time. Further rows are fetched when a read hits them again. */
 const rowsMax = 100;
 /** Pause before a row that no member has sent is requested again, ms. */
 const retryMs = 500;
 /**
- * How often a row is requested after the first refusal, before it is lost: this member then stops
- * when it needs it. A member that has just started may still be about to apply the row.
+ * Number of retries after the first refusal before a row is considered lost; the member then exits if it needs the row.
+ * Retrying helps because a peer that has just started may not have applied the row yet.
  */
 const triesMax = 20;
 /** Time after which a lost row is requested again, ms. */
@@ -37,7 +37,7 @@ interface PendingRowRepair {
   readonly revision: Revision;
   readonly store: RepairableStore;
   readonly fields: LogFields;
-  /** A member answered that it has no such row, or sent another. */
+  /** A peer replied that it has no such row, or sent a different one. */
   isRefused: boolean;
   triesSinceRefusal: number;
   isLost: boolean;
@@ -45,7 +45,7 @@ interface PendingRowRepair {
 
 export class PeerRowRepairer {
   readonly #options: PeerRowRepairerOptions;
-  /** By the position of the damaged record. */
+  /** Keyed by the position of the corrupt record. */
   readonly #rows = new Map<string, PendingRowRepair>();
   #transport: Pick<PeerTransport, 'row'> | undefined;
   #closed = false;
@@ -63,8 +63,8 @@ export class PeerRowRepairer {
   }
 
   /**
-   * Requests the rows of a damaged place, unless that was done already. Returns false if no other
-   * member has them, and undefined if no row is missing.
+   * Requests the rows at a corrupt position, unless they were already requested. Returns false if no peer has them, and
+   * undefined if no row is missing.
    */
   fetch(error: StoreCorruptError): boolean | undefined {
     if (error.revision !== undefined) return this.#fetchRow(error, error.revision);

@@ -1,7 +1,7 @@
 /**
- * `--auto-free-space`: makes room when the store approaches its quota, before writes are refused.
- * The leader compacts what `--auto-compaction-retention` allows; each member then defragments its
- * own store, and clears its NOSPACE alarm when there is room.
+ * `--auto-free-space`: frees space when the store approaches its quota, before writes are refused. The leader compacts
+ * as far as `--auto-compaction-retention` allows; each member then defragments its own store, and clears its NOSPACE
+ * alarm once there is enough space.
  */
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import { errors } from '../../api/status.ts';
@@ -16,9 +16,9 @@ import type { AutoCompactor } from './auto-compaction.ts';
 const checkIntervalMs = 5_000;
 /** Interval of checks while a compaction removes rows, ms. */
 const compactingMs = 200;
-/** Share of the quota above which space is freed, and below which the alarm is cleared. */
+/** Fraction of the quota above which space is freed, and below which the alarm is cleared. */
 const fullShare = 0.8;
-/** Smallest share of free space in the store for which defragmenting is worthwhile. */
+/** Minimum fraction of free space in the store for which defragmenting is worthwhile. */
 const freeShare = 0.1;
 
 export class AutoSpaceReclaimer {
@@ -126,7 +126,7 @@ export class AutoSpaceReclaimer {
       })
       .finally(() => {
         this.#busy = false;
-        // Clear the alarm as soon as there is room.
+        // Clear the alarm as soon as there is enough space.
         if (backend.sizeBytes < this.#fullBytes) this.#check();
       });
   }

@@ -21,10 +21,7 @@ import {
 } from './audit-subject.ts';
 import { parseDeletedCount, parseTxnOutcome } from './audit-writes.ts';
 
-/**
- * Maximum number of keys of one transaction that a line names. The line also contains the number of
- * further ones.
- */
+/** Maximum number of keys logged for one transaction. The line also contains the number of omitted keys. */
 const keysMax = 100;
 /**
  * Maximum number of writes of one transaction that are examined: more than a transaction may have,
@@ -107,7 +104,7 @@ export class AuditLog {
   #ended(call: CompletedCallInfo, code: Code): void {
     const { method, peer, request } = call;
     const { within } = peer;
-    // The reads of a service belong to its client's call, which has a line.
+    // A service's internal reads are part of the client's call, which is logged itself.
     if (within !== undefined && method.path === KV.range.path) return;
     const about = { method, request, response: code === Code.OK ? decodeResponse(call) : undefined };
     const touched = extractAuditedKeys(about);
@@ -128,8 +125,8 @@ export class AuditLog {
   }
 
   /**
-   * Records a vote for which another member asked: for itself, after `--join`, or for a client,
-   * whose call is in that member's own log.
+   * Records a learner promotion requested by another member: for itself, after `--join`, or for a client, whose call is
+   * in that member's audit log.
    */
   promoted(id: bigint, peer: CallPeerInfo): void {
     const about = { method: Cluster.memberPromote as MethodDef, request: { ID: id } };
@@ -176,8 +173,8 @@ export class AuditLog {
 }
 
 /**
- * The name in the caller's certificate: without users, nothing else tells who it was. Undefined if it
- * is the user's.
+ * The name in the caller's certificate, which is the only identification when authentication is disabled. Undefined if
+ * it equals the user name.
  */
 function certificateName(peer: CallPeerInfo | undefined, user: string | undefined): string | undefined {
   const name = peer?.commonName ?? peer?.holder ?? '';
@@ -199,13 +196,13 @@ function overlaps({ key, rangeEnd }: AuditedKeyRange, prefix: Uint8Array): boole
 /** `KV/Put` */
 const shortMethodName = ({ path }: MethodDef): string => path.slice(path.lastIndexOf('.') + 1);
 
-/** The decoded answer, if the handler gave one or the line needs it. */
+/** The decoded response, if the handler provided one or the audit line needs it. */
 function decodeResponse({ method, response, answer }: CompletedCallInfo): unknown {
   if (response !== undefined || answer === undefined || !auditNeedsResponse(method)) return response;
   return method.response.decode(Buffer.concat(answer));
 }
 
-/** What a call changed, if its request alone does not tell. */
+/** Describes what a call changed, where that is not evident from the request. */
 function describeWrites({ method, request, response, answer }: CompletedCallInfo): Readonly<Record<string, unknown>> {
   if (method.path !== KV.txn.path && method.path !== KV.deleteRange.path) return {};
   const parts = answer ?? (response === undefined ? undefined : [method.response.encode(response as never)]);
@@ -221,7 +218,7 @@ function describeWrites({ method, request, response, answer }: CompletedCallInfo
   return { succeeded, written, ...more };
 }
 
-/** The revision in the header, which begins every answer: field 1, length, message. */
+/** The revision in the header, with which every response starts: field 1, length, message. */
 function readHeaderRevision({ answer, response }: CompletedCallInfo): number {
   const first = answer?.[0];
   if (first === undefined) return (response as { header?: ResponseHeader } | undefined)?.header?.revision ?? 0;

@@ -1,6 +1,6 @@
 /**
- * The subject of a line in the audit log: keys, leases and names, from the request and, for ids
- * that the member chose, from the answer.
+ * Extracts the subject of an audit log line: keys, leases and names from the request, and IDs chosen by the member from
+ * the response.
  */
 import { isUtf8 } from 'node:buffer';
 import { enumName } from '../../api/enum-name.ts';
@@ -14,7 +14,7 @@ import { asBuffer, prefixEnd } from '../../base/bytes.ts';
 /** Bytes of a key that are shown; most keys are much shorter. */
 const keyBytesMax = 1024;
 
-/** Shown for a put that leaves its key under the lease that it had; the answer does not tell which. */
+/** Logged for a put that keeps its key's current lease; the response does not say which lease that is. */
 const keptLease = 'kept';
 
 /** A key, or with `end` a range. An end of one zero byte means all following keys. */
@@ -23,14 +23,14 @@ export interface AuditedKeyRange {
   readonly rangeEnd?: Uint8Array | undefined;
   /** The lease of a put in a transaction. */
   readonly lease?: bigint | undefined;
-  /** Whether that put leaves the key under the lease that it had. */
+  /** Whether that put keeps the key's current lease. */
   readonly ignoreLease?: boolean | undefined;
 }
 
 export interface AuditedCall {
   readonly method: MethodDef;
   readonly request: unknown;
-  /** The decoded answer of a successful call, if there is one. */
+  /** The decoded response of a successful call, if there is one. */
   readonly response?: unknown;
 }
 
@@ -70,9 +70,7 @@ const withLeaderKey = pathsOf(Election.proclaim, Election.resign);
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/**
- * Whether the line needs the decoded answer, for the id of a lease or member that the member chose.
- */
+/** Whether the line needs the decoded response, for an ID that the member chose. */
 export const auditNeedsResponse = (method: MethodDef): boolean => method.path === Lease.leaseGrant.path;
 
 /** The keys that a call reads or writes. */
@@ -90,7 +88,7 @@ export function extractAuditedKeys({ method, request, response }: AuditedCall): 
   return key instanceof Uint8Array ? [{ key, rangeEnd }] : [];
 }
 
-/** The caller's key in the queue of a lock or election; before it has one, the queue. */
+/** The caller's key in the queue of a lock or election; the queue's prefix if the caller has no key yet. */
 function queueKey(method: MethodDef, { name }: { readonly name: Uint8Array }, response: unknown): AuditedKeyRange {
   const own =
     method.path === Lock.lock.path
@@ -169,7 +167,7 @@ export function formatAuditedKeyRange({
   };
 }
 
-/** Text as it is; other bytes as base64, under a name that says so. */
+/** Formats text as is, and binary data as base64 under a field name that says so. */
 function textOrBase64(name: string, bytes: Uint8Array): Readonly<Record<string, string>> {
   const isText = isUtf8(bytes);
   let end = Math.min(bytes.length, keyBytesMax);

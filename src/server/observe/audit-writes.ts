@@ -1,6 +1,6 @@
 /**
- * Finds out from the answer what a transaction or a deletion changed. Skips the rows in it, so that
- * a long answer costs no more than a short one.
+ * Determines from the encoded response what a transaction or deletion changed. Skips its key-value pairs, so that a
+ * large response costs no more than a small one.
  */
 import type { RequestOp, TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { ProtoReader } from '../../api/proto-io.ts';
@@ -17,7 +17,7 @@ interface TxnOutcome {
   readonly writes: readonly AuditedWrite[];
 }
 
-/** The answer to one operation of the branch that ran. */
+/** The response to one operation of the branch that ran. */
 type OperationSummary = { readonly deleted: number } | { readonly txn: TxnSummary };
 
 interface TxnSummary {

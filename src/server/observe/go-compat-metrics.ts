@@ -6,7 +6,7 @@
 import type { MetricsRegistry } from '../../base/metrics.ts';
 import type { JsRuntimeMetrics } from '../../base/runtime-metrics.ts';
 
-/** Figures of the process outside its JavaScript runtime. */
+/** Process metrics from outside the JavaScript runtime. */
 export interface RuntimeMetricsSource {
   residentBytes(): number;
   threads(): number;

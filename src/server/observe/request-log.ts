@@ -1,8 +1,7 @@
 /**
- * Logs slow calls as etcd does: reads that took too long (`apply request took too long`), the steps
- * of calls over 100 ms (`trace`), and the sizes of request and answer (`request stats`), which at
- * debug level are logged for all calls. The lines are built only after a slow call has ended; other
- * calls cost one comparison.
+ * Logs slow calls as etcd does: reads that took too long (`apply request took too long`), the steps of calls over 100
+ * ms (`trace`), and the sizes of request and response (`request stats`), which at debug level are logged for all calls.
+ * The lines are built only after a slow call has ended; other calls cost one comparison.
  */
 import {
   DeleteRangeResponse,
@@ -63,7 +62,7 @@ export class SlowRequestLog implements GrpcCallObserver {
   method(method: MethodDef): MethodObserver {
     const inner = this.#inner.method(method);
     if (method.requestStream || method.responseStream) return inner;
-    // The answer's size is reported just before the call's end, in the same turn.
+    // The response size is reported just before the call ends, in the same event loop turn.
     let answerBytes = 0;
     const { log, slowMs, slowApplyMs } = this.#options;
     const leastMs = Math.min(slowMs, slowApplyMs, slowTraceThresholdMs);
@@ -87,8 +86,8 @@ export class SlowRequestLog implements GrpcCallObserver {
     const { durationMs } = end;
     const slowRead = durationMs > slowApplyMs && isRead(call);
     if (slowRead) onSlowRead();
-    // A new or overloaded member may have thousands of slow calls at once: do not build texts that
-    // the log would drop.
+    // A cold or overloaded member may have thousands of slow calls at once: do not build lines that log sampling would
+    // drop.
     const showsRead = slowRead && !log.drops('warn', slowReadMessage);
     const showsTrace = durationMs > slowTraceThresholdMs && !log.drops('info', slowTraceLogMessage);
     const showsStats = log.debugEnabled || (durationMs > slowMs && !log.drops('warn', statsMessage));
@@ -165,10 +164,7 @@ interface CallOutcome {
   readonly answerBytes: number;
 }
 
-/**
- * Sizes of the request and answer, counted like etcd. For calls other than these of KV, they are
- * −1.
- */
+/** Sizes of the request and response, counted as etcd does. They are −1 for all but the summarized KV calls. */
 interface Stats {
   readonly requestCount: number;
   readonly requestBytes: number;
@@ -317,10 +313,10 @@ function writeTraceSteps(operation: string, detail: TraceSteps['detail'], last =
   return { operation, detail, written: true, last };
 }
 
-/** The longest answer that is decoded again for the log, in bytes. */
+/** The largest response that is decoded again for the log, in bytes. */
 const responseBytesMax = 1024 * 1024;
 
-/** Decodes the answer again, unless it is too large. */
+/** Decodes the response again, unless it is too large. */
 function decodeResponse<T>(call: CompletedCallInfo, codec: { decode(bytes: Uint8Array): T }): T | undefined {
   const { answer } = call;
   if (answer === undefined) return undefined;
@@ -329,7 +325,7 @@ function decodeResponse<T>(call: CompletedCallInfo, codec: { decode(bytes: Uint8
   return bytes > responseBytesMax ? undefined : codec.decode(Buffer.concat(answer));
 }
 
-/** The revision in the header, which is the first part of the answer. */
+/** The revision in the header, which is the first part of the response. */
 function readHeaderRevision(call: CompletedCallInfo): number {
   const first = call.answer?.[0];
   return first === undefined ? 0 : (DeleteRangeResponse.decode(first).header?.revision ?? 0);

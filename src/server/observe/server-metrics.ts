@@ -96,10 +96,7 @@ const timedMethods: Readonly<Record<string, string>> = {
   RoleRevokePermission: 'AuthRoleRevokePermission',
 };
 
-/**
- * Requests that members make themselves. There is no call to measure, so the time of their apply is
- * reported.
- */
+/** Internal requests proposed by members. There is no call to measure, so their apply duration is reported. */
 const internalRequests: ReadonlySet<string> = new Set(['ClusterVersionSet', 'ClusterMemberAttrSet', 'LeaseCheckpoint']);
 
 /** Streams whose failures are counted, by method. */
@@ -604,7 +601,7 @@ export class ServerMetrics {
     );
   }
 
-  /** @param dirs  where the member writes: a full disk below any of them ends it */
+  /** @param dirs  the directories that the member writes to; it exits if the disk of any of them is full */
   bindDisk(disk: Pick<Disk, 'freeBytes'>, dirs: readonly string[]): void {
     const free = (): number => {
       try {

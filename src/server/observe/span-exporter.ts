@@ -21,7 +21,7 @@ const queueSpansMax = 2048;
  * OpenTelemetry's default.
  */
 const batchSpansMax = 512;
-/** Longest time that a span waits for others, ms. OpenTelemetry's default. */
+/** Longest time that a span waits for its batch to fill, ms. OpenTelemetry's default. */
 const batchDelayMs = 5000;
 /** Timeout of a call to the collector, ms. */
 const exportTimeoutMs = 10_000;

@@ -13,7 +13,7 @@ export interface TraceContext {
 }
 
 /**
- * Longest `tracestate`, in characters: everybody must forward this much. A longer one is dropped.
+ * Maximum length of `tracestate`, in characters: the standard requires forwarding this much. A longer one is dropped.
  */
 const stateMax = 512;
 const form = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;

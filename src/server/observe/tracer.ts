@@ -1,10 +1,9 @@
 /**
- * Creates the spans of sampled calls. If the caller sends `traceparent`, it has decided whether the
- * call is sampled; otherwise chance decides. Other calls cost only this decision.
+ * Creates the spans of sampled calls. If the caller sends `traceparent`, its sampling decision is used; otherwise calls
+ * are sampled at random. Unsampled calls cost only this decision.
  *
- * Names, kinds and attributes are those of etcd's spans: from its gRPC instrumentation for the
- * call, and its own for the work. Below the work of a write there are also `raft`, `wal` and
- * `apply`.
+ * Names, kinds and attributes match etcd's spans: those of its gRPC instrumentation for the call, and its own for the
+ * work. A write's work span also has the children `raft`, `wal` and `apply`.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Random } from '../../base/random.ts';

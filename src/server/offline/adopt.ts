@@ -12,7 +12,10 @@ import { lockWal } from './member-dir.ts';
 import { buildStoreFromEtcdDb, readRaftState, refuseNewerEtcd } from './migrate-data-dir.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 
-/** The caller holds the directory's lock. @throws DataDirLockedError, DataRefused, DiskError */
+/**
+ * The caller holds the directory's lock.
+ * @throws DataDirLockedError, UnusableDataError, DiskError
+ */
 export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths: DataDirPaths): Promise<void> {
   let release: () => void;
   try {
@@ -60,10 +63,7 @@ async function adopt(tool: OfflineToolContext, paths: DataDirPaths): Promise<voi
   installConvertedStore(disk, paths.snapDir, built);
 }
 
-/**
- * Whether the file itself is the problem: damaged, empty, of another kind, or not readable by this
- * process.
- */
+/** Whether the file itself is the problem: corrupt, empty, in another format, or not readable by this process. */
 function isUnreadable(error: unknown, path: string): boolean {
   return (error instanceof BoltFormatError || error instanceof DiskError) && error.path === path;
 }

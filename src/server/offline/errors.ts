@@ -33,9 +33,7 @@ export function formatDiskError(error: DiskError, op = error.op, path = error.pa
 
 const salvageHint = 'recover the intact records with --skip-corrupt (tsetcd util migrate-to-etcd, snapshot restore)';
 
-/**
- * Turns a disk error or a damaged file into the tool's final error; returns other errors unchanged.
- */
+/** Converts a disk or corruption error to an `OfflineToolError`; returns other errors unchanged. */
 export function toOfflineToolError(error: unknown): unknown {
   if (error instanceof DiskError) return new OfflineToolError(formatDiskError(error), { cause: error });
   if (error instanceof BoltFormatError) {

@@ -32,7 +32,7 @@ export function computeOfflineHashKv(tool: OfflineToolContext, path: string, rev
 
 async function hashStore(tool: OfflineToolContext, store: ReadOnlyStore, asked: number): Promise<HashResult> {
   const compactRev = readCompactedRevision(store);
-  // What is visible at the compacted revision stays, even when an interrupted compaction continues.
+  // Keys that are visible at the compacted revision are kept, even when an interrupted compaction resumes.
   const first = await indexNewestRowsAt(tool, store, [asked === 0 ? Infinity : asked, compactRev]);
   const current = Math.max(1, first.lastMain);
   if (asked > current) throw new OfflineToolError('mvcc: required revision is a future revision');

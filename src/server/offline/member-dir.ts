@@ -57,7 +57,7 @@ export async function openMemberDir(
   return { paths, database, kind: stat.isDirectory ? 'tsetcd' : 'etcd', release: release ?? (() => undefined) };
 }
 
-/** A hint for a path that is no data directory: it often lies inside one. */
+/** A hint for a path that is not a data directory; it is often a path inside one. */
 function dataDirHint({ disk }: OfflineToolContext, given: string): string {
   const [inside, outer = '.'] =
     /^(?:(.+)\/)?member(?:\/snap(?:\/db(?:\.store)?)?|\/wal)?$/.exec(withForwardSlashes(given)) ?? [];
@@ -73,8 +73,8 @@ async function lockMember(tool: OfflineToolContext, paths: DataDirPaths): Promis
 }
 
 /**
- * Takes the kernel's locks that a running etcd has on its log segments.
- * @throws OfflineToolError when they stay taken
+ * Takes the file locks that a running etcd holds on its WAL segments.
+ * @throws OfflineToolError if they are not released in time
  */
 export async function lockWal(tool: OfflineToolContext, paths: DataDirPaths): Promise<() => void> {
   const { clock, disk, lockTimeoutMs } = tool;

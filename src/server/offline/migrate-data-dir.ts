@@ -64,7 +64,7 @@ export interface DataDirMigrationResult {
   readonly clusterId: bigint;
   readonly revision: number;
   readonly rows: number;
-  /** The store's position in the raft log, where the member continues. */
+  /** The store's position in the raft log, where the member resumes. */
   readonly consistentIndex: number;
 }
 
@@ -83,9 +83,8 @@ export function migrateFromEtcd(
 }
 
 /**
- * Refuses to convert a single member of an old cluster. A 3.7 member publishes its name with an
- * entry at which a 3.4 member crashes, again at each start; and 3.7 cannot read the entry with
- * which 3.5 members publish theirs.
+ * Refuses to convert just one member of an old cluster. A 3.7 member publishes its name with an entry that crashes a
+ * 3.4 member on every start, and 3.7 cannot read the entry with which 3.5 members publish theirs.
  * @throws OfflineToolError for the database of such a cluster
  */
 function refuseOldCluster(tool: OfflineToolContext, database: string): void {
@@ -105,8 +104,8 @@ function refuseOldCluster(tool: OfflineToolContext, database: string): void {
 }
 
 /**
- * Refuses the database of a newer etcd, on which no member would start. Call this before the raft log
- * is read: from 3.8 on there are no `.snap` files, without which the log may seem to have a gap.
+ * Refuses the database of a newer etcd, on which a member could not start. Call this before reading the raft log: from
+ * 3.8 on there are no `.snap` files, and without them the log may appear to have a gap.
  * @throws OfflineToolError, BoltFormatError, DiskError
  */
 export function refuseNewerEtcd(tool: OfflineToolContext, database: string): void {
@@ -158,8 +157,8 @@ export async function buildStoreFromEtcdDb(
       progress: (bytes) => tool.progress?.({ what: 'copy', bytes, totalBytes: store.reader.sizeBytes }),
     });
     builder.addEntry('meta', utf8Bytes('term'), encodeMetaIndex(position.term));
-    // After a restore, etcd keeps the former members here until the next change. Our store reads
-    // its members from here, so write the current ones.
+    // After a restore, etcd keeps the old members in `confState` until the next configuration change. This store relies
+    // on that entry, so write the current members.
     builder.addEntry('meta', utf8Bytes('confState'), encodeConfStateJson(confState));
     await builder.finish();
     return { rows, revision: last?.main ?? 1, consistentIndex: position.index };
@@ -222,7 +221,7 @@ function migrateDataDir(
     const old = await openMemberDir(tool, options.dataDir, options.walDir, { reads: true });
     let made: IncompleteDataDir | undefined;
     try {
-      // After a clean stop, tsetcd leaves etcd's file here, and its own store beside it.
+      // After a graceful shutdown, tsetcd leaves a bbolt file here, and its own store next to it.
       const left = kind === 'tsetcd' && disk.stat(old.paths.backendDir) !== undefined;
       if (old.kind !== kind && !left)
         throw new OfflineToolError(
@@ -282,8 +281,8 @@ export function readRaftState(
 }
 
 /**
- * Reads the log after a snapshot, which is all that a start needs; older segments may be missing or
- * damaged. Undefined when the log does not contain the snapshot's position.
+ * Reads the log after a snapshot, which is all that startup needs; older segments may be missing or corrupt. Undefined
+ * if the log does not contain the snapshot's position.
  */
 function readWalAfterSnapshot(
   disk: Disk,
@@ -328,9 +327,8 @@ function readStorePosition(
 }
 
 /**
- * The voters after all entries up to `index`, as far as the store's member list shows them. In
- * stores of etcd 3.5, which name no version, a promoted member may still be a learner, so the log
- * is used, too.
+ * The ConfState after all entries up to `index`, derived from the store's member list. In etcd 3.5 stores, which record
+ * no version, a promoted member may still be listed as a learner, so the log is consulted, too.
  *
  * @throws OfflineToolError
  */
@@ -351,7 +349,7 @@ function readMembers(store: StoreContent): ClusterMember[] {
   }
 }
 
-/** A member's entry, with a promotion that etcd 3.5 did not record. */
+/** Returns a member's entry, corrected for a promotion that etcd 3.5 did not record. */
 function withRole(entry: Uint8Array, confState: ConfState): Uint8Array {
   const member = decodeMember(entry);
   return member.isLearner && confState.voters.includes(member.id)
@@ -360,8 +358,8 @@ function withRole(entry: Uint8Array, confState: ConfState): Uint8Array {
 }
 
 /**
- * The configuration by the log alone. It may contain ids that never became members, since the log
- * does not show whether a change was refused at apply.
+ * The ConfState according to the log alone. It may contain IDs that never became members, since the log does not show
+ * whether a change was rejected when it was applied.
  */
 function loggedConfState(raft: PersistedRaftState, index: number): ConfState {
   const start = configFromConfState(raft.snapshot?.metadata?.confState ?? emptyConfState());
@@ -414,8 +412,8 @@ function findEtcdDatabase(tool: OfflineToolContext, old: DataDirPaths, raft: Per
 }
 
 /**
- * Copies the snapshots, and the raft log from the newest one on. Older segments are omitted: etcd
- * reads every segment it finds, and these may be damaged or have gaps.
+ * Copies the snapshots, and the raft log from the newest snapshot on. Older segments are omitted: etcd reads every
+ * segment it finds, and these may be corrupt or have gaps.
  */
 function copyRaft(disk: Disk, from: DataDirPaths, to: DataDirPaths, snapshotIndex: number): void {
   for (const name of disk.list(from.snapDir))
@@ -425,7 +423,7 @@ function copyRaft(disk: Disk, from: DataDirPaths, to: DataDirPaths, snapshotInde
 }
 
 /**
- * Copies the notes that decide whether the member may start, and whom it believes after a rescue. An etcd
+ * Copies the marker files that determine whether the member may start, and which peers it trusts after a rescue. etcd
  * ignores them, but the directory may be converted back.
  */
 function copyStateFiles(disk: Disk, from: DataDirPaths, to: DataDirPaths): void {
@@ -434,7 +432,7 @@ function copyStateFiles(disk: Disk, from: DataDirPaths, to: DataDirPaths): void 
   disk.syncDir(to.walDir);
 }
 
-/** Copies and syncs the log in a temporary folder, and renames that at the end. */
+/** Copies and syncs the log in a temporary directory, and then renames that directory. */
 function copyWal(disk: Disk, from: string, to: string, snapshotIndex: number): void {
   const building = `${to}.tmp`;
   disk.removeTree(building);

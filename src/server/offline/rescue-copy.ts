@@ -1,10 +1,10 @@
 /**
  * Copies a data directory before a rescue changes it.
  *
- * When an interrupted rescue is repeated, it finds its own copy and keeps it, since that shows the
- * directory before the first attempt. A copy from an earlier accident shows an older state, so the
- * new copy gets another name. The raft log tells them apart: until something is written, it only gets
- * entries that belong to the rescue and the start after it.
+ * When an interrupted rescue is repeated, it finds and keeps its own copy, which has the state before the first
+ * attempt. A copy from an earlier incident has an older state, so the new copy gets a different name. The raft log
+ * distinguishes the two: until a client writes, the only new entries are those of the rescue and of the following
+ * start.
  */
 import { equalBytes } from '../../base/bytes.ts';
 import { type Disk, DiskError } from '../../base/disk.ts';
@@ -18,7 +18,7 @@ import { formatDiskError, withOfflineToolErrors, OfflineToolError } from './erro
 import { type PersistedRaftState, readRaftState } from './migrate-data-dir.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 
-/** Maximum number of copies beside one directory; more can hardly belong to one member. */
+/** Maximum number of copies of one directory; one member is very unlikely to have more. */
 const copiesMax = 1000;
 
 /** The path of a copy, and its log. */
@@ -29,7 +29,7 @@ interface RescueCopy {
 
 type Reader = Pick<OfflineToolContext, 'disk' | 'storageLog'>;
 
-/** The preferred name of a copy, and whether its log lies beside it. */
+/** The preferred name of a copy, and whether its WAL is in a separate directory next to it. */
 interface CopyLocation {
   readonly wanted: string;
   readonly logIsElsewhere: boolean;
@@ -41,18 +41,15 @@ export const defaultRescueCopyPath = (dataDir: string): string => `${dataDir}.${
 const copySuffix = 'before-rescue';
 /** The name of a copy inside the data directory, for when none can be created beside it. */
 const innerRescueCopyPath = (dataDir: string): string => `${dataDir}/${copySuffix}`;
-/**
- * Whether an entry of a data directory does not belong to the member: a copy, or a folder that file
- * systems create at their top.
- */
+/** Whether an entry of a data directory is not the member's: a rescue copy, or the file system's `lost+found`. */
 const isForeign = (name: string): boolean => name.startsWith(copySuffix) || name === 'lost+found';
 
 /**
  * Copies a data directory, or finds an existing copy of exactly this state.
  *
- * @param wanted  the preferred name; if it is taken, a number is added. If nothing can lie there,
- * the copy lies in the data directory itself
- * @returns the name of the copy; a log in another directory is copied to `NAME.wal`
+ * @param wanted  the preferred name; if it is taken, a number is appended. If no copy can be created there, it is
+ * created inside the data directory
+ * @returns the name of the copy; a separate WAL directory is copied to `NAME.wal`
  * @throws OfflineToolError, DiskError
  */
 export function ensureRescueCopy(
@@ -83,9 +80,9 @@ export function ensureRescueCopy(
   );
 }
 
-/** What a copy needs, and what is free for it, in bytes. */
+/** The space that a copy needs and the space available for it, in bytes. */
 export interface RescueCopySpace {
-  /** At most: the unused rest of a log segment takes no space. */
+  /** An upper bound: the unused tail of a WAL segment takes no space. */
   readonly bytes: number;
   readonly freeBytes: number;
 }
@@ -117,7 +114,7 @@ function copyTo(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: b
   const names = candidateNames(place);
   const isTaken = (name: string): boolean =>
     disk.stat(name) !== undefined || (logIsElsewhere && disk.stat(rescueCopyWalPath(name)) !== undefined);
-  // Also when earlier ones were removed: the highest number is the newest copy.
+  // Do not reuse the numbers of removed copies: the highest number must be the newest copy.
   const copy = names[names.findLastIndex(isTaken) + 1];
   if (copy === undefined)
     throw new OfflineToolError(`${copiesMax} copies exist at ${place}.*: remove those that you no longer need`);
@@ -133,8 +130,8 @@ function copyTo(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: b
 }
 
 /**
- * The copy from before a rescue, if nothing was written since; its log can still be compared with the
- * logs of others. Undefined without such a rescue, or when its copy is gone.
+ * Finds the copy made before a rescue, if nothing was written since; its log can still be compared with other members'
+ * logs. Undefined if there was no such rescue, or its copy was deleted.
  */
 export function findPreRescueCopy(
   tool: OfflineToolContext,
@@ -152,8 +149,8 @@ export function findPreRescueCopy(
 }
 
 /**
- * The copy that the member has run with instead of its rescued directory, in which nothing was written.
- * That is how it returns when the others have come back. The copy is then the newer one.
+ * Finds the pre-rescue copy if the member has since run from it, while nothing was written to the rescued directory.
+ * This is how a member rejoins when its peers have recovered. The copy then has the newer data.
  */
 export function findRescueCopyInUse(
   tool: Reader,
@@ -163,7 +160,7 @@ export function findRescueCopyInUse(
 ): string | undefined {
   if (findRejoinableMembers(own.wal.entries).length === 0) return undefined;
   const where = { wanted: defaultRescueCopyPath(paths.dataDir), logIsElsewhere };
-  // Beside a copy of the latest rescue, the others are from earlier accidents.
+  // If there is a copy from the latest rescue, all other copies are from earlier incidents.
   if (findMatchingCopy(tool, paths.dataDir, where, own) !== undefined) return undefined;
   return findCopy(
     tool,
@@ -173,12 +170,12 @@ export function findRescueCopyInUse(
   )?.copy;
 }
 
-/** Whether a log ends with an entry that the other lacks, as far as that can still be told. */
+/** Whether `kept` ends with an entry that `own` lacks, as far as that can still be determined. */
 function hasMore(kept: PersistedRaftState, own: LocalRaftLog): boolean {
   const { lastIndex } = kept.wal;
   if (lastIndex > own.wal.lastIndex) return true;
   const [last, there] = [entryAt(kept, lastIndex), entryAt(own, lastIndex)];
-  // The entries of a rescue have a term that the others may still use.
+  // Compare the data, too: the entries of a rescue have a term that the other members may also use.
   return last !== undefined && there !== undefined && (last.Term !== there.Term || !equalBytes(last.Data, there.Data));
 }
 
@@ -188,9 +185,9 @@ const entryAt = ({ wal, snapshotIndex }: LocalRaftLog, index: number): Entry | u
 const candidateNames = (wanted: string): string[] =>
   Array.from({ length: copiesMax }, (_, i) => (i === 0 ? wanted : `${wanted}.${i + 1}`));
 /**
- * Whether the copy can have this name. The parent of a data directory often belongs to root; or the
- * directory is a mounted volume, and its parent belongs to another file system, which may be too
- * small, or disappear with its container.
+ * Whether the copy can be created at this path. The parent of a data directory often belongs to root. Or the directory
+ * is a mounted volume, and its parent is on another file system, which may be too small or disappear with its
+ * container.
  */
 function canCreateCopyAt(disk: Disk, dataDir: string, copy: string): boolean {
   const [inside, beside] = [`${innerRescueCopyPath(dataDir)}.try`, `${copy}.try`];
@@ -209,8 +206,8 @@ function canCreateCopyAt(disk: Disk, dataDir: string, copy: string): boolean {
 export const rescueCopyWalPath = (copy: string): string => `${copy}.wal`;
 
 /**
- * Finds the copy that shows the directory as it is now, or as it was before an interrupted or just
- * finished rescue.
+ * Finds the copy that matches the directory's current state, or its state before an interrupted or just finished
+ * rescue.
  */
 function findMatchingCopy(
   tool: Reader,
@@ -238,7 +235,7 @@ function findCopy(
   return undefined;
 }
 
-/** Undefined when the folder contains no log. */
+/** Undefined if the directory contains no log. */
 function readCopy(tool: Reader, paths: DataDirPaths): PersistedRaftState | undefined {
   try {
     return readRaftState(tool, paths);
@@ -252,7 +249,7 @@ function isPreRescueState(kept: PersistedRaftState, own: LocalRaftLog): boolean 
   const { lastIndex } = kept.wal;
   const term = raftTermAtIndex(own, lastIndex);
   const since = own.wal.entries.slice(Math.max(0, lastIndex - own.snapshotIndex));
-  // A member that went on with this copy instead, beside the others, has other entries there.
+  // If the member rejoined its peers with this copy instead, it has different entries at this position.
   const isRescue = since[0] === undefined || since[0].Type === EntryType.EntryConfChange;
   return (
     term !== undefined &&
@@ -267,7 +264,7 @@ function isPreRescueState(kept: PersistedRaftState, own: LocalRaftLog): boolean 
 export const raftTermAtIndex = (raft: LocalRaftLog, index: number): number | undefined =>
   index === raft.snapshotIndex ? raft.snapshotTerm : entryAt(raft, index)?.Term;
 
-/** Copies a folder; it appears under its name only when it is complete. */
+/** Copies a directory, which appears under its name only when it is complete. */
 function copyDirAtomically({ disk }: OfflineToolContext, from: string, to: string): void {
   const part = `${to}.part`;
   disk.removeTree(part);

@@ -103,8 +103,7 @@ export interface SnapshotRestoreResult {
 export type RestoredMemberOptions = Omit<SnapshotRestoreOptions, 'path' | 'skipHashCheck'>;
 
 /**
- * Length of one slice of the import, ms. It may be long, since the process only shows progress
- * besides.
+ * Length of one slice of the import, ms. It may be long, since the process has nothing else to do but show progress.
  */
 const importSliceMs = 50;
 
@@ -137,7 +136,7 @@ export function restoreSnapshot(
       await source.verify(options.skipHashCheck);
       const built = await buildStore(tool, source, paths.backendDir, founding, options);
       await writeRaftState(tool, paths, founding);
-      // Last, because etcd ignores the mark of an incomplete directory, but refuses the placeholder.
+      // Done last, because etcd ignores the `incomplete` marker file but refuses the placeholder.
       if (options.exportsBbolt === true) await exportRestoredStore(tool, paths);
       made.complete();
       for (const m of founding.members)
@@ -163,8 +162,9 @@ export function restoreSnapshot(
 }
 
 /**
- * Makes those checks of `restoreSnapshot` that do not need the snapshot, before gigabytes are
- * downloaded in vain. @throws OfflineToolError
+ * Runs the checks of `restoreSnapshot` that do not need the snapshot, so that they fail before gigabytes are
+ * downloaded.
+ * @throws OfflineToolError
  */
 export function checkRestorePreconditions(tool: OfflineToolContext, options: RestoredMemberOptions): Promise<void> {
   return withOfflineToolErrors(async () => void (await prepareRestore(tool, options)));
@@ -308,8 +308,7 @@ async function buildStore(
   // Read the source first, so that an invalid one is found before anything is written.
   const snapshot = source.open();
   const content = changed?.(snapshot) ?? snapshot;
-  // The new member begins with an intact store, so do not copy the mark and the alarm for damaged
-  // rows.
+  // The new member starts with an intact store, so do not copy the marker and the alarm for corrupt rows.
   const wasDamaged = [...content.walk('meta')].some(([key]) => utf8Text(key) === corruptRowsMetaKey);
   const former = [...content.walk('members')].map(([key]) => utf8Text(key));
   if (former.length > 1 && former.includes(formatIdAsHex(founding.memberId)))

@@ -1,26 +1,20 @@
 /**
- * Counts and reports damaged data that a tool skips (`--skip-corrupt`). Each damage counts once,
- * however often the store is read.
+ * Counts and reports corrupt data that a tool skips (`--skip-corrupt`). Each corruption counts once, however often the
+ * store is read.
  */
 import { type BucketName, StoreCorruptError } from '../../store/backend.ts';
 import type { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
 
 export type StoreCorruption = StoreCorruptError | BoltFormatError;
 
-/**
- * Maximum number of damages that are reported individually; for further ones, only their number is
- * reported.
- */
+/** Maximum number of corruptions that are reported individually. The rest are only counted. */
 const shownMax = 100;
 
 export class SkippedCorruptionReporter {
   readonly #seen = new Set<string>();
   readonly #report: (what: string) => void;
 
-  /**
-   * @param tell  receives a line for each damage: file, offset or page, and what is known of the
-   * row
-   */
+  /** @param tell  receives one line per corruption: file, offset or page, and what is known about the row */
   constructor(tell: (what: string) => void) {
     this.#report = tell;
   }
@@ -29,7 +23,7 @@ export class SkippedCorruptionReporter {
     return this.#seen.size;
   }
 
-  /** Reports a bucket that lost entries in one of the damaged places. */
+  /** Reports a bucket that lost entries to a corruption. */
   incomplete(bucket: BucketName): void {
     this.#report(`entries of ${bucket}; check them`);
   }
@@ -44,7 +38,7 @@ export class SkippedCorruptionReporter {
   };
 }
 
-/** Names the row with which a corrupt range begins, and says if that is not all. */
+/** Describes the first row of a corrupt range, and notes if more than that row was lost. */
 function describeLoss({ key, revision, lostBytes }: StoreCorruptError): string {
   const name = key === undefined ? '' : `key ${JSON.stringify(Buffer.from(key).toString('utf8'))}, `;
   const row = revision === undefined ? '' : ` (${name}revision ${revision.main})`;

@@ -20,14 +20,11 @@ export interface SnapshotFileLayout {
   readonly digest: Uint8Array | undefined;
 }
 
-/**
- * How files of `backup run` begin that are no snapshots: those encrypted with a secret key, and
- * those with only what is new since another one.
- */
+/** The magic bytes of `backup run` files that are not plain snapshots: encrypted backups and differential backups. */
 const backupShape = /^tsetcd(BK|DI)/;
 const backupBytes = 8;
 
-/** @throws OfflineToolError for a backup or a placeholder that is not a snapshot file, and says how to get one */
+/** @throws OfflineToolError, with a hint on how to get a snapshot file, for a backup or placeholder that is not one */
 export function refuseNonSnapshotBackup(file: DiskFile): void {
   if (isPlaceholderFile(file))
     throw new OfflineToolError(

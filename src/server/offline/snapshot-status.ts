@@ -1,4 +1,4 @@
-/** `snapshot status`: the size and content of a snapshot file in numbers. */
+/** `snapshot status`: statistics about a snapshot file. */
 import { utf8Text } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { readKeyValueFields } from '../../store/revlog/format.ts';

@@ -115,7 +115,7 @@ async function openRevisionLog(tool: OfflineToolContext, dir: string, locked: bo
   }
 }
 
-/** A member gets these writes from its WAL again; a tool that reads only the store does not. */
+/** A member replays these writes from its WAL; a tool that reads only the store does not. */
 function reportTornTail({ salvage, storageLog }: OfflineToolContext, { tornAtOpen, lastMain }: LogBackend): void {
   if (tornAtOpen === undefined) return;
   const { path, offset, bytes, wasDurable } = tornAtOpen;
@@ -134,8 +134,8 @@ function reportTornTail({ salvage, storageLog }: OfflineToolContext, { tornAtOpe
 }
 
 /**
- * Locks the member that the store belongs to. Undefined when the directory belongs to no member.
- * @throws OfflineToolError when the lock stays taken
+ * Locks the data directory that the store belongs to. Undefined if the store is not in a data directory.
+ * @throws OfflineToolError if the lock is not released in time
  */
 async function lockMember(tool: OfflineToolContext, dir: string): Promise<DiskLock | undefined> {
   const m = /^(.*)\/snap\/db(?:\.store)?$/.exec(withForwardSlashes(dir));

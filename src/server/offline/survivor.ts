@@ -1,11 +1,10 @@
 /**
- * Examines the surviving members of a cluster that has lost its majority: how far each one's log
- * goes, and which member should continue alone.
+ * Examines the surviving members of a cluster that has lost its quorum: how far each one's log goes, and which member
+ * should be used to force a new cluster.
  *
- * The newest log has the highest last term, and among those the highest index, as in an election.
- * It contains everything that a majority acknowledged, as far as any of these members had it. All
- * its entries are kept, even those that the member did not know to be committed, since the others
- * may have acknowledged them.
+ * The newest log has the highest last term, and among those the highest index, as in an election. It contains every
+ * entry acknowledged by a majority that any of the survivors had. All its entries are kept, even those that the member
+ * did not know to be committed, since the others may have acknowledged them.
  */
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
@@ -42,16 +41,13 @@ export interface SurvivingMember {
   readonly dataDir: string;
   readonly memberId: MemberId;
   readonly clusterId: bigint;
-  /** The members by its store, and those that it has left in a rescue, if nothing was written since. */
+  /** The members according to its store, plus those removed by a rescue if nothing was written since. */
   readonly members: readonly ClusterMember[];
-  /**
-   * Members that were removed, by its store or log, including those that an earlier rescue of this
-   * directory removed.
-   */
+  /** Removed members according to its store or log, including those removed by an earlier rescue of this directory. */
   readonly removed: ReadonlySet<MemberId>;
   /**
-   * The path of the kept copy, if a rescue has already made it the only member, and nothing was written
-   * since. The other fields then show the state before the rescue.
+   * The path of the pre-rescue copy, if a rescue has already made this the only member and nothing was written since.
+   * The other fields then describe the state before the rescue.
    */
   readonly rescuedFrom: string | undefined;
   /** Why its log lacks entries that it had acknowledged; undefined when it has them all. */
@@ -94,7 +90,7 @@ export function readSurvivingMember(
       try {
         const members = readStoredMembers(store);
         checkLog(store, own, { paths, logIsElsewhere: walDir !== '' });
-        // Its store forgets the others at the first start, but they may be back.
+        // The store forgets the other members at the first start after a rescue, but they may have recovered.
         const left = findRejoinableMembers(own.wal.entries).filter(({ id }) => !members.some((m) => m.id === id));
         return {
           dataDir: paths.dataDir,
@@ -140,8 +136,8 @@ function checkLog(
 }
 
 /**
- * Whether a log can be that of the store's member. A store does not name its member, so the log of
- * another member of the cluster passes.
+ * Whether a log could belong to the store's member. A store does not record its member ID, so the log of another member
+ * of the same cluster also passes.
  */
 function isLogOf(store: Pick<BackendView, 'entries'>, raft: PersistedRaftState): boolean {
   const { NodeID: memberId } = Metadata.decode(raft.wal.metadata);
@@ -174,8 +170,8 @@ function readRemovedIds(store: Pick<BackendView, 'entries'>, entries: readonly E
 }
 
 /**
- * Sorts the newest log first, but a member that began without the data of the others last: the logs of
- * a restored cluster do not contain the backup, so its log may seem to be as new as theirs.
+ * Sorts the newest log first, but puts a member that started without its peers' data last: the logs of a restored
+ * cluster do not contain the backup, so such a member's log may look as new as theirs.
  */
 export function compareByNewestLog(a: SurvivingMember, b: SurvivingMember): number {
   return (
@@ -185,7 +181,7 @@ export function compareByNewestLog(a: SurvivingMember, b: SurvivingMember): numb
   );
 }
 
-/** Whether a member was refused before it served for the first time. */
+/** Whether a member was prevented from starting before it had ever served clients. */
 function wasRefusedAtFirstStart({ lost, members, memberId }: SurvivingMember): boolean {
   return lost !== undefined && !members.some((m) => m.id === memberId && m.clientUrls.length > 0);
 }
@@ -219,10 +215,10 @@ export interface ForceSingleMemberOptions {
 }
 
 /**
- * Makes the member the only one of its cluster. When it is started with its usual flags, it
- * continues alone with all entries of its log.
+ * Forces a new cluster with this as its only member. When started with its usual flags, it runs as a single-member
+ * cluster with all entries of its log.
  *
- * @returns the path of the copy that was made before
+ * @returns the path of the copy that was made beforehand
  * @throws OfflineToolError
  */
 export function forceSingleMemberCluster(tool: OfflineToolContext, options: ForceSingleMemberOptions): Promise<string> {
@@ -265,7 +261,7 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
         await wal.close();
       }
       try {
-        // A former member that returns must not stop this one.
+        // A former member that comes back must not make this member exit.
         markers.write('sole-by-choice', new Set());
         clearLostEntriesMarker(disk, paths.walDir);
         markers.remove('others-ran');

@@ -20,7 +20,7 @@ export interface OfflineToolContext {
   readonly lockTimeoutMs: number;
   /** Looks up hosts in peer URLs. Without it, names are compared as text. */
   readonly resolveHost?: HostResolver | undefined;
-  /** Skips and reports damaged rows. Without it, the first damaged row ends the tool. */
+  /** Skips and reports corrupt rows. Without it, the tool fails at the first corrupt row. */
   readonly salvage?: SkippedCorruptionReporter | undefined;
   /** Smaller sizes than the store's defaults, for a conversion under a memory limit. */
   readonly memory?: Pick<BackendOptions, 'cacheBytes' | 'bufferBytes'> | undefined;

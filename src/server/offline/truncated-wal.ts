@@ -1,7 +1,6 @@
 /**
- * Writes a raft log that begins at the store's position, after a raft snapshot there. Older entries
- * are omitted: in a cluster that once ran etcd 3.5 or older, some are requests of the v2 API, which
- * make a newer etcd stop when it reads them.
+ * Writes a raft log that starts with a raft snapshot at the store's position. Older entries are omitted: in a cluster
+ * that once ran etcd 3.5 or older, some are v2 API requests, which make a newer etcd exit when it reads them.
  */
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { utf8Text } from '../../base/bytes.ts';

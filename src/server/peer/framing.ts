@@ -50,10 +50,7 @@ export interface PeerStreamEncoder {
   take(): Uint8Array;
 }
 
-/**
- * Decodes messages from pieces of any size. Entries refer to the pieces, so these must not be
- * changed afterwards.
- */
+/** Decodes messages from chunks of any size. Entries reference the chunks, so these must not be modified afterwards. */
 export interface PeerStreamDecoder {
   /** @throws PeerStreamFrameError, ProtoDecodeError */
   push(piece: Uint8Array, each: (m: Message) => void): void;
@@ -92,7 +89,7 @@ abstract class OutputBuffer {
     w.pos += 8;
   }
 
-  /** Reserves room for a length, which `close` fills in. */
+  /** Reserves space for a length, which `close` fills in. */
   protected open(): number {
     this.u64(0);
     return this.w.pos;
@@ -151,10 +148,10 @@ class MsgAppEncoder extends OutputBuffer implements PeerStreamEncoder {
   }
 }
 
-/** Collects pieces and returns exact lengths. Bytes within one piece are not copied. */
+/** Buffers chunks and returns slices of exact lengths. Bytes within one chunk are not copied. */
 class InputBuffer {
   #chunks: Uint8Array[] = [];
-  /** Number of used bytes in the first piece. */
+  /** Number of consumed bytes in the first chunk. */
   #at = 0;
   #bytes = 0;
 

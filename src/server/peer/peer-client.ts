@@ -9,14 +9,14 @@ import { formatTlsHandshakeError } from '../../wire/tls-error-messages.ts';
 /** Close idle connections before the other side does: etcd's peer port closes them after 5 s. */
 const idleMs = 4000;
 /**
- * Timeout of a TLS handshake, ms, as in etcd. It begins when the connection is there: a busy machine
- * answers a connect at once, and needs much longer for a handshake. With the connect timeout for
- * both, members would give up every handshake just before its end, and find no leader.
+ * Timeout of a TLS handshake, ms, as in etcd. It starts once the TCP connection is established: a busy machine accepts
+ * a connection immediately, but takes much longer for a handshake. If the connect timeout covered both, members would
+ * abort every handshake just before it finished, and never elect a leader.
  */
 const defaultHandshakeMs = 10_000;
 /**
- * Forwarded requests of clients that are sent at a time; further ones wait. Each takes a connection,
- * so a peer that hangs would otherwise cost this member all its descriptors.
+ * Maximum number of concurrent forwarded client requests; further ones wait. Each takes a connection, so a hanging peer
+ * would otherwise exhaust this member's file descriptors.
  */
 export const concurrentForwardsMax = 128;
 
@@ -24,8 +24,8 @@ export const concurrentForwardsMax = 128;
 export interface PeerDialTls {
   dialOptions(): ConnectionOptions;
   /**
-   * Called after the handshake; returns a text to refuse the connection. Checks chain and name as
-   * well, since Node was told to accept every certificate.
+   * Called after the handshake; returns the reason if the connection must be rejected. Also checks the chain and host
+   * name, since Node's own verification is disabled.
    */
   verifyServer(socket: TLSSocket, host: string): string | undefined;
 }
@@ -49,9 +49,9 @@ export interface PeerRequestOptions {
   readonly body?: Uint8Array | string | undefined;
   /** Timeout for the whole exchange, ms; undefined: none. */
   readonly timeoutMs?: number | undefined;
-  /** Longest answer, in bytes. */
+  /** Maximum response size, in bytes. */
   readonly bytesMax: number;
-  /** Whether this is a client's request, of which there may be any number: see `concurrentForwardsMax`. */
+  /** Whether this is a forwarded client request, whose number is unbounded: see `concurrentForwardsMax`. */
   readonly isForwarded?: boolean;
 }
 
@@ -69,9 +69,8 @@ interface ForwardedRequest {
 type DialCallback = (error: Error | null, socket?: TLSSocket) => void;
 
 /**
- * A timeout that lets the event loop handle first what has already arrived. When a busy machine did
- * not run this process for a while, Node would run the timers before it reads any socket, and all
- * connections that are being opened would fail at once.
+ * A timeout that first lets the event loop handle pending I/O. After a busy machine has not scheduled this process for
+ * a while, Node runs timers before it reads any socket, so all connection attempts would time out at once.
  */
 class DeferredTimeout {
   readonly #timer: NodeJS.Timeout;
@@ -135,7 +134,7 @@ function dial(
       finish(null, socket);
       return;
     }
-    // Tell the other side why. Its handshake has to end first.
+    // Send a TLS alert with the reason, after the peer has finished its handshake.
     const alert = secret === undefined ? undefined : buildClientTlsAlert(socket, secret);
     setImmediate(() => {
       if (alert !== undefined) raw.write(alert);
@@ -237,9 +236,8 @@ export class PeerClient {
   }
 
   /**
-   * Sends a request and reads the whole answer; calls `done` once. If an idle connection turns out
-   * to be closed, repeats a GET. The peer may have received the request before, so a repeated POST
-   * could carry out a forwarded write twice.
+   * Sends a request and reads the entire response; calls `done` once. If an idle connection turns out to be closed, a
+   * GET is retried. A POST is not: the peer may already have received it, and a forwarded write could be applied twice.
    */
   ask(
     options: PeerRequestOptions,

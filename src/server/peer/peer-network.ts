@@ -92,7 +92,7 @@ export interface PeerNetwork {
   readonly handler: HttpHandler;
   /** Sets the member that receives the messages, and the fence through which they pass. */
   bind(member: Member, fence: Omit<PeerFence, 'close'>): void;
-  /** Called when a member got its vote because another member asked for it. */
+  /** Called when a learner was promoted at another member's request. */
   onPromoted: PeerRoutesOptions['onPromoted'];
   close(): void;
 }

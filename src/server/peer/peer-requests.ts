@@ -22,22 +22,20 @@ import {
 
 /** The path at which a member reports its own id. etcd does not have it. */
 export const memberIdUrlPath = '/members/own-id';
-/** In that answer: what the member says about others (`PartitionReport`). */
+/** Headers of that response, which carry the member's `PartitionReport`. */
 export const forceRemovedHeader = 'x-forced-out';
 export const absenceLogHeader = 'x-gone-on-without';
 /** The path at which a member reports the hash of a revision, and its newest revision. */
 export const hashKvUrlPath = '/members/hashkv';
-/** Asks for the newest revision alone: no row is hashed up to a negative one. An etcd reads all rows. */
+/** Requests only the newest revision: no rows are hashed for a negative revision. etcd still reads all rows. */
 const newestRevisionOnly = -1;
-/**
- * Longest answer with a lease's time to live, in bytes, which may list all its keys; etcd's limit.
- */
+/** Maximum size of a lease TTL response, which may list all of the lease's keys, in bytes; etcd's limit. */
 const leaseBytesMax = 100 * 1024 * 1024;
 /** Longest row, in bytes: more than any --max-request-bytes in use. */
 const rowBytesMax = 100 * 1024 * 1024;
-/** Longest answer that is a single line or a list of members, in bytes. */
+/** Maximum size of a response that is a single line or a member list, in bytes. */
 const smallBytesMax = 4 * 1024 * 1024;
-/** The texts with which a leader refuses a promotion. */
+/** The error messages with which a leader refuses a promotion. */
 const notReady = 'can only promote a learner member which is in sync with leader';
 const notLearner = 'can only promote a learner member';
 
@@ -64,7 +62,7 @@ export function parsePeerVersion(text: string): PeerVersion | undefined {
   }
 }
 
-/** Asks a member for the members that it knows. */
+/** Fetches a peer's member list. */
 export function fetchPeerMembers(
   client: PeerClient,
   timeoutMs: number,
@@ -75,7 +73,7 @@ export function fetchPeerMembers(
   );
 }
 
-/** Asks a member what it says about others. An etcd does not tell. */
+/** Fetches a peer's `PartitionReport`. etcd members do not provide one. */
 export function fetchPartitionReport(
   client: PeerClient,
   timeoutMs: number,
@@ -109,10 +107,10 @@ export function fetchPeerHashKv(
 }
 
 /**
- * Asks for the newest revision if it is at least `from`; a lower one may be answered as `from` − 1. So an etcd
- * need not read its rows when it has no newer ones.
+ * Fetches a peer's newest revision if it is at least `from`; a lower one may be reported as `from` − 1. This way an
+ * etcd member need not read its rows when it has no newer ones.
  *
- * @param readTimeoutMs  how long an etcd may read its rows
+ * @param readTimeoutMs  how long an etcd member may take to read its rows
  */
 export function fetchPeerRevision(
   client: PeerClient,
@@ -215,8 +213,8 @@ export function fetchPeerRevisionTimes(
 }
 
 /**
- * Asks a member what it has of a store that it receives as files. `unknown`: it cannot receive
- * stores as files, like etcd and older releases. Undefined: no answer.
+ * Asks a member which store files it already has from an earlier transfer. `unknown`: it does not support file
+ * transfers, like etcd and older releases. Undefined: no response.
  */
 export function fetchPeerStoreInventory(
   client: PeerClient,

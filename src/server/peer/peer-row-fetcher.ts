@@ -1,4 +1,4 @@
-/** Asks the other members for rows while this one starts, when it has no transport yet. */
+/** Fetches rows from peers during startup, before this member has a transport. */
 import type { Clock } from '../../base/clock.ts';
 import type { Revision } from '../../store/backend.ts';
 import type { LocalMemberIdentity } from './compatibility.ts';
@@ -27,7 +27,7 @@ export class PeerRowFetcher {
     this.#clients = members.map(({ peerUrls }) => new PeerClient({ urls: peerUrls, dialMs, lookup, tls }));
   }
 
-  /** Like `PeerTransport.row`, but a row is only refused if no member has it: they may all be starting. */
+  /** Like `PeerTransport.row`, but reports a row as unavailable only if no member has it: they may all be starting. */
   row(revision: Revision, each: (copy: Uint8Array | undefined) => void): void {
     const { own, timeoutMs } = this.#options;
     let refusals = 0;

@@ -14,7 +14,7 @@ export class PeerStatus {
   readonly #id: MemberId;
   readonly #metrics: PeerMetrics;
   #since: number | undefined;
-  /** Whether the peer could ever be reached. */
+  /** Whether the peer has ever been reachable. */
   wasUp = false;
 
   constructor(options: { clock: Clock; log: Log; local: MemberId; id: MemberId; metrics: PeerMetrics }) {

@@ -141,7 +141,7 @@ export class Peer implements RaftMessageTarget {
       writeTimeoutMs,
       onUp: () => {
         this.status.up();
-        // If the clock here is wrong, that should be known before the first write.
+        // Probe now, so that a skewed local clock is detected before the first write.
         this.#prober.probe();
         log.info('established TCP streaming connection with remote peer', fields);
       },

@@ -37,8 +37,7 @@ export interface PeerPostPipelineOptions {
 interface Post {
   readonly bytes: Uint8Array;
   /**
-   * False when this member forwards another member's message: the answer then does not concern this
-   * member.
+   * False when this member forwards another member's message: a "removed" response then does not apply to this member.
    */
   readonly isOwn: boolean;
 }
@@ -99,8 +98,8 @@ export class PeerPostPipeline {
           onSent(bytes.length);
         } else {
           const reason = error?.message ?? answer?.body.toString('utf8').trim() ?? '';
-          // A peer that now uses another's URL answers 403, too, which does not concern this
-          // member.
+          // A 403 also comes from a peer that has taken over another member's URL, which does not mean that this member
+          // was removed.
           if (answer?.status === 403 && reason.includes('removed member')) {
             if (isOwn) onRemoved();
           } else if (answer?.status === 412) {

@@ -12,9 +12,7 @@ const timeoutMs = 4000;
 const responseBytesMax = 4096;
 /** A larger clock difference is logged as a warning, ms. */
 const driftMaxMs = 1000;
-/**
- * Interval between log lines about the round trip, ms; the second one while the peer is unhealthy.
- */
+/** Intervals between log lines about the round trip, ms: normally, and while the peer is unhealthy. */
 const logIntervalMs = 30_000;
 const unhealthyLogIntervalMs = 5000;
 /** Weight of a new measurement in the smoothed round-trip time. */
@@ -33,7 +31,7 @@ export class PeerProber {
   readonly #timers: Timer[] = [];
   #request: { cancel(): void } | undefined;
   #roundTripMs: number | undefined;
-  /** The peer's wall clock minus the monotonic clock here, ms. It stays right if the clock here is set. */
+  /** The peer's wall clock minus the local monotonic clock, ms. It stays valid if the local wall clock is changed. */
   #wallOffsetMs: number | undefined;
   #error = '';
   #loggedMs: number;
@@ -47,7 +45,7 @@ export class PeerProber {
     );
   }
 
-  /** What the peer's clock shows now, ms since 1970; undefined if it did not answer the last probe in time. */
+  /** The peer's current wall clock time, ms since the epoch; undefined if it did not answer the last probe in time. */
   get wallMs(): number | undefined {
     return this.#wallOffsetMs === undefined ? undefined : this.#options.clock.mono() + this.#wallOffsetMs;
   }

@@ -16,8 +16,8 @@ import { resolvConfPath } from '../../host/platform/paths.ts';
 export { dnsSearchNames, parseResolvConf };
 
 /**
- * Timeout of the first question to a name server, ms, and the number of questions; later ones wait
- * longer. Connecting has 2 s in all, and the next attempt to connect finds an answer that came later.
+ * Timeout of the first DNS query, ms, and the number of attempts; later attempts wait longer. Connecting times out
+ * after 2 s in total, and the next connection attempt uses a late answer.
  */
 const dnsTimeoutMs = 700;
 const dnsTries = 3;
@@ -35,7 +35,7 @@ const cachedMax = 256;
 
 interface LookupResult {
   readonly addresses: readonly string[];
-  /** The error, if there are no addresses for another reason than that the name does not exist. */
+  /** The error, if the lookup failed for a reason other than a nonexistent name. */
   readonly fault?: string | undefined;
 }
 
@@ -67,7 +67,7 @@ export function createPeerDnsLookup(
       keep({ addresses: listed });
       return done({ addresses: listed });
     }
-    // Connections to the same absent member share one query.
+    // Concurrent connection attempts to the same member share one query.
     const others = asked.get(name);
     if (others !== undefined) return void others.push(done);
     const waiting = [done];

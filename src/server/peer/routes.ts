@@ -57,18 +57,18 @@ export interface PeerRoutesOptions {
   readonly transport: HttpTransport;
   readonly metrics: PeerMetrics;
   readonly disk: Disk;
-  /** The folder for received databases. */
+  /** The directory for received databases. */
   readonly snapDir: string;
   readonly databasePath: (index: number) => string;
-  /** Called when a member got its vote because another member asked for it. */
+  /** Called when a learner was promoted at another member's request. */
   readonly onPromoted?: ((id: MemberId, peer: CallPeerInfo) => void) | undefined;
-  /** What this member says about others. */
+  /** This member's report about the other members. */
   readonly standing?: () => PartitionReport;
   /** See `LogBackend.rowCopy`. */
   readonly rowCopy: (revision: Revision) => Uint8Array | undefined;
-  /** When revisions were written. */
+  /** Encodes the write times of the revisions from `revision` on. */
   readonly timesFrom: (revision: number) => Iterator<Uint8Array>;
-  /** Takes the files of the leader's store. */
+  /** Receives the files of the leader's store. */
   readonly inbox: StoreTransferInbox;
 }
 
@@ -86,7 +86,7 @@ class Routes {
   readonly #options: PeerRoutesOptions;
   #thread: DiskThread | undefined;
   #receiving = 0;
-  /** Removed members whose streams were refused; they ask again and again while their cluster goes on. */
+  /** Removed members whose streams were refused. They keep reconnecting as long as they run. */
   readonly #refusedStreams = new Set<MemberId>();
 
   constructor(options: PeerRoutesOptions) {
@@ -175,8 +175,8 @@ class Routes {
   #handleMessage(message: Message, request: HttpRequest, response: HttpResponse): void {
     const refused = this.#options.transport.receive(message);
     const headers = this.#clusterHeader;
-    // A follower forwards messages that another member sent before it was removed. If the follower
-    // got "removed" as the answer, it would apply that to itself, and leave.
+    // A follower may forward messages that another member sent before that member was removed. If the follower got
+    // "removed" as the response, it would think that it was removed itself, and exit.
     const isPassedOn = parseHexMemberId(request.headers.get('x-server-from') ?? '') !== message.from;
     respondToRaftMessage(
       response,
@@ -337,7 +337,7 @@ class Routes {
     );
   }
 
-  /** Tells a start with a copy of this member's data that this member runs. */
+  /** Lets a process that starts with a copy of this member's data detect that this member is running. */
   #ownId(request: HttpRequest, response: HttpResponse): void {
     if (rejectDisallowedMethod(request, response)) return;
     const { forcedOut, goneOnWithout } = this.#options.standing?.() ?? {};
@@ -379,7 +379,7 @@ class Routes {
     });
   }
 
-  /** Sends a row to a member whose own copy is damaged. etcd has no such request. */
+  /** Sends a row to a member whose own copy is corrupt. etcd has no such request. */
   #row(request: HttpRequest, response: HttpResponse): void {
     if (!this.#checkRequest(request, response, 'GET')) return;
     const query = new URLSearchParams(request.path.split('?')[1]);
@@ -394,7 +394,7 @@ class Routes {
     sendHttpResponse(response, 200, 'application/octet-stream', copy, this.#clusterHeader);
   }
 
-  /** Answers when revisions were written. etcd has no such request. */
+  /** Sends the write times of revisions. etcd has no such request. */
   #revisionTimes(request: HttpRequest, response: HttpResponse): void {
     if (rejectDisallowedMethod(request, response)) return;
     const headers = this.#clusterHeader;
@@ -468,8 +468,8 @@ class Routes {
   }
 
   /**
-   * Only the leader answers. Another member must not forward the request, or two that each take the
-   * other for the leader would forward it forever.
+   * Only the leader answers. Other members must not forward the request: two members that each consider the other the
+   * leader would forward it forever.
    */
   #handleLeaseRequest(request: HttpRequest, response: HttpResponse, answer: (body: Uint8Array) => void): void {
     if (rejectDisallowedMethod(request, response, 'POST')) return;
@@ -513,7 +513,7 @@ function leaseFailed(response: HttpResponse, error: Status | undefined): boolean
   }
 }
 
-/** Pieces of some kilobytes that are sent in one turn: 1 ms. */
+/** Number of chunks (a few kilobytes each) sent per event loop turn: about 1 ms. */
 const chunksPerTurn = 100;
 
 function sendInChunks(pieces: Iterator<Uint8Array>, clock: Clock, response: HttpResponse): void {

@@ -14,12 +14,12 @@ import { type PeerStreamKind, peerStreamLogNames } from './stream-writer.ts';
 
 /** Shortest interval between two connections for one stream, ms. */
 const redialMs = 100;
-/** The same after a peer has said that this member was removed, ms. */
+/** The redial interval after a peer has reported that this member was removed, ms. */
 const removedRedialMs = 1000;
 /**
- * How long a silent stream is kept while a new one is being opened, ms. Closing it earlier would
- * only make the peer switch to POST. If the network loses everything on its way here, a new stream
- * would not help; otherwise it replaces the old one.
+ * How long a silent stream is kept while a new one is being opened, ms. Closing it earlier would only make the peer
+ * fall back to POST. If the network drops all inbound traffic, a new stream would not help; otherwise the new stream
+ * replaces the old one.
  */
 const silentMaxMs = 60_000;
 /** Bytes that are read from the body of a refusal. */
@@ -124,12 +124,11 @@ export class PeerStreamReader {
     });
     let lookedMs = heardMs;
     /**
-     * Whether this process was paused for longer than a connection may be silent. The peer has then
-     * given up the connection, too, and buffered messages are old and may come from a former
-     * leader. etcd reads them, but usually receives messages of the new term by POST first, and
-     * ignores the old ones for their lower term (its TestIssue20271 relies on that). Here the
-     * stream always came first, so its data is dropped. The peer sends what is missing again, from
-     * its log or as a snapshot.
+     * Whether this process was paused for longer than the read timeout. The peer has then abandoned the connection,
+     * too, and buffered messages are stale and may come from a former leader. etcd reads them, but usually receives
+     * messages of the new term by POST first, and ignores the old ones because of their lower term (its TestIssue20271
+     * relies on that). Here the stream's data would always arrive first, so it is dropped. The peer resends what is
+     * missing, from its log or as a snapshot.
      */
     const stoodStill = (): boolean => clock.mono() - lookedMs > this.#options.readTimeoutMs;
     this.#watch = clock.every(this.#options.readTimeoutMs / 4, () => {

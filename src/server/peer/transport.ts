@@ -55,7 +55,7 @@ import type { ClusterMember } from '../membership/member-json.ts';
 const snapshotsMax = 16;
 /** Maximum number of unknown members that are answered. A cluster adds one member at a time. */
 const remotesMax = 16;
-/** Pause before raft tries again to send a store that the member cannot take just now, ms. */
+/** Delay before raft retries sending a store that the member cannot accept yet, ms. */
 const storeRetryMs = 5000;
 
 /** Callbacks to the member. */
@@ -64,7 +64,7 @@ export interface TransportEvents {
   step(m: Message): void;
   reportUnreachable(id: MemberId): void;
   reportSnapshot(id: MemberId, ok: boolean): void;
-  /** Whether the member was removed for good; it may be told so. */
+  /** Whether the member was permanently removed, so that it may be notified of that. */
   isRemoved(id: MemberId): boolean;
   /** Called each time a peer reports that this member was removed from the cluster. */
   removed(from: MemberId): void;
@@ -85,9 +85,9 @@ export interface HttpTransportOptions {
   readonly tls?: PeerDialTls | undefined;
   /** Like `PeerClientOptions.localAddress`. */
   readonly localAddress?: string | undefined;
-  /** Bytes a second at which stores are sent to other members; 0: no limit. */
+  /** Rate at which stores are sent to other members, bytes per second; 0: no limit. */
   readonly sendBytesPerSecond?: number;
-  /** Reads the files of the store; without it, all members get rows. */
+  /** Reads the store's files. Without it, all members get a bbolt file. */
   readonly storeThread?: (() => DiskThread) | undefined;
 }
 
@@ -102,7 +102,7 @@ export class HttpTransport implements PeerTransport, FencingTransport {
   /** Removed members whose messages were refused, so that each is logged once. */
   readonly #refusedSenders = new Set<MemberId>();
   readonly #snapshots = new Set<PeerUpload>();
-  /** Members that have refused the files of the store: they get rows the next time. */
+  /** Members that have rejected the store's files. They get a bbolt file next time. */
   readonly #getRows = new Set<MemberId>();
   readonly #rate: SnapshotSendRateLimiter;
   readonly #heartbeat: Timer;
@@ -166,8 +166,8 @@ export class HttpTransport implements PeerTransport, FencingTransport {
   }
 
   /**
-   * Sends the store's files if the member can read them: an etcd or an older release gets rows, as
-   * does a member that has refused them.
+   * Sends the store's files if the member can read them. An etcd member or an older release gets a bbolt file instead,
+   * as does a member that has rejected the files.
    */
   sendStore(to: MemberId, source: SnapshotTransferSource): void {
     const { own } = this;
@@ -199,9 +199,8 @@ export class HttpTransport implements PeerTransport, FencingTransport {
     const common = { own: this.own, client: peer.client, clock: this.#clock, rate: this.#rate };
     this.#track(peer, message, (done) =>
       sendStoreFiles({ ...common, message, files, held, thread }, (error, bytes, answer) => {
-        // If the member cannot use the files, or a file has a place that cannot be read here, the
-        // member gets rows the next time. One without room, or with another transfer, does not want
-        // those either.
+        // If the member cannot use the files, or one of them is unreadable here, send a bbolt file next time. That
+        // would not help a member that is out of space or busy with another transfer.
         if (
           error instanceof DiskError ||
           (answer !== undefined && !isSnapshotAccepted(answer) && !isRetryLater(answer))
@@ -217,14 +216,14 @@ export class HttpTransport implements PeerTransport, FencingTransport {
     return this.#stopped || this.#snapshots.size >= snapshotsMax ? undefined : this.#peers.get(id);
   }
 
-  /** Raft tries again. Deferred, since this may be raft's own turn. */
+  /** Reports a failed snapshot, so that raft retries. Deferred, since raft may be the caller. */
   #refuseSnapshot(to: MemberId, afterMs = 0): void {
     const report = (): void => this.#events?.reportSnapshot(to, false);
     if (afterMs === 0) this.#clock.defer(report);
     else this.#clock.after(afterMs, report);
   }
 
-  /** Begins to send a snapshot, and tells the log, the metrics and raft what becomes of it. */
+  /** Starts sending a snapshot, and reports its outcome to the log, the metrics and raft. */
   #track(peer: Peer, message: Message, begin: (done: UploadCallback) => PeerUpload): void {
     const clock = this.#clock;
     const metrics = this.#options.metrics.snapshot('send');
@@ -455,7 +454,7 @@ export class HttpTransport implements PeerTransport, FencingTransport {
     }
   }
 
-  /** Asks a peer for the members that it knows. */
+  /** Fetches a peer's member list. */
   requestMembers(id: MemberId, done: (members: readonly ClusterMember[] | undefined) => void): void {
     const client = this.#peers.get(id)?.client;
     if (client === undefined) this.#clock.defer(() => done(undefined));
@@ -550,7 +549,7 @@ export class HttpTransport implements PeerTransport, FencingTransport {
         if (this.receive(m) !== undefined) metrics.receiveFailed(from);
       },
       unreachable: (peer) => {
-        // Deferred, since raft is just handing out messages.
+        // Deferred, since raft is currently emitting messages.
         this.#clock.defer(() => this.#events?.reportUnreachable(peer));
       },
       onRemoved: () => this.#removed(id),
@@ -558,12 +557,12 @@ export class HttpTransport implements PeerTransport, FencingTransport {
   }
 }
 
-/** Whether the member has the whole snapshot. */
+/** Whether the member has received the complete snapshot. */
 function isSnapshotAccepted({ status }: UploadResponse): boolean {
   return status === 204;
 }
 
-/** Whether the member can take no store just now: it has another one to finish, or no room. */
+/** Whether the member cannot accept a store yet: it is busy with another one, or has no space left. */
 function isRetryLater({ status }: UploadResponse): boolean {
   return status === 503 || status === 507;
 }

@@ -1,7 +1,7 @@
 /**
- * The identity on whose behalf a call goes through the proxy. Identities share neither cached
- * answers nor watches nor lease renewals, so that each user gets the same data as without the
- * proxy. Otherwise one user could see the keys of another.
+ * The identity on whose behalf a call goes through the proxy. Different identities share no cached responses, watches
+ * or lease renewals, so that each user gets the same data as without the proxy. Otherwise one user could see another's
+ * keys.
  */
 import type { CallMetadata } from '../../wire/call.ts';
 
@@ -9,7 +9,7 @@ import type { CallMetadata } from '../../wire/call.ts';
 const forwardedMetadataKeys = ['token', 'authorization', 'hasleader'] as const;
 
 export interface CallerIdentity {
-  /** Equal for calls that may share answers. */
+  /** Equal for calls that may share responses. */
   readonly key: string;
   /** Metadata for the call to the members. */
   readonly metadata: Readonly<Record<string, string>>;

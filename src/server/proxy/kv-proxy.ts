@@ -92,8 +92,8 @@ class KvProxy {
   }
 
   /**
-   * Removes the keys that a write may change from the cache, before it is sent and again after its
-   * answer, whatever that is.
+   * Invalidates the cached keys that a write may change: before it is sent, and again after it returns, whatever the
+   * outcome.
    */
   write<Req, Res>(call: UnaryCall<Req, Res>, spans: readonly KeySpan[]): void {
     const forget = (): void => {
@@ -172,7 +172,7 @@ function collectWrittenSpans(txn: TxnRequest, out: KeySpan[]): void {
   }
 }
 
-/** Forwards a method that changes unnamed keys or permissions, and clears the cache. */
+/** Forwards a method that changes permissions, or keys that its request does not name, and clears the cache. */
 export function forwardAndClearCache(
   table: GrpcHandlerTable,
   method: MethodDef,

@@ -1,6 +1,6 @@
 /**
- * Leases through the proxy. All renewals of one identity share a stream to a member, and concurrent
- * renewals of one lease share an answer.
+ * Leases through the proxy. All renewals of one identity share a stream to a member, and concurrent renewals of one
+ * lease share a response.
  */
 import { Lease, type MethodDef } from '../../api/gen/methods.ts';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../api/gen/etcdserverpb.ts';
@@ -21,14 +21,13 @@ const pendingRenewalsMax = 1024;
 /** Pause before the stream to the members is opened again, ms. */
 const reopenMs = 200;
 /**
- * After this long without an answer, ms, renewals are repeated at another member: a machine that
- * lost its power closes no connection. The first answer counts. Doubled each time that all members
- * were silent.
+ * After this long without a response, ms, renewals are retried on another member: a machine that loses power does not
+ * close its connections. The first response wins. Doubled each time all members have timed out.
  */
 const renewalTimeoutMs = 2000;
 
 export function registerLeaseProxy(table: GrpcHandlerTable, upstream: ProxyUpstream, cache: RangeCache): void {
-  // Ending a lease deletes its keys.
+  // Revoking a lease deletes its keys.
   forwardAndClearCache(table, Lease.leaseRevoke as MethodDef, upstream, cache);
   for (const method of [Lease.leaseGrant, Lease.leaseTimeToLive, Lease.leaseLeases])
     upstream.pass(table, method as typeof Lease.leaseGrant);
@@ -53,7 +52,7 @@ class KeepAliveSession {
   #waiting = 0;
   #halfClosed = false;
   #isClosed = false;
-  /** Whether the client does not read its answers. */
+  /** Whether the client has stopped reading responses. */
   #full = false;
 
   constructor(call: KeepAliveCall, renewer: LeaseRenewer) {
@@ -117,19 +116,16 @@ class LeaseRenewer {
   readonly #identity: CallerIdentity;
   readonly #onIdle: () => void;
   readonly #sessions = new Set<KeepAliveSession>();
-  /**
-   * From a lease to the sessions that wait for its answer. Each of them sent one request on the
-   * stream.
-   */
+  /** The sessions waiting for each lease's response. Each of them sent one request on the stream. */
   readonly #waiting = new Map<bigint, KeepAliveSession[]>();
   #stream: RenewalStream | undefined;
-  /** The open streams: the one in use, and those that were silent before it was opened. */
+  /** The open streams: the one in use, and earlier ones that timed out. */
   readonly #streams = new Map<RenewalStream, BalancerEndpoint>();
   #opening = false;
   #timer: Timer | undefined;
-  /** Runs while an answer is awaited. */
+  /** Runs while a response is pending. */
   #responseTimer: Timer | undefined;
-  /** How many streams in a row were silent. */
+  /** Number of consecutive streams that timed out. */
   #timeoutCount = 0;
   #isClosed = false;
 
@@ -172,7 +168,7 @@ class LeaseRenewer {
     else void this.#open();
   }
 
-  /** Waits for an answer, unless there is nobody else to ask. */
+  /** Starts the response timeout, unless there is no other member to fail over to. */
   #armResponseTimeout(): void {
     this.#responseTimer?.cancel();
     const { length } = this.#layer.endpoints;

@@ -5,7 +5,7 @@ import { MetricsRegistry, type Counter, type Gauge } from '../../base/metrics.ts
 import { Code } from '../../api/status.ts';
 import type { GrpcCallObserver } from '../../wire/observer.ts';
 
-/** Figures of the process, read with the metrics. */
+/** Process metrics, read on each scrape. */
 export interface ProxyProcessMetrics {
   cpuSeconds(): number;
   residentBytes(): number;

@@ -1,12 +1,11 @@
 /**
- * Caches ranges for serializable reads, as etcd's proxy does. A write through this proxy removes
- * what it changes. A write by another way is noticed only when a watch here reports it or the
- * cached answer expires; use linearizable reads for current data. Permissions may change elsewhere,
- * too, which is another reason for the expiry.
+ * Caches ranges for serializable reads, as etcd's proxy does. A write through this proxy invalidates what it changes. A
+ * write that bypasses the proxy is noticed only when a watch here reports it or the cached response expires; use
+ * linearizable reads for current data. Permissions may change elsewhere, too, which is another reason for the expiry.
  *
- * A write removes the ranges it touches before it is sent and again after its answer, and answers
- * that were pending meanwhile are not cached. So a read through this proxy always includes the
- * writes that were answered here before.
+ * A write invalidates the ranges it touches before it is sent and again after it returns, and reads that were in flight
+ * meanwhile are not cached. So a read through this proxy always reflects the writes that this proxy acknowledged
+ * before.
  */
 import { compareBytes, isUnboundedRangeEnd, bytesToLatin1 } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -14,10 +13,10 @@ import type { Gauge } from '../../base/metrics.ts';
 
 /** Maximum number of entries, as in etcd's proxy. */
 const entriesMax = 2048;
-/** Maximum number of bytes of all answers together, so that large ranges cannot fill the memory. */
+/** Maximum total size of all cached responses, in bytes, so that large ranges cannot exhaust memory. */
 const bytesMax = 64 * 1024 * 1024;
 
-/** Age at which a cached answer expires, ms. */
+/** Age at which a cached response expires, ms. */
 const ageMsMax = 30_000;
 
 interface CacheEntry {
@@ -25,7 +24,7 @@ interface CacheEntry {
   readonly key: Uint8Array;
   /** Empty for a single key. */
   readonly end: Uint8Array;
-  /** Whether the request named a revision, so that the answer never changes. */
+  /** Whether the request specified a revision, so that the response never changes. */
   readonly pinned: boolean;
   readonly body: Uint8Array;
   /** When it was added, on the monotonic clock. */
@@ -36,14 +35,14 @@ interface CacheEntry {
 export interface PendingRange {
   readonly key: Uint8Array;
   readonly end: Uint8Array;
-  /** Whether the request named a revision, so that writes do not affect the answer. */
+  /** Whether the request specified a revision, so that writes do not affect the response. */
   readonly pinned: boolean;
   /** Whether a key in the range or a permission has changed meanwhile. */
   touched: boolean;
 }
 
 export class RangeCache {
-  /** Sorted by use, the last used entry last. */
+  /** In LRU order: the most recently used entry is last. */
   readonly #entries = new Map<string, CacheEntry>();
   /**
    * Entries for single keys. Most writes change one key, and should not have to search all entries.
@@ -102,13 +101,13 @@ export class RangeCache {
   }
 
   /**
-   * Caches an answer, unless its range changed while it was pending. `body` is kept, so it must not
-   * be a view of a larger buffer.
+   * Caches a response, unless its range changed while it was pending. `body` is kept, so it must not be a view of a
+   * larger buffer.
    */
   add(pending: PendingRange, id: string, revision: number, body: Uint8Array): void {
     this.#pending.delete(pending);
     if (pending.touched || this.isCompacted(revision)) return;
-    // A single answer must not displace all others.
+    // A single response must not evict all others.
     if (body.length > bytesMax / 16) return;
     this.#drop(id);
     const entry: CacheEntry = {

@@ -1,7 +1,6 @@
 /**
- * The TCP gateway: forwards client connections to the members unchanged, in turn, or by the
- * priority and weight of SRV records. A member that refuses a connection gets no more until it
- * accepts one again.
+ * The TCP gateway: forwards client connections unchanged to the members, round-robin or by the priority and weight of
+ * SRV records. A member that refuses a connection gets no more until it accepts one again.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -16,8 +15,8 @@ const connectionsMax = 20_000;
 /** Timeout for connecting to a member, ms. */
 const dialTimeoutMs = 10_000;
 /**
- * How rarely a record of weight 0 is chosen when others have weights: once in this many times. RFC
- * 2782 requires a small chance.
+ * When other records have weights, a record of weight 0 is chosen once in this many times. RFC 2782 requires a small
+ * chance.
  */
 const unweightedOneIn = 100;
 const priorityMax = 65_535;
@@ -177,10 +176,7 @@ export class TcpGateway {
     });
   }
 
-  /**
-   * Chooses an active member of the best priority: by weight if there are weights, otherwise in
-   * turn.
-   */
+  /** Chooses an active member of the best priority: by weight if there are weights, otherwise round-robin. */
   #pick(): Remote | undefined {
     let best = priorityMax + 1;
     for (const r of this.#remotes) if (r.active) best = Math.min(best, r.target.priority);

@@ -21,7 +21,10 @@ export class ProxyUpstream {
     this.raw = raw;
   }
 
-  /** Sends the call and returns the encoded answer. @throws RpcError */
+  /**
+   * Sends the call and returns the encoded response.
+   * @throws RpcError
+   */
   async bytes<Req, Res>(
     call: UnaryCall<Req, Res>,
     request: MessageInit<Req>,
@@ -46,8 +49,7 @@ export class ProxyUpstream {
   }
 
   /**
-   * Forwards a method with streamed answers unchanged. While the client does not read, the member
-   * is paused.
+   * Forwards a server-streaming method unchanged. While the client does not read, the stream from the member is paused.
    */
   forwardStream<Req, Res>(table: GrpcHandlerTable, method: MethodDef<Req, Res>): void {
     table.addStream<Req, Res>(method, (call) => {
@@ -98,7 +100,7 @@ export class ProxyUpstream {
     return deadline === Infinity ? undefined : Math.max(1, deadline - this.clock.mono());
   }
 
-  /** The same method, but with undecoded answers. */
+  /** The same method, but with undecoded responses. */
   #rawMethod<Req, Res>(method: MethodDef<Req, Res>): MethodDef<Req, Uint8Array> {
     let bare = this.#methods.get(method.path) as MethodDef<Req, Uint8Array> | undefined;
     if (bare === undefined) {
@@ -110,8 +112,8 @@ export class ProxyUpstream {
 }
 
 /**
- * Names the client to the members, for their audit log, and so that one client's wrong passwords do
- * not delay others.
+ * Identifies the client to the members, for their audit log, and so that one client's failed logins do not delay other
+ * clients.
  */
 function forwardedMetadata(
   call: { readonly metadata: CallMetadata; readonly peer?: CallPeerInfo },

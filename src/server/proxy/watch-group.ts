@@ -1,11 +1,11 @@
 /**
  * Shares watches on the members among the watchers of many clients.
  *
- * A group contains the watchers of one identity on one range. It usually has one broadcast: a watch
- * on a member that has delivered everything before `nextRevision`. A watcher that starts there or
- * later joins it. A watcher that wants older events gets its own broadcast, which catches up; when
- * two broadcasts reach the same revision, they are merged. While there are several, progress marks
- * are requested, which show how far a broadcast without events has come.
+ * A group contains the watchers of one identity on one range. It usually has one broadcast: a watch on a member that
+ * has delivered everything before `nextRevision`. A watcher that starts there or later joins it. A watcher that wants
+ * older events gets its own broadcast, which catches up; when two broadcasts reach the same revision, they are merged.
+ * While there are several, progress notifications are requested, which show how far a broadcast without events has
+ * advanced.
  *
  *   watchers from now on      ─┐
  *   watcher from revision 90  ─┴▶ broadcast at 120 ─┐
@@ -23,8 +23,8 @@ import type { CallerIdentity } from './identity.ts';
 import type { ProxyMetrics } from './metrics.ts';
 
 /**
- * How long broadcasts of one range stay separate before progress marks are requested, ms. The time
- * doubles with each request, up to the maximum.
+ * How long broadcasts of one range stay separate before progress notifications are requested, ms. The time doubles with
+ * each request, up to the maximum.
  */
 const mergeMs = 250;
 const mergeMsMax = 8000;
@@ -82,7 +82,7 @@ export class ProxyWatchHub {
   readonly client: WatchClient;
   /** Called with all events before the clients get them. */
   readonly onEvents: (events: readonly Event[]) => void;
-  /** Called when a progress mark was delivered to all broadcasts. */
+  /** Called when a progress notification was delivered to all broadcasts. */
   onMark: ((revision: number, header: ResponseHeader | undefined) => void) | undefined;
   readonly #groups = new Map<string, ProxyWatchGroup>();
   readonly #onIdle: () => void;
@@ -304,9 +304,9 @@ export class WatchBroadcast {
 }
 
 /**
- * When a member comes back, it requires a valid token, and only the client can log in again. With
- * this status, clients reopen their stream with a new token, and continue after the last event. A
- * cancelled watch would end for good.
+ * After a reconnect, a member requires a valid token, and only the client can log in again. This status makes clients
+ * reopen their stream with a new token and resume after the last event, whereas a cancelled watch would end
+ * permanently.
  */
 const tokenExpiredStatus: Status = Object.freeze({ code: Code.Unavailable, message: errors.invalidAuthToken.message });
 

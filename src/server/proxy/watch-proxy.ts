@@ -1,14 +1,14 @@
 /**
- * Watches through the proxy: each client stream has its own watchers and ids, while watches on the
- * members are shared (`watch-group.ts`).
+ * Watches through the proxy: each client stream has its own watchers and ids, while watches on the members are shared
+ * (`watch-group.ts`).
  *
- * To check its permission, a watcher first reads its range with the caller's credentials and
- * without rows, as in etcd's proxy. The answer also has the revision after which "from now on"
- * begins, so that the watcher can join an existing watch without missing anything.
+ * To check its permission, a watcher first reads its range with the caller's credentials, without fetching any keys, as
+ * in etcd's proxy. The response also gives the revision after which "from now on" begins, so that the watcher can join
+ * an existing watch without missing anything.
  *
- * If a client does not read, its watchers leave the shared watches. They return, each where it
- * stopped, when the client has read what was buffered. So a slow client uses limited memory, delays
- * nobody else, and still gets every event once.
+ * If a client stops reading, its watchers leave the shared watches. Once it has read the buffered data, each watcher
+ * resumes where it stopped. So a slow client uses bounded memory, delays no other client, and still gets every event
+ * exactly once.
  */
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../../api/gen/etcdserverpb.ts';
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
@@ -38,7 +38,7 @@ const bufferedBytesMax = 4 * 1024 * 1024;
 const requestsMax = 1024;
 /** Pause between attempts while no member answers, ms. */
 const retryMs = 300;
-/** Interval of requests for a progress mark that a client waits for, ms. */
+/** Interval for repeating a progress request that a client is waiting for, ms. */
 const progressRequestMs = 1000;
 /**
  * Messages for clients that accept fragments are split at this size: etcd's default request limit
@@ -114,7 +114,7 @@ export class WatchProxy {
     return entry.hub;
   }
 
-  /** Requests progress marks until the session gets one or ends. */
+  /** Requests progress notifications until the session gets one or ends. */
   requestProgressNotify(identity: CallerIdentity, session: WatchSession): void {
     const entry = this.#hubs.get(identity.key);
     if (entry === undefined) return;
@@ -133,9 +133,8 @@ export class WatchProxy {
   }
 
   /**
-   * Checks whether the identity may watch the range, and returns a member's revision. Callers that
-   * come while a check is pending share the next one, since its answer may be older than what they
-   * already know.
+   * Checks whether the identity may watch the range, and returns a member's revision. Callers that arrive while a check
+   * is pending share the next check, since the pending one's revision may be older than one they have already seen.
    */
   admit(identity: CallerIdentity, key: Uint8Array, end: Uint8Array): Promise<PermissionCheck> {
     const id = `${identity.key}\n${key.length}:${Buffer.from(key).toString('latin1')}${Buffer.from(end).toString('latin1')}`;
@@ -172,7 +171,7 @@ export class WatchProxy {
         return { header: answer.header };
       } catch (error) {
         if (!(error instanceof RpcError)) return { error: { code: Code.Unknown, message: String(error) } };
-        // While members are away, the client waits, as it would for a single member.
+        // While the members are unreachable, the client waits, as it would without a proxy.
         if (error.code !== Code.Unavailable || etcdErrorName(error.status) === 'noLeader' || layer.closed)
           return { error: error.status };
         await sleepOrCancel(retryMs);
@@ -437,7 +436,7 @@ class ProxyWatcher implements WatchReceiver {
   }
 
   progress(header: Uint8Array, revision: number): void {
-    // A watcher that begins in the future gets no progress marks yet.
+    // A watcher that starts at a future revision gets no progress notifications yet.
     if (this.#progress && revision >= this.nextRevision - 1) this.#session.send([header, this.#idField]);
   }
 

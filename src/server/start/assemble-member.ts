@@ -50,7 +50,7 @@ export interface AssembledMember {
   readonly member: Member;
   readonly raft: RawNode;
   readonly transport: PeerTransport;
-  /** Answers the other members. */
+  /** Handles requests from the other members. */
   readonly side: PeerRoom.PeerNetwork | undefined;
   readonly fence: PeerFence | undefined;
 }
@@ -66,24 +66,24 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   cluster.forceOut(findUnappliedForcedRemovals(parts.markers, state.raftInitial));
   const { entries, snapshotIndex, snapshotTerm } = state.raftInitial;
   const lastIndex = entries.at(-1)?.Index ?? 0;
-  // The file of times may be left from data that was replaced. No leader has written to a new or
-  // restored log, so it has no times. Any other log adds at most one revision with each entry.
+  // The revision times file may be left over from data that was replaced. No leader has written to a new or restored
+  // log, so it has no times. Any other log adds at most one revision per entry.
   const isUnused = (entries.at(-1)?.Term ?? snapshotTerm) <= 1;
   times.forgetAfter(isUnused ? 0 : kv.currentRev + Math.max(0, lastIndex - backend.consistentIndex));
   times.opened(kv.currentRev);
-  // The start has used the received database that it needed. The remaining ones may take as much
-  // space as the store, and the leader would send a newer one.
+  // Startup has already installed the received database that it needed. Delete the others: each may be as large as the
+  // store, and the leader would send a newer one anyway.
   snapshotter.releaseDatabases(Infinity);
   const side = makePeerSide(parts);
   undo.push(() => side?.close());
   const transport = server.transport ?? side?.transport ?? nullPeerTransport;
-  // A member that joins gets everything from the others.
+  // A joining member has no data to compare: it gets everything from its peers.
   const isCompared =
     transport.revisions !== undefined &&
     entries.length + snapshotIndex > 0 &&
     !config.skipFencing &&
     !hasServedIn(cluster.members(), memberId);
-  // A restored member begins with a snapshot, and may have taken further ones while it was refused.
+  // A restored member starts with a snapshot, and may have taken more while it was not allowed to serve.
   const restoredRev = snapshotIndex > 0 ? kv.currentRev : 0;
   const member: Member = new Member({
     config,
@@ -102,7 +102,8 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
     remotes: state.remotes,
     logCutEntries: server.sizes?.logCutEntries,
     prefersLog: server.sizes?.prefersLog,
-    // After a rescue, later starts read in the log where the others were, and that nothing was written.
+    // After a rescue, keep the log: later starts read from it the former members' URLs, and that nothing was written
+    // since.
     keepsLog:
       findRejoinableMembers(entries).length > 0
         ? (entry) => entry.Index <= lastIndex || isForcedStartEntry(entry)

@@ -1,2 +1,2 @@
-/** Functions that close what a start has opened; a stop calls them in reverse order. */
+/** Functions that close what startup has opened. Shutdown calls them in reverse order. */
 export type CleanupStack = (() => void | Promise<void>)[];

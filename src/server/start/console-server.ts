@@ -1,7 +1,7 @@
 /**
- * Serves the console on the member's own URLs. Visitors see what their roles allow. In a cluster
- * without users, it is open only to this machine and to holders of a client certificate, since a
- * web page is opened by mistake more easily than an API.
+ * Serves the console on the member's own URLs. Users see what their roles allow. With authentication disabled, it is
+ * open only to this machine and to holders of a client certificate, since a web page is more easily opened by mistake
+ * than an API.
  */
 import { Client } from '../../client/client.ts';
 import type { ClientOptions } from '../../client/options.ts';
@@ -20,14 +20,13 @@ import type { ServerOptions } from '../server-types.ts';
 
 export interface MemberConsoleOptions extends Pick<ServerOptions, 'config' | 'clock' | 'log'> {
   /**
-   * Opens a channel to this member inside the process. The audit log names `from`, the visitor's
-   * address, with the visitor's calls.
+   * Opens an in-process channel to this member. The audit log attributes its calls to `from`, the visitor's address.
    */
   readonly channel: (from?: string) => Channel;
   readonly metrics: () => string;
 }
 
-/** Maximum number of addresses that the audit log tells apart while there are no users. */
+/** Maximum number of client addresses that the audit log distinguishes while authentication is disabled. */
 const anonymousAddressesMax = 64;
 
 const noUsersMessage =
@@ -63,13 +62,10 @@ export function openMemberConsole({ config, clock, log, channel, metrics }: Memb
   });
 }
 
-/** Where a visitor comes from. Browsers change the port with each connection. */
+/** The client's address without the port, which changes with each connection. */
 const clientAddress = ({ peer }: HttpRequest): string => peer.address.replace(/:\d+$/, '');
 
-/**
- * Whether a visitor may use the console without a login, in a cluster without users. Otherwise
- * visitors must log in.
- */
+/** Whether a visitor may use the console without a login while authentication is disabled. All others must log in. */
 function isTrusted({ peer, secure }: HttpRequest, config: ServerConfig): boolean {
   const address = peer.address.replace(/^::ffff:/, '');
   if (address.startsWith('127.') || address.startsWith('::1:') || address.startsWith('[::1]')) return true;
@@ -112,8 +108,8 @@ export function createMemberClusterAccess(
 }
 
 /**
- * TLS for calls to the other members: with the certificate that this member shows its clients, or
- * the one configured for calling.
+ * TLS options for calls to the other members: with this member's server certificate, or its dedicated client
+ * certificate if one is configured.
  */
 function outboundTls({ clientTls }: ServerConfig): ChannelTls | undefined {
   const { certFile, keyFile, trustedCaFile, clientCertFile, clientKeyFile } = clientTls;

@@ -31,7 +31,7 @@ import type { ServerOptions } from '../server-types.ts';
 /** Buckets that must be completely readable for a start: access control and membership. */
 const requiredBuckets: readonly BucketName[] = ['auth', 'authRoles', 'authUsers', 'members', 'members_removed'];
 
-/** Pause between two looks at whether all watchers have been told, ms. */
+/** Interval for polling whether all watchers have been notified, ms. */
 const watcherPollMs = 1;
 
 export interface CurrentStoreOptions {
@@ -62,10 +62,7 @@ export class CurrentStore {
   #store: LogBackend;
   #isClosing = false;
 
-  /**
-   * @throws StoreCorruptError when indispensable data is damaged; StartupRepairError when other members
-   * have it
-   */
+  /** @throws StoreCorruptError if essential data is corrupt; StartupRepairError if other members have a copy of it */
   constructor(options: CurrentStoreOptions) {
     this.#options = options;
     this.#disk = new MeteredDisk(options.server.disk, options.server.clock, options.metrics.committed);
@@ -193,8 +190,8 @@ export class CurrentStore {
 }
 
 /**
- * Refuses to start with damaged data: a member with peers for any row, since the peers have it;
- * every member for access control and membership. Nothing was written, so the next start gives the
+ * Refuses to start with corrupt data. A member with peers refuses for any corrupt row, since the peers have a copy;
+ * every member refuses for corrupt access control or membership data. Nothing was written, so the next start gives the
  * same result.
  */
 function refuseCorruptStore(store: LogBackend, name: string): void {

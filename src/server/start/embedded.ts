@@ -1,4 +1,4 @@
-/** What the members that run inside a program share: those of `tsetcd/server` and of `tsetcd/testing`. */
+/** Code shared by the embedded members of `tsetcd/server` and `tsetcd/testing`. */
 import type { Clock } from '../../base/clock.ts';
 import { PasswordWorker } from '../../host/password-worker.ts';
 import { processMetricReaders } from '../../host/process-metrics.ts';

@@ -22,7 +22,7 @@ export function fenceMember(options: FenceMemberOptions, member: Member, transpo
   const isNew = hasNeverSeenLeader(state.raftInitial, state.memberId);
   const stopError = (): Error => {
     if (!isNew) return new UnusableDataError(rebootstrappedMessage(config.dataDir));
-    // The log of a restored member is not marked, so that it starts when the others have been restored, too.
+    // Do not mark a restored member's log as lost, so that it can start once the other members have been restored, too.
     return wasRestored(state.raftInitial)
       ? new UnusableDataError(restoredAloneMessage)
       : state.wal.markAllEntriesLost();

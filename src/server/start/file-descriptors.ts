@@ -1,4 +1,4 @@
-/** Divides the process's file descriptors between clients and the store. Their number is 0 when unknown. */
+/** Divides the process's file descriptors between clients and the store. A descriptor count of 0 means unknown. */
 import { openSegmentsMin } from '../../store/revlog/segment-readers.ts';
 import { defaultWireLimits } from '../../wire/limits.ts';
 
@@ -11,7 +11,10 @@ const openSegmentsMax = 4096;
 /** The store takes this share of the descriptors that are left over. */
 const storeShare = 1 / 8;
 
-/** Connections that a peer port takes although clients have used up the limit: about ten for each other member of seven. */
+/**
+ * Connections that a peer port accepts even when clients have exhausted the limit: about ten per peer in a cluster of
+ * seven.
+ */
 export const reservedPeerConnections = 64;
 
 /** Descriptors for the ports, threads, log and segments of each further member that a process embeds. */
@@ -28,7 +31,10 @@ export function clientConnectionLimit(descriptors: number): number {
   return Math.max(1, Math.min(connectionsMax, free));
 }
 
-/** The reserve covers the own connections of one peer port. Those of further ones are taken from the clients. */
+/**
+ * The reserve covers the reserved connections of one peer port. Those of additional ports are subtracted from the
+ * client limit.
+ */
 export function clientLimitWithPeerPorts(peerPorts: number, descriptors: number): number {
   const all = clientConnectionLimit(descriptors);
   return hasAmpleFileDescriptors(descriptors)
@@ -36,14 +42,14 @@ export function clientLimitWithPeerPorts(peerPorts: number, descriptors: number)
     : all - Math.min(all >> 1, Math.max(0, peerPorts - 1) * reservedPeerConnections);
 }
 
-/** Whether clients and peers can each have their full number of connections, beside all open segments. */
+/** Whether clients and peers can each have their full number of connections, in addition to all open segments. */
 export function hasAmpleFileDescriptors(descriptors: number): boolean {
   return (
     descriptors <= 0 || descriptors >= 2 * defaultWireLimits.connectionsMax + openSegmentsMax + reservedDescriptors
   );
 }
 
-/** The number of segments that may be open. Reading a row from another one takes twice as long. */
+/** The maximum number of open segments. Reading a row from a closed segment takes twice as long. */
 export function openSegmentLimit(descriptors: number): number {
   if (isLowFdLimit(descriptors)) return lowFdLimit.openSegments;
   const left = Math.max(0, descriptors - reservedDescriptors - clientConnectionLimit(descriptors));

@@ -1,11 +1,11 @@
 /**
- * Decides whether the member may continue after a handler threw an error. The call has already been
- * answered with "internal error".
+ * Decides whether the member may continue after a handler threw an error. The call has already been answered with
+ * "internal error".
  *
- * The member must stop when something shared is broken: an invariant, the disk, or stored data
- * (rules F-8, F-13). Any other error is a mistake in handling a single request. Raft and apply
- * never run inside a handler (they begin in a later turn), so no other state can be incomplete, and
- * clients must not be able to end the member by repeating a request.
+ * The member must stop when shared state is broken: an invariant, the disk, or stored data (rules F-8, F-13). Any other
+ * error is a bug in handling a single request. Raft and apply never run inside a handler (they start in a later event
+ * loop turn), so no other state can be half updated, and clients must not be able to crash the member by repeating a
+ * request.
  */
 import { DiskError } from '../../base/disk.ts';
 import { InvariantError } from '../../base/invariant.ts';

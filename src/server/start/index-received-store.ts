@@ -30,7 +30,7 @@ export async function indexReceivedStore(
     removeCorruptIndex(disk, dir);
     await openBackend({ ...defaultBackendOptions, disk, clock, log: told, dir }).close();
   }
-  // An index is written only for a store without damage, and when the disk has room for it.
+  // An index is written only if the store is not corrupt and the disk has enough space.
   if (!hasCheckpoint(disk, dir))
     throw new StoreCorruptError({
       path: dir,

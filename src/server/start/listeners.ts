@@ -44,34 +44,37 @@ import type { Tracing } from '../observe/tracing.ts';
 import type { ServerOptions } from '../server-types.ts';
 
 /**
- * Open calls have this time, ms, plus twice the election timeout, when the member stops: as long as
- * a request may take, as in etcd.
+ * At shutdown, open calls get this time, ms, plus twice the election timeout, to finish. That is the request timeout,
+ * as in etcd.
  */
 const drainBaseMs = 5000;
 /** Time for clients to read the end of their streams and to disconnect, ms. */
 const graceMs = 2000;
 /** A connection to a peer port that has no request for this long is closed, ms, as in etcd. */
 const peerIdleMs = 5000;
-/** Clients that may wait at a port although other ports have used up the limit: as many as it takes once it is served. */
+/**
+ * Number of clients that may wait at a port even when other ports have exhausted the limit. The port accepts the same
+ * number once it is served.
+ */
 const reservedWaitingClients = 8;
 /** A port for metrics often has no authentication, and must not take all connections from clients. */
 const metricsShare = 1 / 4;
 
-/** The descriptors of one process: the connections of all its members, and how many members listen. */
+/** Descriptor usage of one process: the connections of all its members, and the number of listening members. */
 interface ProcessConnections extends SharedConnectionCount {
   members: number;
 }
 
 const connectionsByProcess = new WeakMap<ProcessMetricsSource | ServerConfig, ProcessConnections>();
 
-/** The count that all ports of a process share. A member that knows nothing about its process has its own. */
+/** The connection count shared by all ports of a process. A member without process metrics has its own count. */
 function processConnections(config: ServerConfig, figures: ProcessMetricsSource | undefined): ProcessConnections {
   const shared = connectionsByProcess.get(figures ?? config) ?? { open: 0, members: 0 };
   connectionsByProcess.set(figures ?? config, shared);
   return shared;
 }
 
-/** Registers a member. The reserve covers the files of one; those of further ones count as connections. */
+/** Registers a member. The reserve covers the files of one member; those of additional members count as connections. */
 function addMember(shared: ProcessConnections, undo: CleanupStack): void {
   if (++shared.members > 1) shared.open += fdsPerExtraMember;
   undo.push(() => {
@@ -99,7 +102,7 @@ export async function reservePorts(
 ): Promise<MemberPorts> {
   const shared = processConnections(config, figures);
   if (figures !== undefined) addMember(shared, undo);
-  // Clients that wait for the member to be ready must leave it the descriptors to reach its peers.
+  // Clients that wait for the member to become ready must not use up the descriptors it needs to reach its peers.
   const room = { shared, sharedMax: wireLimitsFromConfig(config, figures).connectionsMax };
   const reserve = async (urls: readonly string[], own = reservedWaitingClients): Promise<ReservedPort[]> => {
     const ports: ReservedPort[] = [];
@@ -419,7 +422,7 @@ export async function openPeerServer(
     limits: wireLimitsFromConfig(config, options.figures),
     clock,
   });
-  // With few descriptors, peers and clients count together, so that the log can still open its files.
+  // With few descriptors, peers and clients share one limit, so that the log can still open its files.
   const shared = hasAmpleFileDescriptors(options.figures?.maxFds() ?? 0)
     ? { open: 0 }
     : processConnections(config, options.figures);
@@ -445,7 +448,7 @@ export async function openPeerServer(
   };
 }
 
-/** Answers other members until this one has read its data. */
+/** Handles peer requests until this member has loaded its data. */
 export function startupPeerHandler(backend: Pick<Backend, 'entries'>): HttpHandler {
   const hasServed = readStoredMembers(backend).some((m) => m.clientUrls.length > 0);
   return (_request, response) =>

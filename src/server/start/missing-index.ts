@@ -1,8 +1,7 @@
 /**
- * Builds the missing index of a large store in a separate thread, before the store is opened. That
- * takes some 11 s for a million rows. Meanwhile the event loop writes the log, handles signals, and
- * tells the service manager that the start continues. Smaller stores build their index while they
- * are opened.
+ * Builds the missing index of a large store in a separate thread, before the store is opened. That takes about 11 s per
+ * million rows. Meanwhile the event loop can write the log, handle signals, and notify the service manager that startup
+ * is progressing. Smaller stores build their index while they are opened.
  */
 import type { Timer } from '../../base/clock.ts';
 import { type Disk, DiskError } from '../../base/disk.ts';

@@ -18,7 +18,7 @@ export interface PreparedDataDir {
   readonly initialized: boolean;
 }
 
-/** @throws BootstrapError, DataRefused */
+/** @throws BootstrapError, UnusableDataError */
 export async function prepareDataDir(
   options: ServerOptions,
   peerUrls: PeerUrlComparer,
@@ -44,14 +44,14 @@ export async function prepareDataDir(
 }
 
 /**
- * Refuses etcd's database, which must be converted by its own command, so that a wrongly given
- * directory stays unchanged.
+ * The error message for an etcd database. It must be converted by a separate command, so that a directory given by
+ * mistake stays unchanged.
  */
 function foreignDatabase(paths: DataDirPaths): string {
   return `${paths.databaseFile} is a bbolt file of etcd; make a data directory of tsetcd from it with: tsetcd util migrate-from-etcd --data-dir ${paths.dataDir} --to NEW`;
 }
 
-/** Replaces a database that etcd or its tools wrote by a store. */
+/** Converts a database written by etcd or its tools to a store. */
 async function convertBoltDatabase({ config, disk, clock, log }: ServerOptions, paths: DataDirPaths): Promise<void> {
   const start = clock.mono();
   log.info('taking over the bbolt file of etcd', { path: paths.databaseFile });

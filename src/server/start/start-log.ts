@@ -119,7 +119,7 @@ export function logRecoveredBackend(
   });
 }
 
-/** Logs the finished member: its ids and URLs. */
+/** Logs the IDs and URLs of the assembled member. */
 export function logMemberServing({ config, log }: ServerOptions, { memberId, clusterId, cluster }: MemberFacade): void {
   log.info('starting etcd server', {
     'local-member-id': memberId,

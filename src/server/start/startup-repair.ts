@@ -1,7 +1,6 @@
 /**
- * Repairs damaged rows that the start needs, with copies from other members. The index is built
- * from these rows, and the member's answers depend on it. So they must be correct before the member
- * starts.
+ * Repairs corrupt rows that startup needs, with copies from other members. The index is built from these rows, and the
+ * member's responses depend on it, so they must be correct before the member starts.
  */
 import type { MemberId } from '../../raft/types.ts';
 import { etcdServerVersion } from '../../base/version.ts';
@@ -17,22 +16,19 @@ import type { ServerOptions } from '../server-types.ts';
 
 /** Interval of checks whether all rows are repaired, ms. */
 const pollMs = 100;
-/**
- * Longest wait for members that do not answer, ms: after a power failure they start at the same
- * time.
- */
+/** Longest wait for unresponsive members, ms: after a power failure, they all start at the same time. */
 const waitMsMax = 5 * 60_000;
 /** Time between two calls of `onLongStart`, and between two lines in the log, ms. */
 const reportIntervalMs = 20_000;
 /** Timeout of a request, in addition to two election timeouts, ms. */
 const requestBaseMs = 5000;
 
-/** The start needs data that is damaged here, but that other members have. */
+/** Startup needs data that is corrupt here, but that other members have. */
 export class StartupRepairError extends StoreCorruptError {
   readonly rows: readonly StoreCorruptError[];
   readonly members: readonly ClusterMember[];
 
-  /** @param name  that of this member */
+  /** @param name  this member's name */
   constructor(rows: readonly StoreCorruptError[], members: readonly ClusterMember[], name: string) {
     const [{ path, offset, what }] = rows as readonly [StoreCorruptError];
     const own = members.find((m) => m.name === name);
@@ -78,7 +74,7 @@ export async function repairStartupRowsFromPeers(
     tls,
   });
   const missing = new Set(rows);
-  /** Copies that wait to be written. That happens below, so that an error of the disk ends the start. */
+  /** Copies waiting to be written. They are written below, so that a disk error aborts startup. */
   const copies: Parameters<RepairableStore['repairRow']>[] = [];
   const store: RepairableStore = { lostRows: () => [], repairRow: (...copy) => void copies.push(copy) };
   const repairer = new PeerRowRepairer({ clock, log, store: () => store });

@@ -1,7 +1,7 @@
 /**
- * The time that a member stamps on its proposals. Times of revisions never decrease, so one clock
- * that is far ahead would spoil all later ones. A member whose clock is off therefore uses that of
- * the majority, which the peer probes report anyway.
+ * The time that a member stamps on its proposals. Revision times never decrease, so one clock that is far ahead would
+ * distort all later times. A member with a skewed clock therefore uses the majority's time, which the peer probes
+ * already report.
  */
 import type { Clock } from '../../base/clock.ts';
 
@@ -14,7 +14,7 @@ export class ClusterClock {
   /** The number of voting members, including those whose clocks are unknown. Replaced like `peerClocks`. */
   voterCount: () => number = () => 1;
   readonly #clock: Pick<Clock, 'wall'>;
-  /** The result of `seconds`, and the time on the clock here for which it was computed. */
+  /** The cached result of `seconds`, and the local wall clock time for which it was computed. */
   #seconds = 0;
   #wallMs = -1;
 
@@ -34,7 +34,7 @@ export class ClusterClock {
     return this.#seconds;
   }
 
-  /** Whether the clock here does not agree with a majority. */
+  /** Whether the local clock disagrees with the majority. */
   get isSkewed(): boolean {
     const wallMs = this.#clock.wall();
     return findMajorityClock([wallMs, ...this.peerClocks()]) !== wallMs;

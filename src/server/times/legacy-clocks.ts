@@ -1,6 +1,6 @@
 /**
- * Reads `revision-clocks`, in which earlier versions noted by which clock they took the times of
- * revisions. Times that it casts doubt on become unknown, and the member then removes the file.
+ * Reads `revision-clocks`, in which earlier versions recorded which clock each revision's time came from. Times that it
+ * shows to be unreliable become unknown, and the member then removes the file.
  *
  *     {"format":1,"stretches":[{"first":2,"boot":"…","offsetMs":1798057552898}, …]}
  */
@@ -18,9 +18,9 @@ const fileBytesMax = 64 * 1024;
 /** The revisions from `first` up to the next stretch have their times from one clock. */
 interface ClockStretch {
   readonly first: number;
-  /** Names a start of the machine; `many` if the times were not confirmed. */
+  /** Identifies a boot of the machine; `many` if the times were not confirmed. */
   readonly boot: string;
-  /** The time on the clock when the machine started, ms since 1970. It changes when the clock is set. */
+  /** The wall clock time at boot, ms since the epoch. It changes when the clock is set. */
   readonly offsetMs: number;
 }
 
@@ -41,8 +41,8 @@ export function clearDoubtfulTimes(
 }
 
 /**
- * A clock counts as right as it was last set. One that only moved forward casts no doubt on earlier
- * times, since a pause of a virtual machine looks the same.
+ * The latest setting of a clock is assumed to be correct. A clock that only jumped forward does not make earlier times
+ * unreliable, since a paused virtual machine looks the same.
  */
 function isDoubtful({ first, boot, offsetMs }: ClockStretch, all: readonly ClockStretch[]): boolean {
   if (boot === 'many') return true;

@@ -23,8 +23,8 @@ const pauseMs = 5;
  */
 const growthBytes = 64 * 1024;
 /**
- * How often all members are asked for missing times: an answer may be large. Each pause between is
- * twice as long as the one before, ms.
+ * Maximum number of rounds of asking all members for missing times (a response may be large), and the first delay
+ * between rounds, ms. The delay doubles with each round.
  */
 const fetchRoundsMax = 12;
 const fetchRetryMs = 1000;
@@ -46,7 +46,7 @@ export class RevisionTimesSync {
   #isStopped = false;
   /** Members that were already asked for the missing times. */
   readonly #asked = new Set<MemberId>();
-  /** How often all were asked, and when they may be asked again, by the monotonic clock, ms. */
+  /** The number of rounds so far, and the monotonic time at which the next may start, ms. */
   #askRounds = 0;
   #askAtMs = -Infinity;
   #gapsAsked = 0;

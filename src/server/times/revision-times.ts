@@ -1,13 +1,12 @@
 /**
- * Remembers when each revision was written, and by which user, for as long as the store contains
- * the revision. `tsetcd history`, `--at 10m` and the console use this.
+ * Records when each revision was written, and by which user, for as long as the store contains the revision. `tsetcd
+ * history`, `--at 10m` and the console use this.
  *
- * The proposer stamps the time on the entry (`RequestHeader.time`). Each member stores the larger
- * of that and the time of the previous revision, so all have the same times, however late they
- * apply the entry. An entry of etcd or of an earlier version has no stamp. It gets the time at
- * which it is applied, or none if it is applied late.
+ * The proposer stamps the time on the entry (`RequestHeader.time`). Each member stores the maximum of that and the
+ * previous revision's time, so all members have the same times, however late they apply the entry. An entry from etcd
+ * or from an earlier version has no stamp. It gets the time at which it is applied, or no time if it is applied late.
  *
- * etcd's store has no field for times, so they are kept in a file of their own.
+ * etcd's store has no field for times, so they are kept in a separate file.
  */
 import type { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -20,9 +19,9 @@ import { rootUserName } from '../auth/bucket-auth-store.ts';
 import { ClusterClock, clockSkewToleranceMs } from './cluster-clock.ts';
 import { clearDoubtfulTimes, legacyClocksFileName } from './legacy-clocks.ts';
 
-/** The file's name in the folder `member`. */
+/** The file's name in the `member` directory. */
 export const revisionTimesFileName = 'revision-times';
-/** How many times `findMissing` looks at: that takes less than a millisecond. */
+/** Number of runs that one `findMissing` call examines. That takes less than a millisecond. */
 const runsSearched = 1000;
 
 /** What is known about a revision. */
@@ -45,8 +44,8 @@ export interface RevisionTimesOptions {
 /** The entry that is being applied. */
 export interface AppliedEntryTiming {
   /**
-   * Whether the entry was written some time ago: the member reads its log after a start, or catches
-   * up with the others.
+   * Whether the entry was written some time ago: the member is replaying its log after a start, or catching up with its
+   * peers.
    */
   readonly isLate: boolean;
 }
@@ -63,11 +62,11 @@ export class RevisionTimes {
    */
   table: RevisionTimesTable;
   /**
-   * No time before this revision is missing that another member may know; undefined if none is
-   * missing. Revision 1 is the empty store.
+   * The first revision whose time may be missing here but known to another member; undefined if none is missing.
+   * Revision 1 is the empty store.
    */
   missingFrom: number | undefined = 2;
-  /** Increases when further times are missing. */
+  /** Incremented whenever more times go missing. */
   gaps = 0;
   /** The store's revision after the newest entry. */
   #revision = 0;
@@ -104,8 +103,8 @@ export class RevisionTimes {
   }
 
   /**
-   * Forgets the times and users after a revision, by default the store's newest one. They are left
-   * from data that was replaced, and other writes will get the same numbers.
+   * Forgets the times and users after a revision, by default the store's newest one. They are left over from data that
+   * was replaced, and new writes will reuse these revision numbers.
    */
   forgetAfter(revision = this.#revision): void {
     if (this.table.last <= revision) return;
@@ -177,8 +176,8 @@ export class RevisionTimes {
   }
 
   /**
-   * Saves what could not be saved before, as on a full disk, and what other members have told since.
-   * The store may not commit again for long.
+   * Saves what could not be saved earlier (for example on a full disk), and the times received from other members
+   * since. The store may not commit again for a long time.
    *
    * @param bytesMax  see `RevisionTimesFile.write`
    */
@@ -200,11 +199,11 @@ export class RevisionTimes {
     if (this.clock.isSkewed) return undefined;
     const monoMs = clock.mono() - (nowMs - wallMs);
     if (monoMs >= this.#appliedMs) return this.#revision;
-    // Use the second before, since revisions of the same second may be newer than the given time.
+    // Use the previous second, since revisions of the same second may be newer than the given time.
     const byTime = this.table.at(Math.floor(wallMs / 1000) - 1) ?? 0;
     const found = Math.max(byTime, monoMs >= this.#existed.atMs ? this.#existed.revision : 0);
     if (found >= this.#revision) return this.#revision;
-    // The next revision may be older than the given time if it has none, or one that is still to come.
+    // The next revision may be older than the given time if its own time is unknown or in the future.
     const { time } = this.of(found + 1);
     return found > 0 && time > 0 && time * 1000 <= nowMs + clockSkewToleranceMs ? found : undefined;
   }
@@ -224,7 +223,7 @@ export class RevisionTimes {
     const atMs = ago === undefined ? (at === undefined ? undefined : at * 1000) : nowMs - ago * 1000;
     if (atMs === undefined) return undefined;
     const since = Math.min(this.table.oldest * 1000, nowMs - (clock.mono() - this.#openedMs));
-    // A time that is still to come may have passed already, if this clock is behind.
+    // A time in the future may really have passed already, if the local clock is behind.
     const revision = atMs > nowMs + clockSkewToleranceMs ? 0 : (this.at(atMs) ?? 0);
     const inDoubt = revision === 0 && atMs >= since ? true : undefined;
     const isApart = inDoubt && this.clock.isSkewed ? true : undefined;
@@ -249,8 +248,8 @@ export class RevisionTimes {
 const isoTime = (ms: number): string => new Date(ms).toISOString();
 
 /**
- * The user who wrote a request. Leaders revoke expired leases as root, also those of etcd, so that
- * name does not show that anybody revoked a lease.
+ * The user who made a request. Leaders, including etcd's, revoke expired leases as root, so that name does not mean
+ * that a user revoked the lease.
  */
 function userOf({ header, leaseRevoke }: InternalRaftRequest): string {
   const user = header?.username ?? '';

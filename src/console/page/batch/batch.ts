@@ -8,16 +8,16 @@ import { t } from '../texts.ts';
 import { ConsoleRequestError } from '../request-error.ts';
 
 /**
- * A change that this page has begun is shown as one of another page after this time, ms, if it still
- * runs though this page does not follow it any more.
+ * A batch that this page started but no longer tracks is shown as another page's batch if it is still running after
+ * this time, ms.
  */
 const lostMs = 3_000;
-/** A change of another page that ends sooner is not shown, ms: nobody could read it, or stop it. */
+/** Another page's batch is shown only after this time, ms: a shorter one could not be read or stopped. */
 const briefMs = 1_000;
-/** The changes that this page follows, or has just followed. */
+/** The batches that this page is tracking, or tracked until recently. */
 const trackedBatches = new Set<string>();
 
-/** Returns the changes of many keys that are under way, and that no part of this page follows. */
+/** Returns the running batches that no component of this page is tracking. */
 export function useUntrackedBatches(feed: ChangeFeedClient): readonly RunningBatch[] {
   const [running, setRunning] = useState<readonly RunningBatch[]>([]);
   useEffect(() => {
@@ -43,19 +43,19 @@ export function useUntrackedBatches(feed: ChangeFeedClient): readonly RunningBat
   return running;
 }
 
-/** The changes that a dialog or a bar of this page shows, whether they run or not. */
+/** The batches shown in a dialog or bar of this page, whether running or not. */
 const shownBatches = new Set<string>();
-/** The event that is sent to the window when a change is not shown any more. */
+/** The event dispatched on the window when a batch is no longer shown. */
 const batchHiddenEvent = 'console-change-left';
 /** Pause before the server is asked again after a failure, ms. */
 const retryMs = 5_000;
 
-/** The dialog of a change has closed: if it is interrupted, it gets a bar. */
+/** Records that a batch's dialog has closed. An interrupted batch is then shown in a bar. */
 export function markBatchDialogClosed(id: string): void {
   if (shownBatches.delete(id)) dispatchEvent(new Event(batchHiddenEvent));
 }
 
-/** Calls `onChanges` with the interrupted changes of this user that no part of this page shows. */
+/** Calls `onChanges` with this user's interrupted batches that this page does not already show. */
 export function useInterruptedBatches(
   feed: ChangeFeedClient,
   onChanges: (changes: readonly JobSummary[]) => void,
@@ -90,7 +90,7 @@ export function useInterruptedBatches(
   }, [feed]);
 }
 
-/** Says what a change is waiting for, before it has any progress. */
+/** Returns the progress text, or a waiting message while the batch has not started. */
 export const formatBatchProgress = (state: BatchProgressMessage | undefined, progress: string): string =>
   state?.waits === true ? t.batch.waits : progress;
 
@@ -98,7 +98,7 @@ const newId = (): string =>
   Array.from(crypto.getRandomValues(new Uint8Array(12)), (byte) => byte.toString(16).padStart(2, '0')).join('');
 
 export interface BatchRunner {
-  /** Names the change on the server. */
+  /** Identifies the batch on the server. */
   readonly id: string;
   /** The progress, with all keys that were skipped; undefined before the change begins. */
   readonly state: BatchProgressMessage | undefined;
@@ -124,7 +124,7 @@ export function useBatchRunner(): BatchRunner {
   const stop = (): void => {
     if (!running.current) return;
     stopper.current.abort();
-    // A connection may have died without a word: then the server does not learn that it was closed.
+    // Stop explicitly: if the connection dropped silently, the server does not notice that it was closed.
     callConsoleApi('stop', { id }).catch(() => undefined);
   };
   // Stop when the dialog closes: nobody would see the progress, and an undo would run at the same
@@ -166,7 +166,7 @@ export function useBatchRunner(): BatchRunner {
       if (signal.aborted) return undefined;
       const { message } = problem as Error;
       setError(message);
-      // The server says first what it has changed.
+      // If anything had been written, the server would have reported it before the error.
       const isRefused =
         problem instanceof ConsoleRequestError && (problem.reason !== undefined || message.includes('compacted'));
       if (last === undefined && isRefused) setBegun(begun);

@@ -1,4 +1,4 @@
-/** Copies or renames a key, or all keys below a folder. */
+/** Copies or renames a key, or all keys with a prefix. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { BatchPlan, JsonBytes, CopyMoveBatch } from '../../protocol.ts';
@@ -11,7 +11,7 @@ import { useNavigationGuard } from '../route.ts';
 import { callConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
 
-/** Names that are shown of conflicting keys. */
+/** Maximum number of conflicting keys shown. */
 const shownMax = 20;
 
 export interface CopyMoveDialogProps {
@@ -29,14 +29,14 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
   const [plan, setPlan] = useState<BatchPlan & { readonly overwrite: boolean }>();
   const [error, setError] = useState('');
   const [planning, setPlanning] = useState(false);
-  /** The user takes back what was done. */
+  /** Whether the user is undoing the change. */
   const [returning, setReturning] = useState(false);
   const { id, state, error: failure, busy: writing, begun, run, stop } = useBatchRunner();
   const busy = planning || writing;
   const isOver = !writing && state?.end === true;
   const isHalfway = begun && !writing && !isOver;
   useNavigationGuard(() => begun && !isOver);
-  // What is unfinished can be finished or undone later.
+  // An interrupted batch can be finished or undone later.
   useEffect(() => () => markBatchDialogClosed(id), []);
   const batch = (overwrite: boolean): CopyMoveBatch => ({ what, from, to, one, overwrite });
   const carryOut = async ({ revision }: BatchPlan, overwrite: boolean, back = false): Promise<void> => {
@@ -44,11 +44,11 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
     const end = await run({ batch: batch(overwrite), revision, back });
     if (end?.end === true && end.lost === 0) onClose(back ? undefined : to);
   };
-  /** Plans the change. A single key is copied at once if nothing is in its way. */
+  /** Plans the change. A single key is copied immediately if there is no conflict. */
   const look = async (overwrite: boolean): Promise<void> => {
     setError('');
     setPlanning(true);
-    // Overwrite only the keys that were in the way when the user was asked.
+    // Overwrite only the keys that conflicted when the user was asked.
     const question = { ...batch(overwrite), asOf: overwrite ? plan?.revision : undefined };
     const found = await callConsoleApi('plan', question).finally(() => setPlanning(false));
     setPlan({ ...found, overwrite });
@@ -58,9 +58,9 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
   const attempt = (step: Promise<void>): void => void step.catch((problem: Error) => setError(problem.message));
   const ready = plan !== undefined && plan.conflicts === 0 && plan.total > 0;
   const problem = error || failure;
-  /** Whether nobody can tell any more what was done. */
+  /** Whether a compaction has made it impossible to determine what was written. */
   const isForgotten = problem.includes('compacted');
-  // Closing the dialog while it writes would leave the keys half done without a word.
+  // Closing the dialog during the write would silently leave the batch half applied.
   const close = (): void => (writing ? stop() : onClose(returning || (state?.done ?? 0) === 0 ? undefined : to));
   const counted = returning ? t.remove.undoing(state?.done ?? 0) : t.batch.progress(state?.done ?? 0, plan?.total ?? 0);
   const progress = formatBatchProgress(state, counted);

@@ -16,7 +16,7 @@ import { useNavigationGuard } from '../route.ts';
 import { callConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
 
-/** To delete a folder with more keys, the user has to type its name. */
+/** To delete a prefix with more keys than this, the user has to type its name. */
 const quickMax = 20;
 
 export type UndoableDeletion = JobSummary & { readonly batch: DeleteBatch };

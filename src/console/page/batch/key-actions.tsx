@@ -1,4 +1,4 @@
-/** Runs actions on keys and folders from all views, with one dialog at a time. */
+/** Runs actions on keys and prefixes from all views, with one dialog at a time. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { AccessRange, JobSummary, JsonBytes } from '../../protocol.ts';
@@ -26,7 +26,7 @@ export interface KeyActions {
 export interface KeyActionsOptions {
   /** The key that is shown. */
   readonly chosen: JsonBytes | undefined;
-  /** Called with the key to show; undefined if the chosen one is gone. */
+  /** Called with the key to show; undefined if the selected key no longer exists. */
   readonly onChoose: (key: JsonBytes | undefined) => void;
   /** Called after many keys were written or deleted. */
   readonly onDone: () => void;
@@ -90,7 +90,7 @@ export function useKeyActions({ chosen, onChoose, onDone, onDeleted }: KeyAction
   };
 }
 
-/** Returns the folder of a key, as the beginning of a new name. */
+/** Returns the parent prefix of a key, used to prefill a new key name. */
 export function parentKeyPrefix(key: JsonBytes | undefined, separator: string): string {
   const at = typeof key === 'string' ? key.lastIndexOf(separator) : -1;
   return typeof key === 'string' && at >= 0 ? key.slice(0, at + separator.length) : '';

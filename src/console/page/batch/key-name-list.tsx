@@ -4,7 +4,7 @@ import { jsonBytesMapKey } from '../bytes.ts';
 import { EscapedBytes, Notice } from '../components.tsx';
 import { formatThousands, t } from '../texts.ts';
 
-/** Lists the first of many keys, and the number of the others. */
+/** Lists the first few keys, and the number of remaining ones. */
 export function KeyNameList({ keys, total }: { keys: readonly JsonBytes[]; total: number }): JSX.Element {
   return (
     <ul class="names mono" tabIndex={0} aria-label={t.views.keys}>
@@ -18,7 +18,7 @@ export function KeyNameList({ keys, total }: { keys: readonly JsonBytes[]; total
   );
 }
 
-/** Names that are shown of skipped keys. */
+/** Maximum number of skipped keys shown. */
 const shownMax = 20;
 
 /** Names the keys that a run has skipped, once it has ended. */

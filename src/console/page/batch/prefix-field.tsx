@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import type { JsonBytes } from '../../protocol.ts';
 import { toDisplayString } from '../bytes.ts';
 
-/** A field for a prefix. One that is not text cannot be edited. */
+/** An input field for a prefix. A binary prefix is read-only. */
 export function PrefixField(props: { label: string; value: JsonBytes; onInput: (text: string) => void }): JSX.Element {
   const { label, value, onInput } = props;
   const shown = typeof value === 'string' ? { value } : { value: toDisplayString(value), readOnly: true };

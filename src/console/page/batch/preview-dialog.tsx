@@ -13,7 +13,7 @@ import { SkippedKeys } from './key-name-list.tsx';
 export interface PreviewDialogProps {
   readonly title: string;
   readonly button: string;
-  /** The fields. A change of any of them discards the preview. */
+  /** The form fields. Editing any of them discards the preview. */
   readonly children: ComponentChildren;
   /** Reads the fields. @throws Error with a message for the user */
   readonly readBatch: () => Promise<KeyBatchOperation>;
@@ -35,7 +35,7 @@ export function PreviewDialog({ title, button, children, readBatch, onClose }: P
     const { batch, plan } = preview;
     onClose({ id, batch, revision: plan.revision, done: state?.done ?? 0, state: isOver ? 'done' : 'interrupted' });
   };
-  // The last line closes the dialog, unless it names skipped keys.
+  // Close the dialog after the last progress line, unless keys were skipped.
   useEffect(() => void (isOver && state.lost === 0 && close()), [isOver]);
   const makePlan = async (): Promise<void> => {
     setError('');

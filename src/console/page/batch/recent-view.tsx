@@ -8,7 +8,7 @@ import { formatThousands, t } from '../texts.ts';
 import { KeyDiffs } from './key-diff-list.tsx';
 import { BatchKeyNames, type UndoBars } from './undo-bar.tsx';
 
-/** Pause before the list is read again, for the changes of other tabs, ms. */
+/** Interval for reloading the list, to pick up changes from other tabs, ms. */
 const refreshMs = 15_000;
 
 export function RecentChangesView({ undo }: { undo: UndoBars }): JSX.Element {

@@ -8,7 +8,7 @@ import { PrefixField } from './prefix-field.tsx';
 import { PreviewDialog, type PreviewDialogProps } from './preview-dialog.tsx';
 
 export function RestoreDialog(props: { prefix: JsonBytes; onClose: PreviewDialogProps['onClose'] }): JSX.Element {
-  // A prefix whose keys are all deleted has no menu, so it can be typed.
+  // The prefix is editable, since a prefix whose keys were all deleted has no menu in the tree.
   const [prefix, setPrefix] = useState(props.prefix);
   // Each of these fields clears the other.
   const [{ time, revision }, setTarget] = useState({ time: '', revision: '' });

@@ -1,6 +1,6 @@
 /**
- * Shows after a deletion, restore or import how many keys it changed, and offers to undo it. Also
- * shows changes of many keys that other pages have begun, and offers to finish or undo those that were interrupted.
+ * After a deletion, restore or import, shows how many keys changed and offers an undo. Also shows batches started by
+ * other pages, and offers to finish or undo interrupted ones.
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -11,16 +11,16 @@ import { EscapedBytes } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import { formatThousands, t } from '../texts.ts';
 
-/** Changes of this page that have a bar at the same time. Earlier ones are in the recent changes. */
+/** Maximum number of this page's changes that have a bar at once. Earlier ones remain in the recent changes view. */
 const offeredMax = 3;
 
 interface UndoOffer {
   readonly change: JobSummary;
-  /** Whether a dialog of this page has begun the change; otherwise the server has named it. */
+  /** Whether a dialog of this page started the change; otherwise the server reported it. */
   readonly isOwn: boolean;
-  /** `begun`: the user undoes or finishes it, and that has not ended. */
+  /** `begun`: the user is undoing or finishing the change. */
   readonly state: 'offered' | 'begun' | 'over';
-  /** Set if the bar begins with the undo. It then replaces another bar of the same change. */
+  /** Set if the bar starts the undo immediately. It then replaces any other bar for the same change. */
   readonly undoAt?: number;
 }
 
@@ -30,15 +30,15 @@ export interface UndoBars {
   readonly add: (change: JobSummary) => void;
   /** Undoes a change in a bar, which stays when the user opens another view. */
   readonly start: (change: JobSummary) => void;
-  /** Changes when a bar has begun or ended a run. */
+  /** Changes whenever a bar starts or finishes a run. */
   readonly version: number;
-  /** An undo has begun, and not all its keys are back. */
+  /** An undo has started and has not restored all keys yet. */
   readonly begun: boolean;
 }
 
 /**
- * Shows a bar for each of the last deletions, and for each interrupted change. Earlier ones stay
- * while they are being undone: without its bar, an undo would stop halfway.
+ * Shows a bar for each of the latest deletions and for each interrupted change. An older bar stays while its undo is
+ * running, since removing it would stop the undo halfway.
  */
 export function useUndoBars(feed: ChangeFeedClient): UndoBars {
   const unfollowed = useUntrackedBatches(feed);
@@ -74,7 +74,7 @@ export function useUndoBars(feed: ChangeFeedClient): UndoBars {
   };
   const close = ({ id, batch, revision }: JobSummary): void => {
     setOffers((before) => before.filter(({ change }) => change.id !== id));
-    // Without an answer, another page offers it again.
+    // If this request fails, another page offers the change again.
     callConsoleApi('forget', { batch, revision }).catch(() => undefined);
     setVersion((n) => n + 1);
   };
@@ -107,13 +107,13 @@ export function useUndoBars(feed: ChangeFeedClient): UndoBars {
   };
 }
 
-/** Shows a change that another page has begun, perhaps one that is gone. */
+/** Shows a batch started by another page, which may have been closed since. */
 function RunningBar({ running }: { running: RunningBatch }): JSX.Element {
   const { id, what, key, ranges, done } = running;
   const [stopping, setStopping] = useState(false);
   const stop = async (): Promise<void> => {
     setStopping(true);
-    // Then the server offers to finish or undo it.
+    // Once the batch is stopped, the server offers to finish or undo it.
     await callConsoleApi('stop', { id }).finally(() => setStopping(false));
   };
   return (
@@ -133,7 +133,7 @@ function RunningBar({ running }: { running: RunningBatch }): JSX.Element {
 interface OfferBarProps {
   readonly undoesAtOnce: boolean;
   readonly change: JobSummary;
-  /** Called with true when the user undoes or finishes the change, and with false when that has ended. */
+  /** Called with true when the user starts to undo or finish the change, and with false when that run ends. */
   readonly onBegun: (begun: boolean) => void;
   readonly onClose: () => void;
 }
@@ -141,7 +141,7 @@ interface OfferBarProps {
 function OfferBar({ change, undoesAtOnce, onBegun, onClose }: OfferBarProps): JSX.Element {
   const { batch, revision } = change;
   const { state, error, busy, run } = useBatchRunner();
-  /** Whether the user undoes the change, or finishes it. */
+  /** Whether the user is undoing the change rather than finishing it. */
   const [undoing, setUndoing] = useState(undoesAtOnce || change.state === 'undo-interrupted');
   const isOver = !busy && state?.end === true;
   const isBack = isOver && undoing;

@@ -5,7 +5,7 @@ import { MenuButton, type MenuItem } from '../menu.tsx';
 import { formatThousands, t } from '../texts.ts';
 import { FilterInput, SortHeader, type SortOrder, sortRows } from './sorting.tsx';
 
-/** Rows that are drawn until the user asks for all. */
+/** Number of rows rendered until the user asks for all. */
 const initialRowsMax = 100;
 
 export interface Column<T> {

@@ -6,11 +6,11 @@ import { compareJsonBytes } from '../bytes.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { intersectJsonRanges, isKeyInAccessRanges, isKeyInJsonRange } from '../tree/tree-node.ts';
 
-/** Rows that a table holds. Browsers do not scroll elements that are much higher. */
+/** Maximum number of rows in a table. Browsers cannot scroll much taller elements. */
 export const tableRowsMax = 100_000;
 const firstPageRows = 500;
 const pageRows = 10_000;
-/** A table that fits its first page is read again at most this often while its keys change, ms. */
+/** Minimum interval for reloading a single-page table while its keys change, ms. */
 const refreshMs = 1_000;
 const retryMs = 5_000;
 

@@ -15,11 +15,11 @@ import { compileMatchPattern, MarkedBytes, MatchPattern, ValuePreview } from '..
 import { tableRowsMax, useKeyRows } from './key-rows.ts';
 import { FilterInput, SortHeader, type SortOrder, sortRows } from './sorting.tsx';
 
-/** The style sheet has the same number. */
+/** Must match the style sheet. */
 const rowHeightPx = 34;
-/** Keys that one deletion or export can name. A whole prefix needs no names. */
+/** Maximum number of individually selected keys in one deletion or export. A whole prefix is not limited. */
 const selectedMax = 10_000;
-/** Details are fetched when scrolling has paused this long, and TTLs again at the second interval, ms. */
+/** Details are fetched once scrolling has paused for `scrollPauseMs`; TTLs are refreshed every `ttlRefreshMs`. */
 const scrollPauseMs = 100;
 const ttlRefreshMs = 3_000;
 
@@ -28,7 +28,7 @@ const idOf = (row: KeyRow): string => jsonBytesMapKey(row.key);
 
 export interface KeyTableProps {
   readonly prefix: JsonBytes;
-  /** The parts of the prefix that the user may read. For other ones, use another `key`. */
+  /** The parts of the prefix that the user may read. To change them, remount with a different `key`. */
   readonly ranges: readonly AccessRange[];
   readonly feed: ChangeFeedClient;
   readonly onChoose: (key: JsonBytes) => void;
@@ -75,7 +75,7 @@ export function KeyTable({ prefix, ranges, feed, onChoose, onAction }: KeyTableP
               : total > tableRowsMax && t.table.truncated(tableRowsMax)}
           </span>
         )}
-        {/* In the bar, it does not move the rows under the pointer. */}
+        {/* Shown inside the bar, so that it does not shift the rows under the pointer. */}
         {isStale && (
           <button type="button" class="link" onClick={reload}>
             {t.table.stale}
@@ -195,7 +195,7 @@ function useDetails(visible: readonly KeyRow[]): Details | undefined {
 }
 
 interface RowSelection {
-  /** Rows that the filter hides are not among them. */
+  /** Excludes rows hidden by the filter. */
   readonly rows: readonly KeyRow[];
   readonly isAll: boolean;
   /** The selection includes the keys that are not loaded. */
@@ -206,7 +206,7 @@ interface RowSelection {
   setAll(on: boolean): void;
 }
 
-/** @param isPrefix  the rows are all keys of a prefix, which "select all" then stands for */
+/** @param isPrefix  the rows are all the keys of a prefix, so that "select all" selects the prefix */
 function useRowSelection(rows: readonly KeyRow[], isPrefix: boolean): RowSelection {
   const [chosen, setChosen] = useState<ReadonlySet<string> | 'prefix'>(new Set());
   const anchor = useRef('');
@@ -220,7 +220,7 @@ function useRowSelection(rows: readonly KeyRow[], isPrefix: boolean): RowSelecti
     [rows, chosen],
   );
   const ids = useMemo(() => new Set(selected.map(idOf)), [selected]);
-  // Keys that are created after a deletion of all must not be selected.
+  // Keys created after all selected keys were deleted must not be selected.
   useEffect(() => {
     if (rows.length === 0 && chosen === 'prefix') setChosen(new Set());
   }, [rows]);

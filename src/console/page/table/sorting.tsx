@@ -8,7 +8,7 @@ export interface SortOrder {
   readonly descending: boolean;
 }
 
-/** Sorts stably. Numbers within texts count by their value, so `m2` comes before `m10`. */
+/** Stable natural sort: numbers within strings compare by value, so `m2` comes before `m10`. */
 export function sortRows<T>(
   rows: readonly T[],
   sortKey: ((row: T) => string | number) | undefined,

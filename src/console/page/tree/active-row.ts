@@ -1,6 +1,6 @@
 /**
- * The row that the keyboard acts on, and the rows that it selects. Others may write keys above them
- * meanwhile, so each is kept as a row, not as an index.
+ * The row with the keyboard focus, and keyboard selection. Other clients may insert keys above these rows at any time,
+ * so they are tracked by identity, not by index.
  */
 import { useRef, useState } from 'preact/hooks';
 import type { TreeSelection } from './selection.ts';
@@ -16,17 +16,14 @@ interface RowAnchor {
 const isSameRow = (a: KeyTreeRow | undefined, b: KeyTreeRow | undefined): boolean =>
   a !== undefined && a.kind === b?.kind && a.node === b.node;
 
-/** Returns where a row is now; if it is gone, the index that it had, as far as there are rows. */
+/** Returns a row's current index; if the row no longer exists, its previous index, clamped to the list. */
 function currentIndex(rows: readonly KeyTreeRow[], { index, row }: RowAnchor): number {
   if (isSameRow(rows[index], row)) return index;
   const now = rows.findIndex((one) => isSameRow(one, row));
   return now >= 0 ? now : Math.max(0, Math.min(rows.length - 1, index));
 }
 
-/**
- * Returns the index of the row that the keyboard acts on. Others may write keys above it: the row
- * stays active, not its index.
- */
+/** Returns the index of the row with the keyboard focus. If keys are inserted above it, the same row stays active. */
 export function useActiveRow(rows: readonly KeyTreeRow[]): readonly [number, (index: number) => void] {
   const place = useRef<RowAnchor>({ index: 0, row: undefined });
   const [, draw] = useState(0);
@@ -39,10 +36,7 @@ export function useActiveRow(rows: readonly KeyTreeRow[]): readonly [number, (in
   return [index, setActive];
 }
 
-/**
- * Selects a row or removes it from the selection; with `range`, selects all rows from the last one
- * up to it.
- */
+/** Toggles a row's selection; with `range`, selects all rows from the previously toggled one to this one. */
 export function useRowSelection(
   rows: readonly KeyTreeRow[],
   selection: TreeSelection,

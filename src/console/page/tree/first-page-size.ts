@@ -1,2 +1,2 @@
-/** Entries of a folder's first page. The early question and the tree must agree on it. */
+/** Number of entries in a folder's first page. The prefetch request and the tree must use the same value. */
 export const treeFirstPageSize = 200;

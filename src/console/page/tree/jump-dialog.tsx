@@ -1,4 +1,4 @@
-/** Asks for a place in a folder that has too many keys for scrolling. */
+/** Asks for a key to jump to, in a folder that has too many keys to scroll through. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { JsonBytes } from '../../protocol.ts';

@@ -15,7 +15,7 @@ export interface TreeRowMenuProps {
   /** Undefined if the user may not change anything. */
   readonly onAction: ((action: KeyAction) => void) | undefined;
   readonly onCompare: (prefix: JsonBytes) => void;
-  /** Opens the dialog that goes to a place in a long folder. */
+  /** Opens the dialog for jumping to a key in a long folder. */
   readonly onJump: (folder: KeyTreeNode) => void;
   readonly onClose: () => void;
 }

@@ -6,9 +6,9 @@ import { t } from '../texts.ts';
 
 export interface SelectionBarProps {
   readonly ranges: readonly AccessRange[];
-  /** The number to show, if it is not that of the ranges. */
+  /** The count to show, if it differs from the number of ranges. */
   readonly count?: number;
-  /** The values that the page shows of these keys. Newer values are not deleted. */
+  /** The revisions of these keys that the page shows. Keys modified since are not deleted. */
   readonly seen?: readonly DisplayedKeyRevision[];
   /** Undefined if the user may not change anything. */
   readonly onAction: ((action: KeyAction) => void) | undefined;

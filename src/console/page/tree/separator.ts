@@ -1,5 +1,2 @@
-/**
- * Returns the separator that was chosen in this browser. The early question and the tree must agree
- * on it.
- */
+/** Returns the separator chosen in this browser. The prefetch request and the tree must use the same value. */
 export const storedKeySeparator = (): string => localStorage.getItem('separator') ?? '/';

@@ -1,10 +1,9 @@
 /**
- * Keeps the open folders and their loaded entries, as the rows of the tree.
+ * The model of the key tree: open folders (key prefixes) and their loaded entries, flattened to rows.
  *
- * Answers and changes arrive in any order. So each page and each count has the revision at which it
- * was read. It contains all changes up to that revision; later ones are applied, even if they
- * arrived before the answer. If the feed skipped changes, older reads are repeated when they become
- * visible.
+ * Responses and watch events arrive in any order, so each page and each count records the revision at which it was
+ * read. It reflects all changes up to that revision; later changes are applied to it, even if they arrived before the
+ * response. If the feed skipped changes, older reads are repeated when they become visible.
  */
 import type {
   ConsoleResponse,
@@ -33,27 +32,27 @@ import {
   type KeyTreeNode,
 } from './tree-node.ts';
 
-/** Entries of a folder's second page, and of later ones. */
+/** Number of entries in a folder's second and later pages. */
 const nextPage = 2_000;
-/** Folders that are counted in one question. */
+/** Number of folders counted in one request. */
 const countedAtOnce = 100;
 /**
  * While changes come too fast to be sent, visible entries are read again at most this often, ms.
  */
 const rereadMs = 2_000;
-/** Changes that are kept for answers that have not arrived yet. */
+/** Number of changes kept for replaying onto responses that have not arrived yet. */
 const recentMax = 2_000;
 
 /** `earlier` and `more`: the folder has further entries before or after the loaded ones. */
 export type KeyTreeRow = { readonly kind: 'node' | 'earlier' | 'more' | 'empty'; readonly node: KeyTreeNode };
 
-/** The tree's source of answers and time. */
+/** The tree's source of data and time. */
 export interface KeyTreeDataSource {
-  /** Returns the answer without a promise if it has already arrived. */
+  /** Returns synchronously if the response has already arrived. */
   folder(question: ConsoleParams<'folder'>): PrefixListPage | Promise<PrefixListPage>;
   counts(question: ConsoleParams<'counts'>): Promise<ConsoleResponse<'counts'>>;
   beforeDrawing(step: () => void): void;
-  /** Milliseconds that never go back. */
+  /** Monotonic time, ms. */
   now(): number;
 }
 
@@ -135,10 +134,7 @@ export class KeyTreeModel {
     }
   }
 
-  /**
-   * Shows the entries of a folder from a key on, however many come before; without a key, from the
-   * beginning.
-   */
+  /** Shows a folder's entries starting at a key, skipping all earlier ones; without a key, from the beginning. */
   async jump(folder: KeyTreeNode, key: JsonBytes | undefined): Promise<void> {
     const from = key === undefined || compareJsonBytes(key, folder.within.start) <= 0 ? undefined : key;
     Object.assign(folder, { from, children: undefined, pages: [], next: undefined, loading: undefined, open: true });
@@ -191,15 +187,12 @@ export class KeyTreeModel {
         (page.end === undefined ? children.length : sortedInsertionIndex(children, page.end)) -
         sortedInsertionIndex(children, page.start);
       page.readAt = Infinity;
-      // Keep the entries if there is no answer. The page shows the reason above all views.
+      // Keep the entries if the read fails. The page shows the error above all views.
       void this.#read(folder, page, size + treeFirstPageSize).catch(() => (page.readAt = this.#source.now()));
     }
   }
 
-  /**
-   * Whether an entry may be read again. If it is too early, the tree is drawn again at the right
-   * time.
-   */
+  /** Whether an entry may be read again. If it is too early, schedules a redraw for when it is due. */
   #isDue(readAt: number): boolean {
     const left = readAt + rereadMs - this.#source.now();
     if (left > 0 && left < Infinity)
@@ -231,7 +224,7 @@ export class KeyTreeModel {
       start = answer.next;
       // A page in the middle must reach the next one, however many entries were added.
     } while (start !== undefined && page.end !== undefined);
-    // The user has gone to another place in the folder meanwhile.
+    // The user has since jumped to another position in the folder.
     if (folder.pages !== pages) return;
     const isLast = page.end === undefined;
     const isNew = !folder.pages.includes(page);
@@ -358,7 +351,7 @@ export class KeyTreeModel {
     return subfolder === undefined ? { key, isFolder: false } : { key: subfolder, isFolder: true };
   }
 
-  /** Looks for a folder again whose count is 0: only the store knows whether it is gone. */
+  /** Re-reads a folder whose count is 0: only the store knows whether it is really empty. */
   #checkEmpty({ count, parent, key }: KeyTreeNode): void {
     const page = count === 0 && parent !== undefined ? findPageForKey(parent, key) : undefined;
     if (page === undefined) return;

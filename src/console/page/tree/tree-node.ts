@@ -32,7 +32,7 @@ export interface KeyTreeNode {
   children: KeyTreeNode[] | undefined;
   /** The pages from which `children` were read. */
   pages: TreeNodePage[];
-  /** The first shown entry, after the user has gone to a place far behind the first page. */
+  /** The first entry shown, after the user has jumped past the first page. */
   from: JsonBytes | undefined;
   /** The start of the next page. */
   next: JsonBytes | undefined;

@@ -1,4 +1,4 @@
-/** A row of the tree: a folder, a key, or a line before or after the loaded ones. */
+/** A row of the tree: a folder, a key, or a placeholder before or after the loaded entries. */
 import type { JSX } from 'preact';
 import type { JsonBytes } from '../../protocol.ts';
 import { stripKeyPrefix, toDisplayString } from '../bytes.ts';
@@ -7,11 +7,11 @@ import { formatThousands, t } from '../texts.ts';
 import type { KeyTreeRow } from './tree-model.ts';
 import { isWholeKeyspace, isPrefixJsonRange, type KeyTreeNode } from './tree-node.ts';
 
-/** Height of a row, in pixels. The style sheet has the same number. */
+/** Height of a row, in pixels. Must match the style sheet. */
 export const treeRowHeightPx = 28;
 
 export interface SiblingPosition {
-  /** From 1 on; undefined if nobody has counted the entries before it. */
+  /** 1-based; undefined if the number of preceding entries is unknown. */
   readonly at: number | undefined;
   /** -1 if the folder has more entries than are loaded. */
   readonly of: number;
@@ -20,7 +20,7 @@ export interface SiblingPosition {
 export interface TreeRowProps {
   readonly row: KeyTreeRow;
   readonly index: number;
-  /** The place among the entries of its folder, for screen readers: only visible rows are in the page. */
+  /** The position among the folder's entries. Screen readers need it, since only visible rows are in the DOM. */
   readonly position: SiblingPosition;
   readonly prefix: JsonBytes;
   readonly active: boolean;
@@ -29,7 +29,7 @@ export interface TreeRowProps {
   readonly onClick: () => void;
   readonly onToggle: () => void;
   readonly onSelect: (range: boolean) => void;
-  /** Opens the menu of the row at a place in the window. */
+  /** Opens the row's menu at a viewport position. */
   readonly onMenu: (place: { readonly x: number; readonly y: number }) => void;
 }
 

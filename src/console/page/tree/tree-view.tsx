@@ -14,7 +14,7 @@ import { sortedInsertionIndex, type KeyTreeNode } from './tree-node.ts';
 import { type SiblingPosition, treeRowHeightPx, TreeRow } from './tree-row.tsx';
 import { useVisibleRows } from './visible-rows.ts';
 
-/** Distance between the edge of the tree and a menu that a key opened, in pixels. */
+/** Distance between the edge of the tree and a menu opened with the keyboard, in pixels. */
 const menuIndent = 60;
 /** The next page is loaded when this many rows are left below the visible ones. */
 const loadAheadRows = 100;
@@ -93,7 +93,8 @@ export function TreeView({ model, chosen, prefix, onPrefix, selection, onChoose,
       <div class="tree-rows" style={{ height: `${rows.length * treeRowHeightPx}px` }}>
         {rows.slice(first, last).map((row, i) => (
           <TreeRow
-            // A row that moves under the pointer takes no click that began on another.
+            // Keyed by node, so that a row that moves under the pointer does not receive a click that started on
+            // another.
             key={`${row.kind}${row.node.id}`}
             row={row}
             index={first + i}
@@ -187,7 +188,7 @@ function toggle(model: KeyTreeModel, folder: KeyTreeNode): void {
   else void model.open(folder);
 }
 
-/** The number of rows that a page key moves by. */
+/** The number of rows that Page Up and Page Down move by. */
 function pageRows(box: HTMLDivElement | null): number {
   return Math.max(1, Math.floor((box?.clientHeight ?? 0) / treeRowHeightPx) - 1);
 }

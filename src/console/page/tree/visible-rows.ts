@@ -1,10 +1,10 @@
 import type { RefObject } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 
-/** Rows that are drawn above and below the visible ones. */
+/** Number of extra rows rendered above and below the visible ones. */
 const overscanRows = 10;
 
-/** Returns the first row to draw, and the one after the last. */
+/** Returns the range of rows to render, `[first, last)`. */
 export function useVisibleRows(
   box: RefObject<HTMLDivElement | null>,
   count: number,
@@ -14,7 +14,7 @@ export function useVisibleRows(
   useLayoutEffect(() => {
     const element = box.current;
     if (element === null) return;
-    // The first drawing has enough rows for the whole window. A smaller box needs no second one.
+    // The first render has enough rows to fill the window, so a smaller box needs no second render.
     const measure = (): void =>
       setView((before) => {
         const [top, height] = [element.scrollTop, element.clientHeight];

@@ -9,7 +9,7 @@ import { isJsonPrettyPrinted, guessTextLanguage } from './value-layout.ts';
 import { EscapedBytes } from '../components.tsx';
 import { formatThousands, t } from '../texts.ts';
 
-/** Rows that are shown at first. */
+/** Number of rows shown initially. */
 const rowsMax = 500;
 
 const names = { '+': 'added', '-': 'removed', ' ': 'same', '⋮': 'gap' } as const;
@@ -50,7 +50,7 @@ function buildDiffRows(before: JsonBytes, after: JsonBytes): readonly DiffRow[] 
   if (jsonBytesEqual(before, after)) return t.diff.same;
   if (typeof before !== 'string' || typeof after !== 'string') return t.diff.binary;
   const isJson = [before, after].every((text) => text === '' || guessTextLanguage(text) === 'json');
-  // Lay both sides out alike, as the value is shown and edited.
+  // Format both sides the same way as in the viewer and the editor.
   const [left, right] =
     isJson && ![before, after].every((text) => text === '' || isJsonPrettyPrinted(text))
       ? [indentedJson(before), indentedJson(after)]

@@ -1,7 +1,4 @@
-/**
- * Edits a key: checks the text, shows the difference, and writes only if nobody else has written
- * the key meanwhile.
- */
+/** Edits a key: validates the text, shows the diff, and writes only if the key was not modified concurrently. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { JsonBytes, JsonKeyValue } from '../../protocol.ts';
@@ -22,9 +19,9 @@ import { findYamlSyntaxError } from './yaml-check.ts';
 export interface EditDialogProps {
   /** Undefined for a new key. */
   readonly pair: JsonKeyValue | undefined;
-  /** The beginning of a new key's name. */
+  /** The initial text of a new key's name. */
   readonly prefix?: string;
-  /** The first text of a new key's value, copied from another key. */
+  /** The initial value of a new key, copied from another key. */
   readonly value?: string;
   readonly onClose: (saved: JsonBytes | undefined) => void;
 }
@@ -60,7 +57,7 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
     setChecking(stop);
     let text: string;
     try {
-      // The user may continue to write while a long text is checked.
+      // The user may keep typing while a long text is validated.
       do {
         text = editor.current?.text ?? '';
         if ((conflicts ?? 0) > 0 && hasConflictMarkers(text)) throw new Error(t.edit.markers);
@@ -68,7 +65,8 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
         const checked = isGuessed ? intendedLanguage(key, text) : language;
         const problem = await syntaxError(text, checked, stop.signal);
         if (problem === undefined) continue;
-        // A text that only looks like YAML or JSON, such as a list of remarks, had errors before.
+        // Ignore errors if the original text had them, too: it may only look like YAML or JSON, as a list of notes
+        // does.
         const lookedAlike = !isChosen && original !== '' && (!isGuessed || intendedLanguage(key, original) === checked);
         if (lookedAlike && (await syntaxError(form.text, checked, stop.signal)) !== undefined) continue;
         if (isGuessed) speak(checked);
@@ -204,7 +202,7 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
   );
 }
 
-/** Returns what is not valid, and where; undefined if all is. */
+/** Returns the syntax error with its position; undefined if the text is valid. */
 async function syntaxError(text: string, language: TextLanguage, signal: AbortSignal): Promise<string | undefined> {
   if (language === 'text') return undefined;
   return language === 'json' ? findJsonSyntaxError(text) : findYamlSyntaxError(text, signal);

@@ -1,4 +1,4 @@
-/** Lays a value out for editing, and gives the edited text the form of the stored value. */
+/** Formats a value for editing, and converts the edited text back to the stored value's formatting. */
 import { indentedJson, restoreJsonWhitespace } from '../../../decode/json-layout.ts';
 import { isJsonPrettyPrinted, findJsonSyntaxError, type TextLanguage } from './value-layout.ts';
 
@@ -9,7 +9,7 @@ export function detectLineEndings(text: string): 'lf' | 'crlf' | 'mixed' {
 }
 
 export interface EditableText {
-  /** The text to edit. JSON without lines of its own gets a line for each item. */
+  /** The text to edit. Compact JSON is pretty-printed. */
   readonly text: string;
   /** Returns the value to store for an edited text. */
   stored(changed: string): string;

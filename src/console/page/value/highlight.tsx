@@ -7,10 +7,10 @@ import { t } from '../texts.ts';
 import { maskSecrets, secretMask } from '../../secrets.ts';
 import type { TextLanguage } from './value-layout.ts';
 
-/** What `MarkedBytes` marks: an expression with one group, from `compileMatchPattern`. */
+/** The pattern that `MarkedBytes` highlights: a regular expression with one group, from `compileMatchPattern`. */
 export const MatchPattern = createContext<RegExp | undefined>(undefined);
 
-/** The literal parts of a glob are marked. */
+/** For a glob, only its literal parts are highlighted. */
 export function compileMatchPattern({
   text,
   kind,

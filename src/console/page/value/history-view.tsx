@@ -12,7 +12,7 @@ import { t } from '../texts.ts';
 
 export interface HistoryViewProps {
   readonly name: JsonBytes;
-  /** The current pair; undefined if the key does not exist. */
+  /** The current key-value pair; undefined if the key does not exist. */
   readonly now: JsonKeyValue | undefined;
   readonly readOnly: boolean;
   readonly onRestored: () => void;

@@ -9,7 +9,7 @@ export interface KeyExpiry {
   readonly text: string;
 }
 
-/** @throws Error if the text is neither a time nor a lease */
+/** @throws Error if the text is not a valid TTL or lease ID */
 export function parseKeyExpiry({ kind, text }: KeyExpiry): Pick<ConsoleParams<'save'>, 'ttl' | 'lease'> {
   if (kind === 'ever') return { lease: '0' };
   if (kind === 'lease') {

@@ -12,7 +12,7 @@ import { t } from '../texts.ts';
 
 export interface KeyMenuProps {
   readonly name: JsonBytes;
-  /** The pair as the page shows it; undefined if the key does not exist. */
+  /** The key-value pair as the page shows it; undefined if the key does not exist. */
   readonly pair: JsonKeyValue | undefined;
   readonly readOnly: boolean;
   readonly onAction: (action: KeyAction) => void;
@@ -21,13 +21,13 @@ export interface KeyMenuProps {
 
 interface ChosenFile {
   readonly title: string;
-  /** Bytes that the console has to accept. */
+  /** Size of the save request, bytes. */
   readonly sent: number;
-  /** Undefined if these are too many. */
+  /** Undefined if the request would be too large. */
   readonly value: JsonBytes | undefined;
 }
 
-/** Size of the question that saves a value. It is larger than the value: bytes that are no text are sent in base64. */
+/** Size of the request that saves a value. It is larger than the value, since binary data is sent as base64. */
 function sentBytes(key: JsonBytes, value: JsonBytes): number {
   const question: ConsoleParams<'save'> = { key, value, expected: Number.MAX_SAFE_INTEGER };
   return new Blob([JSON.stringify(question)]).size;

@@ -14,7 +14,7 @@ import { formatRevisionTime } from '../revision-times.ts';
 import { t } from '../texts.ts';
 import { ValueView } from './value-view.tsx';
 
-/** The time of a lease is read again after this long, ms, since leases are renewed. */
+/** Interval for refreshing a lease's TTL, ms, since the lease may be renewed. */
 const leaseMs = 5_000;
 
 type Tab = keyof typeof t.key.tabs;
@@ -23,11 +23,11 @@ const tabs: readonly Tab[] = ['value', 'history'];
 export interface LatestKeyChange {
   readonly revision: number;
   readonly deleted: boolean;
-  /** The revision of the store at which this was the key's last change, if the feed has looked. */
+  /** The store revision at which this was the key's latest change, if the feed has checked. */
   readonly lastAt?: number | undefined;
 }
 
-/** Whether the key is another one than the page shows. */
+/** Whether the key has changed since the page loaded it. */
 function isShownKeyStale(
   { revision, deleted, lastAt = 0 }: LatestKeyChange,
   shown: ConsoleResponse<'key'>,
@@ -142,23 +142,25 @@ interface LoadedKey {
   readonly found: ConsoleResponse<'key'> | undefined;
   /** Shown instead of the key, until it is loaded again. */
   readonly error: string;
-  /** The key is being read again, perhaps after a change of the user's own: until then, nobody knows whether there is news. */
+  /**
+   * The key is being reloaded, possibly after the user's own write. Until then it is unknown whether the page is stale.
+   */
   readonly isReading: boolean;
   readonly reload: () => void;
   /**
-   * Resolves to the answer of the last read, which may be under way: its value must neither replace
-   * what is being edited, nor be missing there. Undefined if the read fails.
+   * Resolves to the result of the latest read, which may still be in progress: that value must neither replace text
+   * being edited nor be missing from the editor. Undefined if the read fails.
    */
   readonly newest: () => Promise<ConsoleResponse<'key'> | undefined>;
 }
 
 function useKey(name: JsonBytes): LoadedKey {
-  /** The last answer, and the round in which it was asked for. */
+  /** The last response, and the reload round in which it was requested. */
   const [read, setRead] = useState<{ readonly found: ConsoleResponse<'key'>; readonly round: number }>();
   const [error, setError] = useState('');
   const [round, setRound] = useState(0);
   const reading = useRef<Promise<ConsoleResponse<'key'>>>(undefined);
-  // Other effects would run after the next click.
+  // A layout effect, since a normal effect could run after the next click.
   useLayoutEffect(() => {
     const stop = new AbortController();
     setError('');
@@ -181,7 +183,7 @@ function whyNotEditable({ value }: JsonKeyValue): string | undefined {
   return detectLineEndings(value) === 'mixed' ? t.key.lineEnds : undefined;
 }
 
-/** The tabs. The arrow keys change the open one, as screen readers tell their users. */
+/** The tab list. The arrow keys switch tabs, as users of screen readers expect. */
 function Tabs({ open, onOpen }: { open: Tab; onOpen: (tab: Tab) => void }): JSX.Element {
   const onKeyDown = (event: KeyboardEvent): void => {
     if (event.key !== 'ArrowLeft' && event.key !== 'ArrowRight') return;
@@ -240,7 +242,7 @@ function KeyMetadataList({ pair, ttl }: { pair: JsonKeyValue; ttl: number | unde
   );
 }
 
-/** Counts a lease down, and reads its time again now and then, since it may be renewed. */
+/** Counts down a lease's TTL, and refreshes it periodically, since the lease may be renewed. */
 function LeaseTime({ lease, ttl }: { lease: string; ttl: number | undefined }): JSX.Element {
   const now = useClockSeconds();
   const { value, error } = usePolling(async (signal) => {
@@ -258,8 +260,8 @@ function LeaseTime({ lease, ttl }: { lease: string; ttl: number | undefined }): 
 }
 
 /**
- * Only the cluster knows whether a lease has ended: it may have been renewed, and lasts longer while
- * there is no leader.
+ * Only the cluster knows whether a lease has expired: it may have been renewed, and it does not expire while there is
+ * no leader.
  */
 function leaseText(left: number, since: number, isAway: boolean): string {
   if (left < 0) return t.key.expired;

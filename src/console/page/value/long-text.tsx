@@ -1,6 +1,6 @@
 /**
- * Shows a text of any length, in pieces. The browser lays out only the visible ones, and further
- * pieces are added between other work.
+ * Shows a text of any length, in chunks. The browser lays out only the visible chunks, and further ones are added
+ * incrementally.
  */
 import type { JSX, TargetedClipboardEvent } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -10,13 +10,15 @@ import { t } from '../texts.ts';
 import { HighlightedText } from './highlight.tsx';
 import type { TextLanguage } from './value-layout.ts';
 
-/** Longest time for adding pieces without a pause, ms. Nobody notices less. */
+/** Longest time spent adding chunks before yielding, ms. Shorter delays are imperceptible. */
 const sliceMs = 10;
-/** Pieces of the first drawing. They fill more than a screen. */
+/** Number of chunks in the first render. They fill more than a screen. */
 const initialChunks = 3;
-/** Most pieces of a text. Browsers do not show elements that are much higher. */
+/** Maximum number of chunks per text. Browsers cannot show much taller elements. */
 const chunksMax = 2_000;
-/** Pieces that are highlighted. Each token is an element, and a megabyte would have too many. */
+/**
+ * Maximum number of chunks with syntax highlighting. Each token is a DOM element, and a megabyte would have too many.
+ */
 const highlightedChunksMax = 5;
 
 interface RenderedChunks {
@@ -27,7 +29,7 @@ interface RenderedChunks {
   readonly done: boolean;
 }
 
-/** Reads the pieces only once: for another text, use another `key`. */
+/** Reads `pieces` only once. To show another text, remount with a different `key`. */
 export function LongText({ pieces, language }: { pieces: Iterable<string>; language: TextLanguage }): JSX.Element {
   const [source] = useState(() => pieces[Symbol.iterator]());
   const [made, setMade] = useState(() =>
@@ -81,8 +83,8 @@ function renderMoreChunks(
 }
 
 /**
- * Copies the selected text as it is stored: without line ends between pieces, and with the characters
- * that the page shows as escapes.
+ * Copies the selection exactly as it is stored: without newlines between chunks, and with the original characters in
+ * place of escapes.
  */
 function copyExactly(event: TargetedClipboardEvent<HTMLElement>, pieces: readonly string[]): void {
   const selection = getSelection();

@@ -1,7 +1,7 @@
 /** Compares two texts by lines, and changed lines by words. */
 import { diffLines, diffWordsWithSpace } from 'diff';
 
-/** Longest comparison, ms. Texts with little in common are then shown one after the other. */
+/** Timeout of a comparison, ms. After it, the texts are shown one after the other. */
 const timeoutMs = 500;
 /** Equal lines that are shown before and after a change. */
 const context = 3;
@@ -9,7 +9,7 @@ const context = 3;
 const wordsMax = 20_000;
 /** Characters of a long line that are shown before and after a changed word. */
 const contextChars = 60;
-/** Longest piece that is shown completely, characters. */
+/** Longest span that is shown in full, characters. */
 const spanCharsMax = 2_000;
 
 export interface DiffSpan {
@@ -121,10 +121,10 @@ function markFinalNewline(rows: readonly DiffRow[]): readonly DiffRow[] {
     : [...rows.slice(0, -1), { ...last, pieces: [...last.pieces, { text: '⏎', changed: true }] }];
 }
 
-/** A character that belongs to a word, or a half of an emoji or another rare character. */
+/** A word character or a UTF-16 surrogate. */
 const wordChar = /[\w\ud800-\udfff]/;
 
-/** Compares two texts by words, between their equal ends. */
+/** Compares two texts by words, skipping their common prefix and suffix. */
 function diffByWords(before: string, after: string): readonly Word[] {
   const shorter = Math.min(before.length, after.length);
   let head = 0;

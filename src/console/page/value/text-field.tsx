@@ -8,10 +8,7 @@ declare global {
   var EditorClass: typeof TextEditor | undefined;
 }
 
-/**
- * Loads the editor when it is first needed: the browser takes longer to parse it than the rest of
- * the page.
- */
+/** Loads the editor lazily: it takes the browser longer to parse than the rest of the page. */
 function loadEditorClass(): typeof TextEditor {
   if (globalThis.EditorClass === undefined) {
     const script = document.createElement('script');
@@ -23,7 +20,7 @@ function loadEditorClass(): typeof TextEditor {
 
 export interface TextFieldProps {
   readonly label: string;
-  /** The first text. Changes stay in the editor until its text is read. */
+  /** The initial text. Edits stay in the editor until its text is read. */
   readonly text: string;
   readonly language: TextLanguage;
   readonly focused: boolean;

@@ -1,7 +1,7 @@
 /** Merges two edits of one text, line by line. */
 import { diffArrays } from 'diff';
 
-/** Longest comparison, ms. After it, the whole text counts as changed. */
+/** Timeout of a comparison, ms. After it, the whole text counts as changed. */
 const timeoutMs = 1_000;
 const markers = { mine: '<<<<<<< mine', between: '=======', theirs: '>>>>>>> theirs' } as const;
 

@@ -1,16 +1,14 @@
-/**
- * Lays values out for reading, in pieces, so that the first piece is shown before the last is made.
- */
+/** Formats values for display in chunks, so that the first chunk can be shown before the last is formatted. */
 import { indentedJsonChunks } from '../../../decode/json-layout.ts';
 import { jsonToYamlChunks } from '../../../decode/json-yaml.ts';
 import type { JsonBytes } from '../../protocol.ts';
 import { hexDumpChunks, toBase64, decodeJsonBytes } from '../bytes.ts';
 
-/** Characters of a piece, or a few more. A browser lays out this many without a delay. */
+/** Approximate number of characters per chunk. A browser lays out this many without a noticeable delay. */
 const chunkLength = 10_000;
-/** Bytes of a piece in hexadecimal, where each takes five characters. */
+/** Bytes per chunk of a hex dump, where each byte takes five characters. */
 const hexLength = 2_048;
-/** JSON with lines of its own is shown as it is, unless a line is longer than this, characters. */
+/** Multi-line JSON is shown unchanged, unless a line has more characters than this. */
 const lineMax = 500;
 
 export type ValueDisplayFormat = 'text' | 'json' | 'yaml' | 'hex' | 'base64';
@@ -23,7 +21,7 @@ export function guessTextLanguage(text: string): TextLanguage {
   return /^(---\s*$|[\w./-]+:(\s|$))/m.test(text) && text.trim().includes('\n') ? 'yaml' : 'text';
 }
 
-/** The language that the extension of a key promises. */
+/** The language implied by a key's file extension. */
 export function languageByName(key: JsonBytes): TextLanguage | undefined {
   const name = typeof key === 'string' ? key.trim() : '';
   return /\.json$/i.test(name) ? 'json' : /\.ya?ml$/i.test(name) ? 'yaml' : undefined;
@@ -53,7 +51,7 @@ export function isJsonPrettyPrinted(json: string): boolean {
   return true;
 }
 
-/** Yields pieces of whole lines. Longer lines are divided. */
+/** Yields chunks of whole lines. Lines longer than a chunk are split. */
 export function* splitTextChunks(text: string): Generator<string, void> {
   for (let at = 0; at < text.length;) {
     const lineEnd = text.lastIndexOf('\n', at + chunkLength);
@@ -65,7 +63,7 @@ export function* splitTextChunks(text: string): Generator<string, void> {
   }
 }
 
-/** Yields JSON with a line for each item, or unchanged if it has lines of its own. */
+/** Yields pretty-printed JSON, or the input unchanged if it is already pretty-printed. */
 export function prettyJsonChunks(json: string): Iterable<string> {
   return isJsonPrettyPrinted(json) ? splitTextChunks(json) : indentedJsonChunks(json, chunkLength);
 }

@@ -1,6 +1,6 @@
 /**
- * Shows what a write will change, then writes. If somebody else has written the key meanwhile, it
- * shows that first, so that nobody overwrites a value that they have not seen.
+ * Shows what a write will change, then performs it. If the key was modified concurrently, shows that change first, so
+ * that users never overwrite a value they have not seen.
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -16,23 +16,23 @@ import { ConsoleRequestError } from '../request-error.ts';
 
 export interface WriteReviewProps {
   readonly name: JsonBytes;
-  /** The pair that the user saw; undefined if there was none. */
+  /** The key-value pair that the user saw; undefined if the key did not exist. */
   readonly seen: JsonKeyValue | undefined;
   readonly value: JsonBytes;
-  /** How long a new key is kept, even if somebody else has made it meanwhile. */
+  /** The TTL or lease of a new key. Applies even if another client has created the key meanwhile. */
   readonly life?: Pick<ConsoleParams<'save'>, 'ttl' | 'lease'> | undefined;
   /** The page may show an old value: read the current one first. */
   readonly stale?: boolean;
   readonly onBack?: (hadConflict: boolean) => void;
   /** Offers to merge with a text that somebody else has written. */
   readonly onMerge?: ((theirs: JsonKeyValue) => void) | undefined;
-  /** Called when the value may be stored from now on, and when it is certain that it is not. */
+  /** Called with true once the value may have been stored, and with false when it definitely was not. */
   readonly onSent?: (mayBeStored: boolean) => void;
   /** `theirs`: the user keeps what somebody else wrote. */
   readonly onDone: (outcome: 'saved' | 'theirs') => void;
 }
 
-/** The current pair, after somebody else has written the key. */
+/** The current key-value pair, after a concurrent write. */
 interface ConflictingWrite {
   readonly pair: JsonKeyValue | undefined;
 }

@@ -20,7 +20,7 @@ function summarizeHealth(
   trouble: ChangeFeedProblem | undefined,
 ): readonly [level: string, text: string] {
   if (trouble !== undefined) return ['bad', t.health[trouble.kind]];
-  // While the watch works, members without a status only refuse it to this user.
+  // The watch works, so members without a status are up and only deny it to this user.
   if (state === undefined || state.members.every((m) => m.status === undefined)) return ['unknown', t.health.unknown];
   const outage = state.findings.find(isOutage)?.kind;
   if (outage !== undefined) return ['bad', t.health[outage as 'no-leader']];
@@ -36,7 +36,7 @@ export interface ClusterBadgeProps {
   readonly onOpen: () => void;
 }
 
-/** etcd clusters have no name: without a context, the first endpoint stands for it. */
+/** etcd clusters have no name: without a CLI context, the first endpoint is shown instead. */
 export function ClusterBadge({ me, state, trouble, onOpen }: ClusterBadgeProps): JSX.Element {
   const [level, text] = summarizeHealth(state, trouble);
   return (

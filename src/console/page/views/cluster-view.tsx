@@ -94,8 +94,8 @@ export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Pol
 }
 
 /**
- * The text for a problem. For a member that does not answer, it depends on why: only a member that
- * is gone may be replaced.
+ * Describes a problem. For an unresponsive member, the text depends on the cause: only a member that is down should be
+ * replaced.
  */
 function describeFinding(
   kind: HealthFinding['kind'],
@@ -210,7 +210,7 @@ function actionsOn({ id, learner, status }: MemberOverview, leader: string): rea
   // A learner refuses to be defragmented.
   const own: readonly AdminOperationKind[] =
     status === undefined ? [] : learner ? ['snapshot'] : ['snapshot', 'defragment'];
-  // Writes would wait in vain for a member that has lost the others.
+  // A member that is partitioned from the others must not get the leadership: writes would stall.
   const mayLead = id !== leader && (status?.leader ?? '') !== '';
   return [
     ...own,

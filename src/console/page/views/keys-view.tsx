@@ -42,7 +42,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
   const [menu, setMenu] = useState<Pick<TreeRowMenuProps, 'node' | 'place'>>();
   const [jumping, setJumping] = useState<KeyTreeNode>();
   const look = (query: SearchQuery): void => setSearch({ id: Date.now(), query });
-  /** Counts the user's own changes of many keys. After each, the table starts afresh. */
+  /** Counts the user's own batches. The table is reset after each one. */
   const [changes, setChanges] = useState(0);
   const onDone = (): void => {
     setChanges((n) => n + 1);
@@ -52,7 +52,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
   };
   const shown = useRef<DisplayedKeyRevision>(undefined);
   const { start: begin, dialog } = useKeyActions({ chosen, onChoose, onDone, onDeleted });
-  // If the value of a key is shown, a newer value is not deleted, wherever the deletion began.
+  // If a key's value is displayed, a newer value of it is never deleted, wherever the deletion was started.
   const start = (action: KeyAction): void =>
     begin(
       action.what === 'delete' && shown.current !== undefined
@@ -177,8 +177,7 @@ function useTree(me: CurrentUserInfo, feed: ChangeFeedClient): Tree {
     () => new KeyTreeModel(me, separator, treeSource),
     [JSON.stringify(me.roots), separator, round],
   );
-  // Listen before any other event can arrive: the answers that the model waits for do not contain
-  // later changes.
+  // Subscribe before any other event can arrive: the model's pending responses do not include later changes.
   useLayoutEffect(() => feed.listen((line) => model.applyFeedMessage(line)), [model, feed]);
   return { model, reload: () => setRound((n) => n + 1), setSeparator };
 }

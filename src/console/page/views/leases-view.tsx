@@ -10,9 +10,9 @@ import { type Column, DataTable } from '../table/data-table.tsx';
 import { t } from '../texts.ts';
 
 const pollMs = 3_000;
-/** Each lease in an answer costs a call. This many calls per second do not burden a cluster. */
+/** Each listed lease costs one call. This many calls per second do not burden a cluster. */
 const callsPerSecond = 20;
-/** Leases that the table sorts and filters at once, and up to how many it counts them down. */
+/** Number of leases that the table sorts and filters at once, and the maximum for which it shows a countdown. */
 const pageLeases = 1_000;
 const countdownLeasesMax = 100;
 const pollIntervalMs = (calls: number): number => Math.max(pollMs, (1000 * calls) / callsPerSecond);
@@ -101,7 +101,7 @@ function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose 
   );
   const [revoking, setRevoking] = useState<Lease>();
   const now = useClockSeconds();
-  // Leases may be renewed: a countdown from a rare reading would run out falsely.
+  // Many leases are polled rarely and may be renewed in between, so a countdown would wrongly reach zero.
   const age = (value?.leases.length ?? 0) > countdownLeasesMax ? 0 : Math.max(0, now - (value?.at ?? 0));
   // Leases do not expire while the cluster has no leader.
   const formatTtl = ({ ttl }: Lease): string =>

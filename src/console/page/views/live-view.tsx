@@ -15,7 +15,7 @@ import { EscapedBytes } from '../components.tsx';
 import { ValuePreview } from '../value/highlight.tsx';
 import { t } from '../texts.ts';
 
-/** The list is drawn this often while changes come, ms. */
+/** Interval for redrawing the list while changes arrive, ms. */
 const drawMs = 1_000;
 
 type OnChoose = (key: JsonBytes) => void;
@@ -68,8 +68,8 @@ interface Recent {
 }
 
 /**
- * Returns the collected changes, updated now and then. During a pause, the list does not change;
- * afterwards it shows what came meanwhile.
+ * Returns the collected changes, updated periodically. While paused, the list is frozen; afterwards it shows the
+ * changes that arrived meanwhile.
  */
 function useRecent(log: RecentChangeLog, paused: boolean): Recent & { readonly draw: () => void } {
   const [recent, setRecent] = useState<Recent>({ groups: log.groups, rate: 0 });
@@ -131,10 +131,7 @@ function FilterBar({ filter, onChange, paused, onPause, rate }: FilterBarProps):
   );
 }
 
-/**
- * Draws the lines of a group only once, since the list may have thousands of lines when others
- * come.
- */
+/** Renders a group's lines only once, since the list may already have thousands of lines when new ones arrive. */
 function GroupLines({ group, onChoose }: { group: ChangeGroup; onChoose: OnChoose }): JSX.Element {
   return useMemo(
     () => (

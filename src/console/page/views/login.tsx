@@ -17,7 +17,7 @@ export function LoginPage({ onDone }: { onDone: () => void }): JSX.Element {
   );
 }
 
-/** Goes away when there is a login, also one from another tab. */
+/** Finishes after a successful login, including one in another tab. */
 export function LoginForm({ onDone }: { onDone: () => void }): JSX.Element {
   const [name, setName] = useState('');
   const [password, setPassword] = useState('');

@@ -12,8 +12,8 @@ const pollMs = 2_000;
 /** Ten minutes. */
 const pointsMax = 300;
 /**
- * A disk is slow if the syncs of the last minute took more than this on average. The limit is
- * etcd's own advice. A few syncs prove nothing.
+ * A disk is slow if its syncs in the last minute took more than `slowSyncMs` on average, the limit that etcd
+ * recommends. A few syncs are not enough to judge.
  */
 const slowPoints = 30;
 const slowSyncMs = 10;
@@ -68,7 +68,7 @@ export interface MetricsHistory {
   readonly error: Error | undefined;
 }
 
-/** Reads the members' figures while the view is open. */
+/** Polls the members' metrics while the view is open. */
 export function useMetricsHistory(): MetricsHistory {
   const points = useRef<Points>([]);
   const { error } = usePolling(async (signal) => {
@@ -79,10 +79,7 @@ export function useMetricsHistory(): MetricsHistory {
   return { points: points.current, error };
 }
 
-/**
- * Finds members whose log was slow to reach the disk in the last minute, with the mean duration,
- * ms.
- */
+/** Finds members with slow WAL syncs in the last minute, and returns their mean duration, ms. */
 export function findSlowDisks(points: Points): readonly { readonly name: string; readonly ms: number }[] {
   const [first, last] = [points.slice(-slowPoints)[0], points.at(-1)];
   return (last ?? []).flatMap(({ id, name, values }) => {
@@ -111,10 +108,7 @@ declare global {
   var Plotter: typeof uPlot | undefined;
 }
 
-/**
- * Loads the plotter when it is first needed: the browser takes as long to parse it as the rest of
- * the page.
- */
+/** Loads the plotting library lazily: it takes the browser as long to parse as the rest of the page. */
 function loadPlotter(): typeof uPlot {
   if (globalThis.Plotter === undefined) {
     const script = document.createElement('script');

@@ -30,7 +30,7 @@ interface FormValues {
   readonly withRole: boolean;
 }
 
-/** Reads a key, or with `*` at the end a prefix. */
+/** Parses a key, or a prefix if the text ends with `*`. */
 export function parsePermissionRange(text: string): AccessRange {
   return text.endsWith('*') ? jsonPrefixRange(text.slice(0, -1)) : { start: text, single: true };
 }

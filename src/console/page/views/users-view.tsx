@@ -27,7 +27,7 @@ function rangeText(range: AccessRange): string {
 
 type UsersResponse = ConsoleResponse<'users'>;
 
-/** Each user and role in an answer costs a call. Other administrators' changes appear this fast. */
+/** The polling interval. It grows with the number of users and roles, since each one costs a call. */
 const pauseMs = (found: UsersResponse | undefined): number =>
   Math.max(5_000, 50 * ((found?.users.length ?? 0) + (found?.roles.length ?? 0)));
 
@@ -186,7 +186,7 @@ function Roles({ found: { roles, users }, onChange }: { found: UsersResponse; on
   );
 }
 
-/** @param props.change  the open dialog, which may change the answer */
+/** @param props.change  the open dialog, whose change may affect the result */
 function PermissionCheckForm({
   users,
   change,
@@ -199,7 +199,7 @@ function PermissionCheckForm({
   const user = (users.find(({ name }) => name === chosen) ?? users[0])?.name ?? '';
   const [write, setWrite] = useState(false);
   const [key, setKey] = useState('');
-  // A new object when the answer may be another: an old answer is not shown.
+  // Recreated whenever the result may differ, so that a stale result is not shown.
   const question = useMemo(() => ({ user, range: parsePermissionRange(key), write }), [user, key, write, change]);
   const [answer, setAnswer] = useState<{ readonly to: object; readonly kind: 'good' | 'bad'; readonly text: string }>();
   const submit = async (): Promise<void> => {

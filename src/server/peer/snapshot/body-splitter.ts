@@ -1,4 +1,4 @@
-/** Cuts a body, which arrives in chunks of any length, into the parts that its reader asks for. */
+/** Splits an HTTP body, which arrives in chunks of any length, into the parts that its reader requests. */
 export class HttpBodySplitter {
   /** Bytes that the current part still needs. */
   #missing = 0;
@@ -6,7 +6,7 @@ export class HttpBodySplitter {
   /** Undefined when no part is asked for; bytes are dropped then. */
   #then: (() => void) | undefined;
 
-  /** `take` gets the next `bytes` bytes in one piece of its own. */
+  /** `take` gets the next `bytes` bytes in one separate buffer. */
   whole(bytes: number, take: (part: Buffer) => void): void {
     const chunks: Uint8Array[] = [];
     this.stream(

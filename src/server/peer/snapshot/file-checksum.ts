@@ -1,4 +1,4 @@
-/** The checksum by which the receiver of a store's file knows that it has what was sent. */
+/** The checksum with which the receiver verifies a transferred store file. */
 import { crc32 } from 'node:zlib';
 import { parseSegmentName, recordHeaderBytes } from '../../../store/revlog/format.ts';
 

@@ -1,20 +1,19 @@
 /**
- * A file of a received store. What arrives is copied together, written in large pieces, and synced
- * every few megabytes: a sync of a whole file would keep the disk busy for 0.1 s, and the
- * write-ahead log would wait.
+ * One file of a store that is being received. Incoming data is buffered, written in large chunks, and synced every few
+ * megabytes: syncing a whole file would keep the disk busy for 0.1 s and stall the WAL.
  */
 import type { DiskError, DiskFile, DiskOp } from '../../../base/disk.ts';
 import { type SubmitDiskJob, syncEveryBytes } from '../../../store/files.ts';
 
 /**
- * Bytes that are written at a time. Waking up a disk thread for every 64 KB that arrive would cost
- * more than to copy them. The copy also lets the garbage collector free each chunk while it is young.
+ * Bytes written at a time. Waking a disk thread for every 64 KB received would cost more than copying them. Copying
+ * also lets the garbage collector free each network chunk in the young generation.
  */
 export const incomingFileChunkBytes = 1024 * 1024;
 
 export interface IncomingStoreFileOptions {
   readonly file: DiskFile;
-  /** The threads for writes and for syncs, so that the next piece is written during a sync. */
+  /** Separate threads for writes and syncs, so that the next chunk is written during a sync. */
   readonly write: SubmitDiskJob;
   readonly sync: SubmitDiskJob;
   /** Whether to keep it out of the system's page cache. */
@@ -53,7 +52,7 @@ export class IncomingStoreFile {
     }
   }
 
-  /** Writes and syncs the rest, and gives the file its name. `done` is not called after an error. */
+  /** Writes and syncs the rest, and renames the file to `path`. `done` is not called after an error. */
   finish(path: string, done: () => void): void {
     const { file } = this.#options;
     this.#isFinishing = true;
@@ -65,7 +64,7 @@ export class IncomingStoreFile {
     this.#flush(() => this.#sync(rename));
   }
 
-  /** Removes it. */
+  /** Deletes the file. */
   drop(): void {
     const { file, write } = this.#options;
     this.#failed = true;
@@ -73,7 +72,7 @@ export class IncomingStoreFile {
     if (!write([{ kind: 'unlink', path: file.path }], close)) close();
   }
 
-  /** Writes the current piece. */
+  /** Writes the current chunk. */
   #flush(then: () => void): void {
     const { file, write, spare, uncached } = this.#options;
     const piece = this.#chunk;

@@ -1,10 +1,10 @@
-/** Limits how many bytes a second a member sends when it copies its store to others, in total. */
+/** Limits the total rate at which a member sends its store to other members, in bytes per second. */
 import type { Clock } from '../../../base/clock.ts';
 
 export class SnapshotSendRateLimiter {
   readonly #clock: Pick<Clock, 'mono'>;
   readonly #bytesPerSecond: number;
-  /** The time at which all pieces so far will have been sent, ms. */
+  /** The time at which all chunks so far will have been sent, ms. */
   #sentAtMs = 0;
 
   /** @param bytesPerSecond  0: no limit */
@@ -13,7 +13,7 @@ export class SnapshotSendRateLimiter {
     this.#bytesPerSecond = bytesPerSecond;
   }
 
-  /** Counts a piece, and returns the time to wait before it is sent, ms. */
+  /** Accounts for a chunk, and returns the time to wait before sending it, ms. */
   delayMs(bytes: number): number {
     if (this.#bytesPerSecond === 0) return 0;
     const now = this.#clock.mono();

@@ -90,7 +90,7 @@ export function receiveSnapshot(
     }
     head = [];
     try {
-      // Copied, since the message lives longer than the much larger piece.
+      // Copied, since the message outlives the much larger chunk.
       message = MessageCodec.decode(Buffer.from(all.subarray(8, wanted)));
     } catch (error) {
       return fail({ kind: 'decode', text: (error as Error).message });

@@ -24,14 +24,14 @@ export interface SnapshotSendOptions extends Pick<PeerUploadOptions, 'own' | 'cl
  */
 export function sendSnapshot({ message, snapshot, ...common }: SnapshotSendOptions, done: UploadCallback): PeerUpload {
   const body = async (to: UploadBodyWriter): Promise<void> => {
-    // The first pass over the rows only computes the size. With many millions of rows, it takes
-    // longer than the limit for a silent connection, which is not the peer's fault.
+    // The first pass over the rows only computes the size. Do it before sending: with many millions of rows, it takes
+    // longer than the idle timeout of the connection.
     await snapshot.totalBytes();
     await to.write(lengthPrefixedRaftMessage(message));
     for (;;) {
       const piece = to.isOver ? undefined : await snapshot.next();
       if (to.isOver || piece === undefined) return;
-      // Reuse the piece when the system has copied it or the connection is closed.
+      // Reuse the buffer once the kernel has copied it or the connection is closed.
       await to.write(piece, () => snapshot.giveBack(piece));
     }
   };

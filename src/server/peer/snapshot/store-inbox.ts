@@ -1,12 +1,12 @@
 /**
- * Receives the files of the leader's store, over one connection or several.
+ * Receives the files of the leader's store, over one or more connections.
  *
  *   tmp-store/N.tmp      an incomplete file; N is a counter
- *   tmp-store/CRC.NAME   a complete file: synced, and its checksum (hexadecimal) is right
- *   INDEX.snap.db        all of them, with an index: a store that can be opened
+ *   tmp-store/CRC.NAME   a complete file: synced, with a verified checksum (hexadecimal)
+ *   INDEX.snap.db        all files, with an index: a store that can be opened
  *
- * Complete files outlast a restart, so that the transfer resumes. Only the last rename makes a store
- * of them, so that one is there whole or not at all.
+ * Complete files survive a restart, so that the transfer can resume. Only the final rename turns them into a store, so
+ * a store is either complete or absent.
  */
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { type Disk, DiskError, type DiskOp, type DiskThread } from '../../../base/disk.ts';
@@ -20,7 +20,7 @@ import type { StoreTransferHeader, PeerStoreInventory } from './store-transfer-f
 
 /** How long the files of an interrupted transfer are kept for the next one, ms. */
 const partialTransferRetentionMs = 10 * 60 * 1000;
-/** Room for an index that is built here, as a share of the files: it takes some 100 bytes a key. */
+/** Space needed for a locally built index, as a fraction of the files' size: it takes about 100 bytes per key. */
 const indexShare = 0.1;
 
 export interface StoreTransferInboxOptions {
@@ -30,11 +30,11 @@ export interface StoreTransferInboxOptions {
   readonly dir: string;
   /** The final path for the snapshot at an index. */
   readonly databasePath: (index: number) => string;
-  /** Completes the index of a store, or builds it. Rejects when the store is damaged. */
+  /** Completes or builds the index of a store. Rejects if the store is corrupt. */
   readonly buildIndex: (dir: string) => Promise<void>;
 }
 
-/** One connection that brings files. */
+/** One connection over which files are received. */
 export interface StoreTransferConnection {
   /** Raft's term in the leader's message. */
   readonly term: number;
@@ -52,13 +52,13 @@ export class StoreTransferInbox {
   /** Incremented when all files are dropped, so that earlier work does not add any. */
   #epoch = 0;
   /**
-   * Removes the received files if no transfer continues. Runs while there are files that no store
-   * consists of yet.
+   * Removes the received files if the transfer is not resumed. Runs while there are files that are not part of a store
+   * yet.
    */
   #expiry: Timer | undefined;
   /** When something last arrived or was written, monotonic ms. */
   #lastProgressMs = 0;
-  /** Buffers for received bytes, kept until the store is whole or given up. */
+  /** Buffers for received bytes, kept until the transfer is complete or abandoned. */
   #spareBuffers: Buffer[] = [];
   #writes: DiskThread | undefined;
   /** Syncs have a thread of their own, so that further bytes are written meanwhile. */
@@ -75,7 +75,10 @@ export class StoreTransferInbox {
     }
   }
 
-  /** Takes over the complete files that an earlier process has received. @throws DiskError */
+  /**
+   * Picks up the complete files received before a restart.
+   * @throws DiskError
+   */
   #resume(): void {
     const { disk, clock } = this.#options;
     if (disk.stat(this.#path) === undefined) return;
@@ -89,7 +92,7 @@ export class StoreTransferInbox {
     }
   }
 
-  /** What a leader has to know before it sends a store. */
+  /** The inventory that a leader needs before it sends a store. */
   get held(): PeerStoreInventory {
     return {
       format: revlogFormatVersion,
@@ -100,8 +103,8 @@ export class StoreTransferInbox {
   }
 
   /**
-   * Starts a delivery. It replaces a current one from the same leader or an earlier one. @returns
-   * false if it has to wait
+   * Starts a transfer. It replaces a running transfer from the same or an earlier leader.
+   * @returns false if it has to wait
    */
   begin(delivery: StoreTransferConnection): boolean {
     const former = this.#delivery;
@@ -111,7 +114,7 @@ export class StoreTransferInbox {
     return true;
   }
 
-  /** Called when a delivery has ended before its store was whole. */
+  /** Called when a transfer has ended before the store was complete. */
   ended(delivery: StoreTransferConnection): void {
     if (this.#delivery === delivery) this.#delivery = undefined;
   }
@@ -161,12 +164,12 @@ export class StoreTransferInbox {
     });
   }
 
-  /** Called when bytes have arrived, which may be few in a long time. */
+  /** Records progress when bytes arrive, however slowly. */
   moved(): void {
     this.#lastProgressMs = this.#options.clock.mono();
   }
 
-  /** Gives a whole file its name once it is synced. `done` is not called after an error. */
+  /** Renames a complete file once it is synced. `done` is not called after an error. */
   finish(incoming: IncomingStoreFile, name: string, crc: number, done: () => void): void {
     const { bytes } = incoming;
     const epoch = this.#epoch;
@@ -177,8 +180,8 @@ export class StoreTransferInbox {
   }
 
   /**
-   * All files are there: makes a store of them that can be opened, durable under its final name.
-   * @throws Error when it is damaged, or the disk refuses; the files are gone then
+   * Turns the complete set of files into a store that can be opened, durable under its final name.
+   * @throws Error if the store is corrupt or a disk operation fails; the files are then deleted
    */
   async complete(index: number, names: ReadonlySet<string>): Promise<void> {
     const { disk, dir, databasePath, buildIndex } = this.#options;
@@ -193,13 +196,13 @@ export class StoreTransferInbox {
         return { kind: 'rename', from: `${this.#path}/${stored}`, to: `${this.#path}/${name}` } as const;
       });
       await this.#run(renames);
-      // A delivery that was cancelled may have left other files.
+      // A cancelled transfer may have left other files.
       for (const name of disk.list(this.#path)) if (!names.has(name)) disk.unlink(`${this.#path}/${name}`);
       await this.#run([{ kind: 'syncDir', path: this.#path }]);
       await buildIndex(this.#path);
       const to = databasePath(index);
-      // There may already be a store with this index, from a delivery whose answer was lost. It has
-      // the same content, and may be in use.
+      // A store with this index may already exist, from a transfer whose response was lost. It has the same content,
+      // and may be in use.
       if (disk.stat(to) === undefined) disk.rename(this.#path, to);
       await this.#run([{ kind: 'syncDir', path: dir }]);
     } finally {
@@ -216,7 +219,7 @@ export class StoreTransferInbox {
     this.#syncs?.close();
   }
 
-  /** Returns false when the member stops. */
+  /** Returns false if the member is shutting down. */
   readonly #submit: SubmitDiskJob = (ops, done) => {
     if (this.#closed) return false;
     this.moved();

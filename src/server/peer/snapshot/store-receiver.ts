@@ -1,4 +1,4 @@
-/** Reads a delivery of store files (format: `store-transfer-format.ts`) and passes them on to the inbox. */
+/** Reads a transfer of store files (format: `store-transfer-format.ts`) and passes them to the inbox. */
 import { MessageCodec } from '../../../api/gen/raftpb.ts';
 import { DiskError, pageCacheBypassBytesMin } from '../../../base/disk.ts';
 import { type Message, MessageType } from '../../../raft/types.ts';
@@ -21,8 +21,8 @@ const messageBytesMax = 64 * 1024 * 1024;
 const unsyncedBytesMax = 24 * 1024 * 1024;
 
 /**
- * `busy`: another delivery goes on, or the index of the last one is being built. `room`: the disk
- * has none. After both the leader tries again later.
+ * `busy`: another transfer is running, or the index of the last one is being built. `room`: no space is left on the
+ * disk. In both cases the leader retries later.
  */
 export type StoreTransferRejection = {
   readonly kind: 'decode' | 'type' | 'busy' | 'room' | 'save' | 'aborted';
@@ -32,7 +32,7 @@ export type StoreTransferRejection = {
 export interface StoreTransferCallbacks {
   /** The message has arrived, and the files follow. */
   readonly begins: (m: Message) => void;
-  /** All files are there. Their index is built now, which may take minutes. */
+  /** All files have arrived. Their index is built next, which may take minutes. */
   readonly arrived: (bytes: number) => void;
   /** Called once, with the message when the store can be used. */
   readonly done: (refusal: StoreTransferRejection | undefined, message: Message | undefined, bytes: number) => void;
@@ -80,7 +80,7 @@ class StoreReceiver {
       this.#catchDiskError(() => this.#parts.push(chunk));
     };
     request.onAbort = () => {
-      // Once the store is whole, its leader learns the outcome from raft.
+      // Once all files have arrived, a broken connection is harmless: the leader learns the outcome from raft.
       if (!this.#isComplete) this.#fail('aborted', 'the connection broke');
     };
     request.onEnd = () => {
@@ -127,10 +127,11 @@ class StoreReceiver {
         return this.#fail('decode', 'not a store file');
       const { name, bytes } = head;
       this.#names.add(name);
-      // With an index, nothing else reads every row before the store is used.
+      // Verify the records now: if an index is sent, too, nothing else reads every row before the store is used.
       const records = isSegment ? new SegmentRecordVerifier() : undefined;
       const checksum = createFileChecksum(name);
-      // The index comes first. Without one, all segments are read again at once to build it.
+      // The index is sent first. Without one, all segments are read again right away to build it, so keep them in the
+      // page cache.
       this.#hasIndex ||= !isSegment;
       const file = (this.#file = this.#inbox.create(isSegment && this.#isLarge && this.#hasIndex, (error, synced) => {
         this.#unsyncedBytes -= synced;
@@ -174,7 +175,7 @@ class StoreReceiver {
     this.#resume(undefined);
   }
 
-  /** A sync or a file has ended. */
+  /** Called when a sync or a file has finished. */
   #resume(error: DiskError | undefined): void {
     if (this.#isDone) return;
     if (error !== undefined) return this.#failOnDisk(error);
@@ -198,7 +199,7 @@ class StoreReceiver {
     else this.#request.resume();
   }
 
-  /** Reads a text with its length in front; undefined if the length is 0. */
+  /** Reads a length-prefixed string; undefined if the length is 0. */
   #json(take: (text: string | undefined) => void): void {
     this.#parts.whole(4, (length) => {
       const bytes = length.readUInt32BE(0);
@@ -217,7 +218,10 @@ class StoreReceiver {
     }
   }
 
-  /** After `save` the leader sends rows at once. They need more room, and would fill the disk again. */
+  /**
+   * Reports a full disk as `room`: after `save`, the leader would immediately send a bbolt file, which is larger and
+   * would fill the disk again.
+   */
   #failOnDisk({ code, message }: DiskError): void {
     this.#fail(code === 'ENOSPC' || code === 'EDQUOT' ? 'room' : 'save', message);
   }
@@ -228,7 +232,7 @@ class StoreReceiver {
     this.#parts.stop();
     this.#file?.drop();
     if (this.#delivery !== undefined) this.#inbox.ended(this.#delivery);
-    // Reads and discards the rest of the body, so that the sender gets the answer.
+    // Read and discard the rest of the body, so that the sender receives the response.
     this.#request.resume();
     this.#events.done({ kind, text }, undefined, this.#bytes);
   }

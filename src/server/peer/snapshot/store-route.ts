@@ -1,6 +1,6 @@
 /**
- * Answers a leader that sends its store as files. The answer ends only after the index was built,
- * which may take minutes. Until then, it contains signs of life.
+ * Handles a leader's request that sends its store as files. The response ends only after the index was built, which may
+ * take minutes. Until then, it contains keepalive lines.
  */
 import type { Timer } from '../../../base/clock.ts';
 import { formatDuration } from '../../../base/duration.ts';
@@ -14,7 +14,7 @@ import type { StoreTransferInbox } from './store-inbox.ts';
 import { receiveStoreFiles, type StoreTransferRejection } from './store-receiver.ts';
 import type { HttpTransport } from '../transport.ts';
 
-/** Time between two signs of life, ms. */
+/** Interval between keepalive lines, ms. */
 const keepaliveIntervalMs = 5000;
 const httpStatusByRejection: Readonly<Record<StoreTransferRejection['kind'], number>> = {
   decode: 400,
@@ -31,7 +31,7 @@ export interface StoreTransferHandlerOptions {
   readonly metrics: PeerMetrics;
   readonly transport: Pick<HttpTransport, 'receive'>;
   readonly from: MemberId;
-  /** Headers of the answer. */
+  /** Response headers. */
   readonly headers: Readonly<Record<string, string>>;
   /** Called when the message has arrived. */
   readonly begins: (m: Message) => void;

@@ -1,7 +1,6 @@
 /**
- * Sends the store to a member of tsetcd as the files it consists of. A disk thread reads them, and
- * they are sent unchanged. Files that the member already has from an interrupted transfer are
- * omitted, and so is an index that it does not read.
+ * Sends the store to a tsetcd member as raw files, read on a disk thread. Omits the files that the member already has
+ * from an interrupted transfer, and an index whose format it cannot read.
  */
 import { type DiskFile, type DiskThread, pageCacheBypassBytesMin } from '../../../base/disk.ts';
 import type { Message } from '../../../raft/types.ts';
@@ -25,20 +24,20 @@ import {
 } from './upload.ts';
 
 /**
- * Bytes read and sent at a time: about 0.5 ms on the event loop. With smaller pieces, a busy machine
- * spends more time on waking up threads than on sending.
+ * Bytes read and sent at a time: about 0.5 ms on the event loop. With smaller chunks, a busy machine spends more time
+ * waking threads than sending.
  */
 const chunkBytes = 1024 * 1024;
 /**
- * Longest time for which a transfer keeps files on the disk that a rewrite has replaced, ms. The
- * next attempt goes on from there.
+ * Longest time that a transfer may keep files on disk that a rewrite has replaced, ms. The next attempt resumes where
+ * this one stopped.
  */
 export const storeTransferMsMax = 60 * 60 * 1000;
 
 export interface StoreSendOptions extends Pick<PeerUploadOptions, 'own' | 'client' | 'clock' | 'rate'> {
   readonly message: Message;
   readonly files: StoreFiles;
-  /** What the member has already. */
+  /** The files that the member already has. */
   readonly held: PeerStoreInventory;
   readonly thread: DiskThread;
 }
@@ -65,10 +64,7 @@ export function sendStoreFiles(
   );
 }
 
-/**
- * While the member builds the index it answers with status 200 and signs of life. The last line is
- * the outcome.
- */
+/** While the member builds the index, it responds with status 200 and keepalive lines. The last line is the outcome. */
 function parseTransferOutcome({ status, text }: UploadResponse): UploadResponse {
   if (status !== 200) return { status, text };
   const last = text.trim().split('\n').at(-1) ?? '';
@@ -109,7 +105,7 @@ async function writeFile(to: UploadBodyWriter, from: StoreFile, reader: ChunkRea
       const piece = await next;
       if (to.isOver) return;
       at += piece.length;
-      // Read on while this piece is sent.
+      // Read ahead while this chunk is sent.
       if (at < bytes) next = reader.read(file, at, bytes, uncached);
       checksum.push(piece);
       await to.write(piece, () => reader.giveBack(piece));
@@ -136,7 +132,7 @@ function isSame(a: StoreFile['sum'], b: StoreFile['sum']): boolean {
   return a !== undefined && a.bytes === b?.bytes && a.crc === b.crc;
 }
 
-/** Reads pieces on a disk thread, into buffers that are used again. */
+/** Reads chunks on a disk thread, into reusable buffers. */
 class ChunkReader {
   readonly #thread: DiskThread;
   readonly #free: Buffer[] = [];
@@ -145,7 +141,7 @@ class ChunkReader {
     this.#thread = thread;
   }
 
-  /** The piece at `position`, shorter at the end of the `bytes` of the file. */
+  /** Reads the chunk at `position`. The last chunk of the file's `bytes` may be shorter. */
   read(file: DiskFile, position: number, bytes: number, uncached: boolean): Promise<Buffer> {
     const length = Math.min(chunkBytes, bytes - position);
     const into = (this.#free.pop() ?? Buffer.allocUnsafeSlow(chunkBytes)).subarray(0, length);
@@ -155,7 +151,7 @@ class ChunkReader {
         else reject(error);
       });
     });
-    // Nobody waits for it when the transfer has ended meanwhile.
+    // Nothing awaits this read if the transfer has ended meanwhile.
     read.catch(() => undefined);
     return read;
   }

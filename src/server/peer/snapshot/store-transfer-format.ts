@@ -19,18 +19,18 @@
 import type { FileSizeAndCrc } from '../../../store/backend.ts';
 
 export const storeTransferUrlPath = '/members/store';
-/** The last line of the answer when the store can be used. */
+/** The last line of the response when the store can be used. */
 export const storeAcceptedLine = 'taken';
 /** Longest JSON text, in bytes: the names of a hundred thousand files. */
 export const storeTransferJsonBytesMax = 8 * 1024 * 1024;
 
-/** The answer to GET. */
+/** The response to GET. */
 export interface PeerStoreInventory {
   /** The newest format of segments that the member reads. */
   readonly format: number;
   /** The newest layout of the index that the member reads; 0: it builds its own. */
   readonly index: number;
-  /** It builds the index of a store that it has received. */
+  /** Whether the member is busy building the index of a received store. */
   readonly isBusy: boolean;
   readonly files: Readonly<Record<string, FileSizeAndCrc>>;
 }
@@ -47,7 +47,7 @@ export interface StoreFileHeader {
   readonly bytes: number;
 }
 
-/** A text with its length in front. */
+/** Encodes a value as length-prefixed JSON. */
 export function lengthPrefixedJson(value: StoreTransferHeader | StoreFileHeader): Buffer {
   const text = Buffer.from(JSON.stringify(value), 'utf8');
   return Buffer.concat([uint32Buffer(text.length), text]);
@@ -59,7 +59,7 @@ export function uint32Buffer(n: number): Buffer {
   return b;
 }
 
-/** Undefined when the text is no valid `PeerStoreInventory`. */
+/** Undefined if the text is not a valid `PeerStoreInventory`. */
 export function parsePeerStoreInventory(text: string): PeerStoreInventory | undefined {
   const o = parseJsonObject(text);
   if (o === undefined || typeof o['format'] !== 'number' || typeof o['files'] !== 'object' || o['files'] === null)
@@ -71,7 +71,7 @@ export function parsePeerStoreInventory(text: string): PeerStoreInventory | unde
   return { format: o['format'], index, isBusy: o['isBusy'] === true, files };
 }
 
-/** Undefined when the text is no valid `StoreTransferHeader`. */
+/** Undefined if the text is not a valid `StoreTransferHeader`. */
 export function parseStoreTransferHeader(text: string): StoreTransferHeader | undefined {
   const o = parseJsonObject(text);
   const kept: unknown = o?.['kept'];
@@ -80,7 +80,7 @@ export function parseStoreTransferHeader(text: string): StoreTransferHeader | un
   return { bytes: o['bytes'], kept };
 }
 
-/** Undefined when the text is no valid `StoreFileHeader`. */
+/** Undefined if the text is not a valid `StoreFileHeader`. */
 export function parseStoreFileHeader(text: string): StoreFileHeader | undefined {
   const o = parseJsonObject(text);
   return o !== undefined && typeof o['name'] === 'string' && isSize(o['bytes'])

@@ -1,6 +1,6 @@
 /**
- * Sends a long body to a peer, as fast as the peer takes it and the operator allows. It ends when
- * the peer has answered, or when nothing has moved for a minute.
+ * Uploads a large body to a peer, limited by the peer's speed and the configured rate. Ends when the peer has
+ * responded, or after a minute without progress.
  */
 import type { ClientRequest } from 'node:http';
 import type { Clock, Timer } from '../../../base/clock.ts';
@@ -10,13 +10,13 @@ import type { SnapshotSendRateLimiter } from './send-rate.ts';
 import { sleep } from '../../../base/sleep.ts';
 
 /**
- * How long a peer may accept no data, or not answer after the last byte, ms. Meanwhile, what is
- * sent occupies disk space.
+ * How long a peer may accept no data, or not respond after the last byte, ms. Meanwhile, the data being sent occupies
+ * disk space.
  */
 const stallTimeoutMs = 60_000;
-/** Time for the body of the answer after its headers, ms. */
+/** Timeout for the response body after its headers, ms. */
 const responseTimeoutMs = 5000;
-/** Characters of the answer that are kept. */
+/** Maximum number of response characters kept. */
 const responseCharsMax = 1024;
 
 export interface PeerUpload {
@@ -37,8 +37,8 @@ export interface UploadBodyWriter {
   /** Whether the upload has ended, so that the rest of the body is not needed. */
   readonly isOver: boolean;
   /**
-   * Resolves when the next piece may follow. Calls `written` when the system has copied the piece
-   * or the connection is closed.
+   * Resolves when the next chunk can be written. Calls `written` when the kernel has copied the chunk or the connection
+   * is closed.
    */
   write(piece: Uint8Array, written?: () => void): Promise<void>;
 }
@@ -53,7 +53,7 @@ export interface PeerUploadOptions {
   readonly body: (to: UploadBodyWriter) => Promise<void>;
   /** Called once at the end, before `done`. */
   readonly close: () => void;
-  /** The peer works on the body for minutes, and sends parts of its answer meanwhile. */
+  /** The peer may process the body for minutes, and sends parts of its response meanwhile. */
   readonly answersSlowly?: boolean;
   /** Longest duration; default: none. */
   readonly msMax?: number | undefined;
@@ -68,7 +68,7 @@ export function uploadToPeer(options: PeerUploadOptions, done: UploadCallback): 
   let movedMs = clock.mono();
   let answerTimer: Timer | undefined;
   let request: ClientRequest | undefined;
-  /** Lets the body go on while it waits for the peer, so that it can close what it reads. */
+  /** Unblocks the body writer while it waits for the peer, so that it can close its source. */
   let goOn = (): void => {};
   const watch = clock.every(stallTimeoutMs / 4, () => {
     if (request !== undefined && clock.mono() - movedMs > stallTimeoutMs) finish(new Error('i/o timeout'), undefined);
