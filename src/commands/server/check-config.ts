@@ -21,7 +21,7 @@ export function explainConfig(
   );
   const variables = serverFlagTable.map((f) => flagEnvVarName(f.name)).filter((name) => (given.env[name] ?? '') !== '');
   if (options.configFile !== undefined) {
-    lines.push(`From the file ${options.configFile}.`);
+    lines.push(`Configuration read from ${options.configFile}.`);
     const ignored = [...flags.filter((f) => f.name !== 'config-file').map((f) => `--${f.name}`), ...variables];
     if (ignored.length > 0) lines.push(`Ignored because of the file: ${ignored.join(', ')}.`);
   } else lines.push('From flags and the environment; there is no config file.');

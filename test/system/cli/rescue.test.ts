@@ -57,7 +57,7 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
         new RegExp(`  ${leader.options.name}: log up to index \\d+ of term \\d+, the newest`),
       );
       expect(look.stdout).toContain('m0, m1, m2 are a majority');
-      expect(look.stdout).toMatch(/including the tail \(\d+ entr(y|ies)\), that was not yet known to be committed/);
+      expect(look.stdout).toMatch(/including the tail \(\d+ entr(y|ies)\) that was not yet known to be committed/);
       const unasked = await rescue(...dirs);
       expect([unasked.code, unasked.stderr]).toEqual([
         1,

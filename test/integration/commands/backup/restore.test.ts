@@ -46,7 +46,7 @@ it('makes a data directory, and says from what, and what has more', async () => 
     stdout: `${first.name} restored to ${dir}, revision ${first.revision}\n`,
     stderr:
       `taking ${first.name} of ${first.time}, revision ${first.revision}\n` +
-      `${further.name} is older, of ${further.time} by the clock of ${hostname()}, and has more: revision ${further.revision}; --backup takes it\n`,
+      `${further.name} is older, of ${further.time} by the clock of ${hostname()}, and has more: revision ${further.revision}; --backup selects it\n`,
   });
   expect([existsSync(join(dir, 'member/wal')), existsSync(join(dir, 'member/snap/db'))]).toEqual([true, true]);
   // What is there is not written over.
@@ -83,7 +83,7 @@ it('takes the newest of the cluster that took the place of a lost one, and never
     }),
   );
   try {
-    const more = `${further.name} is older, of ${further.time} by the clock of ${hostname()}, and has more: revision ${further.revision}; --backup takes it\n`;
+    const more = `${further.name} is older, of ${further.time} by the clock of ${hostname()}, and has more: revision ${further.revision}; --backup selects it\n`;
     expect(await restore(`--data-dir=${at('now')}`)).toMatchObject({
       code: 0,
       stderr:

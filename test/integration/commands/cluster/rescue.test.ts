@@ -74,7 +74,7 @@ describe('the report', () => {
   abc, m3, m5: no data directory given, and no answer
 
 Forcing a new cluster from m1:
-  Its whole log is kept, including the tail (2 entries), that was not yet known to be committed.
+  Its whole log is kept, including the tail (2 entries) that was not yet known to be committed.
   m2 has 3 entries of an older term that are lost: they were never committed or acknowledged.
   Writes that only abc, m3, m5 had are lost; their number is unknown.
   They may only be unreachable from this machine. If so, there will be two clusters, each with its own writes.
@@ -109,7 +109,7 @@ Forcing a new cluster from m1:
 m1, m3 are a majority: started with their data at their old addresses they serve, and nothing is lost.
 
 Forcing a new cluster from m1:
-  Its whole log is kept, including the tail (1 entry), that was not yet known to be committed.
+  Its whole log is kept, including the tail (1 entry) that was not yet known to be committed.
   Writes that only m2 had are lost; their number is unknown.
   They may only be unreachable from this machine. If so, there will be two clusters, each with its own writes.
   Removed from the cluster: m2, m3. They can join again, with empty data directories.
@@ -205,7 +205,7 @@ describe('it is refused', () => {
   it.each<readonly [readonly string[], number, string]>([
     [[], 128, 'cluster rescue needs the data directories of the members that are left'],
     [['/m1', '/m2', '--wal-dir=/wal'], 128, '--wal-dir is for one data directory'],
-    [['/m1', '/other'], 128, '/other belongs to cluster d, and /m1 of c'],
+    [['/m1', '/other'], 128, '/other belongs to cluster d, and /m1 to c'],
     [['/m1', '/copy'], 128, '/copy and /m1 belong to the same member: pass only the newer copy'],
     [['/none'], 1, 'no /none'],
   ])('for %j', async (words, code, why) => {
@@ -296,7 +296,7 @@ describe('it is refused', () => {
       running.pages['/metrics'] = () =>
         'etcd_server_id{server_id="3"} 1\netcd_server_has_leader 1\netcd_network_active_peers{Local="3",Remote="2"} 1\n';
       expect((await rescue(['/m1', '--yes'])).stderr).toContain(
-        `the cluster has a leader, according to m3 at ${running.url}: nothing is`,
+        `the cluster has a leader, according to m3 at ${running.url}: there is nothing to rescue`,
       );
     } finally {
       await running.close();

@@ -197,7 +197,7 @@ describe('import', () => {
     const { stderr } = await desk.run(['import'], { stdin: lines(many(21, 'w/', 'new')) });
     const named = stderr.split('\n').filter((l) => l.startsWith('  w/'));
     expect(named).toHaveLength(20);
-    expect(stderr).toContain('  … and 1 more\nError: 21 keys in the way');
+    expect(stderr).toContain('  … and 1 more\nError: 21 keys with a conflicting value');
     await desk.member.client.delete('w/0020');
     expect((await desk.run(['import'], { stdin: lines(many(20, 'w/', 'new')) })).stderr).not.toContain('more\n');
   });

@@ -98,8 +98,17 @@ describe('flags', () => {
       ),
     ).toBe('');
     expect(restore.mock.calls.map(([, options]) => options)).toEqual([
-      { ...member, path: 'x.db', skipHashCheck: false },
-      { ...member, path: 'x.db', skipHashCheck: true, name: 'm', dataDir: 'd', bumpRevision: 5, markCompacted: true },
+      { ...member, exportsBbolt: false, path: 'x.db', skipHashCheck: false },
+      {
+        ...member,
+        exportsBbolt: false,
+        path: 'x.db',
+        skipHashCheck: true,
+        name: 'm',
+        dataDir: 'd',
+        bumpRevision: 5,
+        markCompacted: true,
+      },
     ]);
     expect(await said('snapshot', 'restore')).toBe('128: Error: snapshot restore requires exactly one argument\n');
   });

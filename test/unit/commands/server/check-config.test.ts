@@ -20,7 +20,7 @@ describe('--check-config', () => {
 
   it('says what a config file makes ignored', () => {
     const text = explain(['--config-file=x.yml', '--name', 'a'], { ETCD_PRE_VOTE: 'false' }, 'heartbeat-interval: 60');
-    expect(text).toContain('From the file x.yml.');
+    expect(text).toContain('Configuration read from x.yml.');
     expect(text).toContain('Ignored because of the file: --name, ETCD_PRE_VOTE.');
     expect(text).toContain('heartbeat-interval = 60  (heartbeat-interval; default "100")');
     expect(text).not.toContain('name = a');
