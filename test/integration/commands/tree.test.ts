@@ -239,7 +239,7 @@ describe('help', () => {
 
   it('lists all global flags, those of ours without a variable', async () => {
     const all = wordsOf((await commandLine(['options'])).stdout);
-    expect(all).toMatch(/^The following options can be passed to any command: --auth-jwt-token <TOKEN> token /);
+    expect(all).toMatch(/^The following options can be passed to any command: --auth-jwt-token <TOKEN> auth token /);
     expect(all).toContain('--hex print byte strings and IDs in hexadecimal (env: ETCDCTL_HEX) ');
     expect(all).toContain('--no-pager do not pipe long tables through PAGER --utf8');
     expect(wordsOf((await commandLine(['options'], { program: 'etcdctl' })).stdout)).not.toContain('--no-pager');

@@ -81,7 +81,7 @@ describe('an authority', () => {
 
   it('replaces nothing unasked, and a link instead of what it leads to', async () => {
     await expect(createCa(dir, { name: 'x', days: 10, nowMs: now, force: false })).rejects.toThrow('already exists');
-    await expect(issue('m1')).rejects.toThrow('m1.crt is there already');
+    await expect(issue('m1')).rejects.toThrow('m1.crt already exists');
     const victim = join(place.dir, 'victim');
     writeFileSync(victim, 'untouched');
     symlinkSync(victim, join(dir, 'link.crt'));

@@ -165,7 +165,7 @@ describe('defrag', () => {
     expect([ran.code, timeless(ran.stderr)]).toEqual([
       1,
       `Failed to defragment etcd member[${a.endpoint}]. took T. (context deadline exceeded)\n` +
-        `hint: the member may still be defragmenting, and etcd does not respond until then; nothing was done at ${b.endpoint}\n`,
+        `hint: the member may still be defragmenting, and etcd does not respond until that finishes; nothing was done at ${b.endpoint}\n`,
     ]);
     expect(b.asked).toEqual([]);
     // The connection breaks, and the member does not answer yet.
