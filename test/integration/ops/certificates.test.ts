@@ -230,7 +230,7 @@ describe('a check', () => {
       ),
     ]);
     expect(bad('m1', { caFile: join(dir, 'alice.crt') })).toEqual([
-      expect.stringContaining('error chain: no authority'),
+      expect.stringContaining('error chain: no CA'),
     ]);
     expect(bad('m1', { nowMs: now + 80 * dayMs })).toEqual([expect.stringContaining('warning validity')]);
     expect(bad('m1', { nowMs: now + 400 * dayMs })).toEqual([
