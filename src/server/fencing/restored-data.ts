@@ -102,7 +102,7 @@ export async function findDataMismatch(options: RestoredDataCheckOptions): Promi
       emptyFollowerMs: clock.mono() - (emptySinceMs ?? clock.mono()),
       hash: 'unknown',
     };
-    let { action, rule } = decide('firstService', evidence);
+    const { action, rule } = decide('firstService', evidence);
     // Connections may come up later than the leader is known.
     const mayAnswerSoon = evidence.theirs === undefined && evidence.elapsedMs < peerGraceMs;
     if (action === 'wait' || (action === 'accept' && mayAnswerSoon)) continue;
@@ -110,9 +110,11 @@ export async function findDataMismatch(options: RestoredDataCheckOptions): Promi
       action === 'accept'
         ? member.backend.sizeInUseBytes <= hashedBytesMax
         : rule === 'leader-lacks-backup' && (evidence.theirs ?? 0) >= restoredRev;
-    if (isHashed && restoredRev > 0 && !isLeader && !member.stopped)
-      ({ action, rule } = decide('firstService', { ...evidence, hash: await compareHashWithLeader(options) }));
-    return action === 'stop' ? describeMismatch(member.memberId, rule === 'lacks-backup') : undefined;
+    const final =
+      isHashed && restoredRev > 0 && !isLeader && !member.stopped
+        ? decide('firstService', { ...evidence, hash: await compareHashWithLeader(options) })
+        : { action, rule };
+    return final.action === 'stop' ? describeMismatch(member.memberId, final.rule === 'lacks-backup') : undefined;
   }
   return undefined;
 }

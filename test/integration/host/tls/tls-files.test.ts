@@ -49,7 +49,7 @@ describe('files of a listener', () => {
     [{ keyFile: '/dev/null' }, 'tls: failed to find any PEM data of a private key in /dev/null: the file is empty'],
     [{ certFile: '/dev/null' }, 'tls: failed to find any PEM data of a certificate in /dev/null: the file is empty'],
     [{ keyFile: locked }, /locked.key is encrypted, and a member cannot ask for its passphrase/],
-    [{ keyFile: torn }, /torn.key is damaged/],
+    [{ keyFile: torn }, /torn.key is corrupt/],
     [{ clientCertFile: b.cert, clientKeyFile: b.cert }, /found a certificate rather than a key in .*b.pem/],
     [{ trustedCaFile: a.key }, /it contains no CA certificate/],
     [{ clientCertFile: b.cert }, /^ClientKeyFile and ClientCertFile must both be present or both absent/],
