@@ -460,7 +460,7 @@ function examineValidity(c: X509Certificate, what: string, nowMs: number, add: A
   const to = Date.parse(c.validTo);
   const days = Math.floor((to - nowMs) / dayMs);
   if (Number.isNaN(from) || Number.isNaN(to))
-    add('error', 'validity', `the validity period of ${what} cannot be read`, 'issue anew');
+    add('error', 'validity', `the validity period of ${what} cannot be read`, 'issue a new certificate');
   else if (from > nowMs)
     add('error', 'validity', `${what} is not valid before ${formatDate(from)}`, 'is the clock of this machine right?');
   else if (to <= nowMs)
@@ -519,7 +519,7 @@ function examineChain(
           'make one: cert init',
         );
       else if (!(Date.parse(trusted.validTo) > nowMs && Date.parse(trusted.validFrom) <= nowMs))
-        examineValidity(trusted, `the authority ${oneLine(trusted.subject)}`, nowMs, add);
+        examineValidity(trusted, `the CA ${oneLine(trusted.subject)}`, nowMs, add);
       else examineAsMember(chain, authorities, trusted, { nowMs, purpose }, add);
       return;
     }
@@ -559,7 +559,7 @@ function examineAsMember(
       'warning',
       'chain',
       `the issuer's name is not written as ${oneLine(top.subject)} writes it: etcd does not find it`,
-      'issue anew',
+      'issue a new certificate',
     );
   else add('error', 'chain', fault, 'issue one with: cert issue');
 }
@@ -640,7 +640,12 @@ function examineStrength(leaf: X509Certificate, add: AddFinding): void {
   const raw = leaf.raw.toString('hex');
   const weak = weakSignatures.find(([, der]) => raw.includes(der));
   if (weak !== undefined && leaf.issuer !== leaf.subject)
-    add('error', 'strength', `it is signed with ${weak[0]}, which etcd and tsetcd do not accept`, 'issue anew');
+    add(
+      'error',
+      'strength',
+      `it is signed with ${weak[0]}, which etcd and tsetcd do not accept`,
+      'issue a new certificate',
+    );
 }
 
 /** Parses a certificate completely. @throws Error */

@@ -229,13 +229,11 @@ describe('a check', () => {
         /^error chain: a CA of that name is in .*, but the certificate was signed with another key/,
       ),
     ]);
-    expect(bad('m1', { caFile: join(dir, 'alice.crt') })).toEqual([
-      expect.stringContaining('error chain: no CA'),
-    ]);
+    expect(bad('m1', { caFile: join(dir, 'alice.crt') })).toEqual([expect.stringContaining('error chain: no CA')]);
     expect(bad('m1', { nowMs: now + 80 * dayMs })).toEqual([expect.stringContaining('warning validity')]);
     expect(bad('m1', { nowMs: now + 400 * dayMs })).toEqual([
-      expect.stringContaining('error validity: the certificate has expired'),
-      expect.stringContaining('error validity: the authority CN=test CA has expired'),
+      expect.stringContaining('error validity: the certificate expired on'),
+      expect.stringContaining('error validity: the CA CN=test CA expired on'),
     ]);
   });
 

@@ -63,7 +63,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     for (const name of ['a', 'b']) await client.put(`odd/${name}`, 'no json');
     const ran = await tsetcd(['get', 'odd/', '--prefix', '--decode=json']);
     expect([ran.code, ran.stdout]).toEqual([0, 'odd/a\nno json\nodd/b\nno json\n']);
-    expect(ran.stderr).toMatch(/^hint: values that cannot be decoded are shown unchanged: no JSON: .*\n$/);
+    expect(ran.stderr).toMatch(/^hint: values that cannot be decoded are shown unchanged: not valid JSON: .*\n$/);
     expect((await tsetcd(['get', 'odd/', '--prefix', '--decode=json', '--keys-only'])).stderr).toBe('');
     expect((await tsetcd(['get', 'odd/a', '--decode=jason'])).code).toBe(4);
     expect((await tsetcd(['get', 'odd/a', '--decode=json', '--raw'])).code).toBe(128);
@@ -158,7 +158,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     const spoilt = await tsetcd(['edit', 'edited', '--decode=auto'], { EDITOR: editor('spoil', 'echo "{" > "$1"') });
     expect([spoilt.code, spoilt.stderr]).toEqual([
       1,
-      expect.stringMatching(/^Your text is in .*\nError: nothing was written: no JSON: /),
+      expect.stringMatching(/^Your text is in .*\nError: nothing was written: not valid JSON: /),
     ]);
     await client.put('edited-pod', pod);
     const refused = await tsetcd(['edit', 'edited-pod', '--decode=auto'], { EDITOR: change });
