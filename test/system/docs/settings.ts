@@ -75,6 +75,7 @@ export const settings: Readonly<Record<string, Setting>> = {
     here: {
       'ui --open': 'ui',
       '10.0.0.1:2379 --cacert ca.crt': '127.0.0.1:2379',
+      'https://10.1.0.1:2379': 'http://127.0.0.1:2379',
       '0.0.0.0': '127.0.0.1',
       ' ui.': ' pki/ui.',
       'https://console.example.org': 'https://127.0.0.1:8444',
