@@ -510,7 +510,10 @@ describe('what is cleared', () => {
     // Signs of life alone do no harm.
     expect([await clear(), told, asked]).toEqual([[], [], 3]);
     held.add(`${b}.run`, 1, 0).add(backupDataFileName(b), 1, 0);
-    expect([await clear(), told]).toEqual([[], ['the files of 1 unfinished backup could not be removed: AccessDenied']]);
+    expect([await clear(), told]).toEqual([
+      [],
+      ['the files of 1 unfinished backup could not be removed: AccessDenied'],
+    ]);
   });
 });
 
