@@ -9,8 +9,9 @@
 import { createHash } from 'node:crypto';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { KV } from '../api/gen/methods.ts';
-import { errors, RpcError } from '../api/status.ts';
+import { RpcError } from '../api/status.ts';
 import { emptyBytes, keyAfter } from '../base/bytes.ts';
+import { findEtcdErrorName } from '../bulk/txn-splitter.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { BadRequest, idToHex, parseWireRange, toAccessRange, type WireRange } from './bytes.ts';
 import type { AccessRange } from './protocol.ts';
@@ -193,16 +194,13 @@ async function compareHistory(
     try {
       return await read(true);
     } catch (error) {
-      if (!isFutureRevisionError(error)) throw error;
+      if (findEtcdErrorName(error) !== 'futureRev') throw error;
       // This member may be lagging. A linearizable read never returns a revision older than one already seen.
       return await read(false);
     }
   } catch (error) {
-    if (isFutureRevisionError(error)) return { id: undefined, isSame: false };
+    if (findEtcdErrorName(error) === 'futureRev') return { id: undefined, isSame: false };
     if (error instanceof RpcError) return undefined;
     throw error;
   }
 }
-
-const isFutureRevisionError = (error: unknown): boolean =>
-  error instanceof RpcError && error.message === errors.futureRev.message;

@@ -439,17 +439,16 @@ function errorToFailure(
   if (error instanceof OperationError) return { status: 400, failure: { error: error.message } };
   if (error instanceof ClusterMismatchError)
     return { status: 409, failure: { error: error.message, reason: 'other-cluster' } };
-  if (error instanceof WatchCanceledError && error.reason === 'permissionDenied')
+  if (!(error instanceof Error)) return undefined;
+  const reason =
+    error instanceof WatchCanceledError ? error.reason : error instanceof RpcError ? etcdErrorName(error.status) : '';
+  if (reason === 'permissionDenied')
     return { status: 403, failure: { error: errors.permissionDenied.message, reason: 'denied' } };
-  if (error instanceof WatchCanceledError && needLogin.has(error.reason))
-    return { status: 401, failure: { error: error.message, reason: 'login' } };
-  if (error instanceof Error && (error.name === 'AbortError' || error instanceof WatchCanceledError))
+  if (needLogin.has(reason)) return { status: 401, failure: { error: error.message, reason: 'login' } };
+  if (reason === 'compacted') return { status: 502, failure: { error: error.message, reason } };
+  if (error.name === 'AbortError' || error instanceof WatchCanceledError)
     return { status: 502, failure: { error: error.message } };
   if (!(error instanceof RpcError)) return undefined;
-  const reason = etcdErrorName(error.status);
-  if (needLogin.has(reason)) return { status: 401, failure: { error: error.message, reason: 'login' } };
-  if (error.message === errors.permissionDenied.message)
-    return { status: 403, failure: { error: error.message, reason: 'denied' } };
   if (reason === 'notSupportedForLearner') return { status: 502, failure: { error: learnerText } };
   if (reason in hints) return { status: 502, failure: { error: `${error.message}. ${hints[reason]}` } };
   let cause: Error = error;

@@ -262,15 +262,10 @@ export type PlotMetricName =
   | 'watchEvents'
   | 'syncSeconds'
   | 'syncs'
-  | 'commitSeconds'
-  | 'commits'
   | 'applySeconds'
   | 'applies'
-  | 'calls'
   | 'dbBytes'
-  | 'dbBytesInUse'
-  | 'memoryBytes'
-  | 'watchers';
+  | 'memoryBytes';
 
 export type DownloadRequest =
   | { readonly what: 'snapshot'; readonly member: string }
@@ -600,7 +595,8 @@ export interface ConsoleErrorResponse {
   /**
    * `login`: the token is unknown or has expired. `closed`: the same, but logging in is impossible because
    * authentication is disabled. `other-cluster`: the page shows a different cluster than the console is connected to.
-   * `outdated`: the keys have changed since the batch was planned.
+   * `outdated`: the keys have changed since the batch was planned. `compacted`: the needed revision is compacted.
    */
-  readonly reason?: 'login' | 'closed' | 'denied' | 'read-only' | 'other-cluster' | 'outdated' | undefined;
+  readonly reason?:
+    'login' | 'closed' | 'denied' | 'read-only' | 'other-cluster' | 'outdated' | 'compacted' | undefined;
 }

@@ -5,6 +5,7 @@ import type { RangeRequest, RangeResponse } from '../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Code, errors, RpcError } from '../api/status.ts';
+import { findEtcdErrorName } from '../bulk/txn-splitter.ts';
 import { etcdErrorName } from '../client/errors.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { type WireRange } from './bytes.ts';
@@ -115,13 +116,7 @@ export async function* readRangePages(
     try {
       page = await readRangeWithStaleFallback(access, { ...range, key, limit, revision, keysOnly }, signal);
     } catch (error) {
-      if (
-        revision === 0 ||
-        options.revision !== undefined ||
-        !(error instanceof RpcError) ||
-        error.message !== errors.compacted.message
-      )
-        throw error;
+      if (revision === 0 || options.revision !== undefined || findEtcdErrorName(error) !== 'compacted') throw error;
       revision = 0;
       continue;
     }

@@ -22,14 +22,35 @@ const secretField = new RegExp(`(${word}"\\s*:\\s*)(?:"(?:[^"\\\\]|\\\\.)+(?:"|$
 /** A parameter of a URL or connection string, and the password before a URL's host. */
 const secretParameter = new RegExp(`(${word}=)[^\\s&;"\\\\]+|(://[^\\s:/@"]*:)[^\\s/@"\\\\]+(?=@|…$)`, 'gi');
 
-/** Returns the value with its secrets masked, or the value itself if it has none. Valid JSON stays valid. */
-export function maskSecrets(key: JsonBytes, value: JsonBytes): JsonBytes {
+/** Whether the name of a key suggests that its whole value is a secret. */
+export const isSecretKey = (key: JsonBytes): boolean => typeof key === 'string' && secretKey.test(key);
+
+/**
+ * Returns the value with its secrets masked, or the value itself if it has none. Valid JSON stays valid.
+ * @param mask  returns the mask for a secret, which it gets together with its field name
+ */
+export function maskSecrets(key: JsonBytes, value: JsonBytes, mask = (_secret: string) => secretMask): JsonBytes {
   if (value === '') return value;
-  if (typeof key === 'string' && secretKey.test(key)) return secretMask;
+  if (isSecretKey(key)) return mask(JSON.stringify(value));
   if (typeof value !== 'string') return value;
-  if (value.includes('PRIVATE KEY-----')) return secretMask;
+  if (value.includes('PRIVATE KEY-----')) return mask(value);
   return value
-    .replace(secretLine, `$1${secretMask}`)
-    .replace(secretField, `$1"${secretMask}"`)
-    .replace(secretParameter, `$1$2${secretMask}`);
+    .replace(secretLine, (secret, name: string) => name + mask(secret))
+    .replace(secretField, (secret, name: string) => `${name}"${mask(secret)}"`)
+    .replace(secretParameter, (secret, name?: string, user?: string) => (name ?? user ?? '') + mask(secret));
+}
+
+export type ValueChange = Readonly<Record<'before' | 'after', JsonBytes>>;
+
+/** Masks both sides of a diff. A secret that only `after` has gets another mask, so that its change stays visible. */
+export function maskChangedSecrets(key: JsonBytes, { before, after }: ValueChange): ValueChange {
+  const known = new Set<string>();
+  const remember = (secret: string): string => {
+    known.add(secret);
+    return secretMask;
+  };
+  return {
+    before: maskSecrets(key, before, remember),
+    after: maskSecrets(key, after, (secret) => (known.has(secret) ? secretMask : `${secretMask}(new)`)),
+  };
 }

@@ -1,8 +1,7 @@
 /** Changes users, roles and permissions. The page has asked for confirmation. */
 import { Auth } from '../../api/gen/methods.ts';
-import { RpcError } from '../../api/status.ts';
 import { equalBytes } from '../../base/bytes.ts';
-import { etcdErrorName } from '../../client/errors.ts';
+import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
 import { BadRequest, parseWireRange } from '../bytes.ts';
 import type { ConsoleResponse, ConsolePermission } from '../protocol.ts';
@@ -17,55 +16,39 @@ export async function handleAuthChange({
   ask,
 }: ConsoleRequest<'administer'>): Promise<ConsoleResponse<'administer'>> {
   const { client } = access;
-  const named = (value: unknown, what: string): string => {
-    const text = requireStringField(value, what);
-    if (text === '') throw new BadRequest(`${what} is empty`);
+  const field = (name: 'name' | 'password' | 'role'): string => {
+    const text = requireStringField((ask as Partial<Record<string, unknown>>)[name], `the ${name}`);
+    if (text === '') throw new BadRequest(`the ${name} is empty`);
     return text;
   };
   switch (ask.what) {
     case 'add-user':
-      await addUser(access, named(ask.name, 'the name'), named(ask.password, 'the password'), ask.permission);
+      await addUser(access, field('name'), field('password'), ask.permission);
       return {};
     case 'delete-user':
-      await client.call(Auth.userDelete, { name: named(ask.name, 'the name') }, callOptions);
+      await client.call(Auth.userDelete, { name: field('name') }, callOptions);
       if (ask.withRole === true) await deleteUnusedRole(access, ask.name);
       return {};
     case 'set-password':
-      await client.call(
-        Auth.userChangePassword,
-        { name: named(ask.name, 'the name'), password: named(ask.password, 'the password') },
-        callOptions,
-      );
+      await client.call(Auth.userChangePassword, { name: field('name'), password: field('password') }, callOptions);
       return {};
     case 'give-role':
-      await client.call(
-        Auth.userGrantRole,
-        { user: named(ask.name, 'the name'), role: named(ask.role, 'the role') },
-        callOptions,
-      );
+      await client.call(Auth.userGrantRole, { user: field('name'), role: field('role') }, callOptions);
       return {};
     case 'take-role':
-      await client.call(
-        Auth.userRevokeRole,
-        { name: named(ask.name, 'the name'), role: named(ask.role, 'the role') },
-        callOptions,
-      );
+      await client.call(Auth.userRevokeRole, { name: field('name'), role: field('role') }, callOptions);
       return {};
     case 'add-role':
-      await addRole(access, named(ask.role, 'the role'), ask.permission);
+      await addRole(access, field('role'), ask.permission);
       return {};
     case 'delete-role':
-      await client.call(Auth.roleDelete, { role: named(ask.role, 'the role') }, callOptions);
+      await client.call(Auth.roleDelete, { role: field('role') }, callOptions);
       return {};
     case 'grant':
-      await extendPermission(access, named(ask.role, 'the role'), ask.permission);
+      await extendPermission(access, field('role'), ask.permission);
       return {};
     case 'revoke':
-      await client.call(
-        Auth.roleRevokePermission,
-        { role: named(ask.role, 'the role'), ...parseWireRange(ask.range) },
-        callOptions,
-      );
+      await client.call(Auth.roleRevokePermission, { role: field('role'), ...parseWireRange(ask.range) }, callOptions);
       return {};
     case 'switch':
       if (ask.on) await enableAuth(access);
@@ -89,7 +72,7 @@ async function enableAuth({ client }: ClusterAccess): Promise<void> {
   try {
     await client.call(Auth.authEnable, {}, callOptions);
   } catch (error) {
-    if (!(error instanceof RpcError) || etcdErrorName(error.status) !== 'rootRoleNotExist') throw error;
+    if (findEtcdErrorName(error) !== 'rootRoleNotExist') throw error;
     await client.call(Auth.roleAdd, { name: 'root' }, callOptions).catch(() => undefined);
     await client.call(Auth.userGrantRole, { user: 'root', role: 'root' }, callOptions);
     await client.call(Auth.authEnable, {}, callOptions);
@@ -128,7 +111,7 @@ async function addUser(
   }
   // An existing role is refused, since other users may have it, and must not get more permissions.
   await addRole(access, name, permission).catch((error: unknown) => {
-    if (!(error instanceof RpcError) || etcdErrorName(error.status) !== 'roleAlreadyExist') throw error;
+    if (findEtcdErrorName(error) !== 'roleAlreadyExist') throw error;
     throw new BadRequest(
       `a role named ${name} already exists: delete it first, or add the user without a key and grant it the role`,
     );

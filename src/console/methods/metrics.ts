@@ -7,33 +7,27 @@ import { mapWithConcurrency, type ConsoleRequest } from './request.ts';
 
 const listMs = 2_000;
 
-/** The metric that is summed for each plotted value. With `labels`, only matching series are included. */
-const series: Readonly<Record<PlotMetricName, { readonly name: string; readonly labels?: string }>> = {
-  puts: { name: 'etcd_mvcc_put_total' },
-  ranges: { name: 'etcd_mvcc_range_total' },
-  txns: { name: 'etcd_mvcc_txn_total' },
-  deletes: { name: 'etcd_mvcc_delete_total' },
-  watchEvents: { name: 'etcd_debugging_mvcc_events_total' },
-  syncSeconds: { name: 'etcd_disk_wal_fsync_duration_seconds_sum' },
-  syncs: { name: 'etcd_disk_wal_fsync_duration_seconds_count' },
-  commitSeconds: { name: 'etcd_disk_backend_commit_duration_seconds_sum' },
-  commits: { name: 'etcd_disk_backend_commit_duration_seconds_count' },
-  applySeconds: { name: 'etcd_server_apply_duration_seconds_sum' },
-  applies: { name: 'etcd_server_apply_duration_seconds_count' },
-  calls: { name: 'grpc_server_handled_total', labels: 'grpc_type="unary"' },
-  dbBytes: { name: 'etcd_mvcc_db_total_size_in_bytes' },
-  dbBytesInUse: { name: 'etcd_mvcc_db_total_size_in_use_in_bytes' },
-  memoryBytes: { name: 'process_resident_memory_bytes' },
-  watchers: { name: 'etcd_debugging_mvcc_watcher_total' },
+/** The metric that is summed for each plotted value. */
+const series: Readonly<Record<PlotMetricName, string>> = {
+  puts: 'etcd_mvcc_put_total',
+  ranges: 'etcd_mvcc_range_total',
+  txns: 'etcd_mvcc_txn_total',
+  deletes: 'etcd_mvcc_delete_total',
+  watchEvents: 'etcd_debugging_mvcc_events_total',
+  syncSeconds: 'etcd_disk_wal_fsync_duration_seconds_sum',
+  syncs: 'etcd_disk_wal_fsync_duration_seconds_count',
+  applySeconds: 'etcd_server_apply_duration_seconds_sum',
+  applies: 'etcd_server_apply_duration_seconds_count',
+  dbBytes: 'etcd_mvcc_db_total_size_in_bytes',
+  memoryBytes: 'process_resident_memory_bytes',
 };
-const wanted = Object.entries(series) as [PlotMetricName, { readonly name: string; readonly labels?: string }][];
+const plotNames = new Map(Object.entries(series).map(([plot, metric]) => [metric, plot as PlotMetricName]));
 
 export function parsePlotMetrics(metrics: string): Readonly<Record<PlotMetricName, number>> {
-  const sums = Object.fromEntries(wanted.map(([figure]) => [figure, 0])) as Record<PlotMetricName, number>;
-  const byName = new Map(wanted.map(([figure, { name, labels }]) => [name, { figure, labels: labels ?? '' }]));
-  for (const { name, labels, value } of parseMetricSamples(metrics)) {
-    const known = byName.get(name);
-    if (known !== undefined && labels.includes(known.labels)) sums[known.figure] += value;
+  const sums = Object.fromEntries(Object.keys(series).map((plot) => [plot, 0])) as Record<PlotMetricName, number>;
+  for (const { name, value } of parseMetricSamples(metrics)) {
+    const plot = plotNames.get(name);
+    if (plot !== undefined) sums[plot] += value;
   }
   return sums;
 }

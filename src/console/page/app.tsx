@@ -10,7 +10,6 @@ import { KeysView } from './views/keys-view.tsx';
 import { LeasesView } from './views/leases-view.tsx';
 import { LiveChangesView } from './views/live-view.tsx';
 import { LoginPage, LoginForm } from './views/login.tsx';
-import { Dialog, Notice, usePolling, useShortcuts } from './components.tsx';
 import { usePageRoute, type ViewName, viewNames } from './route.ts';
 import {
   prefetchedResponse,
@@ -30,6 +29,7 @@ import {
   tokenChangedEvent,
 } from './session.ts';
 import { clearRevisionTimes } from './revision-times.ts';
+import { Dialog, Notice, useListener, usePolling, useShortcuts } from './components.tsx';
 import { t } from './texts.ts';
 import { toggleTheme } from './theme.ts';
 import { RecentChangesView } from './batch/recent-view.tsx';
@@ -88,7 +88,7 @@ export function App(): JSX.Element {
     setMe(undefined);
     load();
   };
-  useNewToken(() => {
+  useListener(tokenChangedEvent, () => {
     if (problem === undefined && me?.needsLogin !== true) return;
     // Requests sent without the token were rejected.
     clearPrefetchedRequests();
@@ -108,10 +108,9 @@ export function App(): JSX.Element {
   if (problem !== undefined && me === undefined)
     return (
       <main class="centre">
-        <Notice kind="bad">{problem.away ? t.gone : problem.message}</Notice>
-        <button type="button" onClick={load}>
-          {t.again}
-        </button>
+        <Notice kind="bad" action={{ label: t.again, run: load }}>
+          {problem.away ? t.trouble.away : problem.message}
+        </Notice>
       </main>
     );
   return me === undefined ? (
@@ -119,20 +118,6 @@ export function App(): JSX.Element {
   ) : (
     <Views key={round} me={me} isOther={round > 0} onRights={load} onLeave={leave} />
   );
-}
-
-/**
- * Calls `onToken` when this tab has received another token: by a login, from another tab, or with a
- * new address.
- */
-function useNewToken(onToken: () => void): void {
-  const latest = useRef(onToken);
-  latest.current = onToken;
-  useEffect(() => {
-    const tell = (): void => latest.current();
-    addEventListener(tokenChangedEvent, tell);
-    return () => removeEventListener(tokenChangedEvent, tell);
-  }, []);
 }
 
 interface ViewsProps {
@@ -146,6 +131,7 @@ interface ViewsProps {
 
 function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
   const [{ view, key, prefix }, go] = usePageRoute();
+  const open = (next: ViewName): void => go({ view: next, key: undefined });
   const brief = view !== 'cluster';
   const cluster = usePolling(
     (signal) => (brief ? callInBackground : callConsoleApi)('cluster', { brief }, signal),
@@ -154,7 +140,13 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
   const [trouble, setTrouble] = useState<ChangeFeedProblem>();
   const [replaced, setReplaced] = useState(false);
   const ended = useSessionEnd(onRights);
-  const [failure, setFailure] = useUnhandledError(isOther ? new Error(t.otherCluster) : undefined);
+  const [failure, setFailure] = useState(isOther ? new Error(t.otherCluster) : undefined);
+  // Shows failures that no view handles, such as that of a download. Errors of the page itself go to the browser's console.
+  useListener('unhandledrejection', (event: PromiseRejectionEvent) => {
+    if (!(event.reason instanceof ConsoleRequestError)) return;
+    event.preventDefault();
+    setFailure(event.reason);
+  });
   const [help, setHelp] = useState(false);
   const feed = useMemo(() => new ChangeFeedClient(me.roots), [JSON.stringify(me.roots)]);
   const undo = useUndoBars(feed);
@@ -183,7 +175,7 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
     const wanted = viewNames[Number(event.key) - 1];
     if (event.key === '?') setHelp(true);
-    else if (wanted !== undefined) go({ view: wanted, key: undefined });
+    else if (wanted !== undefined) open(wanted);
   });
   const choose = (chosen: JsonBytes | undefined): void => go({ view: 'keys', key: chosen });
   return (
@@ -191,13 +183,13 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
       <SkipLink />
       <header class={`top ${me.context?.protected === true ? 'protected' : ''}`}>
         <strong class="brand">{me.program}</strong>
-        <ViewLinks current={view} onOpen={(one) => go({ view: one, key: undefined })} />
+        <ViewLinks current={view} onOpen={open} />
         <span class="space" />
         <ClusterBadge
           me={me}
           state={cluster.error === undefined ? cluster.value : undefined}
           trouble={trouble}
-          onOpen={() => go({ view: 'cluster', key: undefined })}
+          onOpen={() => open('cluster')}
         />
         <SessionInfo me={me} undoing={undo.begun} onLeave={onLeave} />
         <button type="button" class="plain" aria-label={t.theme} title={t.theme} onClick={toggleTheme}>
@@ -207,36 +199,19 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
       {/* The banners are one child, so that adding or removing one does not remount the view and lose typed text. */}
       <>
         {ended ?? (
-          <ClusterProblemNotice
-            trouble={trouble}
-            onCluster={view === 'cluster' ? undefined : () => go({ view: 'cluster', key: undefined })}
-          />
+          <ClusterProblemNotice trouble={trouble} onCluster={view === 'cluster' ? undefined : () => open('cluster')} />
         )}
         {replaced && (
-          <div class="banner">
-            <Notice kind="bad">
-              {t.replaced}{' '}
-              <button type="button" onClick={() => location.reload()}>
-                {t.reload}
-              </button>
-            </Notice>
-          </div>
+          <Notice banner kind="bad" action={{ label: t.reload, run: () => location.reload() }}>
+            {t.replaced}
+          </Notice>
         )}
         {failure !== undefined && (
-          <div class="banner">
-            <Notice kind="bad">
-              {failure.message}{' '}
-              <button type="button" onClick={() => setFailure(undefined)}>
-                {t.close}
-              </button>
-            </Notice>
-          </div>
+          <Notice banner kind="bad" action={{ label: t.close, run: () => setFailure(undefined) }}>
+            {failure.message}
+          </Notice>
         )}
-        {me.roots.length === 0 && (
-          <div class="banner">
-            <Notice>{t.noRights(me.user)}</Notice>
-          </div>
-        )}
+        {me.roots.length === 0 && <Notice banner>{t.noRights(me.user)}</Notice>}
       </>
       <main id="content" tabIndex={-1}>
         {/* The chosen key or prefix is a heading itself. */}
@@ -268,26 +243,17 @@ const sameProblem = (a: ChangeFeedProblem | undefined, b: ChangeFeedProblem | un
   a?.kind === b?.kind && a?.detail === b?.detail;
 
 /** Shows a problem that affects all views. */
-function ClusterProblemNotice({
-  trouble,
-  onCluster,
-}: {
+function ClusterProblemNotice(props: {
   trouble: ChangeFeedProblem | undefined;
   onCluster: (() => void) | undefined;
 }): JSX.Element | null {
-  if (trouble === undefined) return null;
-  const { kind, detail } = trouble;
+  if (props.trouble === undefined) return null;
+  const { kind, detail } = props.trouble;
+  const run = kind === 'away' ? undefined : props.onCluster;
   return (
-    <div class="banner">
-      <Notice kind="bad">
-        {t.trouble[kind]} {detail !== undefined && <bdi>({detail})</bdi>}{' '}
-        {onCluster !== undefined && kind !== 'away' && (
-          <button type="button" class="link" onClick={onCluster}>
-            {t.trouble.look}
-          </button>
-        )}
-      </Notice>
-    </div>
+    <Notice banner kind="bad" action={run && { label: t.trouble.look, run }}>
+      {t.trouble[kind]} {detail !== undefined && <bdi>({detail})</bdi>}
+    </Notice>
   );
 }
 
@@ -314,45 +280,26 @@ function useSessionEnd(onDone: () => void): JSX.Element | undefined {
     for (const resolve of waiting.current.splice(0)) resolve();
     onDone();
   };
-  useNewToken(() => ended !== undefined && goOn());
+  useListener(tokenChangedEvent, () => ended !== undefined && goOn());
   if (ended === undefined) return undefined;
-  const canLogin = ended.reason === 'login';
-  return (
-    <div class="banner">
-      <Notice kind="bad">
-        {canLogin ? t.login.ended : ended.message}{' '}
-        <button type="button" onClick={() => (canLogin ? setAsking(true) : goOn())}>
-          {canLogin ? t.login.button : t.again}
-        </button>
+  if (ended.reason !== 'login')
+    return (
+      <Notice banner kind="bad" action={{ label: t.again, run: goOn }}>
+        {ended.message}
       </Notice>
-      {canLogin && asking && (
+    );
+  return (
+    <>
+      <Notice banner kind="bad" action={{ label: t.login.button, run: () => setAsking(true) }}>
+        {t.login.ended}
+      </Notice>
+      {asking && (
         <Dialog title={t.login.title} onClose={() => setAsking(false)}>
           <LoginForm onDone={goOn} />
         </Dialog>
       )}
-    </div>
+    </>
   );
-}
-
-/**
- * Returns failures that no view handles, such as that of a download. They are shown above all
- * views.
- */
-function useUnhandledError(
-  first: Error | undefined,
-): readonly [Error | undefined, (failure: Error | undefined) => void] {
-  const [failure, setFailure] = useState(first);
-  useEffect(() => {
-    const show = (event: PromiseRejectionEvent): void => {
-      // Errors of the page itself appear in the browser's console.
-      if (!(event.reason instanceof ConsoleRequestError)) return;
-      event.preventDefault();
-      setFailure(event.reason);
-    };
-    addEventListener('unhandledrejection', show);
-    return () => removeEventListener('unhandledrejection', show);
-  }, []);
-  return [failure, setFailure];
 }
 
 /** A "skip to content" link. It does not navigate, since the URL hash identifies the open view. */

@@ -3,6 +3,8 @@ import type { ComponentChildren, JSX, RefObject } from 'preact';
 import { useEffect, useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { JsonBytes } from '../protocol.ts';
 import { toDisplaySegments } from './bytes.ts';
+import { isCompactedError } from './request-error.ts';
+import { Form, FormFooter } from './controls.tsx';
 import { t } from './texts.ts';
 
 const copyResultMs = 1_500;
@@ -24,35 +26,66 @@ export function EscapedBytes({ value, lines }: { value: JsonBytes; lines?: boole
   );
 }
 
-export function Notice({
-  kind = 'info',
-  children,
-}: {
-  kind?: 'info' | 'good' | 'bad';
-  children: ComponentChildren;
-}): JSX.Element {
+export interface NoticeProps {
+  readonly kind?: 'info' | 'good' | 'bad';
+  /** The notice concerns all views, and spans the window. */
+  readonly banner?: boolean;
+  /** A button after the text. */
+  readonly action?: { readonly label: string; readonly run: () => void } | undefined;
+  readonly children: ComponentChildren;
+}
+
+export function Notice({ kind = 'info', banner = false, action, children }: NoticeProps): JSX.Element {
   return (
-    <p class={`notice ${kind}`} role={kind === 'bad' ? 'alert' : 'status'}>
-      {children}
+    <p class={`notice ${kind} ${banner ? 'banner' : ''}`} role={kind === 'bad' ? 'alert' : 'status'}>
+      {children}{' '}
+      {action !== undefined && (
+        <button type="button" onClick={action.run}>
+          {action.label}
+        </button>
+      )}
     </p>
   );
 }
 
-/** Explains why something cannot be shown. If the user lacks a permission, `denied` names it. */
-export function ErrorNotice(props: {
-  error: Error & { readonly reason?: string | undefined };
-  denied: string;
-  onAgain: () => void;
-}): JSX.Element {
-  const { error, denied, onAgain } = props;
-  if (error.reason === 'denied') return <Notice>{denied}</Notice>;
+export interface ErrorNoticeProps {
+  readonly error: (Error & { readonly reason?: string | undefined }) | undefined;
+  /** The texts to show if the user lacks a permission, or if the needed revision is compacted. */
+  readonly denied?: string;
+  readonly compacted?: string;
+  readonly onAgain?: () => void;
+}
+
+/** Explains why something failed, if it did. */
+export function ErrorNotice({ error, denied, compacted, onAgain }: ErrorNoticeProps): JSX.Element | null {
+  if (error === undefined) return null;
+  if (error.reason === 'denied' && denied !== undefined) return <Notice>{denied}</Notice>;
   return (
-    <Notice kind="bad">
-      {error.message}{' '}
-      <button type="button" onClick={onAgain}>
-        {t.again}
-      </button>
+    <Notice kind="bad" action={onAgain && { label: t.again, run: onAgain }}>
+      {(isCompactedError(error) ? compacted : undefined) ?? error.message}
     </Notice>
+  );
+}
+
+/** Stands in for something that is still loading, or has failed to load. */
+export function Pending(props: ErrorNoticeProps): JSX.Element {
+  return props.error === undefined ? <p class="quiet">{t.loading}</p> : <ErrorNotice {...props} />;
+}
+
+/** Loads a value once, and shows it. To load another one, remount with a different `key`. */
+export function Loaded<T>(props: {
+  load: (signal: AbortSignal) => Promise<T>;
+  children: (value: T) => JSX.Element;
+}): JSX.Element {
+  const { value, error } = usePolling(props.load, 0);
+  return value === undefined ? <Pending error={error} /> : props.children(value);
+}
+
+export function KeyLink({ name, onChoose }: { name: JsonBytes; onChoose: (key: JsonBytes) => void }): JSX.Element {
+  return (
+    <button type="button" class="link mono" onClick={() => onChoose(name)}>
+      <EscapedBytes value={name} />
+    </button>
   );
 }
 
@@ -169,6 +202,43 @@ export function useUnmountSignal(): AbortSignal {
   return gone.signal;
 }
 
+export interface ActionState {
+  readonly isBusy: boolean;
+  /** Why the last step failed. */
+  readonly error: Error | undefined;
+  readonly attempt: (step: () => Promise<unknown>) => void;
+}
+
+/** Tracks the requests that a user starts, one at a time. */
+export function useAction(): ActionState {
+  const [state, setState] = useState<Omit<ActionState, 'attempt'>>({ isBusy: false, error: undefined });
+  const attempt: ActionState['attempt'] = (step) => {
+    setState({ isBusy: true, error: undefined });
+    step().then(
+      () => setState({ isBusy: false, error: undefined }),
+      (error: Error) => setState({ isBusy: false, error }),
+    );
+  };
+  return { ...state, attempt };
+}
+
+/** Lets a listener that is added only once call the function of the latest render. */
+export function useLatest<T>(value: T): { readonly current: T } {
+  const latest = useRef(value);
+  latest.current = value;
+  return latest;
+}
+
+/** Listens to an event of the window while the component is shown. */
+export function useListener<E extends Event>(type: string, listener: (event: E) => void): void {
+  const latest = useLatest(listener);
+  useEffect(() => {
+    const listen = (event: Event): void => latest.current(event as E);
+    addEventListener(type, listen);
+    return () => removeEventListener(type, listen);
+  }, []);
+}
+
 /** Asks for confirmation, runs the action, and shows its result. */
 export function ConfirmDialog(props: {
   title: string;
@@ -178,45 +248,32 @@ export function ConfirmDialog(props: {
   children?: ComponentChildren;
   /** Returns a text to show afterwards; without one, the dialog closes. */
   run: (gone: AbortSignal) => Promise<string | undefined>;
-  onClose: (done: boolean) => void;
+  onClose: () => void;
 }): JSX.Element {
-  const [state, setState] = useState<{ busy?: boolean; error?: string; told?: string }>({});
+  const { isBusy, error, attempt } = useAction();
+  const [result, setResult] = useState<string>();
   const gone = useUnmountSignal();
   const run = async (): Promise<void> => {
-    setState({ busy: true });
-    try {
-      const told = await props.run(gone);
-      if (told === undefined || told === '') props.onClose(true);
-      else setState({ told });
-    } catch (error) {
-      setState({ error: (error as Error).message });
-    }
+    const text = await props.run(gone);
+    if (text === undefined || text === '') props.onClose();
+    else setResult(text);
   };
-  const done = state.told !== undefined;
+  const done = result !== undefined;
   return (
-    <Dialog title={props.title} onClose={() => props.onClose(done)}>
-      <form
-        onSubmit={(event) => {
-          event.preventDefault();
-          void run();
-        }}
-      >
+    <Dialog title={props.title} onClose={props.onClose}>
+      <Form onSubmit={() => attempt(run)}>
         <p>{props.about}</p>
-        {!done && props.children}
-        {state.error !== undefined && <Notice kind="bad">{state.error}</Notice>}
-        {done && <pre class="told">{state.told}</pre>}
-        <footer>
-          <button type="button" onClick={() => props.onClose(done)}>
-            {/* Closing the dialog does not cancel an action that has started. */}
-            {done || state.busy === true ? t.close : t.cancel}
-          </button>
-          {!done && (
-            <button type="submit" class={props.danger === true ? 'danger' : 'primary'} disabled={state.busy}>
-              {state.busy === true ? t.loading : props.button}
-            </button>
-          )}
-        </footer>
-      </form>
+        {done ? <pre class="told">{result}</pre> : props.children}
+        <ErrorNotice error={error} />
+        <FormFooter
+          // Closing the dialog does not cancel an action that has started.
+          close={done || isBusy ? t.close : t.cancel}
+          onClose={props.onClose}
+          submit={done ? undefined : isBusy ? t.loading : props.button}
+          danger={props.danger}
+          disabled={isBusy}
+        />
+      </Form>
     </Dialog>
   );
 }
@@ -240,8 +297,7 @@ export function usePolling<T>(
   const [value, setValue] = useState<T>();
   const [error, setError] = useState<Error>();
   const [round, setRound] = useState(0);
-  const latest = useRef(load);
-  latest.current = load;
+  const latest = useLatest(load);
   useEffect(() => {
     const stop = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
@@ -283,14 +339,8 @@ export function useClockSeconds(): number {
  * key may still reach the page behind it: a disabled button loses the focus.
  */
 export function useShortcuts(onKey: (event: KeyboardEvent) => void): void {
-  const latest = useRef(onKey);
-  latest.current = onKey;
-  useEffect(() => {
-    const listen = (event: KeyboardEvent): void => {
-      const typing = event.target instanceof HTMLElement && event.target.matches('input, textarea, select');
-      if (!typing && document.querySelector('dialog[open]') === null) latest.current(event);
-    };
-    document.addEventListener('keydown', listen);
-    return () => document.removeEventListener('keydown', listen);
-  }, []);
+  useListener('keydown', (event: KeyboardEvent) => {
+    const typing = event.target instanceof HTMLElement && event.target.matches('input, textarea, select');
+    if (!typing && document.querySelector('dialog[open]') === null) onKey(event);
+  });
 }

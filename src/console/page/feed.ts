@@ -4,7 +4,7 @@ import { clearRevisionTimes, recordRevisionTime } from './revision-times.ts';
 import { streamChangeFeed } from './api-client.ts';
 import { isRequestAwaitingLogin, currentStoreProof, setCurrentStoreProof } from './session.ts';
 import { t } from './texts.ts';
-import { ConsoleRequestError } from './request-error.ts';
+import { ConsoleRequestError, isCompactedError } from './request-error.ts';
 
 /** Delay before a failed feed is reopened, ms. */
 const pauseMs = 1_000;
@@ -130,11 +130,10 @@ export class ChangeFeedClient {
           this.#since = revision;
           continue;
         }
-        const { message } = error as Error;
         // The resume revision is compacted: the next stream starts at the current revision.
-        if (since !== undefined && message.includes('compacted')) continue;
+        if (since !== undefined && isCompactedError(error)) continue;
         const isThere = error instanceof ConsoleRequestError && !error.away;
-        this.onTrouble?.({ kind: isThere ? 'refused' : 'away', detail: message });
+        this.onTrouble?.({ kind: isThere ? 'refused' : 'away', detail: (error as Error).message });
       }
       clearTimeout(this.#idleTimer);
       await new Promise((resolve) => setTimeout(resolve, pauseMs));

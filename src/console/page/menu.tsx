@@ -1,6 +1,7 @@
 /** A menu of actions, shown at the position where it was opened. */
 import type { JSX } from 'preact';
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useListener } from './components.tsx';
 
 export interface MenuItem {
   readonly label: string;
@@ -29,13 +30,9 @@ export function ActionMenu({ label, items, place, onClose }: ActionMenuProps): J
       });
     element.current?.querySelector('button')?.focus();
   }, []);
-  useEffect(() => {
-    const leave = (event: Event): void => {
-      if (!(event.target instanceof Node && element.current?.contains(event.target) === true)) onClose();
-    };
-    document.addEventListener('pointerdown', leave);
-    return () => document.removeEventListener('pointerdown', leave);
-  }, []);
+  useListener('pointerdown', ({ target }) => {
+    if (!(target instanceof Node && element.current?.contains(target) === true)) onClose();
+  });
   const onKeyDown = (event: KeyboardEvent): void => {
     event.stopPropagation();
     if (event.key === 'Escape' || event.key === 'Tab') {

@@ -19,3 +19,7 @@ export class ConsoleRequestError extends Error {
     return this.reason === 'login' || this.reason === 'closed';
   }
 }
+
+/** Whether a request failed because the revision that it needs is compacted. */
+export const isCompactedError = (error: unknown): boolean =>
+  error instanceof ConsoleRequestError && error.reason === 'compacted';

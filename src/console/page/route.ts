@@ -1,7 +1,8 @@
 /** Keeps the open view and key in the page's address, for links, reloads, back and forward. */
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { JsonBytes } from '../protocol.ts';
 import { encodeJsonBytes, toBase64, decodeJsonBytes } from './bytes.ts';
+import { useLatest, useListener } from './components.tsx';
 import { tokenUrlHashPattern } from './session.ts';
 import { t } from './texts.ts';
 
@@ -58,15 +59,9 @@ export function formatRouteHash({ view, key, prefix }: PageRoute): string {
 
 /** Makes the browser ask for confirmation before closing the page, while `loses` reports unsaved work. */
 export function useUnloadWarning(loses: () => boolean): void {
-  const latest = useRef(loses);
-  latest.current = loses;
-  useEffect(() => {
-    const ask = (event: BeforeUnloadEvent): void => {
-      if (latest.current()) event.preventDefault();
-    };
-    addEventListener('beforeunload', ask);
-    return () => removeEventListener('beforeunload', ask);
-  }, []);
+  useListener('beforeunload', (event) => {
+    if (loses()) event.preventDefault();
+  });
 }
 
 /** The open dialogs that may have to block back navigation. */
@@ -78,8 +73,7 @@ const navigationGuards = new Set<{ readonly current: () => boolean }>();
  */
 export function useNavigationGuard(mustStay: () => boolean): void {
   useUnloadWarning(mustStay);
-  const latest = useRef(mustStay);
-  latest.current = mustStay;
+  const latest = useLatest(mustStay);
   useEffect(() => {
     navigationGuards.add(latest);
     return () => void navigationGuards.delete(latest);
@@ -88,24 +82,16 @@ export function useNavigationGuard(mustStay: () => boolean): void {
 
 export function usePageRoute(): readonly [PageRoute, (place: PageRoute) => void] {
   const [place, setPlace] = useState(() => parseRouteHash(location.hash));
-  const shown = useRef('');
-  shown.current = formatRouteHash(place);
-  useEffect(() => {
-    const follow = (): void => {
-      // A URL with a new token does not change the view, in which the user may be typing.
-      if (tokenUrlHashPattern.test(location.hash)) return;
-      const next = parseRouteHash(location.hash);
-      if (formatRouteHash(next) === shown.current) return;
-      if ([...navigationGuards].some(({ current }) => current())) history.pushState(null, '', shown.current);
-      else setPlace(next);
-    };
-    addEventListener('popstate', follow);
-    addEventListener('hashchange', follow);
-    return () => {
-      removeEventListener('popstate', follow);
-      removeEventListener('hashchange', follow);
-    };
-  }, []);
+  const follow = (): void => {
+    // A URL with a new token does not change the view, in which the user may be typing.
+    if (tokenUrlHashPattern.test(location.hash)) return;
+    const [next, shown] = [parseRouteHash(location.hash), formatRouteHash(place)];
+    if (formatRouteHash(next) === shown) return;
+    if ([...navigationGuards].some(({ current }) => current())) history.pushState(null, '', shown);
+    else setPlace(next);
+  };
+  useListener('popstate', follow);
+  useListener('hashchange', follow);
   const go = (next: PageRoute): void => {
     // A second click on the same key adds no history entry.
     if (formatRouteHash(next) !== location.hash) history.pushState(null, '', formatRouteHash(next));

@@ -30,8 +30,6 @@ export const englishTexts = {
   copied: 'Copied',
   notCopied: 'The browser refused to copy',
   loading: 'Loading…',
-  failed: 'The request failed',
-  gone: 'The console is not reachable. Retrying…',
 
   /** The reason for an unreachable console that sends no error. */
   cutOff: 'the connection timed out',
@@ -207,7 +205,6 @@ export const englishTexts = {
     sent: 'Your changes may already be saved: closing this dialog does not undo them.',
     discard: 'Discard them',
     save: 'Save',
-    saved: 'Saved',
     same: 'Nothing was changed.',
     noName: 'The key must not be empty.',
     exists: 'This key already exists. Nothing was written.',
@@ -652,8 +649,7 @@ export const englishTexts = {
     types: { read: 'read', write: 'write', readwrite: 'read and write' },
     question: 'Check a permission',
     user: 'User',
-    read: 'read',
-    write: 'write',
+    accesses: { read: 'read', write: 'write' },
     what: 'Access',
     key: 'Key, or a prefix with * at its end',
     ask: 'Check',

@@ -68,17 +68,31 @@ describe.skipIf(browserPath === undefined).each(kinds)('changes in the console o
     await press('Close');
   });
 
+  it('masks secrets in diffs until they are revealed', async () => {
+    await put({ 'secrets/db': 'swordfish', 'vault/db': 'hunter2' });
+    await choose('vault/', 'Compare with…');
+    await page.getByLabel('Other prefix').fill('secrets/');
+    await press('Compare');
+    await page.locator('summary', { hasText: 'db' }).click();
+    await page.locator('.diff .added').waitFor();
+    expect(await page.locator('.diff code').allTextContents()).toEqual(['••••••••', '••••••••(new)']);
+    await press('Reveal secrets');
+    await page.locator('.diff .added', { hasText: 'swordfish' }).waitFor();
+    await press('Close');
+  });
+
   it('imports a file as its preview shows it', async () => {
     await put({ 'app/port': '80' });
     await choose('app/', 'Import a file…');
+    // The file's name is part of the error, which must not be taken for that of a compacted revision.
     const chooseFile = (text: string): Promise<void> =>
       page
         .getByRole('dialog')
         .locator('[type=file]')
-        .setInputFiles({ name: 'app.yaml', mimeType: 'text/yaml', buffer: Buffer.from(text) });
+        .setInputFiles({ name: 'compacted.yaml', mimeType: 'text/yaml', buffer: Buffer.from(text) });
     await chooseFile('port: [');
     await press('Preview');
-    await page.getByRole('alert').filter({ hasText: 'app.yaml:1' }).waitFor();
+    await page.getByRole('alert').filter({ hasText: 'compacted.yaml:1' }).waitFor();
     await chooseFile('port: 8080\nversion: 1.10\n');
     await press('Preview');
     await page.getByText('Skips 1 existing key').waitFor();

@@ -62,6 +62,10 @@ async function fill() {
     ['config/queue/url', 'amqp://shop:hunter2@mq.internal:5672'],
     ['config/search/index.yaml', '# Rebuilt nightly\nshards: 4\nreplicas: 2\nlanguage: "en"\n'],
     ['flags/dark-mode', 'off'],
+    ['next/shop/currency', 'CHF'],
+    ['next/shop/database.json', JSON.stringify({ ...database, host: 'db-2.internal', password: 'other' })],
+    ['next/shop/theme', 'spring'],
+    ['next/shop/vat', '8.1'],
     ['jobs/nightly/last', '2026-03-04T02:00:11Z'],
   ])
     await client.put(key, value);
@@ -96,6 +100,15 @@ async function openConsole(browser, ...context) {
 }
 
 const go = (page, hash) => page.evaluate((to) => void (location.hash = to), hash);
+const press = (page, name) => page.getByRole('button', { name, exact: true }).last().click();
+/** Closes the open dialog, and chooses from the menu of a prefix. */
+async function choose(page, prefix, item) {
+  await page.keyboard.press('Escape');
+  await go(page, `prefix/${prefix}`);
+  await press(page, 'Prefix menu');
+  await page.getByRole('menuitem', { name: item }).click();
+}
+const openDiff = (page) => page.locator('summary', { hasText: 'database.json' }).click();
 /** How to reach each view from the one before. */
 const views = {
   async keys(page) {
@@ -108,8 +121,53 @@ const views = {
     await page.locator('.history tbody button').first().click();
   },
   edit: (page) => page.getByRole('button', { name: 'Edit', exact: true }).click(),
+  async conflict(page) {
+    const [key, editor] = ['config/shop/database.json', page.getByRole('textbox', { name: 'Value' })];
+    const stored = await client.getText(key);
+    await editor.fill(JSON.stringify({ ...JSON.parse(stored), tls: false }, undefined, 2));
+    await press(page, 'Review');
+    await client.put(key, stored.replace('db-1', 'db-3'));
+    await press(page, 'Save');
+  },
+  merge: (page) => press(page, 'Merge'),
+  async compare(page) {
+    for (const button of ['Review', 'Save']) await press(page, button);
+    await page.getByRole('dialog').waitFor({ state: 'detached' });
+    await choose(page, 'config/shop/', 'Compare');
+    await page.getByLabel('Other prefix').fill('next/shop/');
+    await press(page, 'Compare');
+    await openDiff(page);
+  },
+  async restore(page) {
+    await choose(page, 'config/shop/', 'Restore');
+    await page.getByLabel('or revision').fill('5');
+    await press(page, 'Preview');
+    await openDiff(page);
+  },
+  async rename(page) {
+    await choose(page, 'next/shop/', 'Rename');
+    await page.getByLabel('New prefix').fill('next/store');
+    await press(page, 'Rename');
+  },
+  async import(page) {
+    await choose(page, 'config/mail/', 'Import');
+    const file = { name: 'mail.env', mimeType: 'text/plain', buffer: Buffer.from('from=a@example.org\nretries=3\n') };
+    await page.locator('dialog [type=file]').setInputFiles(file);
+    await press(page, 'Preview');
+  },
+  async delete(page) {
+    await press(page, 'Import');
+    await page.getByRole('dialog').waitFor({ state: 'detached' });
+    await choose(page, 'next/', 'Delete');
+  },
+  async changes(page) {
+    await press(page, 'Delete');
+    await page.getByRole('link', { name: 'Recent changes' }).click();
+    await press(page, 'Diff');
+    await openDiff(page);
+  },
   async search(page) {
-    await page.keyboard.press('Escape');
+    for (const close of (await page.locator('.undo').getByLabel('Close').all()).reverse()) await close.click();
     await go(page, 'keys');
     await page.getByLabel('in values too').check();
     await page.getByLabel('Search', { exact: true }).fill('example');
@@ -118,7 +176,9 @@ const views = {
   live: (page) => go(page, 'live'),
   leases: (page) => go(page, 'leases'),
   users: (page) => go(page, 'users'),
+  'new-user': (page) => press(page, 'New user'),
   async cluster(page) {
+    await page.keyboard.press('Escape');
     await go(page, 'cluster');
     await page.waitForTimeout(directory === undefined ? 55_000 : 5_000);
   },
@@ -151,6 +211,8 @@ try {
     await shoot(page, 'console-keys', desktop, 'light');
     const production = await openConsole(browser, 'production', '--protected');
     await views.cluster(production);
+    // A busy machine causes warnings.
+    await production.getByText('The cluster is healthy.').waitFor();
     await shoot(production, 'console-cluster', [1280, 860], 'dark');
   } else {
     for (const [view, open] of Object.entries(views)) {

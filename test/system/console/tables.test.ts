@@ -132,6 +132,13 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await expect.poll(() => column(4, table), patient).toEqual(['app/beat']);
   });
 
+  it('masks a secret in the value of a lock holder', async () => {
+    const { ID: lease } = await at.client.grantLease(300);
+    await at.client.put(`leader/${lease.toString(16)}`, 'http://ann:hunter2@db', { lease });
+    await go('leases');
+    await page.locator('.cards').getByText('http://ann:••••••••@db').waitFor();
+  });
+
   it('labels the time axis of its plots from the first sample on', async () => {
     await page.evaluate(`{
       labels = new Set();
@@ -172,6 +179,19 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await press('Delete');
     await dialog.waitFor({ state: 'detached' });
     expect((await at.client.call(rpc.Auth.roleList, {})).roles).toEqual([]);
+  });
+
+  it('grants the chosen role, not one whose name differs in whitespace', async () => {
+    await at.client.call(rpc.Auth.userAdd, { name: 'bob', password: 'x' });
+    for (const name of ['ops', 'ops ']) await at.client.call(rpc.Auth.roleAdd, { name });
+    await go('users');
+    await page.getByRole('table', { name: 'Roles' }).getByText('ops').nth(1).waitFor();
+    await page.getByLabel('Actions: bob').click();
+    await page.getByRole('menuitem', { name: 'Grant role' }).click();
+    await page.getByRole('dialog').getByRole('combobox').selectOption({ index: 1 });
+    await press('Grant');
+    await page.getByRole('dialog').waitFor({ state: 'detached' });
+    expect((await at.client.call(rpc.Auth.userGet, { name: 'bob' })).roles).toEqual(['ops ']);
   });
 
   it('names a protected context and the health of its cluster in the header', async () => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { maskSecrets, secretMask } from '../../../src/console/secrets.ts';
+import { maskChangedSecrets, maskSecrets, secretMask } from '../../../src/console/secrets.ts';
 import { previewValue } from '../../../src/console/values.ts';
 
 it.each([
@@ -42,4 +42,14 @@ it.each([
 it('a password in a URL is masked where the preview truncates it', () => {
   const preview = previewValue(Buffer.from(`${'x'.repeat(135)} postgres://app:correcthorsebattery@db/x`));
   expect(maskSecrets('config', preview)).toMatch(new RegExp(`//app:${secretMask}…$`));
+});
+
+it.each([
+  ['db/password', 'a', 'b', '*', '*(new)'],
+  ['db', '{"token":"a","port":1}', '{"token":"a","port":2}', '{"token":"*","port":1}', '{"token":"*","port":2}'],
+  ['db', 'TOKEN=a\nPASSWORD=b', 'TOKEN=a\nPASSWORD=a', 'TOKEN=*\nPASSWORD=*', 'TOKEN=*\nPASSWORD=*(new)'],
+  ['db', 'amqp://u:a@mq', 'amqp://u:b@mq', 'amqp://u:*@mq', 'amqp://u:*(new)@mq'],
+])('a diff of %s from %j to %j shows which secret has changed', (key, before, after, ...masked) => {
+  const found = maskChangedSecrets(key, { before, after });
+  expect([found.before, found.after]).toEqual(masked.map((text) => text.replaceAll('*', secretMask)));
 });

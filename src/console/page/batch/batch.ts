@@ -2,6 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ConsoleParams, BatchProgressMessage, JobSummary, RunningBatch } from '../../protocol.ts';
 import type { ChangeFeedClient } from '../feed.ts';
+import { useLatest } from '../components.tsx';
 import { useUnloadWarning } from '../route.ts';
 import { callConsoleApi, streamConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
@@ -60,8 +61,7 @@ export function useInterruptedBatches(
   feed: ChangeFeedClient,
   onChanges: (changes: readonly JobSummary[]) => void,
 ): void {
-  const latest = useRef(onChanges);
-  latest.current = onChanges;
+  const latest = useLatest(onChanges);
   useEffect(() => {
     const gone = new AbortController();
     let told = '';
@@ -102,7 +102,7 @@ export interface BatchRunner {
   readonly id: string;
   /** The progress, with all keys that were skipped; undefined before the change begins. */
   readonly state: BatchProgressMessage | undefined;
-  readonly error: string;
+  readonly error: Error | undefined;
   readonly busy: boolean;
   /** Whether keys may have been changed, even if no answer has arrived. */
   readonly begun: boolean;
@@ -114,7 +114,7 @@ export interface BatchRunner {
 
 export function useBatchRunner(): BatchRunner {
   const [state, setState] = useState<BatchProgressMessage>();
-  const [error, setError] = useState('');
+  const [error, setError] = useState<Error>();
   const [busy, setBusy] = useState(false);
   const [begun, setBegun] = useState(false);
   const stopper = useRef(new AbortController());
@@ -143,7 +143,7 @@ export function useBatchRunner(): BatchRunner {
     running.current = true;
     setBusy(true);
     setBegun(true);
-    setError('');
+    setError(undefined);
     if (change.back === true) setState(undefined);
     let last: BatchProgressMessage | undefined;
     const note = (line: BatchProgressMessage): void => {
@@ -153,10 +153,7 @@ export function useBatchRunner(): BatchRunner {
         return;
       }
       const before = last?.lostKeys ?? [];
-      last =
-        line.lostKeys.length === 0
-          ? { ...line, lostKeys: before }
-          : { ...line, lostKeys: [...before, ...line.lostKeys] };
+      last = { ...line, lostKeys: line.lostKeys.length === 0 ? before : [...before, ...line.lostKeys] };
       setState(last);
     };
     try {
@@ -164,11 +161,9 @@ export function useBatchRunner(): BatchRunner {
       return last;
     } catch (problem) {
       if (signal.aborted) return undefined;
-      const { message } = problem as Error;
-      setError(message);
+      setError(problem as Error);
       // If anything had been written, the server would have reported it before the error.
-      const isRefused =
-        problem instanceof ConsoleRequestError && (problem.reason !== undefined || message.includes('compacted'));
+      const isRefused = problem instanceof ConsoleRequestError && problem.reason !== undefined;
       if (last === undefined && isRefused) setBegun(begun);
       return undefined;
     } finally {

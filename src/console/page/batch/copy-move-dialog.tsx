@@ -5,10 +5,12 @@ import type { BatchPlan, JsonBytes, CopyMoveBatch } from '../../protocol.ts';
 import { markBatchDialogClosed, formatBatchProgress, useBatchRunner } from './batch.ts';
 import { toDisplayString } from '../bytes.ts';
 import { KeyNameList, SkippedKeys } from './key-name-list.tsx';
-import { MissingSeparatorWarning } from '../tree/missing-separator.tsx';
-import { Dialog, Notice } from '../components.tsx';
+import { storedKeySeparator } from '../tree/separator.ts';
+import { isCompactedError } from '../request-error.ts';
 import { useNavigationGuard } from '../route.ts';
 import { callConsoleApi } from '../api-client.ts';
+import { Dialog, ErrorNotice, Notice, useAction } from '../components.tsx';
+import { Field, Form, FormFooter } from '../controls.tsx';
 import { t } from '../texts.ts';
 
 /** Maximum number of conflicting keys shown. */
@@ -27,8 +29,7 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
   const { about, button, planned, halfway } = t.transfer[what];
   const [to, setTo] = useState(typeof from === 'string' ? from : '');
   const [plan, setPlan] = useState<BatchPlan & { readonly overwrite: boolean }>();
-  const [error, setError] = useState('');
-  const [planning, setPlanning] = useState(false);
+  const { isBusy: planning, error, attempt } = useAction();
   /** Whether the user is undoing the change. */
   const [returning, setReturning] = useState(false);
   const { id, state, error: failure, busy: writing, begun, run, stop } = useBatchRunner();
@@ -46,52 +47,42 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
   };
   /** Plans the change. A single key is copied immediately if there is no conflict. */
   const look = async (overwrite: boolean): Promise<void> => {
-    setError('');
-    setPlanning(true);
     // Overwrite only the keys that conflicted when the user was asked.
     const question = { ...batch(overwrite), asOf: overwrite ? plan?.revision : undefined };
-    const found = await callConsoleApi('plan', question).finally(() => setPlanning(false));
+    const found = await callConsoleApi('plan', question);
     setPlan({ ...found, overwrite });
-    if (found.conflicts === 0 && found.total === 0) setError(t.transfer.nothing);
-    else if (one && found.conflicts === 0) await carryOut(found, overwrite);
+    if (found.conflicts === 0 && found.total === 0) throw new Error(t.transfer.nothing);
+    if (one && found.conflicts === 0) void carryOut(found, overwrite);
   };
-  const attempt = (step: Promise<void>): void => void step.catch((problem: Error) => setError(problem.message));
   const ready = plan !== undefined && plan.conflicts === 0 && plan.total > 0;
-  const problem = error || failure;
+  const problem = error ?? failure;
   /** Whether a compaction has made it impossible to determine what was written. */
-  const isForgotten = problem.includes('compacted');
+  const isForgotten = isCompactedError(problem);
   // Closing the dialog during the write would silently leave the batch half applied.
   const close = (): void => (writing ? stop() : onClose(returning || (state?.done ?? 0) === 0 ? undefined : to));
   const counted = returning ? t.remove.undoing(state?.done ?? 0) : t.batch.progress(state?.done ?? 0, plan?.total ?? 0);
   const progress = formatBatchProgress(state, counted);
+  const separator = storedKeySeparator();
+  const lacksSeparator = typeof from === 'string' && from.endsWith(separator) && to !== '' && !to.endsWith(separator);
   const next = !isHalfway ? button : returning ? t.transfer.goBack : t.transfer.goOn;
   return (
     <Dialog title={`${button}: ${toDisplayString(from)}`} onClose={close}>
-      <form
-        onSubmit={(event) => {
-          event.preventDefault();
-          attempt(ready ? carryOut(plan, plan.overwrite, returning) : look(false));
-        }}
-      >
+      <Form onSubmit={() => (ready ? carryOut(plan, plan.overwrite, returning) : attempt(() => look(false)))}>
         <p>{about}</p>
-        <label>
-          {one ? t.transfer.newName : t.transfer.newPrefix}
-          <input
-            class="mono"
-            value={to}
-            autoFocus
-            autocomplete="off"
-            spellcheck={false}
-            disabled={isOver}
-            // A disabled field would lose the focus.
-            readOnly={busy || isHalfway}
-            onInput={(event) => {
-              setTo(event.currentTarget.value);
-              setPlan(undefined);
-            }}
-          />
-        </label>
-        {!one && !begun && <MissingSeparatorWarning from={from} to={to} />}
+        <Field
+          label={one ? t.transfer.newName : t.transfer.newPrefix}
+          class="mono"
+          value={to}
+          autoFocus
+          disabled={isOver}
+          // A disabled field would lose the focus.
+          readOnly={busy || isHalfway}
+          onInput={(text) => {
+            setTo(text);
+            setPlan(undefined);
+          }}
+        />
+        {!one && !begun && lacksSeparator && <Notice>{t.tree.missingSeparator(separator, from, to)}</Notice>}
         {ready && !one && !begun && (
           <>
             <p>{planned(plan.total)}</p>
@@ -104,34 +95,31 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
             <KeyNameList keys={plan.inTheWay.slice(0, shownMax)} total={plan.conflicts} />
           </>
         )}
-        {problem !== '' && <Notice kind="bad">{isForgotten ? t.batch.compacted : problem}</Notice>}
+        <ErrorNotice error={problem} compacted={t.batch.compacted} />
         {isHalfway && (
           <Notice kind="bad">
             {returning ? t.transfer.returned(state?.done ?? 0) : halfway(state?.done ?? 0, plan?.total ?? 0)}
           </Notice>
         )}
         <SkippedKeys state={state} text={returning ? t.transfer.notBack : t.transfer.left} />
-        <footer>
-          <button type="button" onClick={close}>
-            {writing ? t.batch.stop : begun ? t.close : t.cancel}
-          </button>
+        <FormFooter
+          close={writing ? t.batch.stop : begun ? t.close : t.cancel}
+          onClose={close}
+          submit={isOver || isForgotten ? undefined : planning ? t.edit.checking : writing ? progress : next}
+          disabled={busy || to === '' || to === from}
+        >
           {plan !== undefined && plan.conflicts > 0 && (
-            <button type="button" class="danger" disabled={busy} onClick={() => attempt(look(true))}>
+            <button type="button" class="danger" disabled={busy} onClick={() => attempt(() => look(true))}>
               {t.transfer.overwrite}
             </button>
           )}
           {isHalfway && !isForgotten && !returning && plan !== undefined && (
-            <button type="button" onClick={() => attempt(carryOut(plan, plan.overwrite, true))}>
+            <button type="button" onClick={() => void carryOut(plan, plan.overwrite, true)}>
               {t.transfer.goBack}
             </button>
           )}
-          {!isOver && !isForgotten && (
-            <button type="submit" class="primary" disabled={busy || to === '' || to === from}>
-              {planning ? t.edit.checking : writing ? progress : next}
-            </button>
-          )}
-        </footer>
-      </form>
+        </FormFooter>
+      </Form>
     </Dialog>
   );
 }

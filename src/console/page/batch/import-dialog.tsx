@@ -3,8 +3,8 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { type ImportBatch, importFileBytesMax } from '../../protocol.ts';
 import { formatByteSize, toBase64 } from '../bytes.ts';
+import { Checkbox, Field } from '../controls.tsx';
 import { t } from '../texts.ts';
-import { PrefixField } from './prefix-field.tsx';
 import { PreviewDialog, type PreviewDialogProps } from './preview-dialog.tsx';
 
 export function ImportDialog(props: { prefix: string; onClose: PreviewDialogProps['onClose'] }): JSX.Element {
@@ -23,11 +23,8 @@ export function ImportDialog(props: { prefix: string; onClose: PreviewDialogProp
         {t.import.file}
         <input type="file" onInput={(event) => setFile(event.currentTarget.files?.[0])} />
       </label>
-      <PrefixField label={t.import.prefix} value={prefix} onInput={setPrefix} />
-      <label class="inline">
-        <input type="checkbox" checked={overwrite} onInput={(event) => setOverwrite(event.currentTarget.checked)} />
-        {t.import.overwrite}
-      </label>
+      <Field label={t.import.prefix} class="mono" autoFocus value={prefix} onInput={setPrefix} />
+      <Checkbox label={t.import.overwrite} checked={overwrite} onChange={setOverwrite} />
     </PreviewDialog>
   );
 }

@@ -1,21 +1,30 @@
 /** Runs actions on keys and prefixes from all views, with one dialog at a time. */
-import type { JSX } from 'preact';
+import { createContext, type JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { AccessRange, JobSummary, JsonBytes } from '../../protocol.ts';
-import { jsonPrefixRange, jsonBytesEqual } from '../bytes.ts';
-import { type UndoableDeletion, DeleteKeysDialog, type DeleteKeysDialogProps } from './delete-dialog.tsx';
+import type { JobSummary, JsonBytes } from '../../protocol.ts';
+import { jsonPrefixRange } from '../bytes.ts';
+import { DeleteKeysDialog, type DeleteKeysDialogProps } from './delete-dialog.tsx';
 import { EditDialog } from '../value/edit-dialog.tsx';
 import { CopyMoveDialog, type CopyMoveDialogProps } from './copy-move-dialog.tsx';
 import { CompareDialog } from './compare-dialog.tsx';
 import { ImportDialog } from './import-dialog.tsx';
 import { RestoreDialog } from './restore-dialog.tsx';
-import { isKeyInJsonRange } from '../tree/tree-node.ts';
+import { isKeyInAccessRanges, isKeyInJsonRange } from '../tree/tree-node.ts';
 
 export type KeyAction =
   | { readonly what: 'create' | 'import'; readonly prefix: string }
   | { readonly what: 'restore' | 'compare'; readonly prefix: JsonBytes }
   | ({ readonly what: 'delete' } & Omit<DeleteKeysDialogProps, 'onClose'>)
   | ({ readonly what: 'copy' | 'move' } & Omit<CopyMoveDialogProps, 'what' | 'onClose'>);
+
+export interface KeyActionScope {
+  readonly start: (action: KeyAction) => void;
+  /** Whether the user may change any key. If not, only a comparison can be started. */
+  readonly mayWrite: boolean;
+}
+
+/** Lets the menus and bars of the keys view start an action. */
+export const KeyActionContext = createContext<KeyActionScope>({ start: () => undefined, mayWrite: false });
 
 export interface KeyActions {
   readonly start: (action: KeyAction) => void;
@@ -37,12 +46,10 @@ export interface KeyActionsOptions {
 export function useKeyActions({ chosen, onChoose, onDone, onDeleted }: KeyActionsOptions): KeyActions {
   const [action, start] = useState<KeyAction>();
   const close = (): void => start(undefined);
-  const removed = (done: UndoableDeletion | undefined): void => {
+  const removed = (done: JobSummary | undefined): void => {
     applied(done);
-    const isGone = ({ start: from, end, single }: AccessRange): boolean =>
-      chosen !== undefined &&
-      (single === true ? jsonBytesEqual(from, chosen) : isKeyInJsonRange(chosen, { start: from, end }));
-    if (done?.batch.ranges.some(isGone) === true) onChoose(undefined);
+    if (done?.batch.what === 'delete' && chosen !== undefined && isKeyInAccessRanges(chosen, done.batch.ranges))
+      onChoose(undefined);
   };
   const applied = (job: JobSummary | undefined): void => {
     close();

@@ -2,7 +2,8 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { KeyDiff, KeyDiffList } from '../../protocol.ts';
-import { jsonBytesMapKey } from '../bytes.ts';
+import { isSecretKey } from '../../secrets.ts';
+import { jsonBytesMapKey, toDisplayString } from '../bytes.ts';
 import { EscapedBytes } from '../components.tsx';
 import { formatThousands, t } from '../texts.ts';
 import { DiffView } from '../value/diff-view.tsx';
@@ -10,9 +11,15 @@ import { DiffView } from '../value/diff-view.tsx';
 export interface KeyDiffsProps {
   readonly diffs: KeyDiffList;
   readonly labels?: Readonly<Record<KeyDiff['change'], string>>;
+  /** The prefixes that the keys are named without. They may mark a key as a secret. */
+  readonly prefixes?: readonly string[];
 }
 
-export function KeyDiffs({ diffs: { keys, counts }, labels = t.changes.kinds }: KeyDiffsProps): JSX.Element {
+export function KeyDiffs({
+  diffs: { keys, counts },
+  labels = t.changes.kinds,
+  prefixes = [''],
+}: KeyDiffsProps): JSX.Element {
   const kinds = (['added', 'changed', 'removed'] as const).filter((kind) => counts[kind] > 0);
   const more = counts.added + counts.changed + counts.removed - keys.length;
   if (kinds.length === 0) return <p role="status">{t.diff.same}</p>;
@@ -21,7 +28,7 @@ export function KeyDiffs({ diffs: { keys, counts }, labels = t.changes.kinds }: 
       <p role="status">{kinds.map((kind) => `${formatThousands(counts[kind])} ${labels[kind]}`).join(', ')}</p>
       <ul class="names">
         {keys.map((diff) => (
-          <KeyDiffRow key={jsonBytesMapKey(diff.key)} diff={diff} label={labels[diff.change]} />
+          <KeyDiffRow key={jsonBytesMapKey(diff.key)} diff={diff} label={labels[diff.change]} prefixes={prefixes} />
         ))}
         {more > 0 && <li class="quiet">{t.batch.more(formatThousands(more))}</li>}
       </ul>
@@ -29,19 +36,22 @@ export function KeyDiffs({ diffs: { keys, counts }, labels = t.changes.kinds }: 
   );
 }
 
-/** Values may be secrets, and take time to compare: they are shown only on request. */
-function KeyDiffRow({ diff: { key, change, values }, label }: { diff: KeyDiff; label: string }): JSX.Element {
+/** Values take time to compare, so they are shown only on request. */
+function KeyDiffRow(props: { diff: KeyDiff; label: string; prefixes: readonly string[] }): JSX.Element {
+  const { key, change, values } = props.diff;
+  const name = props.prefixes.map((prefix) => prefix + toDisplayString(key)).find(isSecretKey) ?? key;
   const [isOpen, setOpen] = useState(false);
   return (
     <li>
       <details onToggle={(event) => setOpen(event.currentTarget.open)}>
         <summary>
-          <span class={`badge ${change}`}>{label}</span>{' '}
+          <span class={`badge ${change}`}>{props.label}</span>{' '}
           <span class="mono">
             <EscapedBytes value={key} />
           </span>
         </summary>
-        {isOpen && (values === undefined ? <p class="quiet">{t.changes.tooLarge}</p> : <DiffView {...values} />)}
+        {isOpen &&
+          (values === undefined ? <p class="quiet">{t.changes.tooLarge}</p> : <DiffView name={name} {...values} />)}
       </details>
     </li>
   );

@@ -1,9 +1,9 @@
 /** Lists what this user has changed from the console, each change with its diff and its undo. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { JobSummary, RecentChange } from '../../protocol.ts';
+import type { RecentChange } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
-import { Notice, usePolling } from '../components.tsx';
+import { ErrorNotice, Loaded, usePolling } from '../components.tsx';
 import { formatThousands, t } from '../texts.ts';
 import { KeyDiffs } from './key-diff-list.tsx';
 import { BatchKeyNames, type UndoBars } from './undo-bar.tsx';
@@ -16,7 +16,7 @@ export function RecentChangesView({ undo }: { undo: UndoBars }): JSX.Element {
   return (
     <div class="page recent">
       <p class="quiet">{t.changes.about}</p>
-      {error !== undefined && <Notice kind="bad">{error.message}</Notice>}
+      <ErrorNotice error={error} />
       {value?.changes.length === 0 && <p class="quiet centre">{t.changes.none}</p>}
       <ul class="cards">
         {value?.changes.map((change) => (
@@ -28,7 +28,7 @@ export function RecentChangesView({ undo }: { undo: UndoBars }): JSX.Element {
 }
 
 function ChangeRow({ change, onUndo }: { change: RecentChange; onUndo: () => void }): JSX.Element {
-  const { batch, state, done, time, isCompacted } = change;
+  const { batch, revision, state, done, time, isCompacted } = change;
   const [isOpen, setOpen] = useState(false);
   const status = state === 'done' ? undefined : t.changes.states[state];
   const isUndoable = state === 'done' || state === 'interrupted' || state === 'undo-interrupted';
@@ -59,13 +59,11 @@ function ChangeRow({ change, onUndo }: { change: RecentChange; onUndo: () => voi
           </span>
         )}
       </div>
-      {isOpen && !isCompacted && <ChangeDiff change={change} />}
+      {isOpen && !isCompacted && (
+        <Loaded load={(signal) => callConsoleApi('jobDiff', { batch, revision }, signal)}>
+          {(diffs) => <KeyDiffs diffs={diffs} />}
+        </Loaded>
+      )}
     </li>
   );
-}
-
-function ChangeDiff({ change: { batch, revision } }: { change: JobSummary }): JSX.Element {
-  const { value, error } = usePolling((signal) => callConsoleApi('jobDiff', { batch, revision }, signal), 0);
-  if (error !== undefined) return <Notice kind="bad">{error.message}</Notice>;
-  return value === undefined ? <p class="quiet">{t.loading}</p> : <KeyDiffs diffs={value} />;
 }

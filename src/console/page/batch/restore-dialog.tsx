@@ -3,8 +3,9 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { JsonBytes, RollbackBatch } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
+import { toDisplayString } from '../bytes.ts';
+import { Field } from '../controls.tsx';
 import { t } from '../texts.ts';
-import { PrefixField } from './prefix-field.tsx';
 import { PreviewDialog, type PreviewDialogProps } from './preview-dialog.tsx';
 
 export function RestoreDialog(props: { prefix: JsonBytes; onClose: PreviewDialogProps['onClose'] }): JSX.Element {
@@ -22,26 +23,29 @@ export function RestoreDialog(props: { prefix: JsonBytes; onClose: PreviewDialog
   return (
     <PreviewDialog title={t.restore.title} button={t.restore.button} readBatch={readBatch} onClose={props.onClose}>
       <p>{t.restore.about}</p>
-      <PrefixField label={t.restore.prefix} value={prefix} onInput={setPrefix} />
+      <Field
+        label={t.restore.prefix}
+        class="mono"
+        autoFocus
+        value={typeof prefix === 'string' ? prefix : toDisplayString(prefix)}
+        readOnly={typeof prefix !== 'string'}
+        onInput={setPrefix}
+      />
       <div class="bar">
-        <label>
-          {t.restore.time}
-          <input
-            type="datetime-local"
-            step={1}
-            value={time}
-            onInput={(event) => setTarget({ time: event.currentTarget.value, revision: '' })}
-          />
-        </label>
-        <label>
-          {t.restore.revision}
-          <input
-            type="number"
-            min={1}
-            value={revision}
-            onInput={(event) => setTarget({ time: '', revision: event.currentTarget.value })}
-          />
-        </label>
+        <Field
+          label={t.restore.time}
+          type="datetime-local"
+          step={1}
+          value={time}
+          onInput={(text) => setTarget({ time: text, revision: '' })}
+        />
+        <Field
+          label={t.restore.revision}
+          type="number"
+          min={1}
+          value={revision}
+          onInput={(text) => setTarget({ time: '', revision: text })}
+        />
       </div>
     </PreviewDialog>
   );

@@ -7,8 +7,9 @@ import { useEffect, useState } from 'preact/hooks';
 import type { JobSummary, JsonBytes, KeyBatchOperation, RunningBatch } from '../../protocol.ts';
 import { formatBatchProgress, useBatchRunner, useInterruptedBatches, useUntrackedBatches } from './batch.ts';
 import type { ChangeFeedClient } from '../feed.ts';
-import { EscapedBytes } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
+import { isCompactedError } from '../request-error.ts';
+import { EscapedBytes } from '../components.tsx';
 import { formatThousands, t } from '../texts.ts';
 
 /** Maximum number of this page's changes that have a bar at once. Earlier ones remain in the recent changes view. */
@@ -152,9 +153,13 @@ function OfferBar({ change, undoesAtOnce, onBegun, onClose }: OfferBarProps): JS
     if ((await run({ batch, revision, back }))?.end === true) onBegun(false);
   };
   useEffect(() => void (undoesAtOnce && carryOut(true)), []);
-  const textOf = (): string => {
+  const describe = (): string => {
     const { done, lost } = state ?? { done: 0, lost: 0 };
-    if (busy) return formatBatchProgress(state, undoing ? t.remove.undoing(done) : t.batch.soFar(done));
+    const progress = undoing ? t.remove.undoing(done) : t.batch.soFar(done);
+    if (isCompactedError(error))
+      return !undoing ? t.batch.notFinished : batch.what === 'delete' ? t.remove.compacted : t.batch.notUndone;
+    if (error !== undefined) return `${error.message} ${progress}`;
+    if (busy) return formatBatchProgress(state, progress);
     const undone = batch.what === 'delete' || batch.what === 'move' ? t.remove.back : t.changes.undone;
     if (isBack) return undone(done) + (lost > 0 ? ` ${t.remove.notBack(lost)}` : '');
     if (isOver) return t.batch.finished[batch.what](done) + (lost > 0 ? ` ${t.remove.left(lost)}` : '');
@@ -165,7 +170,7 @@ function OfferBar({ change, undoesAtOnce, onBegun, onClose }: OfferBarProps): JS
   };
   return (
     <div class="undo bar" role="status">
-      {error === '' ? textOf() : errorText(error, change, undoing, state?.done ?? 0)}
+      {describe()}
       <BatchKeyNames batch={batch} />
       {!isBack && (
         <button type="button" disabled={busy} onClick={() => void carryOut(true)}>
@@ -182,12 +187,6 @@ function OfferBar({ change, undoesAtOnce, onBegun, onClose }: OfferBarProps): JS
       </button>
     </div>
   );
-}
-
-function errorText(error: string, { batch }: JobSummary, undoing: boolean, done: number): string {
-  if (!error.includes('compacted')) return `${error} ${undoing ? t.remove.undoing(done) : t.batch.soFar(done)}`;
-  if (batch.what === 'delete' && undoing) return t.remove.compacted;
-  return undoing ? t.batch.notUndone : t.batch.notFinished;
 }
 
 function listKeyNames(batch: KeyBatchOperation): readonly JsonBytes[] {

@@ -3,11 +3,10 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { AccessRange, ConsoleResponse, JsonBytes, KeyRow } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
-import type { KeyAction } from '../batch/key-actions.tsx';
 import { formatByteSize, formatSecondsAsDuration, jsonBytesMapKey, stripKeyPrefix, toDisplayString } from '../bytes.ts';
-import { Notice, usePolling } from '../components.tsx';
 import type { ChangeFeedClient } from '../feed.ts';
 import { formatRevisionTime } from '../revision-times.ts';
+import { Notice, usePolling } from '../components.tsx';
 import { t } from '../texts.ts';
 import { SelectionBar } from '../tree/selection-bar.tsx';
 import { useVisibleRows } from '../tree/visible-rows.ts';
@@ -32,11 +31,9 @@ export interface KeyTableProps {
   readonly ranges: readonly AccessRange[];
   readonly feed: ChangeFeedClient;
   readonly onChoose: (key: JsonBytes) => void;
-  /** Undefined if the user may not change anything. */
-  readonly onAction: ((action: KeyAction) => void) | undefined;
 }
 
-export function KeyTable({ prefix, ranges, feed, onChoose, onAction }: KeyTableProps): JSX.Element {
+export function KeyTable({ prefix, ranges, feed, onChoose }: KeyTableProps): JSX.Element {
   const { columns } = t.table;
   const box = useRef<HTMLDivElement>(null);
   const [order, setOrder] = useState<SortOrder>({ column: columns.key, descending: false });
@@ -63,7 +60,6 @@ export function KeyTable({ prefix, ranges, feed, onChoose, onAction }: KeyTableP
             ranges={selection.isWholePrefix ? ranges : selection.rows.map(({ key }) => ({ start: key, single: true }))}
             count={selection.isWholePrefix ? total : selection.rows.length}
             seen={selection.rows.map(({ key, modRevision }) => ({ key, revision: modRevision }))}
-            onAction={onAction}
             onClear={() => selection.setAll(false)}
           />
         )}

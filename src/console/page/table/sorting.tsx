@@ -1,5 +1,6 @@
 /** The sort order of a table, and the column headers that change it. */
 import type { JSX } from 'preact';
+import { Input } from '../controls.tsx';
 import { t } from '../texts.ts';
 
 export interface SortOrder {
@@ -21,15 +22,12 @@ export function sortRows<T>(
   return [...rows].sort((a, b) => (descending ? -1 : 1) * compare(sortKey(a), sortKey(b)));
 }
 
-export function SortHeader({
-  label,
-  order,
-  onSort,
-}: {
+export function SortHeader(props: {
   label: string;
   order: SortOrder;
   onSort: (order: SortOrder) => void;
 }): JSX.Element {
+  const { label, order, onSort } = props;
   const isSorted = order.column === label;
   return (
     <th scope="col" aria-sort={isSorted ? (order.descending ? 'descending' : 'ascending') : undefined}>
@@ -44,24 +42,8 @@ export function SortHeader({
   );
 }
 
-export function FilterInput({
-  of,
-  value,
-  onInput,
-}: {
-  of: string;
-  value: string;
-  onInput: (text: string) => void;
-}): JSX.Element {
+export function FilterInput(props: { of: string; value: string; onInput: (text: string) => void }): JSX.Element {
+  const { of, ...input } = props;
   const label = t.table.filter(of.toLowerCase());
-  return (
-    <input
-      type="search"
-      class="filter"
-      aria-label={label}
-      placeholder={label}
-      value={value}
-      onInput={(event) => onInput(event.currentTarget.value)}
-    />
-  );
+  return <Input type="search" class="filter" aria-label={label} placeholder={label} {...input} />;
 }

@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { JsonBytes } from '../../protocol.ts';
 import { Dialog } from '../components.tsx';
+import { Field, Form, FormFooter } from '../controls.tsx';
 import { t } from '../texts.ts';
 
 export interface JumpToKeyDialogProps {
@@ -13,32 +14,14 @@ export interface JumpToKeyDialogProps {
 
 export function JumpToKeyDialog({ prefix, onClose }: JumpToKeyDialogProps): JSX.Element {
   const [key, setKey] = useState(typeof prefix === 'string' ? prefix : '');
+  // The name within the folder is enough.
+  const jump = (): void => onClose(typeof prefix === 'string' && !key.startsWith(prefix) ? prefix + key : key);
   return (
     <Dialog title={t.tree.jump} onClose={() => onClose(undefined)}>
-      <form
-        onSubmit={(event) => {
-          event.preventDefault();
-          // The name within the folder is enough.
-          onClose(typeof prefix === 'string' && !key.startsWith(prefix) ? prefix + key : key);
-        }}
-      >
-        <label>
-          {t.tree.jumpTo}
-          <input
-            class="mono"
-            autoFocus
-            autocomplete="off"
-            spellcheck={false}
-            value={key}
-            onInput={(event) => setKey(event.currentTarget.value)}
-          />
-        </label>
-        <footer>
-          <button type="submit" class="primary">
-            {t.tree.go}
-          </button>
-        </footer>
-      </form>
+      <Form onSubmit={jump}>
+        <Field label={t.tree.jumpTo} class="mono" autoFocus value={key} onInput={setKey} />
+        <FormFooter close={t.cancel} onClose={() => onClose(undefined)} submit={t.tree.go} disabled={false} />
+      </Form>
     </Dialog>
   );
 }

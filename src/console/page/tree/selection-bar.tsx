@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
+import { useContext } from 'preact/hooks';
 import type { AccessRange, DisplayedKeyRevision } from '../../protocol.ts';
-import type { KeyAction } from '../batch/key-actions.tsx';
+import { KeyActionContext } from '../batch/key-actions.tsx';
 import { startDownload } from '../api-client.ts';
 import { t } from '../texts.ts';
 
@@ -10,19 +11,12 @@ export interface SelectionBarProps {
   readonly count?: number;
   /** The revisions of these keys that the page shows. Keys modified since are not deleted. */
   readonly seen?: readonly DisplayedKeyRevision[];
-  /** Undefined if the user may not change anything. */
-  readonly onAction: ((action: KeyAction) => void) | undefined;
   readonly onClear: () => void;
 }
 
 /** Shows the actions for the selected folders and keys. */
-export function SelectionBar({
-  ranges,
-  count = ranges.length,
-  seen,
-  onAction,
-  onClear,
-}: SelectionBarProps): JSX.Element {
+export function SelectionBar({ ranges, count = ranges.length, seen, onClear }: SelectionBarProps): JSX.Element {
+  const { start, mayWrite } = useContext(KeyActionContext);
   return (
     <>
       <span role="status">{t.tree.selected(count)}</span>
@@ -30,8 +24,8 @@ export function SelectionBar({
       <button type="button" onClick={() => void startDownload({ what: 'export', ranges })}>
         {t.tree.export}
       </button>
-      {onAction !== undefined && (
-        <button type="button" class="danger" onClick={() => onAction({ what: 'delete', ranges, seen })}>
+      {mayWrite && (
+        <button type="button" class="danger" onClick={() => start({ what: 'delete', ranges, seen })}>
           {t.tree.delete}
         </button>
       )}

@@ -48,19 +48,18 @@ export function TreeRow({
 }: TreeRowProps): JSX.Element {
   const { node, kind } = row;
   const depth = node.depth + (kind === 'node' ? 0 : 1);
-  const place = { top: `${index * treeRowHeightPx}px`, paddingLeft: `${1.7 + depth}rem` };
+  const item = {
+    id: `row-${index}`,
+    role: 'treeitem',
+    'aria-level': depth + 1,
+    'aria-posinset': position.at,
+    'aria-setsize': position.of,
+    style: { top: `${index * treeRowHeightPx}px`, paddingLeft: `${1.7 + depth}rem` },
+    onClick,
+  } as const;
   if (kind !== 'node')
     return (
-      <div
-        id={`row-${index}`}
-        class={`row quiet ${active ? 'active' : ''}`}
-        role="treeitem"
-        aria-level={depth + 1}
-        aria-posinset={position.at}
-        aria-setsize={position.of}
-        style={place}
-        onClick={onClick}
-      >
+      <div {...item} class={`row quiet ${active ? 'active' : ''}`}>
         {kind === 'empty' ? t.tree.empty : kind === 'earlier' ? t.tree.earlier : (node.error ?? t.tree.more)}
       </div>
     );
@@ -76,18 +75,12 @@ export function TreeRow({
   const whole = isWholeKeyspace(node.within) && node.folder;
   return (
     <div
-      id={`row-${index}`}
+      {...item}
       class={classes.filter(Boolean).join(' ')}
-      role="treeitem"
-      aria-level={depth + 1}
-      aria-posinset={position.at}
-      aria-setsize={position.of}
       aria-selected={selected}
       // Otherwise screen readers would read its checkbox and its menu out, too.
       aria-labelledby={`name-${index} count-${index}`}
       {...(node.folder ? { 'aria-expanded': node.open } : {})}
-      style={place}
-      onClick={onClick}
       onContextMenu={(event) => {
         event.preventDefault();
         onMenu({ x: event.clientX, y: event.clientY });

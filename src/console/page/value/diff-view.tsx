@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { indentedJson } from '../../../decode/json-layout.ts';
 import type { JsonBytes } from '../../protocol.ts';
+import { maskChangedSecrets, type ValueChange } from '../../secrets.ts';
 import { jsonBytesEqual } from '../bytes.ts';
 import { diffTexts, type DiffRow } from './text-diff.ts';
 import { isJsonPrettyPrinted, guessTextLanguage } from './value-layout.ts';
@@ -14,7 +15,23 @@ const rowsMax = 500;
 
 const names = { '+': 'added', '-': 'removed', ' ': 'same', '⋮': 'gap' } as const;
 
-export function DiffView({ before, after }: { before: JsonBytes; after: JsonBytes }): JSX.Element {
+/** Masks secrets until the user reveals them. `name` is the key of the values. */
+export function DiffView({ name, before, after }: ValueChange & { name: JsonBytes }): JSX.Element {
+  const [isRevealed, setRevealed] = useState(false);
+  const masked = useMemo(() => maskChangedSecrets(name, { before, after }), [name, before, after]);
+  if (isRevealed || (masked.before === before && masked.after === after))
+    return <DiffRows before={before} after={after} />;
+  return (
+    <div>
+      <DiffRows {...masked} />
+      <button type="button" class="link" onClick={() => setRevealed(true)}>
+        {t.key.reveal}
+      </button>
+    </div>
+  );
+}
+
+function DiffRows({ before, after }: ValueChange): JSX.Element {
   const [all, setAll] = useState(false);
   const rows = useMemo(() => buildDiffRows(before, after), [before, after]);
   if (typeof rows === 'string') return <p class="quiet">{rows}</p>;

@@ -6,13 +6,14 @@ import { toDisplayString } from '../bytes.ts';
 import type { TextEditor } from '../editor.ts';
 import { findJsonSyntaxError, guessTextLanguage, intendedLanguage, type TextLanguage } from './value-layout.ts';
 import { type KeyExpiry, KeyExpiryFields, parseKeyExpiry } from './key-expiry-fields.tsx';
-import { Dialog, Notice } from '../components.tsx';
 import { useNavigationGuard } from '../route.ts';
 import { WriteReview } from './write-review.tsx';
 import { isWriteAwaitingLogin } from '../session.ts';
 import { type EditableText, toEditableText } from './editable-text.ts';
 import { hasConflictMarkers, mergeTexts } from './text-merge.ts';
 import { TextField } from './text-field.tsx';
+import { Dialog, Notice } from '../components.tsx';
+import { Field, Form, FormFooter, Select } from '../controls.tsx';
 import { t } from '../texts.ts';
 import { findYamlSyntaxError } from './yaml-check.ts';
 
@@ -144,27 +145,14 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
           onDone={() => onClose(key)}
         />
       )}
-      <form
+      <Form
         hidden={reviewed !== undefined}
-        onSubmit={(event) => {
-          event.preventDefault();
+        onSubmit={() => {
           setError('');
           review().catch((problem: Error) => problem.name !== 'AbortError' && setError(problem.message));
         }}
       >
-        {pair === undefined && (
-          <label>
-            {t.edit.name}
-            <input
-              class="mono"
-              value={name}
-              autoFocus
-              autocomplete="off"
-              spellcheck={false}
-              onInput={(event) => setName(event.currentTarget.value)}
-            />
-          </label>
-        )}
+        {pair === undefined && <Field label={t.edit.name} class="mono" autoFocus value={name} onInput={setName} />}
         {conflicts !== undefined && (
           <Notice kind={conflicts === 0 ? 'good' : 'info'}>{t.edit.merged(conflicts)}</Notice>
         )}
@@ -176,28 +164,17 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
           editor={editor}
         />
         <div class="bar">
-          <label class="inline">
-            {t.edit.checkAs}{' '}
-            <select value={language} onChange={(event) => speak(event.currentTarget.value as TextLanguage)}>
-              {Object.entries(t.edit.checks).map(([id, label]) => (
-                <option key={id} value={id}>
-                  {label}
-                </option>
-              ))}
-            </select>
-          </label>
+          <Select label={t.edit.checkAs} labelAt="start" options={t.edit.checks} value={language} onChange={speak} />
           {pair === undefined && <KeyExpiryFields life={life} onChange={setLife} />}
         </div>
         {error !== '' && <Notice kind="bad">{error}</Notice>}
-        <footer>
-          <button type="button" onClick={leave}>
-            {t.cancel}
-          </button>
-          <button type="submit" class="primary" disabled={checking !== undefined}>
-            {checking === undefined ? t.edit.review : t.edit.checking}
-          </button>
-        </footer>
-      </form>
+        <FormFooter
+          close={t.cancel}
+          onClose={leave}
+          submit={checking === undefined ? t.edit.review : t.edit.checking}
+          disabled={checking !== undefined}
+        />
+      </Form>
     </Dialog>
   );
 }

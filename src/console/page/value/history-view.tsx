@@ -2,12 +2,13 @@
 import { Fragment, type JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { JsonBytes, JsonKeyValue, KeyHistoryVersion } from '../../protocol.ts';
+import type { ValueChange } from '../../secrets.ts';
 import { formatByteSize } from '../bytes.ts';
 import { DiffView } from './diff-view.tsx';
-import { Dialog, Notice, usePolling } from '../components.tsx';
 import { WriteReview } from './write-review.tsx';
 import { formatRevisionTime } from '../revision-times.ts';
 import { callConsoleApi } from '../api-client.ts';
+import { Dialog, ErrorNotice, Loaded, Notice, Pending, usePolling } from '../components.tsx';
 import { t } from '../texts.ts';
 
 export interface HistoryViewProps {
@@ -37,8 +38,7 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
   );
   const [open, setOpen] = useState<number>();
   const [restoring, setRestoring] = useState<KeyHistoryVersion>();
-  if (error !== undefined) return <Notice kind="bad">{error.message}</Notice>;
-  if (found === undefined) return <p class="quiet">{t.loading}</p>;
+  if (error !== undefined || found === undefined) return <Pending error={error} />;
   const { versions, compacted, more } = found;
   const isKnown = versions.some(({ time }) => time !== undefined);
   const hasUsers = versions.some(({ user = '' }) => user !== '');
@@ -134,19 +134,14 @@ function VersionChange({
   version: KeyHistoryVersion;
   earlier: KeyHistoryVersion | undefined;
 }): JSX.Element {
-  const { value, error } = usePolling(
-    async () => ({
-      before: earlier === undefined ? '' : await fetchVersionValue(name, earlier),
-      after: await fetchVersionValue(name, version),
-    }),
-    0,
-  );
-  if (error !== undefined) return <Notice kind="bad">{error.message}</Notice>;
-  if (value === undefined) return <p class="quiet">{t.loading}</p>;
+  const load = async (): Promise<ValueChange> => ({
+    before: earlier === undefined ? '' : await fetchVersionValue(name, earlier),
+    after: await fetchVersionValue(name, version),
+  });
   return (
     <>
       {earlier === undefined && <p class="quiet">{t.history.first}</p>}
-      <DiffView {...value} />
+      <Loaded load={load}>{(values) => <DiffView name={name} {...values} />}</Loaded>
     </>
   );
 }
@@ -168,7 +163,7 @@ function RestoreDialog({ name, version, onClose }: RestoreDialogProps): JSX.Elem
   return (
     <Dialog wide title={`${t.history.restore}: ${version.revision}`} onClose={() => onClose(false)}>
       <p>{t.history.restoreAbout(version.revision)}</p>
-      {error !== undefined && <Notice kind="bad">{error.message}</Notice>}
+      <ErrorNotice error={error} />
       {value !== undefined && value.now === undefined && version.lease !== '' && <Notice>{t.history.unleased}</Notice>}
       {value !== undefined && (
         <WriteReview name={name} seen={value.now} value={value.old} onDone={() => onClose(true)} />

@@ -1,6 +1,7 @@
 /** Asks how long a new key is kept: until it is deleted, for a time, or as long as a lease. */
 import type { JSX } from 'preact';
 import type { ConsoleParams } from '../../protocol.ts';
+import { Input, Select } from '../controls.tsx';
 import { t } from '../texts.ts';
 
 export interface KeyExpiry {
@@ -30,26 +31,20 @@ export function KeyExpiryFields({
 }): JSX.Element {
   return (
     <>
-      <label class="inline">
-        {t.life.label}{' '}
-        <select
-          value={life.kind}
-          onChange={(event) => onChange({ kind: event.currentTarget.value as KeyExpiry['kind'], text: '' })}
-        >
-          {Object.entries(t.life.kinds).map(([id, label]) => (
-            <option key={id} value={id}>
-              {label}
-            </option>
-          ))}
-        </select>
-      </label>
+      <Select
+        label={t.life.label}
+        labelAt="start"
+        options={t.life.kinds}
+        value={life.kind}
+        onChange={(kind) => onChange({ kind, text: '' })}
+      />
       {life.kind !== 'ever' && (
-        <input
+        <Input
           class="mono"
           aria-label={t.life.fields[life.kind]}
           placeholder={t.life.fields[life.kind]}
           value={life.text}
-          onInput={(event) => onChange({ ...life, text: event.currentTarget.value })}
+          onInput={(text) => onChange({ ...life, text })}
         />
       )}
     </>

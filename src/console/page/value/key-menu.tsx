@@ -1,13 +1,13 @@
 /** The menu of the chosen key, with its less common actions. */
 import type { JSX } from 'preact';
-import { useRef, useState } from 'preact/hooks';
+import { useContext, useRef, useState } from 'preact/hooks';
 import { type ConsoleParams, type JsonBytes, type JsonKeyValue, consoleRequestBytesMax } from '../../protocol.ts';
-import type { KeyAction } from '../batch/key-actions.tsx';
+import { KeyActionContext } from '../batch/key-actions.tsx';
 import { encodeJsonBytes, formatByteSize } from '../bytes.ts';
 import { MenuButton, type MenuItem } from '../menu.tsx';
-import { Dialog, Notice } from '../components.tsx';
 import { WriteReview } from './write-review.tsx';
 import { startDownload } from '../api-client.ts';
+import { Dialog, Notice } from '../components.tsx';
 import { t } from '../texts.ts';
 
 export interface KeyMenuProps {
@@ -15,7 +15,6 @@ export interface KeyMenuProps {
   /** The key-value pair as the page shows it; undefined if the key does not exist. */
   readonly pair: JsonKeyValue | undefined;
   readonly readOnly: boolean;
-  readonly onAction: (action: KeyAction) => void;
   readonly onWritten: () => void;
 }
 
@@ -33,7 +32,8 @@ function sentBytes(key: JsonBytes, value: JsonBytes): number {
   return new Blob([JSON.stringify(question)]).size;
 }
 
-export function KeyMenu({ name, pair, readOnly, onAction, onWritten }: KeyMenuProps): JSX.Element {
+export function KeyMenu({ name, pair, readOnly, onWritten }: KeyMenuProps): JSX.Element {
+  const { start } = useContext(KeyActionContext);
   const input = useRef<HTMLInputElement>(null);
   const [file, setFile] = useState<ChosenFile>();
   const read = async (): Promise<void> => {
@@ -56,8 +56,8 @@ export function KeyMenu({ name, pair, readOnly, onAction, onWritten }: KeyMenuPr
   if (!readOnly) items.push({ label: t.key.upload, run: () => input.current?.click() });
   if (!readOnly && pair !== undefined)
     items.push(
-      { label: t.tree.copy, run: () => onAction({ what: 'copy', from: name, one: true }) },
-      { label: t.tree.move, run: () => onAction({ what: 'move', from: name, one: true }) },
+      { label: t.tree.copy, run: () => start({ what: 'copy', from: name, one: true }) },
+      { label: t.tree.move, run: () => start({ what: 'move', from: name, one: true }) },
     );
   return (
     <>

@@ -1,16 +1,25 @@
 /** Shows a key: its value, its history, and its actions. */
 import type { JSX } from 'preact';
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { ConsoleResponse, JsonBytes, JsonKeyValue, DisplayedKeyRevision } from '../../protocol.ts';
-import type { KeyAction } from '../batch/key-actions.tsx';
+import { KeyActionContext } from '../batch/key-actions.tsx';
 import { jsonBytesMapKey, toDisplayString, jsonBytesEqual, formatByteSize, formatSecondsAsDuration } from '../bytes.ts';
+import type { ChangeFeedClient } from '../feed.ts';
 import { EditDialog } from './edit-dialog.tsx';
 import { HistoryView } from './history-view.tsx';
 import { KeyMenu } from './key-menu.tsx';
-import { CopyButton, EscapedBytes, Notice, usePolling, useClockSeconds, useShortcuts } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import { detectLineEndings } from './editable-text.ts';
 import { formatRevisionTime } from '../revision-times.ts';
+import {
+  CopyButton,
+  EscapedBytes,
+  Notice,
+  Pending,
+  useClockSeconds,
+  usePolling,
+  useShortcuts,
+} from '../components.tsx';
 import { t } from '../texts.ts';
 import { ValueView } from './value-view.tsx';
 
@@ -20,7 +29,7 @@ const leaseMs = 5_000;
 type Tab = keyof typeof t.key.tabs;
 const tabs: readonly Tab[] = ['value', 'history'];
 
-export interface LatestKeyChange {
+interface LatestKeyChange {
   readonly revision: number;
   readonly deleted: boolean;
   /** The store revision at which this was the key's latest change, if the feed has checked. */
@@ -39,17 +48,18 @@ function isShownKeyStale(
 }
 
 export interface KeyViewProps {
+  /** To show another key, remount with a different `key`. */
   readonly name: JsonBytes;
   readonly readOnly: boolean;
-  /** The newest change of this key that the page has received. */
-  readonly change: LatestKeyChange | undefined;
-  readonly onAction: (action: KeyAction) => void;
+  readonly feed: ChangeFeedClient;
   /** Called with the value that is shown; undefined when none is shown any more. */
   readonly onShown: (seen: DisplayedKeyRevision | undefined) => void;
 }
 
-export function KeyView({ name, readOnly, change, onAction, onShown }: KeyViewProps): JSX.Element {
+export function KeyView({ name, readOnly, feed, onShown }: KeyViewProps): JSX.Element {
   const { found, error, isReading, reload, newest } = useKey(name);
+  const { start } = useContext(KeyActionContext);
+  const change = useLatestKeyChange(name, feed);
   const [tab, setTab] = useState<Tab>('value');
   const [edited, setEdited] = useState<JsonKeyValue>();
   const pair = found?.pair !== undefined && jsonBytesEqual(found.pair.key, name) ? found.pair : undefined;
@@ -67,39 +77,27 @@ export function KeyView({ name, readOnly, change, onAction, onShown }: KeyViewPr
     event.preventDefault();
     void edit();
   });
-  if (error !== '')
-    return (
-      <Notice kind="bad">
-        {error}{' '}
-        <button type="button" onClick={reload}>
-          {t.again}
-        </button>
-      </Notice>
-    );
-  if (found === undefined) return <p class="quiet">{t.loading}</p>;
+  if (error !== undefined || found === undefined) return <Pending error={error} onAgain={reload} />;
 
   const { kind, ttl } = found;
   return (
     <section class="key" aria-label={toDisplayString(name)}>
-      <Heading name={name} />
+      <header>
+        <h1 class="mono">
+          <EscapedBytes value={name} />
+        </h1>
+        <CopyButton label={t.copy} text={() => (typeof name === 'string' ? name : toDisplayString(name))} />
+      </header>
       {pair === undefined ? (
-        <Notice>
-          {t.key.missing}{' '}
-          {tab === 'value' && (
-            <button type="button" onClick={() => setTab('history')}>
-              {t.key.past}
-            </button>
-          )}
+        <Notice action={tab === 'value' ? { label: t.key.past, run: () => setTab('history') } : undefined}>
+          {t.key.missing}
         </Notice>
       ) : (
         <KeyMetadataList pair={pair} ttl={ttl} />
       )}
       {change !== undefined && !isReading && edited === undefined && isShownKeyStale(change, found, pair) && (
-        <Notice>
-          {change.deleted ? t.key.deleted(change.revision) : t.key.changed(change.revision)}{' '}
-          <button type="button" onClick={reload}>
-            {t.key.show}
-          </button>
+        <Notice action={{ label: t.key.show, run: reload }}>
+          {change.deleted ? t.key.deleted(change.revision) : t.key.changed(change.revision)}
         </Notice>
       )}
       <div class="bar">
@@ -113,13 +111,13 @@ export function KeyView({ name, readOnly, change, onAction, onShown }: KeyViewPr
             <button
               type="button"
               class="danger"
-              onClick={() => onAction({ what: 'delete', ranges: [{ start: name, single: true }] })}
+              onClick={() => start({ what: 'delete', ranges: [{ start: name, single: true }] })}
             >
               {t.key.delete}
             </button>
           </>
         )}
-        <KeyMenu name={name} pair={pair} readOnly={readOnly} onAction={onAction} onWritten={reload} />
+        <KeyMenu name={name} pair={pair} readOnly={readOnly} onWritten={reload} />
       </div>
       {tab === 'value' && pair !== undefined && (
         <ValueView key={`${jsonBytesMapKey(name)}@${pair.modRevision}`} pair={pair} kind={kind} />
@@ -141,7 +139,7 @@ export function KeyView({ name, readOnly, change, onAction, onShown }: KeyViewPr
 interface LoadedKey {
   readonly found: ConsoleResponse<'key'> | undefined;
   /** Shown instead of the key, until it is loaded again. */
-  readonly error: string;
+  readonly error: Error | undefined;
   /**
    * The key is being reloaded, possibly after the user's own write. Until then it is unknown whether the page is stale.
    */
@@ -157,24 +155,47 @@ interface LoadedKey {
 function useKey(name: JsonBytes): LoadedKey {
   /** The last response, and the reload round in which it was requested. */
   const [read, setRead] = useState<{ readonly found: ConsoleResponse<'key'>; readonly round: number }>();
-  const [error, setError] = useState('');
+  const [error, setError] = useState<Error>();
   const [round, setRound] = useState(0);
   const reading = useRef<Promise<ConsoleResponse<'key'>>>(undefined);
   // A layout effect, since a normal effect could run after the next click.
   useLayoutEffect(() => {
     const stop = new AbortController();
-    setError('');
+    setError(undefined);
     reading.current = callConsoleApi('key', { key: name }, stop.signal);
     reading.current.then(
       (answer) => setRead({ found: answer, round }),
       (problem: Error) => {
-        if (!stop.signal.aborted) setError(problem.message);
+        if (!stop.signal.aborted) setError(problem);
       },
     );
     return () => stop.abort();
   }, [jsonBytesMapKey(name), round]);
   const newest = async (): Promise<ConsoleResponse<'key'> | undefined> => reading.current?.catch(() => undefined);
   return { found: read?.found, error, isReading: read?.round !== round, reload: () => setRound((n) => n + 1), newest };
+}
+
+/** Returns the newest change of a key. The key is in the feed's focus, so that no flood of other changes hides it. */
+function useLatestKeyChange(name: JsonBytes, feed: ChangeFeedClient): LatestKeyChange | undefined {
+  const [change, setChange] = useState<LatestKeyChange>();
+  useEffect(() => {
+    feed.look({ range: { start: name, single: true }, text: '' });
+    const stop = feed.listen(({ focused, opened, revision: now }) => {
+      const own = (focused?.changes ?? []).filter(({ key }) => jsonBytesEqual(key, name));
+      const last = own.sort((a, b) => a.revision - b.revision).at(-1);
+      if (last === undefined) return;
+      setChange({
+        revision: last.revision,
+        deleted: last.type === 'delete',
+        lastAt: opened === true ? now : undefined,
+      });
+    });
+    return () => {
+      stop();
+      feed.look(undefined);
+    };
+  }, [feed]);
+  return change;
 }
 
 /** Returns why an editor could not preserve the value; undefined if it can. */
@@ -207,17 +228,6 @@ function Tabs({ open, onOpen }: { open: Tab; onOpen: (tab: Tab) => void }): JSX.
         </button>
       ))}
     </div>
-  );
-}
-
-function Heading({ name }: { name: JsonBytes }): JSX.Element {
-  return (
-    <header>
-      <h1 class="mono">
-        <EscapedBytes value={name} />
-      </h1>
-      <CopyButton label={t.copy} text={() => (typeof name === 'string' ? name : toDisplayString(name))} />
-    </header>
   );
 }
 

@@ -1,17 +1,18 @@
 /** Shows a value in the form that suits it, or in a chosen one. */
 import type { JSX } from 'preact';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import type { JsonBytes, JsonKeyValue, ServerDecodedFormat, ValueKind } from '../../protocol.ts';
 import { guessTextLanguage, formatValueChunks, type ValueDisplayFormat } from './value-layout.ts';
 import { LongText } from './long-text.tsx';
 import { maskSecrets, secretMask } from '../../secrets.ts';
-import { CopyButton, Notice } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
+import { CopyButton, ErrorNotice, Loaded, useAction } from '../components.tsx';
+import { Select } from '../controls.tsx';
 import { t } from '../texts.ts';
 
-type Form = keyof typeof t.key.forms;
+type ViewFormat = keyof typeof t.key.forms;
 
-function availableFormats({ value }: JsonKeyValue, kind: ValueKind): readonly Form[] {
+function availableFormats({ value }: JsonKeyValue, kind: ValueKind): readonly ViewFormat[] {
   if (kind === 'kubernetes') return ['kubernetes', 'hex', 'base64'];
   if (typeof value !== 'string') return ['hex', 'base64', 'proto'];
   return guessTextLanguage(value) === 'json'
@@ -29,7 +30,7 @@ let lastProto: Proto = { schema: '', types: [], type: '' };
 
 export function ValueView({ pair, kind }: { pair: JsonKeyValue; kind: ValueKind }): JSX.Element {
   const forms = useMemo(() => availableFormats(pair, kind), [pair]);
-  const [form, setForm] = useState<Form>(forms[0] ?? 'text');
+  const [form, setForm] = useState<ViewFormat>(forms[0] ?? 'text');
   const [proto, setProto] = useState(lastProto);
   const [revealed, setRevealed] = useState(false);
   const masked = useMemo(() => maskSecrets(pair.key, pair.value), [pair]);
@@ -38,16 +39,13 @@ export function ValueView({ pair, kind }: { pair: JsonKeyValue; kind: ValueKind 
   return (
     <div class="value">
       <div class="bar">
-        <label class="inline">
-          {t.key.form}{' '}
-          <select value={form} onChange={(event) => setForm(event.currentTarget.value as Form)}>
-            {forms.map((one) => (
-              <option key={one} value={one}>
-                {t.key.forms[one]}
-              </option>
-            ))}
-          </select>
-        </label>
+        <Select<ViewFormat>
+          label={t.key.form}
+          labelAt="start"
+          options={Object.fromEntries(forms.map((one) => [one, t.key.forms[one]]))}
+          value={form}
+          onChange={setForm}
+        />
         <span class="space" />
         {isMasked && (
           <button type="button" class="plain" onClick={() => setRevealed(true)}>
@@ -75,7 +73,7 @@ export function ValueView({ pair, kind }: { pair: JsonKeyValue; kind: ValueKind 
           )}
         </div>
       ) : form === 'proto' || form === 'kubernetes' ? (
-        <DecodedValueView value={pair.value} form={form} proto={proto} />
+        <DecodedValueView key={`${form} ${proto.type} ${proto.schema}`} value={value} form={form} proto={proto} />
       ) : (
         <FormattedValue key={form} value={value} form={form} />
       )}
@@ -95,68 +93,40 @@ function FormattedValue({ value, form }: { value: JsonBytes; form: ValueDisplayF
 }
 
 /** Shows bytes that only the server can decode. */
-function DecodedValueView({
-  value,
-  form,
-  proto,
-}: {
-  value: JsonBytes;
-  form: ServerDecodedFormat;
-  proto: Proto;
-}): JSX.Element {
-  const [found, setFound] = useState<{ readonly json?: string; readonly text: string }>({ text: '' });
-  const { schema, type } = proto;
-  const ready = form !== 'proto' || type !== '';
-  useEffect(() => {
-    if (!ready) return undefined;
-    const stop = new AbortController();
-    setFound({ text: t.loading });
-    callConsoleApi('render', { value, as: form, ...(form === 'proto' ? { schema, type } : {}) }, stop.signal).then(
-      ({ json }) => setFound({ json, text: '' }),
-      (error: Error) => !stop.signal.aborted && setFound({ text: error.message }),
-    );
-    return () => stop.abort();
-  }, [form, schema, type]);
-  const { json, text } = found;
+function DecodedValueView(props: { value: JsonBytes; form: ServerDecodedFormat; proto: Proto }): JSX.Element | null {
+  const { value, form, proto } = props;
+  if (form === 'proto' && proto.type === '') return null;
+  const request = { value, as: form, ...(form === 'proto' ? { schema: proto.schema, type: proto.type } : {}) };
   return (
-    <LongText
-      key={json ?? text}
-      language={json === undefined ? 'text' : 'yaml'}
-      pieces={json === undefined ? formatValueChunks(text, 'text') : formatValueChunks(json, 'yaml')}
-    />
+    <Loaded load={(signal) => callConsoleApi('render', request, signal)}>
+      {({ json }) => <FormattedValue value={json} form="yaml" />}
+    </Loaded>
   );
 }
 
 function ProtoPicker({ proto, onPick }: { proto: Proto; onPick: (proto: Proto) => void }): JSX.Element {
-  const [error, setError] = useState('');
+  const { error, attempt } = useAction();
   const read = async (file: File | undefined): Promise<void> => {
     if (file === undefined) return;
     const schema = await file.text();
-    try {
-      const { types } = await callConsoleApi('types', { schema });
-      setError('');
-      onPick({ schema, types, type: types[0] ?? '' });
-    } catch (problem) {
-      setError((problem as Error).message);
-    }
+    const { types } = await callConsoleApi('types', { schema });
+    onPick({ schema, types, type: types[0] ?? '' });
   };
   return (
     <div class="bar">
       <label>
         {t.key.schema}
-        <input type="file" accept=".proto" onChange={(event) => void read(event.currentTarget.files?.[0])} />
+        <input type="file" accept=".proto" onChange={(event) => attempt(() => read(event.currentTarget.files?.[0]))} />
       </label>
       {proto.types.length > 0 && (
-        <label>
-          {t.key.type}
-          <select value={proto.type} onChange={(event) => onPick({ ...proto, type: event.currentTarget.value })}>
-            {proto.types.map((type) => (
-              <option key={type}>{type}</option>
-            ))}
-          </select>
-        </label>
+        <Select
+          label={t.key.type}
+          options={proto.types}
+          value={proto.type}
+          onChange={(type) => onPick({ ...proto, type })}
+        />
       )}
-      {error !== '' && <Notice kind="bad">{error}</Notice>}
+      <ErrorNotice error={error} />
     </div>
   );
 }

@@ -3,14 +3,14 @@
  * that users never overwrite a value they have not seen.
  */
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import type { ConsoleParams, JsonBytes, JsonKeyValue } from '../../protocol.ts';
 import { jsonBytesEqual } from '../bytes.ts';
 import { DiffView } from './diff-view.tsx';
 import { detectLineEndings } from './editable-text.ts';
 import { findJsonSyntaxError, languageByName } from './value-layout.ts';
-import { EscapedBytes, Notice, useUnmountSignal } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
+import { ErrorNotice, EscapedBytes, Notice, useAction, useUnmountSignal } from '../components.tsx';
 import { t } from '../texts.ts';
 import { ConsoleRequestError } from '../request-error.ts';
 
@@ -49,19 +49,13 @@ export function WriteReview({
   onDone,
 }: WriteReviewProps): JSX.Element {
   const [theirs, setTheirs] = useState<ConflictingWrite>();
-  const [waiting, setWaiting] = useState(stale);
-  const [error, setError] = useState('');
+  const { isBusy, error, attempt } = useAction();
   const gone = useUnmountSignal();
   const there = theirs === undefined ? seen : theirs.pair;
-  const attempt = async (step: () => Promise<void>): Promise<void> => {
-    setWaiting(true);
-    setError('');
-    await step().catch((problem: Error) => setError(problem.message));
-    setWaiting(false);
-  };
-  useEffect(() => {
+  // A layout effect, so that the old value is never shown as the current one.
+  useLayoutEffect(() => {
     if (!stale) return;
-    void attempt(async () => {
+    attempt(async () => {
       const { pair } = await callConsoleApi('key', { key: name });
       if (pair?.modRevision !== seen?.modRevision) setTheirs({ pair });
     });
@@ -102,8 +96,8 @@ export function WriteReview({
       )}
       {isBrokenJson && <Notice kind="bad">{t.edit.brokenJson}</Notice>}
       {theirs !== undefined && <Notice kind="bad">{conflictText(seen, theirs)}</Notice>}
-      {!(stale && waiting) && <DiffView before={there?.value ?? ''} after={value} />}
-      {error !== '' && <Notice kind="bad">{error}</Notice>}
+      {!(stale && isBusy) && <DiffView name={name} before={there?.value ?? ''} after={value} />}
+      <ErrorNotice error={error} />
       <footer>
         {theirs !== undefined && (
           <button type="button" onClick={() => onDone('theirs')}>
@@ -124,8 +118,8 @@ export function WriteReview({
           type="button"
           autoFocus
           class={theirs === undefined ? 'primary' : 'danger'}
-          disabled={waiting}
-          onClick={() => void attempt(save)}
+          disabled={isBusy}
+          onClick={() => attempt(save)}
         >
           {saveText(theirs)}
         </button>

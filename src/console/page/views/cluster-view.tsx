@@ -5,10 +5,10 @@ import type { ClusterOverview, HealthFinding, CurrentUserInfo, MemberOverview, M
 import { formatNewMemberFlags } from '../../start-flags.ts';
 import { formatByteSize } from '../bytes.ts';
 import { type AdminOperationKind, type SelectedAdminOperation, AdminOperationDialog } from './operation-dialog.tsx';
-import { Notice, type Polled } from '../components.tsx';
 import { MetricsPlots, findSlowDisks, useMetricsHistory } from './plots.tsx';
 import { type Column, DataTable } from '../table/data-table.tsx';
 import { countVotersUp, isOutage } from './cluster-health.tsx';
+import { ErrorNotice, Notice, Pending, type Polled } from '../components.tsx';
 import { t } from '../texts.ts';
 
 export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Polled<ClusterOverview> }): JSX.Element {
@@ -16,12 +16,11 @@ export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Pol
   const figures = useMetricsHistory();
   const slow = findSlowDisks(figures.points);
   const [chosen, setChosen] = useState<SelectedAdminOperation>();
-  if (state === undefined)
-    return error === undefined ? <p class="quiet">{t.loading}</p> : <Notice kind="bad">{error.message}</Notice>;
+  if (state === undefined) return <Pending error={error} />;
   const mayAct = me.admin && !me.readOnly;
   return (
     <div class="page">
-      {error !== undefined && <Notice kind="bad">{error.message}</Notice>}
+      <ErrorNotice error={error} />
       {state.findings.length + slow.length === 0 ? (
         error === undefined && <Notice kind="good">{t.cluster.healthy}</Notice>
       ) : (

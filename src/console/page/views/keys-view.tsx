@@ -1,24 +1,24 @@
 /** Shows folders or search results on one side, and the chosen key or the table of a prefix on the other. */
 import type { JSX } from 'preact';
-import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { useContext, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { JobSummary, JsonBytes, CurrentUserInfo, SearchQuery, DisplayedKeyRevision } from '../../protocol.ts';
-import { type KeyAction, parentKeyPrefix, useKeyActions } from '../batch/key-actions.tsx';
+import { type KeyAction, KeyActionContext, parentKeyPrefix, useKeyActions } from '../batch/key-actions.tsx';
 import { jsonBytesMapKey, jsonPrefixRange } from '../bytes.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { storedKeySeparator } from '../tree/separator.ts';
 import { JumpToKeyDialog } from '../tree/jump-dialog.tsx';
-import { KeyView, type KeyViewProps, type LatestKeyChange } from '../value/key-view.tsx';
-import { EscapedBytes, useShortcuts } from '../components.tsx';
+import { KeyView } from '../value/key-view.tsx';
 import { MenuButton } from '../menu.tsx';
 import { clipRanges } from '../table/key-rows.ts';
 import { KeyTable, type KeyTableProps } from '../table/key-table.tsx';
 import { Breadcrumbs } from '../tree/breadcrumbs.tsx';
 import { compileMatchPattern, MatchPattern } from '../value/highlight.tsx';
-import { buildMenuItems, type PrefixActions, TreeRowMenu, type TreeRowMenuProps } from '../tree/row-menu.tsx';
+import { buildMenuItems, TreeRowMenu, type TreeRowMenuProps } from '../tree/row-menu.tsx';
 import { SearchForm, SearchView } from './search-view.tsx';
 import { SelectionBar } from '../tree/selection-bar.tsx';
 import { useTreeSelection } from '../tree/selection.ts';
 import { prefetchedResponse, callConsoleApi } from '../api-client.ts';
+import { EscapedBytes, useShortcuts } from '../components.tsx';
 import { t } from '../texts.ts';
 import { KeyTreeModel, type KeyTreeDataSource } from '../tree/tree-model.ts';
 import { createTreeNode, isKeyInAccessRanges, treeNodeRange, type KeyTreeNode } from '../tree/tree-node.ts';
@@ -59,7 +59,6 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
         ? { ...action, seen: [...(action.seen ?? []), shown.current] }
         : action,
     );
-  const compare = (left: JsonBytes): void => start({ what: 'compare', prefix: left });
   const create = (): void => start({ what: 'create', prefix: parentKeyPrefix(chosen ?? prefix, tree.model.separator) });
   useShortcuts((event) => {
     if (event.key !== 'n' || !writes || event.ctrlKey || event.metaKey) return;
@@ -67,7 +66,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
     create();
   });
   const pattern = useMemo(() => (search === undefined ? undefined : compileMatchPattern(search.query)), [search]);
-  return (
+  const view = (
     <div class={`keys ${chosen !== undefined ? 'with-key' : prefix !== undefined ? 'with-prefix' : ''}`}>
       <div class="side">
         <SearchForm ranges={me.roots} onSearch={look} />
@@ -78,7 +77,6 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
               query={search.query}
               chosen={chosen}
               onChoose={onChoose}
-              onAction={!writes ? undefined : start}
               onSearch={look}
               onBack={() => setSearch(undefined)}
             />
@@ -89,11 +87,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
               {selection.nodes.length === 0 ? (
                 <TreeBar tree={tree} onCreate={!writes ? undefined : create} />
               ) : (
-                <SelectionBar
-                  ranges={selection.nodes.map(treeNodeRange)}
-                  onAction={!writes ? undefined : start}
-                  onClear={selection.clear}
-                />
+                <SelectionBar ranges={selection.nodes.map(treeNodeRange)} onClear={selection.clear} />
               )}
             </div>
             <TreeView
@@ -111,37 +105,23 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
       <div class="main">
         <Breadcrumbs path={chosen ?? prefix ?? ''} separator={tree.model.separator} onPrefix={onPrefix} />
         {chosen === undefined ? (
-          <ChosenPrefix
-            key={changes}
-            onCompare={compare}
-            me={me}
-            feed={feed}
-            prefix={prefix ?? ''}
-            onChoose={onChoose}
-            onAction={writes ? start : undefined}
-          />
+          <ChosenPrefix key={changes} me={me} feed={feed} prefix={prefix ?? ''} onChoose={onChoose} />
         ) : (
           <MatchPattern.Provider value={search?.query.values === true ? pattern : undefined}>
-            <ChosenKey
-              chosen={chosen}
+            <button type="button" class="back" onClick={() => onChoose(undefined)}>
+              ← {t.views.keys}
+            </button>
+            <KeyView
+              key={jsonBytesMapKey(chosen)}
+              name={chosen}
               readOnly={!isKeyInAccessRanges(chosen, me.writable)}
               feed={feed}
-              onAction={start}
               onShown={(seen) => (shown.current = seen)}
-              onLeave={() => onChoose(undefined)}
             />
           </MatchPattern.Provider>
         )}
       </div>
-      {menu !== undefined && (
-        <TreeRowMenu
-          {...menu}
-          onAction={!writes ? undefined : start}
-          onCompare={compare}
-          onJump={setJumping}
-          onClose={() => setMenu(undefined)}
-        />
-      )}
+      {menu !== undefined && <TreeRowMenu {...menu} onJump={setJumping} onClose={() => setMenu(undefined)} />}
       {jumping !== undefined && (
         <JumpToKeyDialog
           prefix={tree.model.prefixOf(jumping)}
@@ -154,6 +134,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
       {dialog}
     </div>
   );
+  return <KeyActionContext.Provider value={{ start, mayWrite: writes }}>{view}</KeyActionContext.Provider>;
 }
 
 interface Tree {
@@ -211,10 +192,9 @@ function TreeBar({ tree, onCreate }: { tree: Tree; onCreate: (() => void) | unde
   );
 }
 
-type ChosenPrefixProps = Omit<KeyTableProps, 'ranges'> & PrefixActions & { readonly me: CurrentUserInfo };
-
-function ChosenPrefix({ me, onCompare, ...props }: ChosenPrefixProps): JSX.Element {
-  const { prefix, onAction } = props;
+function ChosenPrefix({ me, ...props }: Omit<KeyTableProps, 'ranges'> & { me: CurrentUserInfo }): JSX.Element {
+  const { prefix } = props;
+  const actions = useContext(KeyActionContext);
   const within = jsonPrefixRange(prefix);
   const ranges = clipRanges(me.roots, within);
   const node = createTreeNode({ key: prefix, folder: true, parent: undefined, within, depth: 0 });
@@ -224,68 +204,9 @@ function ChosenPrefix({ me, onCompare, ...props }: ChosenPrefixProps): JSX.Eleme
         <h1 class={prefix === '' ? 'space' : 'space mono'}>
           {prefix === '' ? t.tree.root : <EscapedBytes value={prefix} />}
         </h1>
-        <MenuButton label={t.table.menu} items={buildMenuItems(node, { onAction, onCompare })} />
+        <MenuButton label={t.table.menu} items={buildMenuItems(node, actions)} />
       </div>
       <KeyTable key={JSON.stringify([prefix, ranges])} ranges={ranges} {...props} />
     </>
   );
-}
-
-interface ChosenKeyProps {
-  readonly chosen: JsonBytes;
-  readonly readOnly: boolean;
-  readonly feed: ChangeFeedClient;
-  readonly onAction: (action: KeyAction) => void;
-  readonly onShown: KeyViewProps['onShown'];
-  readonly onLeave: () => void;
-}
-
-function ChosenKey({ chosen, readOnly, feed, onAction, onShown, onLeave }: ChosenKeyProps): JSX.Element {
-  const change = useLatestKeyChange(chosen, feed);
-  return (
-    <>
-      <button type="button" class="back" onClick={onLeave}>
-        ← {t.views.keys}
-      </button>
-      <KeyView
-        key={jsonBytesMapKey(chosen)}
-        name={chosen}
-        readOnly={readOnly}
-        change={change}
-        onAction={onAction}
-        onShown={onShown}
-      />
-    </>
-  );
-}
-
-/**
- * Returns the newest change of the chosen key. The key is in the feed's focus, so that no flood of
- * other changes hides it.
- */
-function useLatestKeyChange(chosen: JsonBytes | undefined, feed: ChangeFeedClient): LatestKeyChange | undefined {
-  const [seen, setSeen] = useState<LatestKeyChange & { readonly id: string }>();
-  const chosenId = chosen === undefined ? '' : jsonBytesMapKey(chosen);
-  useEffect(() => {
-    if (chosen === undefined) return undefined;
-    feed.look({ range: { start: chosen, single: true }, text: '' });
-    const stop = feed.listen(({ focused, opened, revision: now }) => {
-      const own = (focused?.changes ?? [])
-        .filter(({ key }) => jsonBytesMapKey(key) === chosenId)
-        .sort((a, b) => a.revision - b.revision);
-      const last = own.at(-1);
-      if (last === undefined) return;
-      setSeen({
-        id: chosenId,
-        revision: last.revision,
-        deleted: last.type === 'delete',
-        lastAt: opened === true ? now : undefined,
-      });
-    });
-    return () => {
-      stop();
-      feed.look(undefined);
-    };
-  }, [feed, chosenId]);
-  return seen?.id === chosenId ? seen : undefined;
 }

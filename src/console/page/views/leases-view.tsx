@@ -4,9 +4,10 @@ import { useState } from 'preact/hooks';
 import type { ConsoleResponse, JsonBytes, CurrentUserInfo } from '../../protocol.ts';
 import { jsonBytesMapKey, formatSecondsAsDuration, toDisplayString } from '../bytes.ts';
 import { KeyNameList } from '../batch/key-name-list.tsx';
-import { EscapedBytes, ConfirmDialog, ErrorNotice, usePolling, useClockSeconds } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import { type Column, DataTable } from '../table/data-table.tsx';
+import { ValuePreview } from '../value/highlight.tsx';
+import { ConfirmDialog, ErrorNotice, EscapedBytes, KeyLink, useClockSeconds, usePolling } from '../components.tsx';
 import { t } from '../texts.ts';
 
 const pollMs = 3_000;
@@ -37,7 +38,7 @@ function Locks({ onChoose }: { onChoose: OnChoose }): JSX.Element {
   return (
     <>
       <h2>{t.leases.locks}</h2>
-      {error !== undefined && <ErrorNotice error={error} denied={t.leases.denied} onAgain={reload} />}
+      <ErrorNotice error={error} denied={t.leases.denied} onAgain={reload} />
       {value?.locks.length === 0 && <p class="quiet">{t.leases.noLocks}</p>}
       {value !== undefined && value.looked < value.leases && (
         <p class="quiet">{t.leases.looked(value.looked, value.leases)}</p>
@@ -71,21 +72,13 @@ function LockCard({ lock: { name, holders }, onChoose }: { lock: Lock; onChoose:
           {t.leases.holder}: <KeyLink name={holder.key} onChoose={onChoose} />{' '}
           {holder.value !== '' && (
             <span class="mono">
-              <EscapedBytes value={holder.value} />
+              <ValuePreview name={holder.key} value={holder.value} />
             </span>
           )}
         </p>
       )}
       {holders.length > 1 && <p class="quiet">{t.leases.waiting(holders.length - 1)}</p>}
     </li>
-  );
-}
-
-function KeyLink({ name, onChoose }: { name: JsonBytes; onChoose: OnChoose }): JSX.Element {
-  return (
-    <button type="button" class="link mono" onClick={() => onChoose(name)}>
-      <EscapedBytes value={name} />
-    </button>
   );
 }
 
@@ -122,7 +115,7 @@ function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose 
   ];
   return (
     <>
-      {error !== undefined && <ErrorNotice error={error} denied={t.leases.denied} onAgain={reload} />}
+      <ErrorNotice error={error} denied={t.leases.denied} onAgain={reload} />
       {value !== undefined && (
         <DataTable
           title={t.leases.title}

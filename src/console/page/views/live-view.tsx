@@ -1,6 +1,6 @@
 /** Shows changes as they happen, the newest first. */
 import type { JSX } from 'preact';
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { JsonBytes } from '../../protocol.ts';
 import { formatByteSize } from '../bytes.ts';
 import {
@@ -11,8 +11,9 @@ import {
   type ReceivedChange,
 } from '../change-log.ts';
 import type { ChangeFeedClient } from '../feed.ts';
-import { EscapedBytes } from '../components.tsx';
 import { ValuePreview } from '../value/highlight.tsx';
+import { KeyLink, useLatest } from '../components.tsx';
+import { Field } from '../controls.tsx';
 import { t } from '../texts.ts';
 
 /** Interval for redrawing the list while changes arrive, ms. */
@@ -41,7 +42,19 @@ export function LiveChangesView({
   };
   return (
     <div class="live">
-      <FilterBar filter={filter} onChange={choose} paused={paused} onPause={setPaused} rate={rate} />
+      <div class="bar">
+        <Field
+          label={t.live.prefix}
+          class="mono"
+          value={filter.prefix}
+          onInput={(prefix) => choose({ ...filter, prefix })}
+        />
+        <Field label={t.live.filter} class="mono" value={filter.part} onInput={(part) => choose({ ...filter, part })} />
+        <button type="button" aria-pressed={paused} onClick={() => setPaused(!paused)}>
+          {paused ? t.live.resume : t.live.pause}
+        </button>
+        <span class="quiet">{t.live.rate(rate)}</span>
+      </div>
       <div class="panel">
         <div class="titles" aria-hidden="true">
           {[t.history.time, t.history.revision, t.history.change, t.table.columns.key, t.table.columns.value].map(
@@ -73,8 +86,7 @@ interface Recent {
  */
 function useRecent(log: RecentChangeLog, paused: boolean): Recent & { readonly draw: () => void } {
   const [recent, setRecent] = useState<Recent>({ groups: log.groups, rate: 0 });
-  const isPaused = useRef(paused);
-  isPaused.current = paused;
+  const isPaused = useLatest(paused);
   useEffect(() => {
     let { count } = log;
     let drawn = performance.now();
@@ -91,44 +103,6 @@ function useRecent(log: RecentChangeLog, paused: boolean): Recent & { readonly d
     return () => clearInterval(timer);
   }, [log]);
   return { ...recent, draw: () => setRecent((before) => ({ ...before, groups: log.groups })) };
-}
-
-interface FilterBarProps {
-  readonly filter: ChangeFilter;
-  readonly onChange: (filter: ChangeFilter) => void;
-  readonly paused: boolean;
-  readonly onPause: (paused: boolean) => void;
-  readonly rate: number;
-}
-
-function FilterBar({ filter, onChange, paused, onPause, rate }: FilterBarProps): JSX.Element {
-  const { prefix, part } = filter;
-  return (
-    <div class="bar">
-      <label>
-        {t.live.prefix}
-        <input
-          class="mono"
-          value={prefix}
-          spellcheck={false}
-          onInput={(event) => onChange({ ...filter, prefix: event.currentTarget.value })}
-        />
-      </label>
-      <label>
-        {t.live.filter}
-        <input
-          class="mono"
-          value={part}
-          spellcheck={false}
-          onInput={(event) => onChange({ ...filter, part: event.currentTarget.value })}
-        />
-      </label>
-      <button type="button" aria-pressed={paused} onClick={() => onPause(!paused)}>
-        {paused ? t.live.resume : t.live.pause}
-      </button>
-      <span class="quiet">{t.live.rate(rate)}</span>
-    </div>
-  );
 }
 
 /** Renders a group's lines only once, since the list may already have thousands of lines when new ones arrive. */
@@ -149,12 +123,10 @@ function GroupLines({ group, onChoose }: { group: ChangeGroup; onChoose: OnChoos
 function ChangeLine({ heard: { at, change }, onChoose }: { heard: ReceivedChange; onChoose: OnChoose }): JSX.Element {
   return (
     <li class={change.type}>
-      <time class="quiet">{at.toTimeString().slice(0, 8)}</time>
+      <time class="quiet mono">{at.toTimeString().slice(0, 8)}</time>
       <span class="revision">{change.revision}</span>
       <span class="type">{change.type === 'put' ? t.history.put : t.history.delete}</span>
-      <button type="button" class="link mono" onClick={() => onChoose(change.key)}>
-        <EscapedBytes value={change.key} />
-      </button>
+      <KeyLink name={change.key} onChoose={onChoose} />
       {change.type === 'put' && (
         <span class="preview mono">
           <ValuePreview name={change.key} value={change.preview} />{' '}

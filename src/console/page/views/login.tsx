@@ -1,9 +1,10 @@
 /** Asks for a user's name and password. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { Notice } from '../components.tsx';
 import { login } from '../api-client.ts';
 import { adoptLoginsFromTabs } from '../session.ts';
+import { ErrorNotice, useAction } from '../components.tsx';
+import { Field, Form } from '../controls.tsx';
 import { t } from '../texts.ts';
 
 export function LoginPage({ onDone }: { onDone: () => void }): JSX.Element {
@@ -21,49 +22,24 @@ export function LoginPage({ onDone }: { onDone: () => void }): JSX.Element {
 export function LoginForm({ onDone }: { onDone: () => void }): JSX.Element {
   const [name, setName] = useState('');
   const [password, setPassword] = useState('');
-  const [error, setError] = useState('');
+  const { error, attempt } = useAction();
   useEffect(adoptLoginsFromTabs, []);
-  const submit = async (): Promise<void> => {
-    setError('');
-    try {
-      await login(name, password);
-      onDone();
-    } catch (problem) {
-      setError((problem as Error).message);
-    }
-  };
   return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault();
-        void submit();
-      }}
-    >
+    <Form onSubmit={() => attempt(() => login(name, password).then(onDone))}>
       <p>{t.login.about}</p>
-      <label>
-        {t.login.name}
-        <input
-          name="username"
-          autocomplete="username"
-          required
-          value={name}
-          onInput={(event) => setName(event.currentTarget.value)}
-        />
-      </label>
-      <label>
-        {t.login.password}
-        <input
-          type="password"
-          name="password"
-          autocomplete="current-password"
-          value={password}
-          onInput={(event) => setPassword(event.currentTarget.value)}
-        />
-      </label>
-      {error !== '' && <Notice kind="bad">{error}</Notice>}
+      <Field label={t.login.name} name="username" autocomplete="username" required value={name} onInput={setName} />
+      <Field
+        label={t.login.password}
+        type="password"
+        name="password"
+        autocomplete="current-password"
+        value={password}
+        onInput={setPassword}
+      />
+      <ErrorNotice error={error} />
       <button type="submit" class="primary">
         {t.login.button}
       </button>
-    </form>
+    </Form>
   );
 }

@@ -2,8 +2,9 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { MemberOverview, AdminOperation } from '../../protocol.ts';
-import { ConfirmDialog } from '../components.tsx';
 import { callConsoleApi, startDownload } from '../api-client.ts';
+import { ConfirmDialog } from '../components.tsx';
+import { Checkbox, Field } from '../controls.tsx';
 import { t } from '../texts.ts';
 
 /**
@@ -54,34 +55,27 @@ export function AdminOperationDialog({
       onClose={onClose}
     >
       {what === 'compact' && (
-        <label>
-          {t.history.revision}
-          <input
-            type="number"
-            required
-            min={1}
-            max={revision}
-            value={text}
-            onInput={(event) => setText(event.currentTarget.value)}
-          />
-        </label>
+        <Field
+          label={t.history.revision}
+          type="number"
+          required
+          min={1}
+          max={revision}
+          value={text}
+          onInput={setText}
+        />
       )}
       {what === 'add-member' && (
         <>
-          <label>
-            {t.cluster.peerUrl}
-            <input
-              class="mono"
-              required
-              value={text}
-              placeholder="http://10.0.0.4:2380"
-              onInput={(event) => setText(event.currentTarget.value)}
-            />
-          </label>
-          <label class="inline">
-            <input type="checkbox" checked={learner} onChange={(event) => setLearner(event.currentTarget.checked)} />{' '}
-            {t.cluster.learner}
-          </label>
+          <Field
+            label={t.cluster.peerUrl}
+            class="mono"
+            required
+            placeholder="http://10.0.0.4:2380"
+            value={text}
+            onInput={setText}
+          />
+          <Checkbox label={t.cluster.learner} checked={learner} onChange={setLearner} />
         </>
       )}
     </ConfirmDialog>

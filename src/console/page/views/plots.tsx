@@ -3,9 +3,9 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type uPlot from 'uplot';
 import type { PlotMetricName, MemberMetricsSample } from '../../protocol.ts';
-import { Notice, usePolling } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import { onThemeChange } from '../theme.ts';
+import { Notice, Pending, usePolling } from '../components.tsx';
 import { formatThousands, t } from '../texts.ts';
 
 const pollMs = 2_000;
@@ -92,8 +92,7 @@ export function findSlowDisks(points: Points): readonly { readonly name: string;
 
 export function MetricsPlots({ points, error }: MetricsHistory): JSX.Element {
   const members = points.at(-1);
-  if (members === undefined)
-    return error === undefined ? <p class="quiet">{t.loading}</p> : <Notice kind="bad">{error.message}</Notice>;
+  if (members === undefined) return <Pending error={error} />;
   if (members.every((m) => m.values === undefined)) return <Notice>{t.cluster.noFigures}</Notice>;
   return (
     <div class="plots">

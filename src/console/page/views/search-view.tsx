@@ -1,13 +1,13 @@
 /** The search form, and the matches as they arrive. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { JsonBytes, AccessRange, SearchKind, SearchProgressMessage, SearchQuery } from '../../protocol.ts';
-import type { KeyAction } from '../batch/key-actions.tsx';
+import type { JsonBytes, AccessRange, SearchProgressMessage, SearchQuery } from '../../protocol.ts';
 import { jsonBytesMapKey, toDisplayString } from '../bytes.ts';
 import { MarkedBytes, ValuePreview } from '../value/highlight.tsx';
-import { Notice, useShortcuts } from '../components.tsx';
 import { SelectionBar } from '../tree/selection-bar.tsx';
 import { streamConsoleApi } from '../api-client.ts';
+import { Notice, useShortcuts } from '../components.tsx';
+import { Checkbox, Form, Input, Select } from '../controls.tsx';
 import { t } from '../texts.ts';
 
 type SearchMatch = NonNullable<SearchProgressMessage['found']>[number];
@@ -19,64 +19,47 @@ export function SearchForm({
   ranges: readonly AccessRange[];
   onSearch: (query: SearchQuery) => void;
 }): JSX.Element {
-  const [text, setText] = useState('');
-  const [kind, setKind] = useState<SearchKind>('contains');
-  const [values, setValues] = useState(false);
-  const [ignoreCase, setIgnoreCase] = useState(false);
-  const input = useRef<HTMLInputElement>(null);
+  const [query, setQuery] = useState<Omit<SearchQuery, 'ranges'>>({
+    text: '',
+    kind: 'contains',
+    values: false,
+    ignoreCase: false,
+  });
+  const fill = (part: Partial<SearchQuery>): void => setQuery((before) => ({ ...before, ...part }));
+  const bar = useRef<HTMLDivElement>(null);
   useShortcuts((event) => {
     if (event.key !== '/') return;
     event.preventDefault();
-    input.current?.focus();
+    bar.current?.querySelector('input')?.focus();
   });
   return (
-    <form
-      class="search"
-      role="search"
-      onSubmit={(event) => {
-        event.preventDefault();
-        if (text !== '') onSearch({ ranges, text, kind, values, ignoreCase });
-      }}
-    >
-      <div class="bar">
-        <input
-          ref={input}
+    <Form class="search" role="search" onSubmit={() => query.text !== '' && onSearch({ ranges, ...query })}>
+      <div ref={bar} class="bar">
+        <Input
           type="search"
-          value={text}
+          value={query.text}
           placeholder={t.search.placeholder}
           aria-label={t.search.label}
-          autocomplete="off"
-          spellcheck={false}
-          onInput={(event) => setText(event.currentTarget.value)}
+          onInput={(text) => fill({ text })}
         />
-        <select
-          aria-label={t.search.kind}
-          value={kind}
-          onChange={(event) => setKind(event.currentTarget.value as SearchKind)}
-        >
-          {Object.entries(t.search.kinds).map(([id, label]) => (
-            <option key={id} value={id}>
-              {label}
-            </option>
-          ))}
-        </select>
+        <Select
+          label={t.search.kind}
+          labelAt="hidden"
+          options={t.search.kinds}
+          value={query.kind}
+          onChange={(kind) => fill({ kind })}
+        />
         <button type="submit">{t.search.go}</button>
       </div>
       <div class="bar small">
-        <label class="inline">
-          <input type="checkbox" checked={values} onChange={(event) => setValues(event.currentTarget.checked)} />{' '}
-          {t.search.values}
-        </label>
-        <label class="inline">
-          <input
-            type="checkbox"
-            checked={ignoreCase}
-            onChange={(event) => setIgnoreCase(event.currentTarget.checked)}
-          />{' '}
-          {t.search.ignoreCase}
-        </label>
+        <Checkbox label={t.search.values} checked={query.values} onChange={(values) => fill({ values })} />
+        <Checkbox
+          label={t.search.ignoreCase}
+          checked={query.ignoreCase}
+          onChange={(ignoreCase) => fill({ ignoreCase })}
+        />
       </div>
-    </form>
+    </Form>
   );
 }
 
@@ -84,13 +67,11 @@ export interface SearchViewProps {
   readonly query: SearchQuery;
   readonly chosen: JsonBytes | undefined;
   readonly onChoose: (key: JsonBytes) => void;
-  /** Undefined if the user may not change anything. */
-  readonly onAction: ((action: KeyAction) => void) | undefined;
   readonly onSearch: (query: SearchQuery) => void;
   readonly onBack: () => void;
 }
 
-export function SearchView({ query, chosen, onChoose, onAction, onSearch, onBack }: SearchViewProps): JSX.Element {
+export function SearchView({ query, chosen, onChoose, onSearch, onBack }: SearchViewProps): JSX.Element {
   const [found, setFound] = useState<readonly SearchMatch[]>([]);
   const [state, setState] = useState<SearchProgressMessage>({ scanned: 0, total: 0 });
   const [error, setError] = useState('');
@@ -153,7 +134,6 @@ export function SearchView({ query, chosen, onChoose, onAction, onSearch, onBack
               seen={[...ticked.values()].flatMap((one) =>
                 one.excerpt === undefined ? [] : [{ key: one.key, revision: one.modRevision }],
               )}
-              onAction={onAction}
               onClear={() => setTicked(new Map())}
             />
           )}
@@ -170,7 +150,7 @@ export function SearchView({ query, chosen, onChoose, onAction, onSearch, onBack
             />{' '}
             <button
               type="button"
-              class={`link ${chosen !== undefined && jsonBytesMapKey(chosen) === jsonBytesMapKey(one.key) ? 'chosen' : ''}`}
+              class={`link mono ${chosen !== undefined && jsonBytesMapKey(chosen) === jsonBytesMapKey(one.key) ? 'chosen' : ''}`}
               onClick={() => onChoose(one.key)}
             >
               <MarkedBytes value={one.key} />
@@ -184,13 +164,14 @@ export function SearchView({ query, chosen, onChoose, onAction, onSearch, onBack
         ))}
       </ul>
       {state.end === 'all' && found.length === 0 && (
-        <Notice>
-          {t.search.none}{' '}
-          {!query.ignoreCase && (
-            <button type="button" onClick={() => onSearch({ ...query, ignoreCase: true })}>
-              {t.search.anyCase}
-            </button>
-          )}
+        <Notice
+          action={
+            query.ignoreCase
+              ? undefined
+              : { label: t.search.anyCase, run: () => onSearch({ ...query, ignoreCase: true }) }
+          }
+        >
+          {t.search.none}
         </Notice>
       )}
       {state.end === 'full' && <Notice>{t.search.full}</Notice>}

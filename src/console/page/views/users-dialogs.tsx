@@ -3,8 +3,9 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { AuthChangeRequest, ConsolePermission, AccessRange } from '../../protocol.ts';
 import { jsonPrefixRange } from '../bytes.ts';
-import { ConfirmDialog, Notice } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
+import { ConfirmDialog, Notice } from '../components.tsx';
+import { Checkbox, Field, Select } from '../controls.tsx';
 import { t } from '../texts.ts';
 import { storedKeySeparator } from '../tree/separator.ts';
 
@@ -43,13 +44,7 @@ export function PermissionKeyWarning({ text }: { text: string }): JSX.Element | 
 
 const dangerous: ReadonlySet<string> = new Set(['delete-user', 'delete-role', 'take-role', 'revoke']);
 
-export function AuthChangeDialog({
-  change,
-  onClose,
-}: {
-  change: AuthDialogAction;
-  onClose: (done: boolean) => void;
-}): JSX.Element {
+export function AuthChangeDialog({ change, onClose }: { change: AuthDialogAction; onClose: () => void }): JSX.Element {
   const [filled, setFilled] = useState<FormValues>({
     name: '',
     password: '',
@@ -59,12 +54,9 @@ export function AuthChangeDialog({
     withRole: change.what === 'delete-user' && change.hasOwnRole,
   });
   const fill = (part: Partial<FormValues>): void => setFilled((before) => ({ ...before, ...part }));
-  const { title, about, button } = dialogTexts(change);
   return (
     <ConfirmDialog
-      title={title}
-      about={about}
-      button={button}
+      {...dialogTexts(change)}
       danger={dangerous.has(change.what) || (change.what === 'switch' && !change.on)}
       run={async (gone) => {
         await callConsoleApi('administer', buildAuthRequest(change, filled), gone);
@@ -91,73 +83,49 @@ function Fields({ change, filled, onFill }: FieldsProps): JSX.Element {
   return (
     <>
       {(what === 'add-user' || what === 'add-role') && (
-        <label>
-          {what === 'add-user' ? t.users.user : t.users.role}
-          <input
-            autoFocus
-            required
-            autocomplete="off"
-            value={filled.name}
-            onInput={(event) => onFill({ name: event.currentTarget.value })}
-          />
-        </label>
+        <Field
+          label={what === 'add-user' ? t.users.user : t.users.role}
+          autoFocus
+          required
+          value={filled.name}
+          onInput={(name) => onFill({ name })}
+        />
       )}
       {(what === 'add-user' || what === 'set-password') && (
-        <label>
-          {t.login.password}
-          <input
-            type="password"
-            required
-            autocomplete="new-password"
-            value={filled.password}
-            onInput={(event) => onFill({ password: event.currentTarget.value })}
-          />
-        </label>
+        <Field
+          label={t.login.password}
+          type="password"
+          required
+          autocomplete="new-password"
+          value={filled.password}
+          onInput={(password) => onFill({ password })}
+        />
       )}
       {what === 'give-role' && (
-        <label>
-          {t.users.role}
-          <select value={filled.role} onChange={(event) => onFill({ role: event.currentTarget.value })}>
-            {change.roles.map((role) => (
-              <option key={role}>{role}</option>
-            ))}
-          </select>
-        </label>
+        <Select label={t.users.role} options={change.roles} value={filled.role} onChange={(role) => onFill({ role })} />
       )}
       {what === 'delete-user' && change.hasOwnRole && (
-        <label class="inline">
-          <input
-            type="checkbox"
-            checked={filled.withRole}
-            onChange={(event) => onFill({ withRole: event.currentTarget.checked })}
-          />
-          {t.users.withRole(change.name)}
-        </label>
+        <Checkbox
+          label={t.users.withRole(change.name)}
+          checked={filled.withRole}
+          onChange={(withRole) => onFill({ withRole })}
+        />
       )}
       {permits && (
         <>
-          <label>
-            {t.users.may}
-            <select
-              value={filled.type}
-              onChange={(event) => onFill({ type: event.currentTarget.value as ConsolePermission['type'] })}
-            >
-              {Object.entries(t.users.types).map(([type, label]) => (
-                <option key={type} value={type}>
-                  {label}
-                </option>
-              ))}
-            </select>
-          </label>
-          <label>
-            {t.users.key}
-            <input
-              class="mono"
-              placeholder="config/app/*"
-              value={filled.key}
-              onInput={(event) => onFill({ key: event.currentTarget.value })}
-            />
-          </label>
+          <Select
+            label={t.users.may}
+            options={t.users.types}
+            value={filled.type}
+            onChange={(type) => onFill({ type })}
+          />
+          <Field
+            label={t.users.key}
+            class="mono"
+            placeholder="config/app/*"
+            value={filled.key}
+            onInput={(key) => onFill({ key })}
+          />
           <PermissionKeyWarning text={filled.key} />
         </>
       )}
@@ -165,11 +133,7 @@ function Fields({ change, filled, onFill }: FieldsProps): JSX.Element {
   );
 }
 
-function dialogTexts(change: AuthDialogAction): {
-  readonly title: string;
-  readonly about: string;
-  readonly button: string;
-} {
+function dialogTexts(change: AuthDialogAction): Readonly<Record<'title' | 'about' | 'button', string>> {
   const { changes } = t.users;
   switch (change.what) {
     case 'take-role':

@@ -3,10 +3,11 @@ import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { ConsoleResponse, CurrentUserInfo, AccessRange } from '../../protocol.ts';
 import { toDisplayString } from '../bytes.ts';
-import { ErrorNotice, Notice, usePolling } from '../components.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import type { MenuItem } from '../menu.tsx';
 import { type Column, DataTable } from '../table/data-table.tsx';
+import { ErrorNotice, Notice, Pending, usePolling } from '../components.tsx';
+import { Field, Form, Select } from '../controls.tsx';
 import { t } from '../texts.ts';
 import { isWholeKeyspace, isPrefixJsonRange } from '../tree/tree-node.ts';
 import {
@@ -36,12 +37,12 @@ type OnChange = ((change: AuthDialogAction) => void) | undefined;
 export function UsersView({ me }: { me: CurrentUserInfo }): JSX.Element {
   const { value, error, reload } = usePolling((signal) => callConsoleApi('users', {}, signal), pauseMs);
   const [change, setChange] = useState<AuthDialogAction>();
-  const failed = error !== undefined && <ErrorNotice error={error} denied={t.users.denied} onAgain={reload} />;
-  if (value === undefined) return failed || <p class="quiet">{t.loading}</p>;
+  const failure = { error, denied: t.users.denied, onAgain: reload };
+  if (value === undefined) return <Pending {...failure} />;
   const onChange = me.admin && !me.readOnly ? setChange : undefined;
   return (
     <div class="page">
-      {failed}
+      <ErrorNotice {...failure} />
       {!value.enabled && <Notice>{t.users.off}</Notice>}
       <Users found={value} onChange={onChange} />
       <Roles found={value} onChange={onChange} />
@@ -60,13 +61,8 @@ export function UsersView({ me }: { me: CurrentUserInfo }): JSX.Element {
   );
 }
 
-function Users({
-  found: { enabled, users, roles },
-  onChange,
-}: {
-  found: UsersResponse;
-  onChange: OnChange;
-}): JSX.Element {
+function Users({ found, onChange }: { found: UsersResponse; onChange: OnChange }): JSX.Element {
+  const { enabled, users, roles } = found;
   type User = UsersResponse['users'][number];
   const roleBadges = ({ name, roles: own }: User): JSX.Element[] =>
     own.map((role) => (
@@ -197,7 +193,8 @@ function PermissionCheckForm({
   const [chosen, setUser] = useState('');
   // The chosen user may have been deleted.
   const user = (users.find(({ name }) => name === chosen) ?? users[0])?.name ?? '';
-  const [write, setWrite] = useState(false);
+  const [access, setAccess] = useState<keyof typeof t.users.accesses>('read');
+  const write = access === 'write';
   const [key, setKey] = useState('');
   // Recreated whenever the result may differ, so that a stale result is not shown.
   const question = useMemo(() => ({ user, range: parsePermissionRange(key), write }), [user, key, write, change]);
@@ -214,43 +211,18 @@ function PermissionCheckForm({
     }
   };
   return (
-    <form
-      class="may panel"
-      onSubmit={(event) => {
-        event.preventDefault();
-        void submit();
-      }}
-    >
+    <Form class="may panel" onSubmit={submit}>
       <h2>{t.users.question}</h2>
       <div class="bar">
-        <label>
-          {t.users.user}
-          <select value={user} onChange={(event) => setUser(event.currentTarget.value)}>
-            {users.map(({ name }) => (
-              <option key={name}>{name}</option>
-            ))}
-          </select>
-        </label>
-        <label>
-          {t.users.what}
-          <select
-            value={write ? 'write' : 'read'}
-            onChange={(event) => setWrite(event.currentTarget.value === 'write')}
-          >
-            <option value="read">{t.users.read}</option>
-            <option value="write">{t.users.write}</option>
-          </select>
-        </label>
-        <label class="space">
-          {t.users.key}
-          <input class="mono" required value={key} onInput={(event) => setKey(event.currentTarget.value)} />
-        </label>
+        <Select label={t.users.user} options={users.map(({ name }) => name)} value={user} onChange={setUser} />
+        <Select label={t.users.what} options={t.users.accesses} value={access} onChange={setAccess} />
+        <Field label={t.users.key} class="mono" required value={key} onInput={setKey} />
         <button type="submit" class="primary">
           {t.users.ask}
         </button>
       </div>
       <PermissionKeyWarning text={key} />
       {answer?.to === question && <Notice kind={answer.kind}>{answer.text}</Notice>}
-    </form>
+    </Form>
   );
 }

@@ -1,0 +1,102 @@
+/** Form controls. Each reports its new value rather than the DOM event. */
+import type { ComponentChildren, FormHTMLAttributes, InputHTMLAttributes, JSX } from 'preact';
+
+export function Form({
+  onSubmit,
+  ...attributes
+}: Omit<FormHTMLAttributes, 'onSubmit'> & { onSubmit: () => unknown }): JSX.Element {
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    onSubmit();
+  };
+  return <form {...attributes} onSubmit={submit} />;
+}
+
+type InputProps = Omit<InputHTMLAttributes, 'onInput' | 'role' | 'list' | 'type'> & {
+  readonly type?: 'search' | 'password' | 'number' | 'datetime-local';
+  readonly onInput: (text: string) => void;
+};
+
+/** Names and keys are not prose, so the browser neither checks nor completes them. */
+export function Input({ onInput, ...attributes }: InputProps): JSX.Element {
+  const all = { autocomplete: 'off', spellcheck: false, ...attributes } as InputHTMLAttributes;
+  return <input {...all} onInput={(event) => onInput(event.currentTarget.value)} />;
+}
+
+/** An input below its label. */
+export function Field({ label, ...input }: InputProps & { readonly label: string }): JSX.Element {
+  return (
+    <label>
+      {label}
+      <Input {...input} />
+    </label>
+  );
+}
+
+export interface SelectProps<T extends string> {
+  readonly label: string;
+  /** Where the label is. By default, it is above the list. */
+  readonly labelAt?: 'start' | 'hidden';
+  /** The values, or the text of each value. */
+  readonly options: readonly T[] | Readonly<Partial<Record<T, string>>>;
+  readonly value: T;
+  readonly onChange: (value: T) => void;
+}
+
+export function Select<T extends string>({ label, labelAt, options, value, onChange }: SelectProps<T>): JSX.Element {
+  const entries = Array.isArray(options) ? options.map((one: T) => [one, one]) : Object.entries(options);
+  const select = (
+    <select
+      aria-label={labelAt === 'hidden' ? label : undefined}
+      value={value}
+      onChange={(event) => onChange(event.currentTarget.value as T)}
+    >
+      {/* Without `value`, the browser would report the text with its whitespace collapsed: another name. */}
+      {entries.map(([id, text]) => (
+        <option key={id} value={id}>
+          {text}
+        </option>
+      ))}
+    </select>
+  );
+  if (labelAt === 'hidden') return select;
+  return (
+    <label class={labelAt === 'start' ? 'inline' : ''}>
+      {label} {select}
+    </label>
+  );
+}
+
+export function Checkbox(props: { label: string; checked: boolean; onChange: (on: boolean) => void }): JSX.Element {
+  return (
+    <label class="inline">
+      <input type="checkbox" checked={props.checked} onInput={(event) => props.onChange(event.currentTarget.checked)} />
+      {props.label}
+    </label>
+  );
+}
+
+/** The buttons at the end of a dialog's form. Without `submit`, the form can only be closed. */
+export function FormFooter(props: {
+  close: string;
+  onClose: () => void;
+  submit: string | undefined;
+  danger?: boolean | undefined;
+  disabled: boolean;
+  /** Further buttons, between the two. */
+  children?: ComponentChildren;
+}): JSX.Element {
+  return (
+    <footer>
+      <button type="button" onClick={props.onClose}>
+        {props.close}
+      </button>
+      {props.children}
+      {props.submit !== undefined && (
+        <button type="submit" class={props.danger === true ? 'danger' : 'primary'} disabled={props.disabled}>
+          {props.submit}
+        </button>
+      )}
+    </footer>
+  );
+}
