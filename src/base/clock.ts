@@ -15,6 +15,9 @@ export interface Clock {
   defer(fn: () => void): void;
 }
 
+/** The part of `Clock` that a one-off operation needs in order to wait and to measure time. */
+export type OperationClock = Pick<Clock, 'mono' | 'wall' | 'after'>;
+
 export interface Timer {
   cancel(): void;
 }

@@ -9,6 +9,7 @@ import type { DoctorFinding, FindingSeverity } from '../../ops/doctor/rule-conte
 import type { DoctorReport } from '../../ops/doctor/diagnose.ts';
 import { captureConnectionArgs } from './remedy-command.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { processTimers } from '../../host/process-timers.ts';
 
 /** Exit codes as in Nagios plugins. */
 const exitCodes: Readonly<Record<DoctorReport['verdict'], number>> = {
@@ -91,7 +92,10 @@ async function examine(inv: CommandInvocation, typed: ReturnType<typeof captureC
   const lookMs = Math.min(probeTimeoutMsMax, Math.max(1, inv.commandTimeoutMs));
   try {
     meter.say('checking the members');
-    return diagnoseCluster(await collectFacts({ client, lookMs, deep, lookup, called }), inv.programName);
+    return diagnoseCluster(
+      await collectFacts({ client, clock: processTimers, lookMs, deep, lookup, called }),
+      inv.programName,
+    );
   } finally {
     meter.end();
   }

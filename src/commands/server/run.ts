@@ -312,6 +312,7 @@ async function applyDiscovery(config: ServerConfig, { disk, log, env }: StartupC
     return (initialized ? fetchCurrentMembership : joinCluster)({
       config: joining,
       log,
+      clock: processTimers,
       clientOptions: () => joinClientOptions(joining, env),
     });
   }
@@ -320,7 +321,7 @@ async function applyDiscovery(config: ServerConfig, { disk, log, env }: StartupC
     import('../../ops/join/discovery.ts'),
     import('./discovery-client.ts'),
   ]);
-  return discoverCluster(config, log, discoveryClientOptions);
+  return discoverCluster(config, log, discoveryClientOptions, processTimers);
 }
 
 /** Changes the log level; returns false for an unknown one. */

@@ -44,6 +44,7 @@ import { diskLatencyThresholds } from './metric-rules.ts';
 import { measureMemberLatencies } from './latency.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { DoctorConnectionArgs } from './remedy-command.ts';
+import type { OperationClock } from '../../base/clock.ts';
 
 /** Maximum number of endpoints that are probed; a longer list is a mistake. */
 const endpointsMax = 64;
@@ -58,6 +59,7 @@ const hashedBytesMax = 64 * 1024 * 1024;
 const deepHashTimeoutMs = 600_000;
 
 export interface CollectFactsOptions extends ProbeOptions {
+  readonly clock: OperationClock;
   readonly deep: boolean;
   readonly called?: DoctorConnectionArgs | undefined;
 }
@@ -140,6 +142,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
     unseen.push(...describeFailedPeerHandshakes(knocks));
     // Measure before computing hashes, which puts load on the members.
     const paces = await measureMemberLatencies(visits, looking, {
+      clock: options.clock,
       sinceMs,
       disks: diskLatencyThresholds,
       isStalled,
@@ -147,7 +150,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
     });
     const read = await fetchDataHashes(visits, looking, unseen);
     return {
-      nowMs: Date.now(),
+      nowMs: options.clock.wall(),
       visits,
       knocks,
       called: options.called,
@@ -195,7 +198,7 @@ async function completeProbes(
   const places = answering.flatMap(({ endpoint }) => Array<string>(probeRetriesMax).fill(endpoint));
   const second = places.length > 0 ? await askMembers(places) : undefined;
   const seen = [...given, ...others, ...more];
-  const sinceMs = performance.now();
+  const sinceMs = looking.clock.mono();
   const isAskedAgain = isUnanswered() || seemsToLag(seen);
   const firstVisits = isAskedAgain
     ? await reprobeServingMembers(seen, first?.members ?? second?.members ?? [], looking)

@@ -14,7 +14,7 @@ import { parseEndpoint } from '../../client/options.ts';
 import { findSuspectedSilentMembers } from '../../client/health/silent-members.ts';
 import { probeHttp, type ProbeOptions, type EndpointProbe } from '../../client/health/endpoint-probe.ts';
 import { sleep } from '../../base/sleep.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import type { OperationClock } from '../../base/clock.ts';
 
 /**
  * Duration of one round of disk sampling, ms. Rounds repeat while there are too few slow operations to be conclusive.
@@ -82,7 +82,8 @@ export function probesWithLatestMetrics(
 }
 
 interface LatencyOptions {
-  /** When the metrics were first read, by `performance.now`. */
+  readonly clock: OperationClock;
+  /** When the metrics were first read, by `clock.mono`. */
   readonly sinceMs: number;
   readonly disks: readonly DiskLatencyLimits[];
   readonly isStalled: boolean;
@@ -94,20 +95,20 @@ interface LatencyOptions {
 export async function measureMemberLatencies(
   visits: readonly EndpointProbe[],
   looking: ProbeOptions,
-  { sinceMs, disks, isStalled, listed = [] }: LatencyOptions,
+  { clock, sinceMs, disks, isStalled, listed = [] }: LatencyOptions,
 ): Promise<MemberLatencySample[]> {
   const members = new Map(
     visits.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])),
   );
   const measured = [...members].map(async ([member, v]) => ({
     member,
-    majorityMs: isStalled || members.size < 2 ? undefined : await measureQuorumReadMs(v, looking),
+    majorityMs: isStalled || members.size < 2 ? undefined : await measureQuorumReadMs(v, looking, clock),
     metrics: metricsIfSameMember(v),
   }));
   const first = await Promise.all(measured);
   if (first.every((p) => p.metrics === undefined)) return first;
   for (let round = 1; ; round++) {
-    await sleep(processTimers, sinceMs + round * roundMs - performance.now());
+    await sleep(clock, sinceMs + round * roundMs - clock.mono());
     const paces = await Promise.all(first.map((p) => rereadMetrics(p, members.get(p.member)?.endpoint ?? '', looking)));
     const isOpen = paces.some((p) => disks.some((limits) => detectSlowDisk(p, limits)?.isSure === false));
     const isDoubted = findSuspectedSilentMembers(listed, visits, probesWithLatestMetrics(visits, paces)).length > 0;
@@ -138,6 +139,7 @@ async function rereadMetrics(
 async function measureQuorumReadMs(
   { endpoint, status }: EndpointProbe,
   looking: ProbeOptions,
+  clock: OperationClock,
 ): Promise<number | undefined> {
   if (status === undefined || status.isLearner || status.leader === 0n) return undefined;
   const client = new Client({
@@ -149,11 +151,11 @@ async function measureQuorumReadMs(
   const fastest = async (serializable: boolean): Promise<number> => {
     const took: number[] = [];
     while (took.length < readsTimed) {
-      const beganMs = performance.now();
+      const beganMs = clock.mono();
       await client
         .call(KV.range, { key: utf8Bytes('health'), countOnly: true, serializable }, { timeoutMs: looking.lookMs })
         .catch(ignoreAuthError);
-      took.push(performance.now() - beganMs);
+      took.push(clock.mono() - beganMs);
     }
     return Math.min(...took);
   };

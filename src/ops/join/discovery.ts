@@ -20,7 +20,7 @@ import { parseInitialCluster } from '../../server/config/build-config.ts';
 import type { ServerConfig, SrvDiscoveryConfig, TokenDiscoveryConfig } from '../../server/config/config.ts';
 import { formatIdAsHex, computeMemberId } from '../../server/membership/ids.ts';
 import { sleep } from '../../base/sleep.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import type { OperationClock } from '../../base/clock.ts';
 
 /** The registry refused this member, or is unusable. */
 export class DiscoveryError extends BootstrapError {
@@ -45,6 +45,7 @@ export async function discoverCluster(
   config: ServerConfig,
   log: Log,
   client: (discovery: TokenDiscoveryConfig) => Promise<ClientOptions>,
+  clock: OperationClock,
 ): Promise<ServerConfig> {
   const { discovery } = config;
   if (discovery === undefined) return config;
@@ -56,7 +57,7 @@ export async function discoverCluster(
   const initialClusterToken = discovery.token;
   if (config.initialClusterState === 'existing')
     return Object.freeze({ ...config, initialCluster: own, initialClusterToken });
-  const initialCluster = await discoverByToken(config, discovery, await client(discovery), log);
+  const initialCluster = await discoverByToken(config, discovery, await client(discovery), log, clock);
   return Object.freeze({ ...config, initialCluster, initialClusterToken });
 }
 
@@ -170,12 +171,13 @@ async function discoverByToken(
   discovery: TokenDiscoveryConfig,
   options: ClientOptions,
   plainLog: Log,
+  clock: OperationClock,
 ): Promise<ServerConfig['initialCluster']> {
   const fields = { 'discovery-token': discovery.token, 'discovery-endpoints': discovery.endpoints.join(',') };
   const log = withFields(plainLog, fields);
   const client = new Client(options);
   const id = computeMemberId({ peerUrls: config.initialAdvertisePeerUrls, clusterToken: discovery.token });
-  const registry = new Registry(client, discovery, `members/${formatIdAsHex(id)}`, log);
+  const registry = new Registry(client, discovery, `members/${formatIdAsHex(id)}`, log, clock);
   let cluster = '';
   try {
     const own = [...config.initialAdvertisePeerUrls]
@@ -210,13 +212,15 @@ class Registry {
   readonly #selfKey: string;
   readonly #timeoutMs: number;
   readonly #log: Log;
+  readonly #clock: OperationClock;
 
-  constructor(client: Client, discovery: TokenDiscoveryConfig, self: string, log: Log) {
+  constructor(client: Client, discovery: TokenDiscoveryConfig, self: string, log: Log, clock: OperationClock) {
     this.#client = client;
     this.#prefix = `/_etcd/registry/${discovery.token.replace(/^\/+|\/+$/g, '')}`;
     this.#selfKey = `${this.#prefix}/${self}`;
     this.#timeoutMs = discovery.requestTimeoutMs;
     this.#log = log;
+    this.#clock = clock;
   }
 
   /**
@@ -302,7 +306,7 @@ class Registry {
         if (error instanceof DiscoveryError) throw error;
         const seconds = 2 ** Math.min(retries, backoffExponentMax);
         this.#log.warn('retry connecting to discovery service', { reason: step, backoff: `${seconds}s`, error });
-        await sleep(processTimers, seconds * 1000);
+        await sleep(this.#clock, seconds * 1000);
       }
     }
   }

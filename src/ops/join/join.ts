@@ -25,7 +25,7 @@ import { checkJoinQuota } from './join-quota.ts';
 import { findMissingVoterConnection, type MemberParticipation } from './voter-connectivity.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import { sleep } from '../../base/sleep.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import type { OperationClock } from '../../base/clock.ts';
 import type { RunningServer } from '../../server/server-types.ts';
 
 /**
@@ -46,6 +46,8 @@ const memberListTimeoutMs = 2000;
 export interface JoinOptions {
   readonly config: ServerConfig & { readonly join: JoinConfig };
   readonly log: Log;
+  /** Times the retries. Its timers must keep the process alive. */
+  readonly clock: OperationClock;
   /** How this member connects to the cluster as a client. @throws JoinError */
   clientOptions(): Promise<ClientOptions>;
 }
@@ -54,16 +56,17 @@ export interface JoinOptions {
  * Returns the configuration with all members of the cluster, including this one.
  * @throws JoinError when the cluster cannot add it now
  */
-export async function joinCluster({ config, log, clientOptions }: JoinOptions): Promise<ServerConfig> {
+export async function joinCluster(options: JoinOptions): Promise<ServerConfig> {
+  const { config, log, clientOptions } = options;
   const tls = await checkLocalPortsAndFiles(config);
   const client = new Client(await clientOptions());
-  const clock = new RealClock();
   try {
     log.info('joining a running cluster', {
       endpoints: config.join.endpoints,
       'advertise-peer-urls': config.initialAdvertisePeerUrls,
     });
-    return await new ClusterJoiner(config, log, client, createRemoteClusterClient(config, clock, silentLog, tls)).run();
+    const remote = createRemoteClusterClient(config, new RealClock(), silentLog, tls);
+    return await new ClusterJoiner(options, client, remote).run();
   } finally {
     client.close();
   }
@@ -73,7 +76,10 @@ export async function joinCluster({ config, log, clientOptions }: JoinOptions): 
  * Asks the cluster for its present members, for a member whose own data may not contain them yet,
  * or may belong to another cluster.
  */
-export async function fetchCurrentMembership({ config, clientOptions }: JoinOptions): Promise<ServerConfig> {
+export async function fetchCurrentMembership({
+  config,
+  clientOptions,
+}: Omit<JoinOptions, 'clock'>): Promise<ServerConfig> {
   let client: Client | undefined;
   try {
     client = new Client(await clientOptions());
@@ -124,13 +130,15 @@ interface JoinBlocker {
 class ClusterJoiner {
   readonly #config: JoinOptions['config'];
   readonly #log: Log;
+  readonly #clock: OperationClock;
   readonly #client: Client;
   readonly #remote: RemoteClusterSource;
   #isQuotaChecked = false;
 
-  constructor(config: JoinOptions['config'], log: Log, client: Client, remote: RemoteClusterSource) {
+  constructor({ config, log, clock }: JoinOptions, client: Client, remote: RemoteClusterSource) {
     this.#config = config;
     this.#log = log;
+    this.#clock = clock;
     this.#client = client;
     this.#remote = remote;
   }
@@ -140,13 +148,13 @@ class ClusterJoiner {
     for (;;) {
       const found = await this.#step();
       if (!('key' in found)) return found;
-      const now = performance.now();
+      const now = this.#clock.mono();
       if (known?.key !== found.key) {
         this.#log.info('waiting for the cluster', { reason: found.what });
         known = { key: found.key, since: now };
       }
       if (now - known.since > (found.forMs ?? retryTimeoutMs)) throw new JoinError(found.what);
-      await sleep(processTimers, retryMs);
+      await sleep(this.#clock, retryMs);
     }
   }
 
@@ -415,7 +423,8 @@ export function requestPromotionToVoter(
 ): void {
   const { waitMs = secondVoterUptimeMs, present = () => Promise.resolve(undefined), advertised } = options;
   if (!member.isLearner) return;
-  const began = performance.now();
+  const { clock } = member;
+  const began = clock.mono();
   let told = '';
   const tell = (reason: string): void => {
     if (told !== reason) log.info('this member is not promoted yet', { reason });
@@ -427,12 +436,12 @@ export function requestPromotionToVoter(
     const missing = await findMissingVoterConnection(member, present);
     if (missing !== undefined) {
       // A member that has just started is still connecting.
-      if (performance.now() - began >= connectMs) tell(`${missing}${peerUrlUpdateHint(member, advertised)}`);
+      if (clock.mono() - began >= connectMs) tell(`${missing}${peerUrlUpdateHint(member, advertised)}`);
       again();
       return;
     }
     const isSecond = wouldBeSecondVoter(member);
-    if (isSecond && performance.now() - began < waitMs) {
+    if (isSecond && clock.mono() - began < waitMs) {
       tell(
         `the cluster has one voter, and of two both are needed: it has to run for ${waitMs / 1000} s first, or a third member has to join`,
       );
@@ -457,7 +466,7 @@ export function requestPromotionToVoter(
       again();
     });
   };
-  const again = (): void => void setTimeout(() => void ask(), retryMs).unref();
+  const again = (): void => void clock.after(retryMs, () => void ask());
   void ask();
 }
 

@@ -24,7 +24,7 @@ import type { ActionPreview } from '../action-preview.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import type { ClusterAccess } from '../cluster-access.ts';
 import { sleep } from '../../base/sleep.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import type { OperationClock } from '../../base/clock.ts';
 
 export const toPrintableText = (text: string): string => quoteIfUnprintable(argumentToBytes(text));
 
@@ -67,6 +67,7 @@ export interface ReplacementPlan extends MembershipView {
 
 export class ReplacementPlanner {
   readonly #cluster: ClusterAccess;
+  readonly #clock: OperationClock;
   readonly #request: ReplacementRequest;
   /** The old member as the user named it. */
   readonly old: string;
@@ -76,7 +77,8 @@ export class ReplacementPlanner {
   /** The endpoints from the command line. The endpoints actually in use may change. */
   given: readonly string[] = [];
 
-  constructor(cluster: ClusterAccess, request: ReplacementRequest) {
+  constructor(cluster: ClusterAccess, clock: OperationClock, request: ReplacementRequest) {
+    this.#clock = clock;
     this.#cluster = cluster;
     this.#request = request;
     this.old = request.old;
@@ -134,12 +136,12 @@ export class ReplacementPlanner {
 
   /** Probes twice before the old member counts as down. */
   async #probeHealth({ members, clusterId }: MembershipView, old: Member | undefined): Promise<ClusterHealth> {
-    const sinceMs = performance.now();
+    const sinceMs = this.#clock.mono();
     const health = await probeClusterHealth(this.#cluster, members, clusterId);
     const isDown = health.members.some((m) => m.id === old?.ID && !m.learner && m.takesPart === false);
     if (!isDown) return health;
     // Probing a machine that drops packets has already used up the grace period.
-    await sleep(processTimers, Math.max(0, sinceMs + electionGraceMs - performance.now()));
+    await sleep(this.#clock, Math.max(0, sinceMs + electionGraceMs - this.#clock.mono()));
     return probeClusterHealth(this.#cluster, members, clusterId);
   }
 

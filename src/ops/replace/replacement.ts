@@ -23,7 +23,7 @@ import { OperationError } from '../../base/operation-error.ts';
 import { type ClusterAccess, callCluster } from '../cluster-access.ts';
 import type { Reporter } from '../reporter.ts';
 import { sleep } from '../../base/sleep.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import type { OperationClock } from '../../base/clock.ts';
 
 /**
  * How long to retry a step that the cluster rejects, ms. Members that have just connected need five seconds before they
@@ -36,6 +36,7 @@ const probeMs = 3000;
 
 export interface ReplacementOptions extends ReplacementRequest {
   readonly cluster: ClusterAccess;
+  readonly clock: OperationClock;
   readonly reporter: Reporter;
   /** How long to wait for the new member; 0 not to wait for its start. */
   readonly waitMs: number;
@@ -63,7 +64,7 @@ export class Replacement {
     this.#options = options;
     this.#cluster = options.cluster;
     this.#reporter = options.reporter;
-    this.#planner = new ReplacementPlanner(options.cluster, options);
+    this.#planner = new ReplacementPlanner(options.cluster, options.clock, options);
   }
 
   get #old(): string {
@@ -305,7 +306,8 @@ export class Replacement {
   async #retryUntil(what: string, limitMs: number, attempt: () => Promise<boolean>): Promise<true> {
     const spinner = await this.#reporter.startProgress(what);
     spinner.say(`waiting for ${what}`);
-    const end = performance.now() + limitMs;
+    const { clock } = this.#options;
+    const end = clock.mono() + limitMs;
     let reason = '';
     try {
       for (;;) {
@@ -315,12 +317,12 @@ export class Replacement {
           if (!isTransientMembershipError(error)) throw error;
           reason = `: ${(error as Error).message}`;
         }
-        if (performance.now() > end)
+        if (clock.mono() > end)
           throw new OperationError(
             'failed',
             `waited ${Math.round(limitMs / 1000)} s for ${what}${reason}; run the same command again to continue`,
           );
-        await sleep(processTimers, retryMs);
+        await sleep(clock, retryMs);
       }
     } finally {
       spinner.end();

@@ -16,6 +16,7 @@ import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { ClientListener } from '../../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../../src/wire/server-call.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
+import { processTimers } from '../../../../src/host/process-timers.ts';
 
 async function serving(table: GrpcHandlerTable): Promise<ClientListener> {
   const listener = new ClientListener({
@@ -50,9 +51,15 @@ it.each([
   const member = await old(authEnabled);
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${member.port}`] };
-    expect(await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() })).toMatchObject(
-      seen,
-    );
+    expect(
+      await collectFacts({
+        client,
+        clock: processTimers,
+        lookMs: 20_000,
+        deep: false,
+        lookup: () => Promise.resolve(),
+      }),
+    ).toMatchObject(seen);
   } finally {
     await member.close(0);
   }
@@ -73,7 +80,13 @@ it('knows the alarms from the status of members when the list of alarms gets no 
   const member = await serving(table);
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${member.port}`] };
-    const { alarms } = await collectFacts({ client, lookMs: 1000, deep: false, lookup: () => Promise.resolve() });
+    const { alarms } = await collectFacts({
+      client,
+      clock: processTimers,
+      lookMs: 1000,
+      deep: false,
+      lookup: () => Promise.resolve(),
+    });
     expect(alarms).toEqual([
       { memberID: 0n, alarm: 2 },
       { memberID: 7n, alarm: 1 },
@@ -105,6 +118,7 @@ it.each([
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${member.port}`] };
     const { visits, isStalled } = await collectFacts({
       client,
+      clock: processTimers,
       lookMs: 1000,
       deep: false,
       lookup: () => Promise.resolve(),
@@ -142,7 +156,13 @@ it('asks those that know a leader for what a member that is cut off cannot answe
   urls.push(...members.map((m) => `http://127.0.0.1:${m.port}`));
   try {
     const client = { connect: connectHttp2, endpoints: urls.slice(0, 1) };
-    const facts = await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() });
+    const facts = await collectFacts({
+      client,
+      clock: processTimers,
+      lookMs: 1500,
+      deep: false,
+      lookup: () => Promise.resolve(),
+    });
     expect(facts).toMatchObject({ alarms: [{ memberID: 2n }], authEnabled: true, isStalled: false });
   } finally {
     await Promise.all(members.map((m) => m.close(0)));
@@ -154,7 +174,13 @@ it('a gRPC proxy, which lists itself, is no cluster without a leader, nor a heal
   try {
     const client = { connect: connectHttp2, endpoints: fake.endpoints };
     const report = diagnoseCluster(
-      await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() }),
+      await collectFacts({
+        client,
+        clock: processTimers,
+        lookMs: 20_000,
+        deep: false,
+        lookup: () => Promise.resolve(),
+      }),
       'tsetcd',
     );
     expect(report).toMatchObject({ verdict: 'unknown', members: 0, findings: [] });
@@ -193,7 +219,7 @@ it('a load balancer that leads to a member which hangs leads to the others, too,
   try {
     const client = { connect: connectHttp2, endpoints: [url] };
     const report = diagnoseCluster(
-      await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }),
+      await collectFacts({ client, clock: processTimers, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }),
       'tsetcd',
     );
     expect(report.members).toBe(3);
@@ -221,7 +247,7 @@ it('an endpoint that was too busy to refuse at first is told by its refusal', as
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${(busy.address() as AddressInfo).port}`] };
     const { findings } = diagnoseCluster(
-      await collectFacts({ client, lookMs: 1000, deep: false, lookup: () => Promise.resolve() }),
+      await collectFacts({ client, clock: processTimers, lookMs: 1000, deep: false, lookup: () => Promise.resolve() }),
       'tsetcd',
     );
     expect(findings.map((f) => f.id)).toEqual(['not-etcd']);
@@ -263,7 +289,7 @@ it('a member that was too busy to answer at first is not away', async () => {
   try {
     const client = { connect: connectHttp2, endpoints: urls.slice(0, 1) };
     const report = diagnoseCluster(
-      await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }),
+      await collectFacts({ client, clock: processTimers, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }),
       'tsetcd',
     );
     expect([isBusy, report.findings.filter((f) => f.severity === 'critical')]).toEqual([false, []]);
@@ -291,7 +317,8 @@ it('a load balancer that led only the question for the members to one that hangs
   try {
     const client = { connect: connectHttp2, endpoints: [url] };
     expect(
-      (await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() })).members,
+      (await collectFacts({ client, clock: processTimers, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }))
+        .members,
     ).toHaveLength(3);
   } finally {
     await member.close(0);
@@ -321,7 +348,13 @@ it('a member that was asked earlier than the others does not lag', async () => {
   );
   try {
     const client = { connect: connectHttp2, endpoints: members.map((m) => `http://127.0.0.1:${m.port}`) };
-    const { visits } = await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() });
+    const { visits } = await collectFacts({
+      client,
+      clock: processTimers,
+      lookMs: 20_000,
+      deep: false,
+      lookup: () => Promise.resolve(),
+    });
     expect(visits.map((v) => v.status?.raftAppliedIndex)).toEqual([9000, 9000]);
   } finally {
     await Promise.all(members.map((m) => m.close(0)));
@@ -342,7 +375,13 @@ it.each([
   const fake = await FakeCluster.start([{ metrics }]);
   try {
     const client = { connect: connectHttp2, endpoints: fake.endpoints };
-    const { paces } = await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() });
+    const { paces } = await collectFacts({
+      client,
+      clock: processTimers,
+      lookMs: 20_000,
+      deep: false,
+      lookup: () => Promise.resolve(),
+    });
     expect(paces?.[0]?.metrics?.all('etcd_disk_wal_fsync_duration_seconds_bucket')[1]?.value).toBe(
       7 + (slow[readings - 1] ?? 0),
     );

@@ -9,6 +9,7 @@ import { diagnoseCluster } from '../../../../src/ops/doctor/diagnose.ts';
 import { collectFacts } from '../../../../src/ops/doctor/collect-facts.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
+import { processTimers } from '../../../../src/host/process-timers.ts';
 
 const dayMs = 24 * 60 * 60 * 1000;
 const nowMs = Date.UTC(2026, 0, 1);
@@ -135,7 +136,7 @@ describe('doctor', () => {
         : Promise.resolve();
     try {
       const client = { endpoints: [...fake.endpoints], connect: connectHttp2 };
-      const facts = await collectFacts({ client, lookMs: 3000, deep: false, lookup });
+      const facts = await collectFacts({ client, clock: processTimers, lookMs: 3000, deep: false, lookup });
       expect(
         diagnoseCluster(facts, 'tsetcd')
           .findings.map((f) => `${f.severity} ${f.id}`)
@@ -156,7 +157,7 @@ describe('doctor', () => {
     };
     const client = { endpoints: [...fake.endpoints], connect: connectHttp2 };
     try {
-      const facts = await collectFacts({ client, lookMs: 3000, deep: false, lookup });
+      const facts = await collectFacts({ client, clock: processTimers, lookMs: 3000, deep: false, lookup });
       expect(diagnoseCluster(facts, 'tsetcd').findings.map((f) => f.id)).toEqual([
         'unknown-peer',
         'advertises-loopback',

@@ -4,6 +4,7 @@ import { type Log, silentLog } from '../../../../src/base/log.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { discoverCluster } from '../../../../src/ops/join/discovery.ts';
 import { DnsServer } from '../../../support/net/dns.ts';
+import { processTimers } from '../../../../src/host/process-timers.ts';
 
 let dns: DnsServer;
 const former = process.env.TSETCD_DNS_SERVERS;
@@ -34,8 +35,11 @@ async function found(own: string): Promise<{ cluster: Record<string, readonly st
     initialAdvertisePeerUrls: [own],
     discovery: { kind: 'srv', domain: 'cluster.test', serviceName: '' },
   } as unknown as ServerConfig;
-  const { initialCluster } = await discoverCluster(config, log, () =>
-    Promise.reject(new Error('there is no registry')),
+  const { initialCluster } = await discoverCluster(
+    config,
+    log,
+    () => Promise.reject(new Error('there is no registry')),
+    processTimers,
   );
   return { cluster: Object.fromEntries(initialCluster), errors };
 }

@@ -22,6 +22,8 @@ import { nobody } from '../../../support/nobody.ts';
 import { sleep } from '../../../support/wait.mjs';
 import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
 import type { RunningServer } from '../../../../src/server/server-types.ts';
+import { processTimers } from '../../../../src/host/process-timers.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
 
 const open: { close(): unknown }[] = [];
 afterEach(async () => {
@@ -85,6 +87,7 @@ async function join({ others = () => [], cluster, id, advertise, name = 'late' }
   const options = {
     config: config as JoinOptions['config'],
     log: silentLog,
+    clock: processTimers,
     clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
   };
   const result = joinCluster(options);
@@ -115,6 +118,7 @@ it('a member that has its data goes on without an answer', async () => {
   const options = {
     config: config as JoinOptions['config'],
     log: silentLog,
+    clock: processTimers,
     clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
   };
   expect(await fetchCurrentMembership(options)).toBe(options.config);
@@ -135,6 +139,7 @@ it('a gRPC proxy, which lists itself alone, is refused at once, and is no answer
   const options = {
     config: config as JoinOptions['config'],
     log: silentLog,
+    clock: processTimers,
     clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
   };
   await expect(joinCluster(options)).rejects.toThrow(/^a gRPC proxy answers at .*: give the client URL of a member$/);
@@ -172,6 +177,7 @@ describe('the vote of a learner', () => {
     const tell = (text: string, { reason = text }: { reason?: string } = {}): void => void told.push(reason);
     const log = { ...silentLog, info: tell, warn: tell } as Log;
     const member = {
+      clock: new RealClock(),
       isLearner,
       memberId: 5n,
       cluster: { members: () => members, member: () => ({ peerUrls: ['http://late:2380'] }) },

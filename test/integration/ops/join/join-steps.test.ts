@@ -13,6 +13,7 @@ import { readServerOptions } from '../../../../src/server/config/options.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { nobody } from '../../../support/nobody.ts';
 import { ScriptedMember } from '../../commands/scripted-member.ts';
+import { processTimers } from '../../../../src/host/process-timers.ts';
 
 let member: ScriptedMember;
 let peer: Server;
@@ -69,7 +70,8 @@ const log = {
   info: (_text: string, fields?: { readonly reason?: unknown }) => void (fields?.reason && told.push(fields.reason)),
 } as Log;
 const join = async (): Promise<unknown> => [
-  ...(await joinCluster({ config, log, clientOptions: () => joinClientOptions(config, {}) })).initialCluster,
+  ...(await joinCluster({ config, log, clock: processTimers, clientOptions: () => joinClientOptions(config, {}) }))
+    .initialCluster,
 ];
 
 it('a member whose quota the data exceeds is refused before it is added', async () => {
@@ -154,9 +156,9 @@ describe('a new member', () => {
 
 it('the port for other members is no port to join at', async () => {
   const there = { ...config, join: { ...config.join, endpoints: [peerUrl] } };
-  await expect(joinCluster({ config: there, log, clientOptions: () => joinClientOptions(there, {}) })).rejects.toThrow(
-    /^no member serves clients at http:.*--listen-client-urls, usually 2379/,
-  );
+  await expect(
+    joinCluster({ config: there, log, clock: processTimers, clientOptions: () => joinClientOptions(there, {}) }),
+  ).rejects.toThrow(/^no member serves clients at http:.*--listen-client-urls, usually 2379/);
 });
 
 it('a member that has its data only asks who the others are', async () => {
