@@ -11,6 +11,8 @@ import { emptyBytes, equalBytes } from '../base/bytes.ts';
 import { compare } from '../client/client.ts';
 import type { PlannedChange } from './planned-change.ts';
 import { type RpcCaller, BatchedKeyReader, TxnSplitter, findEtcdErrorName, findRpcErrorCause } from './txn-splitter.ts';
+import { sleep } from '../base/sleep.ts';
+import { processTimers } from '../host/process-timers.ts';
 
 /** Pause before a transaction is sent again, ms. */
 const retryDelayMs = 100;
@@ -134,7 +136,7 @@ export class GuardedChangeWriter {
           if (code === Code.Unavailable || code === Code.DeadlineExceeded) this.unanswered = changes.length;
           throw error;
         }
-        await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
+        await sleep(processTimers, retryDelayMs);
       }
     }
   }

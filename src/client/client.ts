@@ -24,7 +24,7 @@ import type {
   ClientPutResponse,
   ClientTxnResponse,
 } from './responses.ts';
-import { FailoverConnection, sleepOrCancel } from './connection.ts';
+import { FailoverConnection } from './connection.ts';
 import { callOptionSchema, validateOptions, type OptionSchema } from './known-options.ts';
 import type { CallLayer } from './layers/layer.ts';
 import { LeaseKeeper, type KeptLease } from './lease.ts';
@@ -33,6 +33,8 @@ import { mayWriteHaveApplied } from './retry.ts';
 import type { SchemaOutput, StandardSchema } from './view/parse.ts';
 import { View, type ViewOptions } from './view/view.ts';
 import { WatchClient, type Watcher } from './watch.ts';
+import { clientClock } from './timers.ts';
+import { sleep } from '../base/sleep.ts';
 
 /** A key or value. Strings are encoded as UTF-8. */
 export type Bytes = string | Uint8Array;
@@ -615,7 +617,7 @@ export class Client {
       const isUnchanged = compare.modRevision(key, '=', old?.modRevision ?? 0);
       const write = op.put(key, value, { ignoreLease: old !== undefined });
       if ((await this.txn().if(isUnchanged).then(write).commit(options)).succeeded) return value;
-      await sleepOrCancel(Math.random() * Math.min(conflictPauseMsMax, 2 ** attempt));
+      await sleep(clientClock, Math.random() * Math.min(conflictPauseMsMax, 2 ** attempt));
     }
   }
 

@@ -14,6 +14,8 @@ import type { CallLayer } from './layers/layer.ts';
 import { clientOptionSchema, balancerPolicies, type ClientOptions, type LeaseClock } from './options.ts';
 import { retryRoundsMax, retryBackoffMs, isWriteRequest, isCallRetryable, isAuthErrorRetryable } from './retry.ts';
 import { allowManyAbortListeners, combineAbortSignals } from './signals.ts';
+import { clientClock } from './timers.ts';
+import { sleep } from '../base/sleep.ts';
 
 /**
  * How long a login waits for one member before it also tries the next, ms. A hung or partitioned member accepts the
@@ -256,7 +258,7 @@ export class FailoverConnection implements CallLayer {
         slot,
         timeoutMs,
       );
-    await sleepOrCancel(pause, options.signal).catch(() => undefined);
+    await sleep(clientClock, pause, options.signal);
     if (options.signal?.aborted === true)
       throw abortedCallError(options.signal, this.#endpointName(slot), cause.unsent);
   }
@@ -495,22 +497,6 @@ function awaitWithDeadline<T>(shared: Promise<T>, deadline: number, signal: Abor
     };
     shared.finally(end).then(resolve, reject);
     if (signal?.aborted === true) abort();
-    else signal?.addEventListener('abort', abort);
-  });
-}
-
-/** Rejects with Canceled when the signal fires first. */
-export function sleepOrCancel(ms: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => {
-      clearTimeout(timer);
-      reject(new RpcError(errors.contextCanceled));
-    };
-    const timer = setTimeout(() => {
-      signal?.removeEventListener('abort', abort);
-      resolve();
-    }, ms);
-    if (signal?.aborted) abort();
     else signal?.addEventListener('abort', abort);
   });
 }

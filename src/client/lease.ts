@@ -6,11 +6,11 @@ import type { Timer } from '../base/clock.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { timerMsMax } from '../wire/channel-options.ts';
 import type { BalancerEndpoint } from './balancer.ts';
-import { sleepOrCancel } from './connection.ts';
 import { EtcdError, isStaleToken, LeaseExpiredError, etcdErrorName, unreachableError } from './errors.ts';
 import type { CallLayer } from './layers/layer.ts';
 import type { LeaseClock } from './options.ts';
 import { retryRoundsMax, isCallRetryable } from './retry.ts';
+import { clientClock, sleepOrCancel } from './timers.ts';
 
 /** Pause before the stream is opened again, ms. */
 const resumeMs = 500;
@@ -81,14 +81,6 @@ interface KeepAliveStream {
   heardAt: number;
 }
 
-const realClock: LeaseClock = {
-  mono: () => performance.now(),
-  after(ms, fn) {
-    const handle = setTimeout(fn, Math.min(ms, timerMsMax));
-    return { cancel: () => clearTimeout(handle) };
-  },
-};
-
 export class LeaseKeeper {
   readonly clock: LeaseClock;
   readonly #connection: CallLayer;
@@ -106,7 +98,7 @@ export class LeaseKeeper {
 
   constructor(connection: CallLayer) {
     this.#connection = connection;
-    this.clock = connection.leaseClock ?? realClock;
+    this.clock = connection.leaseClock ?? clientClock;
   }
 
   /**
@@ -196,11 +188,11 @@ export class LeaseKeeper {
   }
 
   #drop(): void {
-    this.#sleepOrCancel();
+    this.#scheduleRenewal();
     this.#keepOnly(undefined);
   }
 
-  #sleepOrCancel(): void {
+  #scheduleRenewal(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#wakesAt = Infinity;
@@ -229,7 +221,7 @@ export class LeaseKeeper {
 
   /** Renews leases that are due, reports expired ones as lost, and sleeps until the next is due. */
   #tick(): void {
-    this.#sleepOrCancel();
+    this.#scheduleRenewal();
     if (this.#leases.size === 0) return;
     const now = this.clock.mono();
     let next = Infinity;

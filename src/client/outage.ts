@@ -1,6 +1,7 @@
 /** Helpers that keep an ongoing wait alive while no member is reachable. */
 import { Code, RpcError } from '../api/status.ts';
-import { sleepOrCancel } from './connection.ts';
+import { clientClock } from './timers.ts';
+import { sleep } from '../base/sleep.ts';
 
 /** Pause between attempts during an outage, ms. */
 const retryMs = 500;
@@ -11,7 +12,7 @@ export const isClusterOutageError = (error: unknown): error is RpcError =>
 
 /** Pauses before the next attempt. Resolves early when the signal fires. */
 export const sleepBeforeOutageRetry = (signal: AbortSignal | undefined): Promise<void> =>
-  sleepOrCancel(retryMs, signal).catch(() => undefined);
+  sleep(clientClock, retryMs, signal);
 
 /** Whether a call or a new watch gave up because it could not be sent to any member. */
 export const isUnreachableError = (error: unknown): boolean => isClusterOutageError(error) && error.unsent;

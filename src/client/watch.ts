@@ -12,7 +12,6 @@ import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
 import type { Event, ClientWatchResponse } from './responses.ts';
 import type { BalancerEndpoint } from './balancer.ts';
-import { sleepOrCancel } from './connection.ts';
 import { EtcdError, isStaleToken, etcdErrorName, unreachableError, WatchCanceledError } from './errors.ts';
 import type { CallLayer } from './layers/layer.ts';
 import { sendsProgressAfterEvents, WatchProgressTracker, type WatchProgressPosition } from './progress-requests.ts';
@@ -20,6 +19,8 @@ import { isCallRetryable } from './retry.ts';
 import { allowManyAbortListeners } from './signals.ts';
 import { responseRevision } from './revision.ts';
 import { WatchFragmentAssembler } from './revision-assembler.ts';
+import { clientClock, sleepOrCancel } from './timers.ts';
+import { sleep } from '../base/sleep.ts';
 
 const modRevisionOf = ({ kv }: Event): number => kv.modRevision;
 
@@ -579,7 +580,7 @@ export class WatchClient {
           // While the voters are down, a login may reach only a learner.
           if (error instanceof RpcError && isCallRetryable(error, false, this.#connection.endpoints.length)) {
             this.#failUnconnectedWatches(error.status);
-            await sleepOrCancel(this.#nextPause(), this.#abort.signal).catch(() => undefined);
+            await sleep(clientClock, this.#nextPause(), this.#abort.signal);
             continue;
           }
           for (const w of [...this.#watchers]) {

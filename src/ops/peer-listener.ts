@@ -3,6 +3,7 @@
  * machine does not know their present address.
  */
 import { createServer, type Server } from 'node:net';
+import { waitAtMost } from '../client/timers.ts';
 
 /** How long to listen, ms. Members try to connect to an unreachable peer ten times per second. */
 const listenMs = 1500;
@@ -18,8 +19,6 @@ export async function listenForPeerConnection(
   forMs: number = listenMs,
 ): Promise<string | undefined> {
   const servers: Server[] = [];
-  let timer: NodeJS.Timeout | undefined;
-  const over = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, forMs, undefined)));
   // Members on unix sockets are all on this machine, and their sockets have been tried.
   const calls = urls
     .filter((url) => /^https?:/i.test(url))
@@ -42,9 +41,8 @@ export async function listenForPeerConnection(
         }),
     );
   try {
-    return await Promise.race([...calls, over]);
+    return await waitAtMost(forMs, Promise.race(calls));
   } finally {
-    clearTimeout(timer);
     for (const server of servers) server.close();
   }
 }

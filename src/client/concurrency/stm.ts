@@ -5,9 +5,9 @@ import { asBuffer, equalBytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { argumentToBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
-import { sleepOrCancel } from '../connection.ts';
 import { EtcdError } from '../errors.ts';
 import { responseRevision } from '../revision.ts';
+import { sleepOrCancel } from '../timers.ts';
 
 /** Reads and writes keys inside `stm`. Reads see the transaction's own writes. */
 export interface StmView {

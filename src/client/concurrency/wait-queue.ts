@@ -15,11 +15,12 @@ import { Code, RpcError } from '../../api/status.ts';
 import { copyBytes, equalBytes, prefixEnd, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { compare, op, type Client } from '../client.ts';
-import { sleepOrCancel } from '../connection.ts';
 import { WatchCanceledError } from '../errors.ts';
 import { retryWhileUnreachable } from '../outage.ts';
 import { rethrowAsLeaseExpired, type Session, type WaitOptions } from './session.ts';
 import { responseRevision } from '../revision.ts';
+import { clientClock, sleepOrCancel } from '../timers.ts';
+import { sleep } from '../../base/sleep.ts';
 
 export const lockWaiterKey = (prefix: Uint8Array, lease: bigint): Uint8Array =>
   Buffer.concat([prefix, utf8Bytes(lease.toString(16))]);
@@ -118,7 +119,7 @@ export async function deleteAbandonedKey(
     } catch (error) {
       if (!isRetryableDeleteError(error) || lost.aborted) return;
     }
-    await sleepOrCancel(retryDelayMs, lost).catch(() => undefined);
+    await sleep(clientClock, retryDelayMs, lost);
   }
 }
 

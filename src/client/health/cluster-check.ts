@@ -19,6 +19,8 @@ import { observedMemberId, didEndpointRespond, type Observation } from './observ
 import { loginToAnyMember } from '../shared-login.ts';
 import { findSuspectedSilentMembers, memberSilenceMsMax } from './silent-members.ts';
 import { canonicalEndpointAddress, type ProbeOptions, type EndpointProbe, probeEndpoint } from './endpoint-probe.ts';
+import { clientClock, waitAtMost } from '../timers.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** Timeout of one probe, ms. */
 const probeTimeoutMsDefault = 3_000;
@@ -99,9 +101,7 @@ export async function checkCluster(options: ClientOptions, more: HealthOptions =
   const early: EndpointProbe[] = [];
   const beganMs = performance.now();
   const visiting = probeAllMembers(known.members, looking, (v) => early.push(v));
-  let timer: NodeJS.Timeout | undefined;
-  await Promise.race([visiting, new Promise((resolve) => (timer = setTimeout(resolve, graceMs)))]);
-  clearTimeout(timer);
+  await waitAtMost(graceMs, visiting);
   const ofCluster = (v: EndpointProbe): boolean => belongsToCluster(known.clusterId, v);
   const knocking = probeSilentMembersPeerPorts(known.members, early.filter(ofCluster), looking);
   const aged = (v: EndpointProbe): EndpointProbe =>
@@ -114,7 +114,7 @@ export async function checkCluster(options: ClientOptions, more: HealthOptions =
   const others = (await visiting).filter((v) => !ofCluster(v));
   const knocks = await knocking;
   const lookAgain = async (afterMs: number): Promise<EndpointProbe[]> => {
-    await new Promise((resolve) => setTimeout(resolve, afterMs));
+    await sleep(clientClock, afterMs);
     const shown = visits.filter((v) => v.metrics !== undefined);
     return (await Promise.all(shown.map((v) => probeEndpoint(v.endpoint, v.given, looking)))).map(aged);
   };

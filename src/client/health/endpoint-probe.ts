@@ -13,6 +13,7 @@ import { Client } from '../client.ts';
 import { etcdErrorName } from '../errors.ts';
 import { ScrapedMetrics } from './metrics-text.ts';
 import { parseEndpoint, type ClientOptions } from '../options.ts';
+import { waitAtMost } from '../timers.ts';
 
 /** Why an endpoint cannot be used. `login`: it answers, but requires a login. */
 export type ProbeFailureKind =
@@ -129,15 +130,11 @@ export function canonicalEndpointAddress({ secure, address }: ChannelTarget): st
 
 /** Returns false only when the name certainly has no address; a slow resolver proves nothing. */
 export async function isHostResolvable(host: string, { lookup, lookMs }: ProbeOptions): Promise<boolean> {
-  let timer: NodeJS.Timeout | undefined;
-  const patience = new Promise<true>((resolve) => (timer = setTimeout(resolve, lookMs, true)));
   const found = lookup(host).then(
     () => true,
     (error: NodeJS.ErrnoException) => error.code !== 'ENOTFOUND' && error.code !== 'ENODATA',
   );
-  const has = await Promise.race([found, patience]);
-  clearTimeout(timer);
-  return has;
+  return (await waitAtMost(lookMs, found)) ?? true;
 }
 
 async function fetchStatus(

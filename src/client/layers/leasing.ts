@@ -29,12 +29,12 @@ import { copyBytes, emptyBytes, isUnboundedRangeEnd, bytesToLatin1, utf8Bytes, u
 import type { CallOptions } from '../../wire/channel.ts';
 import { argumentToBytes, checkClient, Client, type Bytes } from '../client.ts';
 import { Session } from '../concurrency/session.ts';
-import { sleepOrCancel } from '../connection.ts';
 import { EtcdError } from '../errors.ts';
 import { type CallLayer, PassThroughLayer } from './layer.ts';
 import { combineAbortSignals } from '../signals.ts';
 import type { Watcher } from '../watch.ts';
 import { responseRevision } from '../revision.ts';
+import { sleepOrCancel } from '../timers.ts';
 
 /** Maximum number of keys owned at a time: each costs a watch here, and a key in the store. */
 const ownedMax = 4096;

@@ -7,9 +7,9 @@ import { KV, type MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { checkClient, Client } from '../client.ts';
-import { sleepOrCancel } from '../connection.ts';
 import { PassThroughLayer } from './layer.ts';
 import { responseRevision } from '../revision.ts';
+import { sleepOrCancel } from '../timers.ts';
 
 /** Attempts per endpoint before a read fails, as in etcd's client. */
 const triesPerEndpoint = 5;

@@ -5,8 +5,9 @@
  */
 import { Code } from '../../api/status.ts';
 import { checkClient, type Client } from '../client.ts';
-import { sleepOrCancel } from '../connection.ts';
 import { type ServiceEndpoint, watchService } from './services.ts';
+import { clientClock } from '../timers.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** Pause before the next attempt when no member answered, ms. */
 const retryDelayMs = 1000;
@@ -95,7 +96,7 @@ export function registerGrpcResolver(grpc: GrpcModule, client: Client, scheme = 
             '',
           );
         }
-        await sleepOrCancel(retryDelayMs, signal).catch(() => undefined);
+        await sleep(clientClock, retryDelayMs, signal);
       }
     }
   }

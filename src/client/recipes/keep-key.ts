@@ -1,11 +1,12 @@
 /** Keeps a registration in the store for as long as its session lives. */
 import { type Bytes, compare, op } from '../client.ts';
-import { sleepOrCancel } from '../connection.ts';
 import { LeaseExpiredError, WatchCanceledError } from '../errors.ts';
 import { responseRevision } from '../revision.ts';
 import { rethrowAsLeaseExpired, type Session } from '../concurrency/session.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { waitForKeyEvent } from './keys.ts';
+import { clientClock } from '../timers.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** Pause after a failure, ms. */
 const retryMs = 1000;
@@ -44,9 +45,7 @@ export async function recreateKeyWhenDeleted(
       // The lease was revoked, which the session would not notice until its next renewal.
       if (error instanceof LeaseExpiredError) session.orphan();
       // A user who may only write the key cannot watch it. Each attempt is logged by the member.
-      await sleepOrCancel(error instanceof WatchCanceledError ? watchRefusedDelayMs : retryMs, signal).catch(
-        () => undefined,
-      );
+      await sleep(clientClock, error instanceof WatchCanceledError ? watchRefusedDelayMs : retryMs, signal);
     }
   }
   release();

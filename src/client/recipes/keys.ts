@@ -7,10 +7,10 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { argumentToBytes, compare, op, type Bytes, type Client, type KeyRangeOptions } from '../client.ts';
 import { rethrowAsLeaseExpired, type WaitOptions } from '../concurrency/session.ts';
-import { sleepOrCancel } from '../connection.ts';
 import { WatchCanceledError } from '../errors.ts';
 import { retryWhileUnreachable, isClusterOutageError } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
+import { sleepOrCancel } from '../timers.ts';
 
 /** Maximum backoff after a conflict with another process, ms. */
 const pauseMsMax = 50;

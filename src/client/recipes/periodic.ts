@@ -8,10 +8,10 @@ import { argumentToBytes, checkClient, op, type Bytes, type Client } from '../cl
 import { Mutex } from '../concurrency/mutex.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import type { WaitOptions } from '../concurrency/session.ts';
-import { sleepOrCancel } from '../connection.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { retryWriteUntilAcked } from './keys.ts';
 import { type SessionLoopOutcome, runSessionLoop } from './sessions.ts';
+import { sleepOrCancel } from '../timers.ts';
 
 /** Maximum length of one sleep, ms: Node's timers last at most 24 days, and the clock may be adjusted meanwhile. */
 const sleepMsMax = 60_000;

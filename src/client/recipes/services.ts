@@ -7,7 +7,6 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { checkClient, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import { Session, type WaitOptions } from '../concurrency/session.ts';
-import { sleepOrCancel } from '../connection.ts';
 import { EtcdError } from '../errors.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { isClusterOutageError } from '../outage.ts';
@@ -15,6 +14,8 @@ import { recreateKeyWhenDeleted } from './keep-key.ts';
 import { keyWithPrefix } from './keys.ts';
 import { responseRevision } from '../revision.ts';
 import type { View, ViewOptions } from '../view/view.ts';
+import { clientClock } from '../timers.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** How long an endpoint stays registered after its process crashes, in seconds. */
 const ttlSecondsDefault = 10;
@@ -85,7 +86,7 @@ export async function registerService(
         try {
           session = await enter(over.signal);
         } catch {
-          await sleepOrCancel(retryDelayMs, over.signal).catch(() => undefined);
+          await sleep(clientClock, retryDelayMs, over.signal);
         }
       }
     }

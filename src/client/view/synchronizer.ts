@@ -16,12 +16,13 @@ import { KV } from '../../api/gen/methods.ts';
 import { Event_EventType as EventType } from '../../api/gen/mvccpb.ts';
 import { keyAfter } from '../../base/bytes.ts';
 import type { Event, ClientGetResponse } from '../responses.ts';
-import { sleepOrCancel } from '../connection.ts';
 import { EtcdError } from '../errors.ts';
 import type { CallLayer } from '../layers/layer.ts';
 import type { Watcher } from '../watch.ts';
 import { type ViewContents, decodeKeyLossless, type ViewKeyUpdate } from './contents.ts';
 import { isPromise } from './parse.ts';
+import { clientClock } from '../timers.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** Keys per page. Parsing a page takes a few milliseconds. */
 const pageKeys = 1000;
@@ -114,7 +115,7 @@ export class ViewSynchronizer<T> {
         if (!this.#isStopped) this.#events.setStale(true, error as Error);
       }
       pause = performance.now() - began > pauseMsMax ? pauseMs : Math.min(2 * pause, pauseMsMax);
-      if (!this.#isStopped) await sleepOrCancel(pause, this.#signal).catch(() => undefined);
+      if (!this.#isStopped) await sleep(clientClock, pause, this.#signal);
     }
   }
 
@@ -125,7 +126,7 @@ export class ViewSynchronizer<T> {
     let lag = { revision: -1, sinceMs: 0 };
     for (let pause = pauseMs; this.#needsCheck; pause = Math.min(2 * pause, pauseMsMax)) {
       // The watch usually delivers an awaited write within this pause.
-      await sleepOrCancel(pause, this.#signal).catch(() => undefined);
+      await sleep(clientClock, pause, this.#signal);
       const watcher = this.#watcher;
       if (!this.#needsCheck || watcher === undefined) break;
       const { revision } = this;

@@ -14,6 +14,8 @@ import type { FlagSpec } from './command-tree.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { isDeletePendingError, permissionBits } from '../../host/platform/file-system.ts';
 import { userDirectory } from '../../host/platform/paths.ts';
+import { sleep } from '../../base/sleep.ts';
+import { processTimers } from '../../host/process-timers.ts';
 
 /** Largest file, in bytes; enough for thousands of contexts. */
 const fileBytesMax = 1024 * 1024;
@@ -169,7 +171,7 @@ async function lockContexts(file: string): Promise<() => void> {
         rmSync(name, { force: true });
         closeSync(fd);
       };
-    await new Promise((resolve) => setTimeout(resolve, lockPauseMs));
+    await sleep(processTimers, lockPauseMs);
   }
   throw new CommandError(ExitCode.IO, `contexts: another command has held ${name} for ${lockMsMax / 1000} s`);
 }

@@ -17,7 +17,6 @@ import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import { compareBytes, copyBytes, isUnboundedRangeEnd } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { etcdErrorName } from '../../client/errors.ts';
-import { sleepOrCancel } from '../../client/connection.ts';
 import type { GrpcHandlerTable, StreamCall } from '../../wire/call.ts';
 import { encodeWatchControlMessage, encodeWatchIdField, type WireWatchId } from '../services/watch-encoder.ts';
 import { identityFromMetadata, type CallerIdentity } from './identity.ts';
@@ -31,6 +30,8 @@ import {
   type WatchReceiver,
   ProxyWatchHub,
 } from './watch-group.ts';
+import { clientClock } from '../../client/timers.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** Maximum number of unsent bytes per client; above this, its watchers leave the shared watches. */
 const bufferedBytesMax = 4 * 1024 * 1024;
@@ -174,7 +175,7 @@ export class WatchProxy {
         // While the members are unreachable, the client waits, as it would without a proxy.
         if (error.code !== Code.Unavailable || etcdErrorName(error.status) === 'noLeader' || layer.closed)
           return { error: error.status };
-        await sleepOrCancel(retryMs);
+        await sleep(clientClock, retryMs);
       }
     }
   }

@@ -13,6 +13,7 @@ import type { PeerDialTls } from '../peer/peer-client.ts';
 import { readWalIdentity } from '../wal/identity.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 import type { ServerOptions } from '../server-types.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** Interval of checks whether all rows are repaired, ms. */
 const pollMs = 100;
@@ -89,7 +90,7 @@ export async function repairStartupRowsFromPeers(
         server.onLongStart?.();
         reportAt = clock.mono() + reportIntervalMs;
       }
-      await new Promise<void>((resolve) => clock.after(pollMs, resolve));
+      await sleep(clock, pollMs);
       for (const [row, copy, done] of copies.splice(0)) {
         if (missing.has(row) && repairRowOffline(disk, row, copy)) missing.delete(row);
         done(missing.has(row) ? 'unfit' : 'repaired');

@@ -3,12 +3,13 @@ import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Auth, Cluster, KV, type MethodDef, Watch } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
-import { FailoverConnection, sleepOrCancel } from '../../../src/client/connection.ts';
+import { FailoverConnection } from '../../../src/client/connection.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import type { ClientOptions } from '../../../src/client/options.ts';
 import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 import { channelClosedStatus, type ChannelOptions } from '../../../src/wire/channel-options.ts';
 import { takesMany } from '../../support/listeners.ts';
+import { sleepOrCancel } from '../../../src/client/timers.ts';
 
 interface Asked {
   readonly endpoint: string;

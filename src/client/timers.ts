@@ -1,0 +1,29 @@
+/** The client's timers. They keep the process alive. */
+import { errors, RpcError } from '../api/status.ts';
+import type { Clock } from '../base/clock.ts';
+import { sleep } from '../base/sleep.ts';
+import { timerMsMax } from '../wire/channel-options.ts';
+
+export const clientClock: Pick<Clock, 'mono' | 'after'> = {
+  mono: () => performance.now(),
+  after(ms, fn) {
+    const handle = setTimeout(fn, Math.min(ms, timerMsMax));
+    return { cancel: () => clearTimeout(handle) };
+  },
+};
+
+/** Like `sleep`, but rejects with Canceled when the signal is aborted. */
+export async function sleepOrCancel(ms: number, signal?: AbortSignal): Promise<void> {
+  await sleep(clientClock, ms, signal);
+  if (signal?.aborted === true) throw new RpcError(errors.contextCanceled);
+}
+
+/** Settles like `work`, or resolves with undefined after `ms`. The work is not cancelled. */
+export async function waitAtMost<T>(ms: number, work: Promise<T>): Promise<T | undefined> {
+  const done = new AbortController();
+  try {
+    return await Promise.race([work, sleep(clientClock, ms, done.signal).then(() => undefined)]);
+  } finally {
+    done.abort();
+  }
+}
