@@ -294,3 +294,14 @@ export const errors = {
 
 /** The name of an entry in `errors`. */
 export type ErrorName = keyof typeof errors;
+
+/** The text of an error without `etcdserver: `, as etcd's peer HTTP API and offline tools report it. */
+export function bareErrorText({ message }: Status): string {
+  return message.replace(/^etcdserver: /, '');
+}
+
+/**
+ * What a follower reports when it does not recognise the leader's response to a forwarded promotion. The response
+ * follows in parentheses, and the code is Unknown, so this text is all that identifies the error.
+ */
+export const unknownPromoteErrorText = 'member promote: unknown error';

@@ -4,7 +4,6 @@ import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../api/gen/e
 import { Code, errors, RpcError } from '../api/status.ts';
 import type { Timer } from '../base/clock.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
-import { timerMsMax } from '../wire/channel-options.ts';
 import type { BalancerEndpoint } from './balancer.ts';
 import { EtcdError, isStaleToken, LeaseExpiredError, etcdErrorName, unreachableError } from './errors.ts';
 import type { CallLayer } from './layers/layer.ts';
@@ -188,11 +187,11 @@ export class LeaseKeeper {
   }
 
   #drop(): void {
-    this.#scheduleRenewal();
+    this.#cancelTimer();
     this.#keepOnly(undefined);
   }
 
-  #scheduleRenewal(): void {
+  #cancelTimer(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#wakesAt = Infinity;
@@ -221,7 +220,7 @@ export class LeaseKeeper {
 
   /** Renews leases that are due, reports expired ones as lost, and sleeps until the next is due. */
   #tick(): void {
-    this.#scheduleRenewal();
+    this.#cancelTimer();
     if (this.#leases.size === 0) return;
     const now = this.clock.mono();
     let next = Infinity;

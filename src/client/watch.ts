@@ -727,9 +727,7 @@ export class WatchClient {
     }
     this.#watchers.delete(watcher);
     const reason =
-      m.compactRevision !== 0
-        ? 'etcdserver: mvcc: required revision has been compacted'
-        : m.cancelReason || 'watch is canceled by the server';
+      m.compactRevision !== 0 ? errors.compacted.message : m.cancelReason || 'watch is canceled by the server';
     watcher.canceledBy = m;
     watcher.end(new WatchCanceledError(reason, m.compactRevision));
     this.#dropUnused();

@@ -98,6 +98,8 @@ export class ParsedFlags {
   readonly args: string[] = [];
   /** The number of arguments before `--`; -1 without it. */
   argsBeforeDash = -1;
+  /** The position in `argv` of the word that was parsed last. After a `FlagError`, that is the invalid flag. */
+  lastWordIndex = -1;
   /** The context from which some values come. */
   context: AppliedContext | undefined;
 
@@ -119,6 +121,7 @@ export class ParsedFlags {
   parse(argv: readonly string[]): void {
     const rest = [...argv];
     for (let s = rest.shift(); s !== undefined; s = rest.shift()) {
+      this.lastWordIndex = argv.length - rest.length - 1;
       if (s.length < 2 || !s.startsWith('-')) this.args.push(s);
       else if (s === '--') {
         this.argsBeforeDash = this.args.length;

@@ -26,14 +26,17 @@ function matchWords(line: string): RegExpExecArray[] {
   }
 }
 
-/** Splits a line of txn or watch. @throws CommandError for an unknown escape */
+/** A word in double quotes contains an unknown escape. */
+export class InvalidEscapeError extends CommandError {}
+
+/** Splits a line of txn or watch. @throws InvalidEscapeError */
 export function splitLineIntoWords(line: string): string[] {
   return matchWords(line).map(([word]) => {
     if (word.startsWith("'")) return word.slice(1, -1);
     if (!word.startsWith('"')) return word;
     return mapNumberParseError(
       () => unquoteWord(word),
-      (why) => new CommandError(ExitCode.InvalidInput, why),
+      (why) => new InvalidEscapeError(ExitCode.InvalidInput, why),
     );
   });
 }

@@ -6,7 +6,7 @@ import type { Compare, RequestOp } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { findCommand } from '../cli/find-command.ts';
 import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
-import { splitLineIntoWords, unclosedQuoteAt, wordStartOffsets } from '../cli/words.ts';
+import { InvalidEscapeError, splitLineIntoWords, unclosedQuoteAt, wordStartOffsets } from '../cli/words.ts';
 import { quote } from '../../base/text/quote.ts';
 import { compareTargets, parseCompare, parseTxnRequestOp, txnCommands } from './txn-syntax.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -65,7 +65,9 @@ function withErrorPosition<T>(at: number, parse: () => T): T {
     if (!(error instanceof OperationError)) throw error;
     throw new TxnLineError(
       at,
-      error.message === 'invalid syntax' ? 'unknown escape in double quotes: write a backslash as \\\\' : error.message,
+      error instanceof InvalidEscapeError
+        ? 'unknown escape in double quotes: write a backslash as \\\\'
+        : error.message,
     );
   }
 }
@@ -117,12 +119,9 @@ export function parseInteractiveRequestOp(line: string): MessageInit<RequestOp> 
   try {
     flags.parse(words.slice(1));
   } catch (error) {
-    if (!(error instanceof FlagError || error instanceof HelpRequested)) throw error;
-    const culprit = words.findIndex((word) => word.startsWith('-') && error.message.includes(word.replace(/=.*/, '')));
-    throw new TxnLineError(
-      starts[culprit] ?? line.length,
-      error instanceof FlagError ? error.message : 'there is no help here: see `txn --help`',
-    );
+    if (error instanceof HelpRequested) throw new TxnLineError(line.length, 'there is no help here: see `txn --help`');
+    if (!(error instanceof FlagError)) throw error;
+    throw new TxnLineError(starts[flags.lastWordIndex + 1] ?? line.length, error.message);
   }
   const [key, value, extra] = flags.args;
   if (key === undefined && !(name === 'get' && flags.bool('prefix')))

@@ -10,6 +10,7 @@ import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { withOfflineToolErrors, OfflineToolError } from './errors.ts';
 import { openReadOnlyStore, type ReadOnlyStore } from './store.ts';
 import { yieldToEventLoop, type OfflineToolContext } from './tool-context.ts';
+import { bareErrorText, errors } from '../../api/status.ts';
 
 /** Rows handled between two turns of the event loop. */
 const rowsPerTurn = 10_000;
@@ -35,8 +36,8 @@ async function hashStore(tool: OfflineToolContext, store: ReadOnlyStore, asked: 
   // Keys that are visible at the compacted revision are kept, even when an interrupted compaction resumes.
   const first = await indexNewestRowsAt(tool, store, [asked === 0 ? Infinity : asked, compactRev]);
   const current = Math.max(1, first.lastMain);
-  if (asked > current) throw new OfflineToolError('mvcc: required revision is a future revision');
-  if (asked > 0 && asked < compactRev) throw new OfflineToolError('mvcc: required revision has been compacted');
+  if (asked > current) throw new OfflineToolError(bareErrorText(errors.futureRev));
+  if (asked > 0 && asked < compactRev) throw new OfflineToolError(bareErrorText(errors.compacted));
   const rev = asked === 0 ? current : asked;
   const hasher = new KvHasher({ rev, compactRev });
   const rows = store.rows();

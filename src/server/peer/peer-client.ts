@@ -55,6 +55,9 @@ export interface PeerRequestOptions {
   readonly isForwarded?: boolean;
 }
 
+/** A request got no complete response within its `timeoutMs`. */
+export class PeerTimeoutError extends Error {}
+
 export interface PeerHttpResponse {
   readonly status: number;
   readonly headers: IncomingMessage['headers'];
@@ -263,7 +266,7 @@ export class PeerClient {
       options.timeoutMs === undefined
         ? undefined
         : new DeferredTimeout(options.timeoutMs, () => {
-            finish(new Error(`${options.method} ${url}${options.path}: timed out`), undefined);
+            finish(new PeerTimeoutError(`${options.method} ${url}${options.path}: timed out`), undefined);
             req?.destroy();
           });
     const attempt = (): void => {

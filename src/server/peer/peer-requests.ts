@@ -1,7 +1,7 @@
 /** Requests to other members besides raft's messages. */
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../api/gen/etcdserverpb.ts';
 import { LeaseInternalRequest, LeaseInternalResponse } from '../../api/gen/leasepb.ts';
-import { Code, errors, type Status } from '../../api/status.ts';
+import { bareErrorText, unknownPromoteErrorText, Code, errors, type Status } from '../../api/status.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { LeaseInfo, MemberChangeCallback } from '../consensus/facade.ts';
 import type { PeerKvHash, PeerVersion } from '../consensus/peer-transport.ts';
@@ -11,7 +11,7 @@ import { decodeMembers, type ClusterMember } from '../membership/member-json.ts'
 import type { Revision } from '../../store/backend.ts';
 import { type LocalMemberIdentity, peerIdentityHeaders } from './compatibility.ts';
 import { timesFileBytesMax } from '../../store/times/times-file.ts';
-import type { PeerHttpResponse, PeerRequestOptions, PeerClient } from './peer-client.ts';
+import { type PeerHttpResponse, type PeerRequestOptions, type PeerClient, PeerTimeoutError } from './peer-client.ts';
 import type { PartitionReport } from '../fencing/evidence.ts';
 import {
   type PeerStoreInventory,
@@ -36,8 +36,6 @@ const rowBytesMax = 100 * 1024 * 1024;
 /** Maximum size of a response that is a single line or a member list, in bytes. */
 const smallBytesMax = 4 * 1024 * 1024;
 /** The error messages with which a leader refuses a promotion. */
-const notReady = 'can only promote a learner member which is in sync with leader';
-const notLearner = 'can only promote a learner member';
 
 /** @param done  receives the error when there is no version */
 export function fetchPeerVersion(
@@ -132,12 +130,17 @@ export function fetchPeerRevision(
       requestHashKv(client, { ...reading, rev: from }, (found) => {
         const text = found?.body.toString('utf8') ?? '';
         if (found?.status === 200) done(parsePeerHash(text)?.revision);
-        else if (text.includes('future revision')) done(from - 1);
-        else if (text.includes('compacted')) askNewest(reading);
+        else if (reportsError(text, errors.futureRev)) done(from - 1);
+        else if (reportsError(text, errors.compacted)) askNewest(reading);
         else done(undefined);
       });
     },
   );
+}
+
+/** Whether a response body reports this error. etcd's peer API has no error codes, so only the text identifies it. */
+function reportsError(body: string, error: Status): boolean {
+  return body.includes(bareErrorText(error));
 }
 
 function requestHashKv(
@@ -332,13 +335,13 @@ export function forwardMemberPromote(
         case 408:
           return done(errors.timeout, undefined);
         case 412:
-          if (text.includes(notReady)) return done(errors.learnerNotReady, undefined);
-          if (text.includes(notLearner)) return done(errors.memberNotLearner, undefined);
-          return done({ code: Code.Unknown, message: `member promote: unknown error(${text})` }, undefined);
+          if (reportsError(text, errors.learnerNotReady)) return done(errors.learnerNotReady, undefined);
+          if (reportsError(text, errors.memberNotLearner)) return done(errors.memberNotLearner, undefined);
+          return done({ code: Code.Unknown, message: `${unknownPromoteErrorText}(${text})` }, undefined);
         case undefined:
-          return done(error?.message.includes('timed out') === true ? errors.timeout : errors.noLeader, undefined);
+          return done(error instanceof PeerTimeoutError ? errors.timeout : errors.noLeader, undefined);
         default:
-          return done({ code: Code.Unknown, message: `member promote: unknown error(${text})` }, undefined);
+          return done({ code: Code.Unknown, message: `${unknownPromoteErrorText}(${text})` }, undefined);
       }
     },
   );

@@ -11,7 +11,7 @@ import {
 import { MessageCodec } from '../../api/gen/raftpb.ts';
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../api/gen/etcdserverpb.ts';
 import { LeaseInternalRequest, LeaseInternalResponse } from '../../api/gen/leasepb.ts';
-import { errors, type Status } from '../../api/status.ts';
+import { bareErrorText, errors, type Status } from '../../api/status.ts';
 import { utf8Text } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Disk, DiskThread } from '../../base/disk.ts';
@@ -363,8 +363,8 @@ class Routes {
       if (revision === undefined) return sendTextResponse(response, 400, 'error unmarshalling request', headers);
       member.kv.hashByRev(revision, (error, result) => {
         if (error !== undefined || result === undefined) {
-          const what = error?.code === 'future-revision' ? 'is a future revision' : 'has been compacted';
-          return sendTextResponse(response, 400, `mvcc: required revision ${what}`, headers);
+          const status = error?.code === 'future-revision' ? errors.futureRev : errors.compacted;
+          return sendTextResponse(response, 400, bareErrorText(status), headers);
         }
         const told = toPeerKvHash(result, member.kv.currentRev);
         const body = JSON.stringify({

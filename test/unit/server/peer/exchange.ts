@@ -12,6 +12,7 @@ import { indexReceivedStore } from '../../../../src/server/start/index-received-
 import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
+import { PeerTimeoutError } from '../../../../src/server/peer/peer-client.ts';
 
 export type Headers = Readonly<Record<string, string>>;
 
@@ -98,7 +99,7 @@ export class PeerPort {
       done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void,
     ): { cancel(): void } => {
       const { status, headers, text } = this.request(options.method, options.path, options.headers, options.body ?? '');
-      if (status === 0) done(new Error('timed out'), undefined);
+      if (status === 0) done(new PeerTimeoutError('timed out'), undefined);
       else done(undefined, { status, headers, body: Buffer.from(text, 'latin1') });
       return { cancel: () => undefined };
     };
