@@ -13,14 +13,14 @@ const lookupBatchBytes = 768 * 1024;
 /** Maximum number of keys of an unsorted file that are remembered to find duplicates; well below the limit of a Set. */
 const rememberedKeys = 10_000_000;
 
-export type ImportAction = 'create' | 'change' | 'unchanged' | 'in the way';
+export type ImportAction = 'create' | 'change' | 'unchanged' | 'conflict';
 
 export function chooseImportAction(entry: FileKeyValue, now: KeyValue | undefined, overwrite: boolean): ImportAction {
   if (now === undefined) return 'create';
   // A key with a lease would eventually be deleted, although it has no lease in the file.
   const expires = overwrite && now.lease !== 0n && entry.lease === 0n;
   if (equalBytes(now.value, entry.value) && !expires) return 'unchanged';
-  return overwrite ? 'change' : 'in the way';
+  return overwrite ? 'change' : 'conflict';
 }
 
 /** @param onProgress  called with the number of bytes that were read */

@@ -33,6 +33,21 @@ const reloginIntervalMsMin = 30_000;
 const reloginTimeoutMs = 1000;
 const authService = '/etcdserverpb.Auth/';
 
+/** The state of a call whose first attempt has failed. */
+interface RetryState {
+  readonly options: CallOptions;
+  readonly write: boolean;
+  readonly beganMs: number;
+  readonly timeoutMs: number | undefined;
+  readonly deadline: number;
+  /** The endpoints that have failed since the last pause. */
+  readonly tried: Set<BalancerEndpoint>;
+  attempts: number;
+  authFailures: number;
+  /** The latest Unavailable error, which becomes the cause of a later timeout. */
+  unavailable?: RpcError;
+}
+
 export class FailoverConnection implements CallLayer {
   readonly #options: ClientOptions;
   readonly #balancer: EndpointBalancer;
@@ -123,21 +138,17 @@ export class FailoverConnection implements CallLayer {
   ): Promise<Res> {
     if (!hasValidUnicode(request))
       throw new EtcdError(new RpcError(invalidUtf8Error, { unsent: true }), this.#endpointName(undefined));
-    const timeoutMs = options.timeoutMs ?? this.#options.requestTimeoutMs ?? undefined;
-    if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs)))
-      throw new TypeError(`the timeoutMs must be a number, not ${typeof timeoutMs}`);
+    const timeoutMs = this.#callTimeoutMs(options);
     // A timeout longer than Node's timers allow counts as none.
     const deadline = timeoutMs === undefined || timeoutMs > timerMsMax ? Infinity : performance.now() + timeoutMs;
     const write = isWriteRequest(method as MethodDef, request);
     if (options.signal !== undefined) allowManyAbortListeners(options.signal);
-    const tried = new Set<BalancerEndpoint>();
-    const began = performance.now();
-    let refused = 0;
-    let unreachable: RpcError | undefined;
-    for (let attempt = 1; ; attempt++) {
+    const beganMs = performance.now();
+    let retry: RetryState | undefined;
+    for (;;) {
       let slot: BalancerEndpoint | undefined;
       try {
-        const picked = this.#balancer.pick(tried, deadline);
+        const picked = this.#balancer.pick(retry?.tried, deadline);
         slot = picked instanceof Promise ? await awaitWithDeadline(picked, deadline, options.signal) : picked;
         if (trace !== undefined) trace.endpoint = slot.endpoint.text;
         const metadata = await this.metadata(options, deadline);
@@ -163,35 +174,57 @@ export class FailoverConnection implements CallLayer {
         return response;
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
-        const failure =
-          error instanceof EtcdError ? error : this.#failure(withCause(error, unreachable), slot, timeoutMs);
-        if (error.code === Code.Unavailable) unreachable = error;
-        if (options.signal?.aborted === true)
-          throw abortedCallError(options.signal, this.#endpointName(slot), error.unsent);
-        if (this.#closed) throw failure;
-        if (error.code === Code.DeadlineExceeded) await this.#renewToken();
-        if (attempt < retryRoundsMax && isAuthErrorRetryable(error, this.#credentials)) {
-          // The token may have expired, or a restarted member has forgotten it: log in again and
-          // repeat the call. The server refused the call, so it had no effect.
-          this.forgetToken();
-          if (++refused > 1) await this.#pause(deadline, options, error, slot, timeoutMs);
-          continue;
-        }
-        if (error.code === Code.Unavailable && slot !== undefined) this.#balancer.failed(slot);
-        const { reachTimeoutMs } = this;
-        const late = performance.now() - began >= reachTimeoutMs;
-        if (late && error.code === Code.Unavailable && error.unsent && !this.#balancer.connected)
-          throw unreachableError(this.endpoints, reachTimeoutMs, error.status);
-        if (attempt >= retryRoundsMax || !isCallRetryable(error, write, this.#balancer.size)) throw failure;
-        if (slot !== undefined) tried.add(slot);
-        // Without `slot`, all endpoints were tried. Do not wait for an unreachable member, since one that refused may
-        // accept the call a moment later.
-        if (slot === undefined || !this.#balancer.hasUntriedEndpoint(tried)) {
-          tried.clear();
-          await this.#pause(deadline, options, error, slot, timeoutMs);
-        }
+        retry ??= { options, write, beganMs, timeoutMs, deadline, tried: new Set(), attempts: 0, authFailures: 0 };
+        await this.#prepareRetry(retry, error, slot);
       }
     }
+  }
+
+  #callTimeoutMs(options: CallOptions): number | undefined {
+    const timeoutMs = options.timeoutMs ?? this.#options.requestTimeoutMs ?? undefined;
+    if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs)))
+      throw new TypeError(`the timeoutMs must be a number, not ${typeof timeoutMs}`);
+    return timeoutMs;
+  }
+
+  /**
+   * Handles a failed attempt. Resolves when the call may be sent again.
+   * @param slot  the endpoint of that attempt; undefined if none could be reached
+   * @throws EtcdError when the call must fail
+   */
+  async #prepareRetry(retry: RetryState, error: RpcError, slot: BalancerEndpoint | undefined): Promise<void> {
+    const { options, timeoutMs, tried } = retry;
+    const isLastAttempt = ++retry.attempts >= retryRoundsMax;
+    const failure =
+      error instanceof EtcdError ? error : this.#failure(withCause(error, retry.unavailable), slot, timeoutMs);
+    if (error.code === Code.Unavailable) retry.unavailable = error;
+    if (options.signal?.aborted === true) throw abortedCallError(options.signal, this.#endpointName(slot), error.unsent);
+    if (this.#closed) throw failure;
+    if (error.code === Code.DeadlineExceeded) await this.#renewToken();
+    if (!isLastAttempt && isAuthErrorRetryable(error, this.#credentials)) {
+      // The token may have expired, or a restarted member has forgotten it: log in again and
+      // repeat the call. The server refused the call, so it had no effect.
+      this.forgetToken();
+      if (++retry.authFailures > 1) await this.#pause(retry, error, slot);
+      return;
+    }
+    if (error.code === Code.Unavailable) this.#recordUnavailable(error, slot, retry.beganMs);
+    if (isLastAttempt || !isCallRetryable(error, retry.write, this.#balancer.size)) throw failure;
+    if (slot !== undefined) tried.add(slot);
+    // Without `slot`, all endpoints were tried. Do not wait for an unreachable member, since one that refused may
+    // accept the call a moment later.
+    if (slot === undefined || !this.#balancer.hasUntriedEndpoint(tried)) {
+      tried.clear();
+      await this.#pause(retry, error, slot);
+    }
+  }
+
+  /** @throws EtcdError when no member could be reached within `reachTimeoutMs` */
+  #recordUnavailable(error: RpcError, slot: BalancerEndpoint | undefined, beganMs: number): void {
+    if (slot !== undefined) this.#balancer.failed(slot);
+    const { reachTimeoutMs } = this;
+    if (performance.now() - beganMs >= reachTimeoutMs && error.unsent && !this.#balancer.connected)
+      throw unreachableError(this.endpoints, reachTimeoutMs, error.status);
   }
 
   /**
@@ -244,13 +277,7 @@ export class FailoverConnection implements CallLayer {
    * Waits before a call is sent again.
    * @throws EtcdError when the call's deadline would pass meanwhile
    */
-  async #pause(
-    deadline: number,
-    options: CallOptions,
-    cause: RpcError,
-    slot: BalancerEndpoint | undefined,
-    timeoutMs: number | undefined,
-  ): Promise<void> {
+  async #pause({ deadline, options, timeoutMs }: RetryState, cause: RpcError, slot: BalancerEndpoint | undefined): Promise<void> {
     const pause = retryBackoffMs * (0.9 + 0.2 * Math.random());
     if (performance.now() + pause >= deadline)
       throw this.#failure(

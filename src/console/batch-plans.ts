@@ -158,7 +158,7 @@ function parseImport(batch: ImportBatch): BatchPlanner {
           const now = found[i];
           const action = chooseImportAction(entry, now, overwrite);
           if (action === 'unchanged') continue;
-          if (action === 'in the way') context.onNote?.('exists');
+          if (action === 'conflict') context.onNote?.('exists');
           // Without its lease, a lock would be held forever.
           else if (now !== undefined && isLockKey(now)) context.onNote?.('lock');
           else if (entry.lease !== 0n) context.onNote?.('hasLease');

@@ -135,7 +135,7 @@ async function startComponents(
     (lone.refuses(request) ? starting : peerHandler)(request, response);
   if (peers !== undefined) await servePeers(options, ports, peerTls, answerPeer, undo);
   const state = await recoverRaftState(options, { paths, metrics, fatality, store, urls, remote }, undo);
-  const { memberId, clusterId, wal, snapshotter, backend } = state;
+  const { memberId, clusterId, backend } = state;
   if (initialized) logRecoveredBackend(log, backend);
   log.info('bootstrapping raft');
   log.info('starting local member', { 'local-member-id': memberId, 'cluster-id': clusterId });
@@ -157,30 +157,15 @@ async function startComponents(
     undo,
   );
   const { member, transport, side } = made;
-  const founders = config.initialClusterState === 'new' ? config.initialCluster.size : 0;
-  const isForced = (config.forceNewCluster && initialized) || config.skipFencing;
-  const onStop = (): void => {
-    if (!fatality.happened) fatality.tell(wal.markAllEntriesLost());
-  };
-  lone.recovered({ memberId, clusterId, cluster: member.cluster, founders, isForced, raft: state.raftInitial, onStop });
+  reportRecoveryToGuard(lone, options, { member, state, initialized, fatality });
 
   const table = new GrpcHandlerTable();
-  const snapshots: DbSnapshotSource = {
-    open: (after = 0) => {
-      const view = member.backend.view();
-      return new BoltSnapshot({
-        view: after === 0 ? view : viewAfterRevision(view, after),
-        clock,
-        damaged: (error) => void member.kv.damaged(error),
-      });
-    },
-  };
   const audit = openAuditLog(options, member);
   if (side !== undefined && audit !== undefined) side.onPromoted = (id, peer) => audit.promoted(id, peer);
   if (audit !== undefined) member.duties.onExpired = (lease, revision) => audit.expired(lease, revision);
   const onHandlerError = createHandlerErrorCallback(log, fatality.tell);
   const { logins, endWaits } = registerServices(table, member, {
-    snapshots,
+    snapshots: createSnapshotSource(member, clock),
     watchTimes: metrics.watchTimes,
     audit,
     times,
@@ -223,28 +208,10 @@ async function startComponents(
     member.start(resolve);
     if (side !== undefined) peerHandler = side.handler;
     undo.push(() => member.stop());
-    const purge = startWalAndSnapshotPurge({
-      config,
-      clock,
-      log,
-      wal,
-      snapshotter,
-      walDir: paths.walDir,
-      snapDir: paths.snapDir,
-    });
-    undo.push(() => purge.stop());
+    startPurge(options, paths, state, undo);
     for (const port of ports.peer) log.info('serving peer traffic', { address: formatListenAddress(port.url) });
   });
-  const upkeep = new RevisionTimesSync({ member, transport, times });
-  undo.push(() => upkeep.stop());
-  corruption.start();
-  undo.push(() => corruption.stop());
-  const compaction = startAutoCompaction(member, log);
-  undo.push(() => compaction.stop());
-  if (config.autoFreeSpace) {
-    const freeing = new AutoSpaceReclaimer(member, log, compaction, () => member.kv.compacting);
-    undo.push(() => freeing.stop());
-  }
+  startMaintenance(options, { member, transport, times, corruption }, undo);
 
   await lone.started();
   if (!fatality.happened) lone.serves();
@@ -254,6 +221,61 @@ async function startComponents(
   }
   log.debug('started', { took: formatDuration(clock.mono() - started) });
   return running;
+}
+
+interface RecoveredMember {
+  readonly member: Member;
+  readonly state: BootstrapResult;
+  /** Whether the data directory existed before this start. */
+  readonly initialized: boolean;
+  readonly fatality: FatalErrorLatch;
+}
+
+function reportRecoveryToGuard(lone: LoneMemberGuard, { config }: ServerOptions, { member, state, initialized, fatality }: RecoveredMember): void {
+  const { memberId, clusterId, wal } = state;
+  const founders = config.initialClusterState === 'new' ? config.initialCluster.size : 0;
+  const isForced = (config.forceNewCluster && initialized) || config.skipFencing;
+  const onStop = (): void => {
+    if (!fatality.happened) fatality.tell(wal.markAllEntriesLost());
+  };
+  lone.recovered({ memberId, clusterId, cluster: member.cluster, founders, isForced, raft: state.raftInitial, onStop });
+}
+
+function createSnapshotSource(member: Member, clock: Clock): DbSnapshotSource {
+  return {
+    open: (after = 0) => {
+      const view = member.backend.view();
+      return new BoltSnapshot({
+        view: after === 0 ? view : viewAfterRevision(view, after),
+        clock,
+        damaged: (error) => void member.kv.damaged(error),
+      });
+    },
+  };
+}
+
+function startPurge({ config, clock, log }: ServerOptions, { walDir, snapDir }: DataDirPaths, { wal, snapshotter }: BootstrapResult, undo: CleanupStack): void {
+  const purge = startWalAndSnapshotPurge({ config, clock, log, wal, snapshotter, walDir, snapDir });
+  undo.push(() => purge.stop());
+}
+
+interface MaintenanceDependencies extends Pick<AssembledMember, 'member' | 'transport'> {
+  readonly times: RevisionTimes;
+  readonly corruption: CorruptionMonitor;
+}
+
+/** Starts the background tasks of a member that has joined its cluster. */
+function startMaintenance({ config, log }: ServerOptions, { member, transport, times, corruption }: MaintenanceDependencies, undo: CleanupStack): void {
+  const timesSync = new RevisionTimesSync({ member, transport, times });
+  undo.push(() => timesSync.stop());
+  corruption.start();
+  undo.push(() => corruption.stop());
+  const compaction = startAutoCompaction(member, log);
+  undo.push(() => compaction.stop());
+  if (config.autoFreeSpace) {
+    const reclaimer = new AutoSpaceReclaimer(member, log, compaction, () => member.kv.compacting);
+    undo.push(() => reclaimer.stop());
+  }
 }
 
 interface StoreDependencies {

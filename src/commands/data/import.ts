@@ -38,8 +38,8 @@ class ImportPlan {
   readonly #settings: ImportSettings;
   readonly #lookUps: BatchedKeyReader;
   readonly plan = new KeyChangePlan();
-  readonly inTheWay = new ConflictingKeys();
-  readonly #counts: Record<ImportAction, number> = { create: 0, change: 0, unchanged: 0, 'in the way': 0 };
+  readonly conflicts = new ConflictingKeys();
+  readonly #counts: Record<ImportAction, number> = { create: 0, change: 0, unchanged: 0, conflict: 0 };
   #skipped = 0;
   /** The leases in the file, with their TTL in seconds. */
   readonly leases = new Map<bigint, number>();
@@ -61,7 +61,7 @@ class ImportPlan {
       const fate = chooseImportAction(entry, found[i], overwrite);
       this.#counts[fate]++;
       see(fate, key);
-      if (fate === 'in the way') this.inTheWay.add(key);
+      if (fate === 'conflict') this.conflicts.add(key);
       else if (fate !== 'unchanged') this.#plan(key, entry, found[i]);
     }
   }
@@ -78,9 +78,9 @@ class ImportPlan {
   }
 
   get text(): string {
-    const { create, change, unchanged, 'in the way': way } = this.#counts;
+    const { create, change, unchanged, conflict } = this.#counts;
     const out = this.#skipped === 0 ? '' : `, ${this.#skipped} with a lease left out`;
-    return `plan as of revision ${this.#lookUps.revision}: create ${create}, change ${change}, unchanged ${unchanged}, in the way ${way}${out}`;
+    return `plan as of revision ${this.#lookUps.revision}: create ${create}, change ${change}, unchanged ${unchanged}, in the way ${conflict}${out}`;
   }
 }
 
@@ -150,7 +150,7 @@ function parseImportSettings(inv: CommandInvocation, prefix: Uint8Array | undefi
   return { overwrite, skipExisting, leases, rename };
 }
 
-const signs: Readonly<Record<ImportAction, string>> = { create: '+', change: '~', unchanged: '=', 'in the way': '!' };
+const signs: Readonly<Record<ImportAction, string>> = { create: '+', change: '~', unchanged: '=', conflict: '!' };
 
 async function makePlan(inv: CommandInvocation, settings: ImportSettings, file: KeyValueFile): Promise<ImportPlan> {
   const job = new ImportPlan(inv, settings);
@@ -246,9 +246,9 @@ export const importCommand: CommandSpec = {
       try {
         writeStdout(`${job.text}\n`);
         if (inv.flags.bool('dry-run')) return;
-        const blocked = job.inTheWay.count;
+        const blocked = job.conflicts.count;
         if (blocked > 0 && !settings.skipExisting) {
-          job.inTheWay.list();
+          job.conflicts.list();
           throw new CommandError(
             ExitCode.Error,
             `${pluralizeCount(blocked, 'key')} with a conflicting value, so nothing was written: --overwrite changes them, --skip-existing leaves them`,

@@ -60,7 +60,7 @@ export class RealDisk implements Disk {
     if (options.exclusive === true) flags |= fs.constants.O_EXCL;
     if (options.truncate === true) flags |= fs.constants.O_TRUNC;
     const fd = withDiskError('open', path, () => this.#open(path, flags, options.mode ?? 0o600));
-    return new RealFile(path, fd, options.write, this.#skipSyncs);
+    return new RealFile(path, fd, { isWritable: options.write, skipSyncs: this.#skipSyncs });
   }
 
   list(path: string): string[] {
@@ -147,7 +147,7 @@ class RealFile implements DiskThreadFile {
   #users = 0;
   #closed = false;
 
-  constructor(path: string, fd: number, isWritable: boolean, skipSyncs: boolean) {
+  constructor(path: string, fd: number, { isWritable, skipSyncs }: { readonly isWritable: boolean; readonly skipSyncs: boolean }) {
     this.path = path;
     this.fd = fd;
     this.#isWritable = isWritable;

@@ -621,7 +621,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (padding > end - start) throw new H2Error(Http2ErrorCode.protocolError, 'padding longer than its frame');
     end -= padding;
     if ((flags & Http2Flag.endHeaders) !== 0) {
-      this.#headerBlock(id, (flags & Http2Flag.endStream) !== 0, selfDependent, b, start, end);
+      this.#headerBlock(id, flags, selfDependent, b, start, end);
       return;
     }
     this.#blockStream = id;
@@ -649,7 +649,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     this.#blockSinceMs = Infinity;
     this.#headerBlock(
       id,
-      (this.#blockFlags & Http2Flag.endStream) !== 0,
+      this.#blockFlags,
       this.#blockSelfDependent,
       block,
       0,
@@ -657,10 +657,11 @@ export class Http2ServerConnection implements ConnectionLoad {
     );
   }
 
-  #headerBlock(id: number, endStream: boolean, selfDependent: boolean, b: Buffer, start: number, end: number): void {
+  #headerBlock(id: number, flags: number, selfDependent: boolean, b: Buffer, start: number, end: number): void {
+    const endStream = (flags & Http2Flag.endStream) !== 0;
     const stream = this.#streams.get(id);
     if (stream === undefined && id > this.#lastStreamId) {
-      this.#request(id, endStream, selfDependent, b, start, end);
+      this.#request(id, flags, selfDependent, b, start, end);
       return;
     }
     // Always decode the headers, to keep the HPACK table in sync.
@@ -678,7 +679,8 @@ export class Http2ServerConnection implements ConnectionLoad {
     }
   }
 
-  #request(id: number, endStream: boolean, selfDependent: boolean, b: Buffer, start: number, end: number): void {
+  #request(id: number, flags: number, selfDependent: boolean, b: Buffer, start: number, end: number): void {
+    const endStream = (flags & Http2Flag.endStream) !== 0;
     this.#lastStreamId = id;
     let head = this.#heads.lookupBlock(b, start, end, this.#decoder.version);
     let timeoutMs = head?.timeoutMs ?? Infinity;

@@ -30,79 +30,75 @@ export interface ParsedRequestHeaders {
 
 /** Parses the fields of a request; undefined when they are malformed. */
 export function parseRequestHeaders(entries: readonly HpackEntry[]): ParsedRequestHeaders | undefined {
-  let method: string | undefined;
-  let scheme: string | undefined;
-  let path: string | undefined;
-  let authority: string | undefined;
-  let host: string | undefined;
-  let contentType: string | undefined;
-  let contentLength = -1;
-  let regular = 0;
-  for (let i = 0; i < entries.length; i++) {
-    const entry = entries[i] as HpackEntry;
-    const { kind } = entry;
-    if (kind >= HeaderFieldKind.method && kind <= HeaderFieldKind.authority) {
-      // Pseudo-headers must come first, each only once.
-      if (regular !== i) return undefined;
-      regular = i + 1;
-      switch (kind) {
-        case HeaderFieldKind.method:
-          if (method !== undefined) return undefined;
-          method = entry.value;
-          break;
-        case HeaderFieldKind.scheme:
-          if (scheme !== undefined) return undefined;
-          scheme = entry.value;
-          break;
-        case HeaderFieldKind.path:
-          if (path !== undefined) return undefined;
-          path = entry.value;
-          break;
-        default:
-          if (authority !== undefined) return undefined;
-          authority = entry.value;
-      }
-      continue;
-    }
-    switch (kind) {
-      case HeaderFieldKind.bad:
-        return undefined;
-      case HeaderFieldKind.contentType:
-        contentType ??= entry.value;
-        break;
-      case HeaderFieldKind.host:
-        host = entry.value;
-        break;
-      case HeaderFieldKind.contentLength: {
-        const length = Number(entry.value);
-        if (contentLength >= 0 && contentLength !== length) return undefined;
-        contentLength = length;
-        break;
-      }
-    }
-  }
+  const pseudoCount = countPseudoHeaders(entries);
+  if (pseudoCount < 0) return undefined;
+  const method = findHeaderValue(entries, HeaderFieldKind.method, pseudoCount);
+  const scheme = findHeaderValue(entries, HeaderFieldKind.scheme, pseudoCount);
+  const path = findHeaderValue(entries, HeaderFieldKind.path, pseudoCount);
+  const authority = findHeaderValue(entries, HeaderFieldKind.authority, pseudoCount);
   if (method === undefined || method === '') return undefined;
   // CONNECT has neither scheme nor path. It is not supported, and treated like an unknown path.
   if (method === 'CONNECT') {
     if (scheme !== undefined || path !== undefined || authority === undefined) return undefined;
-    scheme = '';
-    path = '';
   } else if (scheme === undefined || path === undefined || path === '') return undefined;
+  const contentLength = readContentLength(entries);
+  if (contentLength === undefined) return undefined;
   return {
     method,
     scheme: scheme ?? '',
     path: path ?? '',
-    authority: authority ?? host ?? '',
-    contentType,
+    authority: authority ?? entries.findLast(isHostField)?.value ?? '',
+    contentType: findHeaderValue(entries, HeaderFieldKind.contentType, entries.length),
     contentLength,
-    fields: entries.slice(regular),
+    fields: entries.slice(pseudoCount),
   };
+}
+
+const isPseudoHeader = (kind: HeaderFieldKind): boolean =>
+  kind >= HeaderFieldKind.method && kind <= HeaderFieldKind.authority;
+const isHostField = ({ kind }: HpackEntry): boolean => kind === HeaderFieldKind.host;
+
+/** The number of pseudo-headers; −1 if one is repeated or follows a regular field, or if any field is invalid. */
+function countPseudoHeaders(entries: readonly HpackEntry[]): number {
+  let count = 0;
+  let seenKinds = 0;
+  for (let i = 0; i < entries.length; i++) {
+    const { kind } = entries[i] as HpackEntry;
+    if (kind === HeaderFieldKind.bad) return -1;
+    if (!isPseudoHeader(kind)) continue;
+    if (count !== i || (seenKinds & (1 << kind)) !== 0) return -1;
+    seenKinds |= 1 << kind;
+    count++;
+  }
+  return count;
+}
+
+/** The value of the first field of this kind in `[0, end)`. */
+function findHeaderValue(entries: readonly HpackEntry[], kind: HeaderFieldKind, end: number): string | undefined {
+  for (let i = 0; i < end; i++) {
+    const entry = entries[i] as HpackEntry;
+    if (entry.kind === kind) return entry.value;
+  }
+  return undefined;
+}
+
+/** −1 without this header; undefined if it is repeated with different values. */
+function readContentLength(entries: readonly HpackEntry[]): number | undefined {
+  let contentLength = -1;
+  for (let i = 0; i < entries.length; i++) {
+    const entry = entries[i] as HpackEntry;
+    if (entry.kind !== HeaderFieldKind.contentLength) continue;
+    const length = Number(entry.value);
+    if (contentLength >= 0 && contentLength !== length) return undefined;
+    contentLength = length;
+  }
+  return contentLength;
 }
 
 /** Whether the fields are valid request trailers, which have no pseudo-headers. */
 export function areValidTrailers(entries: readonly HpackEntry[]): boolean {
   for (const { kind } of entries)
-    if (kind === HeaderFieldKind.bad || (kind >= HeaderFieldKind.method && kind <= HeaderFieldKind.authority))
+    if (kind === HeaderFieldKind.bad || isPseudoHeader(kind))
       return false;
   return true;
 }

@@ -86,6 +86,28 @@ const realTime: S3RetryClock = {
   random: () => Math.random(),
 };
 
+interface AttemptOptions {
+  readonly stop: AbortSignal | undefined;
+  readonly limitMs: number;
+  /** Whether the command is stopping, and only cleans up. */
+  readonly isCleanup: boolean;
+  readonly refusal: AuthRefusal | undefined;
+}
+
+interface AttemptResult {
+  /** Undefined if they could not be loaded. */
+  readonly credentials: S3Credentials | undefined;
+  readonly answer?: S3Response;
+  /** Why there is no response. */
+  readonly error?: unknown;
+}
+
+/** The first authentication failure. It is final unless a reload yields different credentials. */
+interface AuthRefusal extends AttemptResult {
+  readonly credentials: S3Credentials;
+  readonly answer: S3Response;
+}
+
 export class S3Client {
   /** Name of the backup location, for error messages. */
   readonly #name: string;
@@ -112,65 +134,54 @@ export class S3Client {
    * @param name  name of a file under the prefix; empty for the bucket itself
    * @throws BackupError if the status is not among `statuses`, or if a response with status 200 contains an error
    */
-  async ask(
-    method: string,
-    name: string,
-    statuses: readonly number[],
-    ask: S3RequestOptions = {},
-  ): Promise<S3Response> {
-    const url = this.#urlOf(name, ask.query);
-    const headers = { ...ask.headers, ...checksums(ask.body) };
+  async request(method: string, name: string, statuses: readonly number[], options: S3RequestOptions = {}): Promise<S3Response> {
+    const url = this.#buildUrl(name, options.query);
+    const headers = { ...options.headers, ...checksums(options.body) };
     const stop = method === 'DELETE' ? undefined : this.#stop;
-    const bodyMs = Math.ceil((ask.body?.length ?? 0) / bytesPerMsMin);
-    /** The first authentication failure. It is final unless a reload yields different credentials. */
-    let refusal: { readonly credentials: S3Credentials; readonly answer: S3Response } | undefined;
+    const bodyMs = Math.ceil((options.body?.length ?? 0) / bytesPerMsMin);
+    let refusal: AuthRefusal | undefined;
     for (let attempt = 1; ; attempt++) {
       stop?.throwIfAborted();
-      const leaving = this.#stop?.aborted === true;
-      const limitMs = ask.timeoutMs ?? Math.min(timeoutMsMax, timeoutMs * 2 ** (attempt - 1)) + bodyMs;
-      let credentials: S3Credentials | undefined;
-      let answer: S3Response | undefined;
-      let failed: unknown;
-      try {
-        credentials = await this.#credentials.get(leaving ? this.#time.limit(cleanupTimeoutMs) : stop);
-        if (refusal !== undefined && areSame(credentials, refusal.credentials)) answer = refusal.answer;
-        else {
-          const signal = AbortSignal.any([
-            this.#time.limit(leaving ? cleanupTimeoutMs : limitMs),
-            ...(stop === undefined ? [] : [stop]),
-          ]);
-          answer = await this.#sendOnce(url, credentials, { method, headers, body: ask.body, signal });
-        }
-      } catch (error) {
-        failed = error;
-      }
-      // The service may send status 200 before it knows whether the operation succeeds.
-      if (answer !== undefined && statuses.includes(answer.status) && !(answer.status === 200 && answer.code !== ''))
-        return answer;
+      const isCleanup = this.#stop?.aborted === true;
+      const limitMs = options.timeoutMs ?? Math.min(timeoutMsMax, timeoutMs * 2 ** (attempt - 1)) + bodyMs;
+      const result = await this.#attempt(url, { method, headers, body: options.body }, { stop, limitMs, isCleanup, refusal });
+      const { answer } = result;
+      if (answer !== undefined && isSuccess(answer, statuses)) return answer;
       stop?.throwIfAborted();
-      const isLast = attempt === attempts || leaving;
-      const isTemporary =
-        credentials === undefined ? failed instanceof CredentialIssuerUnavailable : this.#isRetryable(answer);
-      if (
-        !isTemporary &&
-        refusal === undefined &&
-        credentials !== undefined &&
-        answer &&
-        authFailureStatuses.includes(answer.status)
-      ) {
-        refusal = { credentials, answer };
-        this.#credentials.refuse(credentials);
+      const isLast = attempt === attempts || isCleanup;
+      const isTemporary = this.#isTemporary(result);
+      if (!isTemporary && refusal === undefined && isAuthRefusal(result)) {
+        refusal = result;
+        this.#credentials.refuse(refusal.credentials);
         if (!isLast) continue;
       }
       if (isLast || !isTemporary)
-        throw answer === undefined ? this.#noResponseError(url, failed) : this.refused(name, answer);
+        throw answer === undefined ? this.#noResponseError(url, result.error) : this.refused(name, answer);
       await this.#time
         .pause(pauseMs * 2 ** attempt * (0.5 + this.#time.random() / 2), stop)
         .catch(() => stop?.throwIfAborted());
     }
   }
 
-  #urlOf(name: string, query: S3RequestOptions['query'] = {}): URL {
+  /** Gets the credentials and sends the request once, unless the service has already refused those credentials. */
+  async #attempt(url: URL, request: Omit<S3HttpRequest, 'signal'>, { stop, limitMs, isCleanup, refusal }: AttemptOptions): Promise<AttemptResult> {
+    let credentials: S3Credentials | undefined;
+    try {
+      credentials = await this.#credentials.get(isCleanup ? this.#time.limit(cleanupTimeoutMs) : stop);
+      if (refusal !== undefined && areSame(credentials, refusal.credentials)) return refusal;
+      const limit = this.#time.limit(isCleanup ? cleanupTimeoutMs : limitMs);
+      const signal = AbortSignal.any(stop === undefined ? [limit] : [limit, stop]);
+      return { credentials, answer: await this.#sendOnce(url, credentials, { ...request, signal }) };
+    } catch (error) {
+      return { credentials, error };
+    }
+  }
+
+  #isTemporary({ credentials, answer, error }: AttemptResult): boolean {
+    return credentials === undefined ? error instanceof CredentialIssuerUnavailable : this.#isRetryable(answer);
+  }
+
+  #buildUrl(name: string, query: S3RequestOptions['query'] = {}): URL {
     const { bucketUrl, prefix } = this.#settings;
     const path = name === '' ? '' : (prefix + name).split('/').map(encodeSigningPath).join('/');
     const pairs = Object.entries(query).map(([key, value]) => `${encodeSigningPath(key)}=${encodeSigningPath(value)}`);
@@ -227,6 +238,13 @@ export class S3Client {
     return new BackupError(what, remedyFor(status, code, getResponseHeader(headers, 'location')));
   }
 }
+
+/** The service may send status 200 before it knows whether the operation succeeds. */
+const isSuccess = ({ status, code }: S3Response, statuses: readonly number[]): boolean =>
+  statuses.includes(status) && !(status === 200 && code !== '');
+
+const isAuthRefusal = (result: AttemptResult): result is AuthRefusal =>
+  result.credentials !== undefined && result.answer !== undefined && authFailureStatuses.includes(result.answer.status);
 
 const areSame = (a: S3Credentials, b: S3Credentials): boolean =>
   a.accessKeyId === b.accessKeyId && a.secretAccessKey === b.secretAccessKey && a.sessionToken === b.sessionToken;

@@ -87,7 +87,7 @@ export class S3Storage implements BackupStorage {
     for (const seen = new Set<string>(); !seen.has(JSON.stringify(from));) {
       seen.add(JSON.stringify(from));
       const asked = { ...query, ...from, prefix: this.#prefix + begin, 'encoding-type': 'url' };
-      const { status, body } = await this.#client.ask('GET', '', statuses, { query: asked });
+      const { status, body } = await this.#client.request('GET', '', statuses, { query: asked });
       const text = body.toString('utf8');
       if (status !== 200) return;
       if (xmlRootName(text) !== kind)
@@ -157,7 +157,7 @@ export class S3Storage implements BackupStorage {
   }
 
   async stat(name: string): Promise<StorageFileInfo | undefined> {
-    const { status, headers } = await this.#client.ask('HEAD', name, [200, 404]);
+    const { status, headers } = await this.#client.request('HEAD', name, [200, 404]);
     if (status === 404) return undefined;
     const [bytes, written] = [
       getResponseHeader(headers, 'content-length'),
@@ -170,7 +170,7 @@ export class S3Storage implements BackupStorage {
 
   async read(name: string): Promise<Uint8Array | undefined> {
     const headers = { range: `bytes=0-${smallFileBytesMax}` };
-    const { status, body } = await this.#client.ask('GET', name, [200, 206, 404, 416], { headers });
+    const { status, body } = await this.#client.request('GET', name, [200, 206, 404, 416], { headers });
     if (status === 404) return undefined;
     // Status 416: an empty file has no first byte.
     if (status === 416) return new Uint8Array();
@@ -179,12 +179,12 @@ export class S3Storage implements BackupStorage {
   }
 
   async write(name: string, bytes: Uint8Array): Promise<void> {
-    await this.#client.ask('PUT', name, [200], { body: bytes });
+    await this.#client.request('PUT', name, [200], { body: bytes });
   }
 
   async remove(name: string): Promise<void> {
     if (!name.endsWith(partialFileSuffix)) {
-      await this.#client.ask('DELETE', name, [200, 204, 404]);
+      await this.#client.request('DELETE', name, [200, 204, 404]);
       return;
     }
     const whole = name.slice(0, -partialFileSuffix.length);
@@ -192,7 +192,7 @@ export class S3Storage implements BackupStorage {
   }
 
   async #abortUpload(name: string, uploadId: string): Promise<void> {
-    await this.#client.ask('DELETE', name, [200, 204, 404], { query: { uploadId } });
+    await this.#client.request('DELETE', name, [200, 204, 404], { query: { uploadId } });
   }
 
   async stage(name: string): Promise<StagedFile> {
@@ -203,9 +203,9 @@ export class S3Storage implements BackupStorage {
       keep: async () => {
         const bytes = file.size();
         if (bytes <= partBytesMin)
-          await this.#client.ask('PUT', name, [200], { body: readPart(file, 0, bytes), timeoutMs: partTimeoutMs });
+          await this.#client.request('PUT', name, [200], { body: readPart(file, 0, bytes), timeoutMs: partTimeoutMs });
         else {
-          const begun = await this.#client.ask('POST', name, [200], {
+          const begun = await this.#client.request('POST', name, [200], {
             query: { uploads: '' },
             timeoutMs: beginTimeoutMs,
           });
@@ -233,14 +233,14 @@ export class S3Storage implements BackupStorage {
     for (let n = 1, at = 0; at < bytes; n++, at += pieceBytes) {
       const query = { partNumber: String(n), uploadId };
       const body = readPart(file, at, pieceBytes);
-      const { headers } = await this.#client.ask('PUT', name, [200], { query, body, timeoutMs: partTimeoutMs });
+      const { headers } = await this.#client.request('PUT', name, [200], { query, body, timeoutMs: partTimeoutMs });
       this.#progress?.('upload', Math.min(bytes, at + pieceBytes), bytes);
       // Some proxies strip the ETag header. Without server-side encryption, the ETag is the MD5.
       const tag = getResponseHeader(headers, 'etag') || `"${createHash('md5').update(body).digest('hex')}"`;
       parts += `<Part><PartNumber>${n}</PartNumber><ETag>${escapeXml(tag)}</ETag></Part>`;
     }
     const body = Buffer.from(`<CompleteMultipartUpload>${parts}</CompleteMultipartUpload>`, 'utf8');
-    const done = await this.#client.ask('POST', name, [200, 404], {
+    const done = await this.#client.request('POST', name, [200, 404], {
       query: { uploadId },
       body,
       timeoutMs: partTimeoutMs,
@@ -257,7 +257,7 @@ export class S3Storage implements BackupStorage {
       for (let at = 0; at < bytes; at += partBytesMin) {
         const end = Math.min(bytes, at + partBytesMin);
         const headers = { range: `bytes=${at}-${end - 1}` };
-        const { body } = await this.#client.ask('GET', name, [200, 206], { headers, timeoutMs: partTimeoutMs });
+        const { body } = await this.#client.request('GET', name, [200, 206], { headers, timeoutMs: partTimeoutMs });
         if (body.length !== end - at)
           throw new BackupError(`${this.name} gave ${body.length} bytes of ${name} instead of ${end - at}`);
         file.write(body, at);

@@ -222,33 +222,12 @@ export class LogScan implements RowScan {
       this.#snapshot.wasRead = true;
       this.#snapshot.check();
       if (this.#closed || this.#fileIndex >= this.#snapshot.files.length) return -1;
-      if (this.#block === undefined || this.#at >= this.#block.length) {
-        if (!this.#readBlock()) {
-          this.#openFile(this.#fileIndex + 1);
-          continue;
-        }
-      }
+      const size = this.#loadRecord();
+      if (size === 0) continue;
       const b = this.#block as Buffer;
       const at = this.#at;
-      const left = b.length - at;
-      const size = left >= recordHeaderBytes ? b.readUInt32LE(at + 4) : 0;
-      if (left < recordHeaderBytes || (size > left && this.#blockStart + at + size <= this.#end)) {
-        // This record continues after the end of the block, so read the next block from here.
-        if (this.#blockStart + b.length >= this.#end) {
-          this.#corrupt(at);
-          continue;
-        }
-        this.#offset = this.#blockStart + at;
-        this.#readBlock(Math.max(size, recordHeaderBytes));
-        continue;
-      }
-      const type = b[at + 8] as number;
-      if (size < recordHeaderBytes || size > left || (isRowRecordType(type) && size < rowRecordBytesMin)) {
-        this.#corrupt(at);
-        continue;
-      }
       const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
-      const main = isRowRecordType(type) ? rowMainRevision(b, at) : undefined;
+      const main = isRowRecordType(b[at + 8] as number) ? rowMainRevision(b, at) : undefined;
       const isSkipped =
         main === undefined || main < this.#from || this.#snapshot.isDeadRow(file, this.#blockStart + at, b, at);
       const isWanted = !isSkipped && main < this.#to;
@@ -264,6 +243,39 @@ export class LogScan implements RowScan {
       this.#fileIndex = this.#snapshot.files.length;
       return -1;
     }
+  }
+
+  /**
+   * Returns the size of the record at `#at` if it lies wholly within the block. Otherwise moves on to the next block
+   * or file, or past a corrupt record, and returns 0.
+   */
+  #loadRecord(): number {
+      if (this.#block === undefined || this.#at >= this.#block.length) {
+        if (!this.#readBlock()) {
+          this.#openFile(this.#fileIndex + 1);
+          return 0;
+        }
+      }
+      const b = this.#block as Buffer;
+      const at = this.#at;
+      const left = b.length - at;
+      const size = left >= recordHeaderBytes ? b.readUInt32LE(at + 4) : 0;
+      if (left < recordHeaderBytes || (size > left && this.#blockStart + at + size <= this.#end)) {
+        // This record continues after the end of the block, so read the next block from here.
+        if (this.#blockStart + b.length >= this.#end) {
+          this.#corrupt(at);
+          return 0;
+        }
+        this.#offset = this.#blockStart + at;
+        this.#readBlock(Math.max(size, recordHeaderBytes));
+        return 0;
+      }
+      const type = b[at + 8] as number;
+      if (size < recordHeaderBytes || size > left || (isRowRecordType(type) && size < rowRecordBytesMin)) {
+        this.#corrupt(at);
+        return 0;
+      }
+    return size;
   }
 
   close(): void {
