@@ -53,10 +53,18 @@ interface Known {
   readonly id?: string;
   readonly advertise?: string;
   readonly name?: string;
+  readonly clock?: JoinOptions['clock'];
 }
 
 /** Joins a cluster of one that knows this. */
-async function join({ others = () => [], cluster, id, advertise, name = 'late' }: Known = {}): Promise<{
+async function join({
+  others = () => [],
+  cluster,
+  id,
+  advertise,
+  name = 'late',
+  clock = processTimers,
+}: Known = {}): Promise<{
   result: Promise<unknown>;
   own: string;
 }> {
@@ -87,7 +95,7 @@ async function join({ others = () => [], cluster, id, advertise, name = 'late' }
   const options = {
     config: config as JoinOptions['config'],
     log: silentLog,
-    clock: processTimers,
+    clock,
     clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
   };
   const result = joinCluster(options);
@@ -108,6 +116,20 @@ describe('a cluster is left alone', () => {
   ])('%s', async (_what, known, why) => {
     await expect((await join(known)).result).rejects.toThrow(why);
   });
+});
+
+it('gives up after 20 s on a cluster that has not agreed on a version', async () => {
+  let now = 0;
+  const clock: JoinOptions['clock'] = {
+    mono: () => now,
+    wall: () => now,
+    after(ms, fn) {
+      now += ms;
+      return processTimers.after(0, fn);
+    },
+  };
+  await expect((await join({ cluster: 'not_decided', clock })).result).rejects.toThrow(/not agreed on a version/);
+  expect(now).toBe(20_500);
 });
 
 it('a member that has its data goes on without an answer', async () => {
