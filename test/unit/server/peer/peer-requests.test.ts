@@ -4,7 +4,12 @@ import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { emptyKeyspaceCompactRev } from '../../../../src/server/consensus/peer-transport.ts';
 import { formatMemberJson, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
-import type { PeerHttpResponse, PeerRequestOptions, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import {
+  type PeerHttpResponse,
+  type PeerRequestOptions,
+  type PeerClient,
+  PeerTimeoutError,
+} from '../../../../src/server/peer/peer-client.ts';
 import {
   fetchPeerHashKv,
   forwardMemberPromote,
@@ -30,11 +35,15 @@ const told = <T>(ask: (done: (...answer: T[]) => void) => void): T[] => {
   return answer as T[];
 };
 /** A peer that gives this answer to everything; none when there is no status. */
-const answering = (status: number | undefined, text = ''): PeerClient =>
+const answering = (
+  status: number | undefined,
+  text = '',
+  ErrorType = Error as new (text: string) => Error,
+): PeerClient =>
   ({
     ask: (_options: unknown, done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void) =>
       status === undefined
-        ? done(new Error(text), undefined)
+        ? done(new ErrorType(text), undefined)
         : done(undefined, { status, headers: {}, body: Buffer.from(text) }),
   }) as unknown as PeerClient;
 
@@ -122,9 +131,9 @@ describe('hashes', () => {
         }
         const text =
           revision > 9
-            ? 'a future revision'
+            ? 'mvcc: required revision is a future revision\n'
             : revision > 0 && revision < 5
-              ? 'has been compacted'
+              ? 'mvcc: required revision has been compacted\n'
               : '{"header":{"revision":9}}';
         done(undefined, {
           status: path !== '/members/hashkv' ? 404 : text.startsWith('{') ? 200 : 400,
@@ -300,7 +309,7 @@ describe('promotions', () => {
     });
     expect(promote(answering(412, 'x'))[0]).toMatchObject({ message: 'member promote: unknown error(x)' });
     expect(promote(answering(200, '{'))[0]).toBe(errors.timeout);
-    expect(promote(answering(undefined, 'POST: timed out'))[0]).toBe(errors.timeout);
+    expect(promote(answering(undefined, 'POST: timed out', PeerTimeoutError))[0]).toBe(errors.timeout);
     expect(promote(answering(undefined, 'ECONNREFUSED'))[0]).toBe(errors.noLeader);
   });
 
