@@ -91,7 +91,7 @@ const commonJs = {
 };
 const bundleUrl = "const __bundleUrl=require('node:url').pathToFileURL(__filename).href;";
 
-/** Those of the process, and those that need the server's rooms. Every later bundle carries their texts. */
+/** Those of the process, and those that need the server's modules. Every later bundle carries their texts. */
 async function buildWorkers() {
   const folders = ['host/workers', 'workers'].map((d) => join(src, d));
   await build({

@@ -63,7 +63,7 @@ const sideFiles = new Map([
   ['tsetcdpb', 'tsetcdpb'],
 ]);
 const fileOf = (pkg) => sideFiles.get(pkg) ?? pkg;
-/** Types of this package are declared by the raft room; only their codecs are generated. */
+/** Types of this package are declared by the raft module; only their codecs are generated. */
 const handTyped = new Set(['raftpb']);
 
 const idNames = new Set([
@@ -327,7 +327,7 @@ function emitPackage(root, pkg) {
       .map((n) => `${n} as ${n}`)
       .join(', ')
       .replace(/(\w+) as \1/g, '$1')} } from '../../raft/types.ts';\n`;
-    // A codec and its type share a name; the raft room's types are re-exported under the codec's.
+    // A codec and its type share a name; the raft module's types are re-exported under the codec's.
     body = body.replace(/export const (\w+): ProtoCodec<\1>/g, 'export const $1Codec: ProtoCodec<$1>');
     body = body.replace(/\b(\w+)\.(write|read|create)\(/g, (m0, n, op) => (raftTypes.has(n) ? `${n}Codec.${op}(` : m0));
   }

@@ -1,5 +1,5 @@
-// `npm run mutants -- --room NAME [--room NAME] [--count N] [--seed S] [--waves near,wide,built] [--list]`: makes small mistakes in the sources of a
-// room, one at a time, and tells which of them no test notices. Works in a copy. See docs/internals/testing.md. The room `all` stands for all of them.
+// `npm run mutants -- --module NAME [--module NAME] [--count N] [--seed S] [--waves near,wide,built] [--list]`: makes small mistakes in the sources of a
+// module, one at a time, and tells which of them no test notices. Works in a copy. See docs/internals/testing.md. The module `all` stands for all of them.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
@@ -18,7 +18,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { flagsOf, misuse } from './flags.mjs';
 import { Compiler, mistakesIn } from './mutants/mistakes.mjs';
-import { roomNamed, roomOf, rooms } from './mutants/rooms.mjs';
+import { findModuleByName, findModuleByFile, modules } from './mutants/modules.mjs';
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '..');
 /** A wave of tests that takes longer than this, and than three times what it takes without a mistake, hangs: the mistake was noticed. */
@@ -26,7 +26,9 @@ const waveMsMax = { near: 45_000, wide: 60_000, built: 240_000 };
 
 const script = fileURLToPath(import.meta.url);
 const flags = flagsOf(script, {
-  room: { type: 'string', multiple: true },
+  module: { type: 'string', multiple: true, default: [] },
+  /** The former name of `--module`. */
+  room: { type: 'string', multiple: true, default: [] },
   count: { type: 'string', default: '10' },
   seed: { type: 'string', default: '1' },
   /** Only the places from here on, of a draw that was begun before. */
@@ -36,13 +38,14 @@ const flags = flagsOf(script, {
   waves: { type: 'string', default: 'near,wide,built' },
   list: { type: 'boolean', default: false },
 });
-const unknown = flags.room?.find((name) => name !== 'all' && roomNamed(name) === undefined);
-if (flags.room === undefined || unknown !== undefined)
+const names = [...flags.module, ...flags.room];
+const unknown = names.find((name) => name !== 'all' && findModuleByName(name) === undefined);
+if (names.length === 0 || unknown !== undefined)
   misuse(
     script,
-    `${unknown === undefined ? 'no room is given' : `no room ${unknown}`}; there are: all ${Object.keys(rooms).join(' ')}`,
+    `${unknown === undefined ? 'no module is given' : `no module ${unknown}`}; there are: all ${Object.keys(modules).join(' ')}`,
   );
-const wanted = flags.room.includes('all') ? Object.keys(rooms) : flags.room.map(roomNamed);
+const wanted = names.includes('all') ? Object.keys(modules) : names.map(findModuleByName);
 const waves = flags.waves.split(',');
 
 /** mulberry32: the same seed gives the same mistakes. */
@@ -85,25 +88,25 @@ function reach(file) {
 
 /** The test files of a wave that can notice a mistake in `file`. */
 function testsFor(file, wave) {
-  const name = roomOf(file.slice('src/'.length));
-  const room = rooms[name];
+  const name = findModuleByFile(file.slice('src/'.length));
+  const module = modules[name];
   const [folder] = file.slice(`src/${name}/`.length).split('/');
   const places = (names) =>
     names.flatMap((n) => [n, `unit/${n}`, `integration/${n}`]).map((n) => `test/${n.replace('FOLDER', folder)}`);
   const below = (names) =>
     tests.filter((t) => t.endsWith('.test.ts') && places(names).some((place) => t.startsWith(place)));
-  if (wave === 'built') return below(room.built);
-  const near = below(room.near).filter((t) => reach(t).has(file));
-  return wave === 'near' ? near : below(room.wide).filter((t) => reach(t).has(file) && !near.includes(t));
+  if (wave === 'built') return below(module.built);
+  const near = below(module.near).filter((t) => reach(t).has(file));
+  return wave === 'near' ? near : below(module.wide).filter((t) => reach(t).has(file) && !near.includes(t));
 }
 
 /** Mistakes that change nothing that anybody could see: known by file, line and change, wherever the line has moved. */
 const equivalent = JSON.parse(readFileSync(join(top, 'scripts/mutants/equivalent.json'), 'utf8'));
 
-/** Draws `count` mistakes of a room that compile, no two on one line. */
-function draw(room, count, random, compiler) {
+/** Draws `count` mistakes of a module that compile, no two on one line. */
+function draw(module, count, random, compiler) {
   const places = sources
-    .filter((f) => roomOf(f.slice('src/'.length)) === room)
+    .filter((f) => findModuleByFile(f.slice('src/'.length)) === module)
     .flatMap((file) => mistakesIn(file, textOf.get(file)).map((m) => ({ file, ...m })));
   const drawn = [];
   const lines = new Set();
@@ -118,7 +121,7 @@ function draw(room, count, random, compiler) {
     const was = text.slice(m.start, m.end).replace(/\s+/g, ' ');
     const whole = text.split('\n')[line - 1].trim();
     const known = equivalent.find((e) => e.file === m.file && e.line === whole && e.was === was && e.now === m.text);
-    drawn.push({ ...m, room, line, whole, was, changed, known });
+    drawn.push({ ...m, module, line, whole, was, changed, known });
   }
   return drawn;
 }
@@ -160,15 +163,17 @@ function drawAll() {
     sources.map((f) => join(top, f)),
   );
   const random = randomFrom(Number(flags.seed));
-  const drawn = wanted.flatMap((room) => draw(room, Number(flags.count), random, compiler));
+  const drawn = wanted.flatMap((module) => draw(module, Number(flags.count), random, compiler));
   mkdirSync(dirname(kept), { recursive: true });
   writeFileSync(kept, JSON.stringify(drawn));
   return drawn;
 }
 
-/** One of each room, then the next of each: a run that is ended early has seen all rooms. */
+/** One of each module, then the next of each: a run that is ended early has seen all modules. */
 const drawn = drawAll();
-const turn = new Map(drawn.map((m) => [m, drawn.slice(0, drawn.indexOf(m)).filter((o) => o.room === m.room).length]));
+const turn = new Map(
+  drawn.map((m) => [m, drawn.slice(0, drawn.indexOf(m)).filter((o) => o.module === m.module).length]),
+);
 const mutants = [...drawn]
   .sort((a, b) => turn.get(a) - turn.get(b))
   .slice(Number(flags.from))
@@ -282,7 +287,7 @@ async function noticed(m) {
 const table = new Map(wanted.map((r) => [r, { made: 0, caught: 0, survived: 0, equivalent: 0 }]));
 const survivors = [];
 for (const m of mutants) {
-  const row = table.get(m.room);
+  const row = table.get(m.module);
   row.made++;
   const began = Date.now();
   const by = m.known === undefined ? await noticed(m) : undefined;
@@ -297,7 +302,7 @@ for (const m of mutants) {
   console.log(`${describe(m)}\n    ${outcome}, ${Math.round((Date.now() - began) / 1000)} s`);
 }
 console.log('\nroom made caught survived equivalent');
-for (const [room, r] of table) console.log(room, r.made, r.caught, r.survived, r.equivalent);
+for (const [module, r] of table) console.log(module, r.made, r.caught, r.survived, r.equivalent);
 if (survivors.length > 0) console.log('\nnoticed by no test:');
 for (const m of survivors) console.log(`  ${describe(m)}\n      ${m.whole}`);
 process.exitCode = survivors.length > 0 ? 1 : 0;

@@ -198,7 +198,8 @@ export class FailoverConnection implements CallLayer {
     const failure =
       error instanceof EtcdError ? error : this.#failure(withCause(error, retry.unavailable), slot, timeoutMs);
     if (error.code === Code.Unavailable) retry.unavailable = error;
-    if (options.signal?.aborted === true) throw abortedCallError(options.signal, this.#endpointName(slot), error.unsent);
+    if (options.signal?.aborted === true)
+      throw abortedCallError(options.signal, this.#endpointName(slot), error.unsent);
     if (this.#closed) throw failure;
     if (error.code === Code.DeadlineExceeded) await this.#renewToken();
     if (!isLastAttempt && isAuthErrorRetryable(error, this.#credentials)) {
@@ -277,7 +278,11 @@ export class FailoverConnection implements CallLayer {
    * Waits before a call is sent again.
    * @throws EtcdError when the call's deadline would pass meanwhile
    */
-  async #pause({ deadline, options, timeoutMs }: RetryState, cause: RpcError, slot: BalancerEndpoint | undefined): Promise<void> {
+  async #pause(
+    { deadline, options, timeoutMs }: RetryState,
+    cause: RpcError,
+    slot: BalancerEndpoint | undefined,
+  ): Promise<void> {
     const pause = retryBackoffMs * (0.9 + 0.2 * Math.random());
     if (performance.now() + pause >= deadline)
       throw this.#failure(

@@ -231,7 +231,11 @@ interface RecoveredMember {
   readonly fatality: FatalErrorLatch;
 }
 
-function reportRecoveryToGuard(lone: LoneMemberGuard, { config }: ServerOptions, { member, state, initialized, fatality }: RecoveredMember): void {
+function reportRecoveryToGuard(
+  lone: LoneMemberGuard,
+  { config }: ServerOptions,
+  { member, state, initialized, fatality }: RecoveredMember,
+): void {
   const { memberId, clusterId, wal } = state;
   const founders = config.initialClusterState === 'new' ? config.initialCluster.size : 0;
   const isForced = (config.forceNewCluster && initialized) || config.skipFencing;
@@ -254,7 +258,12 @@ function createSnapshotSource(member: Member, clock: Clock): DbSnapshotSource {
   };
 }
 
-function startPurge({ config, clock, log }: ServerOptions, { walDir, snapDir }: DataDirPaths, { wal, snapshotter }: BootstrapResult, undo: CleanupStack): void {
+function startPurge(
+  { config, clock, log }: ServerOptions,
+  { walDir, snapDir }: DataDirPaths,
+  { wal, snapshotter }: BootstrapResult,
+  undo: CleanupStack,
+): void {
   const purge = startWalAndSnapshotPurge({ config, clock, log, wal, snapshotter, walDir, snapDir });
   undo.push(() => purge.stop());
 }
@@ -265,7 +274,11 @@ interface MaintenanceDependencies extends Pick<AssembledMember, 'member' | 'tran
 }
 
 /** Starts the background tasks of a member that has joined its cluster. */
-function startMaintenance({ config, log }: ServerOptions, { member, transport, times, corruption }: MaintenanceDependencies, undo: CleanupStack): void {
+function startMaintenance(
+  { config, log }: ServerOptions,
+  { member, transport, times, corruption }: MaintenanceDependencies,
+  undo: CleanupStack,
+): void {
   const timesSync = new RevisionTimesSync({ member, transport, times });
   undo.push(() => timesSync.stop());
   corruption.start();

@@ -147,7 +147,11 @@ class RealFile implements DiskThreadFile {
   #users = 0;
   #closed = false;
 
-  constructor(path: string, fd: number, { isWritable, skipSyncs }: { readonly isWritable: boolean; readonly skipSyncs: boolean }) {
+  constructor(
+    path: string,
+    fd: number,
+    { isWritable, skipSyncs }: { readonly isWritable: boolean; readonly skipSyncs: boolean },
+  ) {
     this.path = path;
     this.fd = fd;
     this.#isWritable = isWritable;

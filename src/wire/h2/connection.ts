@@ -647,14 +647,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     this.#blockParts = [];
     this.#blockStream = 0;
     this.#blockSinceMs = Infinity;
-    this.#headerBlock(
-      id,
-      this.#blockFlags,
-      this.#blockSelfDependent,
-      block,
-      0,
-      block.length,
-    );
+    this.#headerBlock(id, this.#blockFlags, this.#blockSelfDependent, block, 0, block.length);
   }
 
   #headerBlock(id: number, flags: number, selfDependent: boolean, b: Buffer, start: number, end: number): void {

@@ -97,9 +97,7 @@ function readContentLength(entries: readonly HpackEntry[]): number | undefined {
 
 /** Whether the fields are valid request trailers, which have no pseudo-headers. */
 export function areValidTrailers(entries: readonly HpackEntry[]): boolean {
-  for (const { kind } of entries)
-    if (kind === HeaderFieldKind.bad || isPseudoHeader(kind))
-      return false;
+  for (const { kind } of entries) if (kind === HeaderFieldKind.bad || isPseudoHeader(kind)) return false;
   return true;
 }
 

@@ -134,7 +134,12 @@ export class S3Client {
    * @param name  name of a file under the prefix; empty for the bucket itself
    * @throws BackupError if the status is not among `statuses`, or if a response with status 200 contains an error
    */
-  async request(method: string, name: string, statuses: readonly number[], options: S3RequestOptions = {}): Promise<S3Response> {
+  async request(
+    method: string,
+    name: string,
+    statuses: readonly number[],
+    options: S3RequestOptions = {},
+  ): Promise<S3Response> {
     const url = this.#buildUrl(name, options.query);
     const headers = { ...options.headers, ...checksums(options.body) };
     const stop = method === 'DELETE' ? undefined : this.#stop;
@@ -144,7 +149,11 @@ export class S3Client {
       stop?.throwIfAborted();
       const isCleanup = this.#stop?.aborted === true;
       const limitMs = options.timeoutMs ?? Math.min(timeoutMsMax, timeoutMs * 2 ** (attempt - 1)) + bodyMs;
-      const result = await this.#attempt(url, { method, headers, body: options.body }, { stop, limitMs, isCleanup, refusal });
+      const result = await this.#attempt(
+        url,
+        { method, headers, body: options.body },
+        { stop, limitMs, isCleanup, refusal },
+      );
       const { answer } = result;
       if (answer !== undefined && isSuccess(answer, statuses)) return answer;
       stop?.throwIfAborted();
@@ -164,7 +173,11 @@ export class S3Client {
   }
 
   /** Gets the credentials and sends the request once, unless the service has already refused those credentials. */
-  async #attempt(url: URL, request: Omit<S3HttpRequest, 'signal'>, { stop, limitMs, isCleanup, refusal }: AttemptOptions): Promise<AttemptResult> {
+  async #attempt(
+    url: URL,
+    request: Omit<S3HttpRequest, 'signal'>,
+    { stop, limitMs, isCleanup, refusal }: AttemptOptions,
+  ): Promise<AttemptResult> {
     let credentials: S3Credentials | undefined;
     try {
       credentials = await this.#credentials.get(isCleanup ? this.#time.limit(cleanupTimeoutMs) : stop);

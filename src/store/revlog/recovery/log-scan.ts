@@ -250,31 +250,31 @@ export class LogScan implements RowScan {
    * or file, or past a corrupt record, and returns 0.
    */
   #loadRecord(): number {
-      if (this.#block === undefined || this.#at >= this.#block.length) {
-        if (!this.#readBlock()) {
-          this.#openFile(this.#fileIndex + 1);
-          return 0;
-        }
-      }
-      const b = this.#block as Buffer;
-      const at = this.#at;
-      const left = b.length - at;
-      const size = left >= recordHeaderBytes ? b.readUInt32LE(at + 4) : 0;
-      if (left < recordHeaderBytes || (size > left && this.#blockStart + at + size <= this.#end)) {
-        // This record continues after the end of the block, so read the next block from here.
-        if (this.#blockStart + b.length >= this.#end) {
-          this.#corrupt(at);
-          return 0;
-        }
-        this.#offset = this.#blockStart + at;
-        this.#readBlock(Math.max(size, recordHeaderBytes));
+    if (this.#block === undefined || this.#at >= this.#block.length) {
+      if (!this.#readBlock()) {
+        this.#openFile(this.#fileIndex + 1);
         return 0;
       }
-      const type = b[at + 8] as number;
-      if (size < recordHeaderBytes || size > left || (isRowRecordType(type) && size < rowRecordBytesMin)) {
+    }
+    const b = this.#block as Buffer;
+    const at = this.#at;
+    const left = b.length - at;
+    const size = left >= recordHeaderBytes ? b.readUInt32LE(at + 4) : 0;
+    if (left < recordHeaderBytes || (size > left && this.#blockStart + at + size <= this.#end)) {
+      // This record continues after the end of the block, so read the next block from here.
+      if (this.#blockStart + b.length >= this.#end) {
         this.#corrupt(at);
         return 0;
       }
+      this.#offset = this.#blockStart + at;
+      this.#readBlock(Math.max(size, recordHeaderBytes));
+      return 0;
+    }
+    const type = b[at + 8] as number;
+    if (size < recordHeaderBytes || size > left || (isRowRecordType(type) && size < rowRecordBytesMin)) {
+      this.#corrupt(at);
+      return 0;
+    }
     return size;
   }
 

@@ -1,11 +1,11 @@
-// Which tests stand behind the sources of a room, nearest first. A later wave runs only when the earlier ones noticed nothing.
+// Which tests stand behind the sources of a module, nearest first. A later wave runs only when the earlier ones noticed nothing.
 
 /**
- * `near`: the room's own unit tests. `wide`: what else runs in one process and soon. `built`: against the built program, seconds to minutes.
+ * `near`: the module's own unit tests. `wide`: what else runs in one process and soon. `built`: against the built program, seconds to minutes.
  * Of `near` and `wide` only the files count that import the source in question, by whatever way. Tests that run command lines import all
- * commands: FOLDER is the folder of the source in its room. Paths are prefixes below `test`, `test/unit` or `test/integration`.
+ * commands: FOLDER is the folder of the source in its module. Paths are prefixes below `test`, `test/unit` or `test/integration`.
  */
-export const rooms = {
+export const modules = {
   base: { near: ['base'], wide: ['unit', 'integration', 'datadriven'], built: ['conformance/api/kv'] },
   raft: { near: ['raft', 'datadriven'], wide: ['server/consensus'], built: ['simulation/seeds-1'] },
   api: { near: ['api'], wide: ['server/apply', 'server/services', 'wire', 'client'], built: ['conformance/api'] },
@@ -117,12 +117,12 @@ export const rooms = {
   },
 };
 
-/** `mvcc` and `server/mvcc` name the same room. Undefined for an unknown one. */
-export const roomNamed = (name) => Object.keys(rooms).find((r) => r === name || r === `server/${name}`);
+/** `mvcc` and `server/mvcc` name the same module. Undefined for an unknown one. */
+export const findModuleByName = (name) => Object.keys(modules).find((r) => r === name || r === `server/${name}`);
 
-/** The room of a file below src; the longest name wins. */
-export function roomOf(file) {
-  return Object.keys(rooms)
+/** The module of a file below src; the longest name wins. */
+export function findModuleByFile(file) {
+  return Object.keys(modules)
     .filter((r) => file.startsWith(`${r}/`))
     .sort((a, b) => b.length - a.length)[0];
 }
