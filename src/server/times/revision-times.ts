@@ -23,6 +23,8 @@ import { clearDoubtfulTimes, legacyClocksFileName } from './legacy-clocks.ts';
 export const revisionTimesFileName = 'revision-times';
 /** Number of runs that one `findMissing` call examines. That takes less than a millisecond. */
 const runsSearched = 1000;
+/** A stamp that is this many seconds before the previous one shows a wrong clock, rather than a delayed proposal. */
+const setBackSeconds = 60;
 
 /** What is known about a revision. */
 export interface RevisionTimeAndUser {
@@ -76,6 +78,8 @@ export class RevisionTimes {
   #openedMs = 0;
   /** A revision that may have no time, and a moment at which it existed, monotonic ms. */
   #existed = { revision: 0, atMs: 0 };
+  /** The time for which `#warnIfSetBack` has last logged, seconds since 1970. */
+  #warnedTime = 0;
 
   /**
    * Returns the time in the newest request id, ms since 1970. Replaced when the member is created.
@@ -138,8 +142,20 @@ export class RevisionTimes {
     if (revision > this.table.last + 1) this.#addUnknown(revision - 1, undefined);
     let time = request.header?.time ?? 0;
     if (time === 0 && !entry.isLate) time = this.clock.seconds();
-    if (time > 0) this.table.add(revision, Math.max(time, this.table.newestTime), userOf(request));
-    else this.#addUnknown(revision, userOf(request));
+    if (time === 0) return this.#addUnknown(revision, userOf(request));
+    this.#warnIfSetBack(revision, time);
+    this.table.add(revision, Math.max(time, this.table.newestTime), userOf(request));
+  }
+
+  /** The stored times do not show that they were raised, so the log is the only record of it. */
+  #warnIfSetBack(revision: number, time: number): void {
+    const { newestTime } = this.table;
+    if (newestTime - time < setBackSeconds || newestTime === this.#warnedTime) return;
+    this.#warnedTime = newestTime;
+    this.#options.log.warn(
+      'the clock was set back, and new revisions keep the time of the previous one until it catches up. For that period, select revisions by number instead of by time',
+      { revision, clock: isoTime(time * 1000), 'revision-time': isoTime(newestTime * 1000) },
+    );
   }
 
   /** Adds the revisions up to `last` without a time. Other members may know it. */

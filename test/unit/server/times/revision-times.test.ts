@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import { silentLog } from '../../../../src/base/log.ts';
+import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { RevisionTimes } from '../../../../src/server/times/revision-times.ts';
 import { decodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
@@ -35,13 +35,15 @@ class Life {
   readonly clock = new PassingClock({ startMs: 1000 });
   readonly disk = new MemoryDisk(this.clock);
   readonly log: Entry[] = [];
+  readonly warnings: unknown[] = [];
   committed = 1;
   revision = 1;
   times = this.#start();
 
   #start(): RevisionTimes {
     this.disk.mkdir('member', 0o700);
-    const times = new RevisionTimes({ clock: this.clock, disk: this.disk, log: silentLog, dir: 'member', isNew: true });
+    const log: Log = { ...silentLog, warn: (_message, fields) => void this.warnings.push(fields) };
+    const times = new RevisionTimes({ clock: this.clock, disk: this.disk, log, dir: 'member', isNew: true });
     times.opened(this.revision);
     return times;
   }
@@ -262,6 +264,15 @@ describe('a member alone', () => {
 
   it('refuses times after its clock was ahead, while that time is still to come', () => {
     expect(ago(hour(3_600_000, 41, 46), 1, 10, 19, 21, 30, 50)).toEqual([undefined, undefined, undefined, 40, 31, 11]);
+  });
+
+  it('warns once when its clock is set back, and not for a delayed proposal', () => {
+    const life = hour(3_600_000, 41, 46);
+    const period = { clock: '2023-11-14T22:59:20.000Z', 'revision-time': '2023-11-14T23:58:20.000Z' };
+    expect(life.warnings).toEqual([{ revision: 47, ...period }]);
+    const delayed = hour(0, 0, 0);
+    delayed.write('ann', delayed.times.clock.seconds() - 30);
+    expect(delayed.warnings).toEqual([]);
   });
 
   it('knows what was written before and after its clock was behind for a while', () => {
