@@ -91,7 +91,7 @@ describe('a move', () => {
     });
     const entries = (bucket: BucketName): [Uint8Array, Uint8Array][] =>
       content.entries(bucket).map(([key, value]) => [key, utf8Text(key) === 'confState' ? stale : value]);
-    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path, file);
+    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path, { replaced: file });
     const { memberId } = await migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/back' });
     const backend = openAt(disk, '/back/member/snap/db.store');
     expect(backend.confState?.voters).toEqual([memberId]);
@@ -111,7 +111,7 @@ describe('a move', () => {
       if (bucket === 'cluster') return [[utf8Bytes('clusterVersion'), utf8Bytes('3.4.0')]];
       return bucket === 'members' ? [...content.entries(bucket), other] : content.entries(bucket);
     };
-    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path, file);
+    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path, { replaced: file });
     const move = { dataDir: '/etcd', ...plainMove, to: '/back' };
     await expect(migrateFromEtcd(tool, move)).rejects.toThrow('a cluster older than 3.6');
     expect(disk.stat('/back')).toBeUndefined();
@@ -140,7 +140,7 @@ describe('a move', () => {
       content
         .entries(bucket)
         .map(([key, value]) => [key, utf8Text(key) === 'consistent_index' ? encodeMetaIndex(99) : value]);
-    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path, file);
+    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path, { replaced: file });
     await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow(
       'ends at index 1',
     );
