@@ -22,6 +22,7 @@ import type { DataDirPaths } from './bootstrap/data-dir.ts';
 import type { CleanupStack } from './start/cleanup-stack.ts';
 import { prepareDataDir } from './start/open-data-dir.ts';
 import { CurrentStore } from './start/current-store.ts';
+import { refuseKnownMember } from './start/fence-member.ts';
 import { buildMissingIndex } from './start/missing-index.ts';
 import type { RemoteClusterSource } from './membership/remote-cluster.ts';
 import type { Clock } from '../base/clock.ts';
@@ -236,11 +237,11 @@ function reportRecoveryToGuard(
   { config }: ServerOptions,
   { member, state, initialized, fatality }: RecoveredMember,
 ): void {
-  const { memberId, clusterId, wal } = state;
+  const { memberId, clusterId } = state;
   const founders = config.initialClusterState === 'new' ? config.initialCluster.size : 0;
   const isForced = (config.forceNewCluster && initialized) || config.skipFencing;
   const onStop = (): void => {
-    if (!fatality.happened) fatality.tell(wal.markAllEntriesLost());
+    if (!fatality.happened) fatality.tell(refuseKnownMember(state));
   };
   lone.recovered({ memberId, clusterId, cluster: member.cluster, founders, isForced, raft: state.raftInitial, onStop });
 }

@@ -13,7 +13,7 @@ import { formatIdAsHex } from '../membership/ids.ts';
 import type { MemberIdentity, RemoteClusterSource } from '../membership/remote-cluster.ts';
 import { decide, hasServedIn } from './decide.ts';
 import type { Markers } from './markers.ts';
-import { wasRestored } from './raft-log.ts';
+import { isForcedStartEntry, wasRestored } from './raft-log.ts';
 
 /** How long to wait for the answer of a caller, ms. */
 const callerProbeTimeoutMs = 1000;
@@ -28,7 +28,7 @@ export interface LocalMemberInfo extends MemberIdentity {
   readonly founders: number;
   /** Whether the operator has asked for this start: `--force-new-cluster` with data, or `--unsafe-skip-fencing`. */
   readonly isForced: boolean;
-  readonly raft: Pick<RaftConfig['initial'], 'hardState' | 'snapshotTerm'>;
+  readonly raft: Pick<RaftConfig['initial'], 'entries' | 'snapshotTerm'>;
   readonly onStop: () => void;
 }
 
@@ -59,8 +59,8 @@ export class LoneMemberGuard {
     const [first, second] = own.cluster.members();
     this.#own = own;
     this.#hasHadOthers = first === undefined ? own.founders !== 1 : first.id !== own.memberId || second !== undefined;
-    // At its first start, a restored member has nothing to lose yet, and stops if others run.
-    this.#isAloneByChoice ||= own.isForced || (wasRestored(own.raft) && own.raft.hardState.term > 1);
+    // Until a restored member has served clients, it has nothing to lose, and stops at each start while others run.
+    this.#isAloneByChoice ||= own.isForced || (wasRestored(own.raft) && !own.raft.entries.every(isForcedStartEntry));
     for (const headers of this.#earlyRequests.splice(0)) this.refuses({ headers });
   }
 

@@ -20,13 +20,8 @@ export function fenceMember(options: FenceMemberOptions, member: Member, transpo
   const { server, state, store, onFatal } = options;
   const { config, clock, log } = server;
   const isNew = hasNeverSeenLeader(state.raftInitial, state.memberId);
-  const stopError = (): Error => {
-    if (!isNew) return new UnusableDataError(rebootstrappedMessage(config.dataDir));
-    // Do not mark a restored member's log as lost, so that it can start once the other members have been restored, too.
-    return wasRestored(state.raftInitial)
-      ? new UnusableDataError(restoredAloneMessage)
-      : state.wal.markAllEntriesLost();
-  };
+  const stopError = (): Error =>
+    isNew ? refuseKnownMember(state) : new UnusableDataError(rebootstrappedMessage(config.dataDir));
   const isChecked = !config.skipFencing && (isNew || hasServedIn(member.cluster.members(), state.memberId));
   const admission: PeerFenceOptions['admission'] = {
     isNew,
@@ -36,9 +31,20 @@ export function fenceMember(options: FenceMemberOptions, member: Member, transpo
   return createPeerFence({ ...options, member, transport, clock, log, admission: isChecked ? admission : undefined });
 }
 
+/**
+ * The error for a member that others know to have served, although its log does not show that. Marks the log as lost,
+ * unless the member was restored: it can then start once the others have been stopped or restored, too.
+ */
+export function refuseKnownMember(state: {
+  readonly raftInitial: Pick<BootstrapResult['raftInitial'], 'snapshotTerm'>;
+  readonly wal: Pick<BootstrapResult['wal'], 'markAllEntriesLost'>;
+}): Error {
+  return wasRestored(state.raftInitial) ? new UnusableDataError(restoredAloneMessage) : state.wal.markAllEntriesLost();
+}
+
 const restoredAloneMessage =
   'this member was restored from a backup, and the others know it as one that has served: they are running with their former data. ' +
-  'To continue with the backup, stop them, restore each from the same file, and start this one again. ' +
+  'To continue with the backup, stop them, restore those of the new cluster from the same file, and start this one again. ' +
   'To continue with their data, remove this member from the cluster and add it again with an empty data directory';
 
 const rebootstrappedMessage = (dataDir: string): string =>

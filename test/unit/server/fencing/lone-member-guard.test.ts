@@ -1,7 +1,9 @@
 // When a member that is alone by its data learns from its callers that it was not, and whom it lets in.
 import { describe, expect, it } from 'vitest';
+import { InternalRaftRequest, PutRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { type Entry, EntryType } from '../../../../src/raft/types.ts';
 import type { ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterView } from '../../../../src/server/membership/remote-cluster.ts';
 import { LoneMemberGuard } from '../../../../src/server/fencing/lone-member-guard.ts';
@@ -50,7 +52,7 @@ class World {
     this.lone = new LoneMemberGuard({ members }, markers, silentLog);
   }
 
-  recovered(founders = 0, { isForced = false, term = 5, snapshotTerm = 0 } = {}): void {
+  recovered(founders = 0, { isForced = false, entries = [] as Entry[], snapshotTerm = 0 } = {}): void {
     const cluster = { members: () => this.members, isRemoved: (id: bigint) => this.removed.has(id) };
     this.lone.recovered({
       memberId: 1n,
@@ -58,7 +60,7 @@ class World {
       cluster,
       founders,
       isForced,
-      raft: { hardState: { term, vote: 0n, commit: 9 }, snapshotTerm },
+      raft: { entries, snapshotTerm },
       onStop: () => this.stops++,
     });
   }
@@ -153,11 +155,16 @@ describe('a member that is alone by its data', () => {
   });
 });
 
+const entry = (Data: Uint8Array): Entry => ({ Type: EntryType.EntryNormal, Term: 2, Index: 2, Data });
+const election = entry(new Uint8Array(0));
+const put = entry(InternalRaftRequest.encode({ ...InternalRaftRequest.create(), put: PutRequest.create() }));
+
 it.each([
-  ['new', { term: 1 }, [1, 1, 1]],
+  ['new', {}, [1, 1, 1]],
   ['with data', { snapshotTerm: 4 }, [1, 1, 1]],
-  ['restored', { term: 1, snapshotTerm: 1 }, [1, 0, 0]],
-  ['restored, and has served', { snapshotTerm: 1 }, [0, 0, 0]],
+  ['restored', { snapshotTerm: 1 }, [1, 0, 0]],
+  ['restored, and was refused before', { snapshotTerm: 1, entries: [election] }, [1, 0, 0]],
+  ['restored, and has served', { snapshotTerm: 1, entries: [election, put] }, [0, 0, 0]],
   ['forced', { isForced: true }, [0, 0, 0]],
 ])('stops for a caller before it serves, after that, and after a restart, if it is %s', async (_, how, expected) => {
   const markers = newMarkers();
