@@ -56,7 +56,7 @@ export class Member {
   async takePorts() {
     this.endpoint = `127.0.0.1:${await freePort()}`;
     this.url = `${this.scheme}://${this.endpoint}`;
-    this.peer = `http://127.0.0.1:${await freePort()}`;
+    this.peer = `${this.scheme}://127.0.0.1:${await freePort()}`;
   }
   /** Starts it and waits for its first healthy answer. */
   start(cluster, extra) {
@@ -136,7 +136,7 @@ export class Member {
 /** All members of one kind; with one member nothing else than that. */
 export class Cluster {
   /**
-   * @param options `members` (1 or 3), `tls` (clients only), `dir` where its folder is made, `nodeFlags` for Node itself, `program` to run instead of tsetcd,
+   * @param options `members` (1 or 3), `tls` (for clients and peers), `dir` where its folder is made, `nodeFlags` for Node itself, `program` to run instead of tsetcd,
    * `Kind` of a member that is neither etcd nor tsetcd
    */
   constructor(kind, { members = 1, tls = false, dir, nodeFlags = [], program, Kind = Member }) {
@@ -155,11 +155,17 @@ export class Cluster {
         const cert = (...words) =>
           execFileSync(join(top, 'bin/tsetcd'), ['cert', ...words, '--dir', pki], { stdio: 'ignore' });
         cert('init');
-        cert('issue', 'server', '--host', '127.0.0.1,localhost');
+        for (const role of ['server', 'peer']) cert('issue', role, '--host', '127.0.0.1,localhost');
       }
     }
     const cluster = this.members.map((m) => `${m.name}=${m.peer}`).join(',');
-    const extra = this.tls ? ['--cert-file', join(pki, 'server.crt'), '--key-file', join(pki, 'server.key')] : [];
+    const extra = this.tls
+      ? [
+          ...['--cert-file', join(pki, 'server.crt'), '--key-file', join(pki, 'server.key')],
+          ...['--peer-cert-file', join(pki, 'peer.crt'), '--peer-key-file', join(pki, 'peer.key')],
+          ...['--peer-trusted-ca-file', join(pki, 'ca.crt'), '--peer-client-cert-auth'],
+        ]
+      : [];
     const begun = performance.now();
     this.spawnOne = (m) => m.spawn(m.command(cluster, extra));
     this.startOne = (m) => m.start(cluster, extra);

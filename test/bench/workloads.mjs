@@ -4,10 +4,12 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { sleep } from '../support/wait.mjs';
 import { catchUp } from './catch-up.mjs';
+import { controlPlane } from './control-plane.mjs';
 import { bench, etcdctl, last, median, ours, put, tool } from './loads.mjs';
 import { bin, node, top } from './members.mjs';
 import { muchAtOnce } from './much-at-once.mjs';
 import { scale } from './scale.mjs';
+import { threeMembers } from './three-members.mjs';
 
 /**
  * What a script or a control plane meets: a member that has just started, and one client that puts 1 kB after 1 kB. The first 1,200 puts, and the
@@ -171,11 +173,8 @@ export function workloadsFor(count) {
     'tls-put-1000': { tls: true, run: (m) => put(m, many, 1000, 100) },
     'tls-range-linear-1000': { tls: true, setup: oneKey, run: (m) => range(m, many) },
     'tls-range-serial-1000': { tls: true, setup: oneKey, run: (m) => range(m, many, '--consistency=s') },
-    'three-put-1000': {
-      members: 3,
-      warm: (m) => put(m, count(50_000), 1000, 100),
-      run: (m) => put(m, many, 1000, 100),
-    },
+    ...threeMembers(count),
+    ...controlPlane(count),
     ...muchAtOnce(count),
     ...catchUp(count),
     ...peers(count),
@@ -207,9 +206,11 @@ export function workloadsFor(count) {
             : single === undefined
               ? [node, join(top, 'bin/tsetcd')]
               : [resolve(single)];
+        const socketOnly = join(top, 'test/bench/socket-only.cjs');
         const times = startTimes(
           {
             node: [node, '-e', '0'],
+            socket: [node, socketOnly, m.members[0].endpoint],
             put: [...ctl, 'put', 'a', 'b', ...m.toolFlags],
             get: [...ctl, 'get', 'a', ...m.toolFlags],
             help: [...ctl, '--help'],
@@ -228,7 +229,7 @@ export function workloadsFor(count) {
         out.putsByXargsMs = performance.now() - began;
         for (const [name, ms] of Object.entries(times)) out[`${name}Ms`] = ms;
         for (const [name, ms] of Object.entries(times)) if (name !== 'node') out[`${name}PerNode`] = ms / times.node;
-        return out;
+        return { ...out, putPerSocket: times.put / times.socket };
       },
     },
     'cold-start': {
