@@ -149,7 +149,9 @@ export function handleReadIndex(r: Raft, request: ReadIndexRequest): StepResult 
     r.earlyReads.push(request);
     return 'ok';
   }
-  if (r.tracker.isSingleVoter) {
+  // The requester drops a response from an older term than its own, so it confirms this leader as its answer to a
+  // heartbeat would. If these two are a quorum, the request and its response are the whole round.
+  if (r.tracker.isQuorum(r.id, request.from)) {
     respondToReadIndex(r, { from: request.from, context: request.context, index: r.log.committed });
     return 'ok';
   }

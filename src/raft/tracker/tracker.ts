@@ -99,6 +99,11 @@ export class ProgressTracker {
     return jointCommittedIndex(this.#incoming.map(of), this.#outgoing.map(of));
   }
 
+  /** Whether these members, which may be the same one, are a quorum by themselves. */
+  isQuorum(a: MemberId, b: MemberId): boolean {
+    return this.quorumIndex(({ id }) => (id === a || id === b ? 1 : 0)) === 1;
+  }
+
   clearVotes(): void {
     for (const progress of this.#all) progress.vote = undefined;
   }

@@ -44,7 +44,7 @@ test('a change is refused until the one before it is applied', () => {
 });
 
 test('a read that is passed on holds one entry, and is answered with it', () => {
-  const leader = leaderOf(voters(1, 2, 3));
+  const leader = leaderOf(confStateWith({ voters: [1n, 3n], learners: [2n] }));
   expect([[], proposed(text('a'), text('b'))].map((entries) => passedOn(leader, T.MsgReadIndex, entries))).toEqual([
     'dropped',
     'dropped',
@@ -61,8 +61,19 @@ test('a read that is passed on holds one entry, and is answered with it', () => 
   leader.step(T.MsgHeartbeatResp, 3, { context: answer(3) });
   leader.step(T.MsgHeartbeatResp, 3);
   expect(leader.run()).toEqual([]);
-  leader.step(T.MsgHeartbeatResp, 2, { context: answer(2) });
+  leader.step(T.MsgHeartbeatResp, 3, { context: answer(2) });
   expect(leader.run()).toEqual(['b may be read at 1']);
+});
+
+test.each([
+  ['three voters', voters(1, 2, 3), true],
+  ['four voters', voters(1, 2, 3, 4), false],
+  ['both halves of a joint configuration', confStateWith({ voters: [1n, 2n, 3n], votersOutgoing: [1n, 2n, 4n] }), true],
+  ['one half of a joint configuration', confStateWith({ voters: [1n, 2n, 3n], votersOutgoing: [1n, 3n, 4n] }), false],
+])('a read from a follower among %s needs heartbeats unless the two are a quorum', (_name, members, isQuorum) => {
+  const leader = leaderOf(members);
+  passedOn(leader, T.MsgReadIndex, proposed(text('a')));
+  expect(leader.run().includes('1→2 MsgReadIndexResp term=1 index=1 ["a"]')).toBe(isQuorum);
 });
 
 test('reads that come before the first commit of the term wait for it, so many and no more', () => {
