@@ -67,10 +67,19 @@ export const rules = {
       action: 'wait',
       when: (e) => e.witnesses.length > 0 && isMajority(1 + e.witnesses.filter(listsAsNew(e.peerId)).length, e.own),
     },
+    'unconfirmed-service': {
+      action: 'wait',
+      // If this member's client URLs were committed without it, a majority has them.
+      when: ({ isFreshRestore, own, theirs, witnesses, memberId }) =>
+        isFreshRestore &&
+        !hasServedIn(own, memberId) &&
+        hasServedIn(theirs, memberId) &&
+        !isMajority([theirs, ...witnesses].filter((list) => hasServedIn(list, memberId)).length, own),
+    },
     'foreign-leader': {
       action: 'stop',
       // A leader does not list a member that was removed, which learns that from a notice.
-      when: (e) => e.role === 'leader' && !e.hadLeader && listsAsNew(e.memberId)(e.theirs),
+      when: (e) => e.role === 'leader' && listsAsNew(e.memberId)(e.theirs),
       isEarly: (e) => e.elapsedMs < peerGraceMs,
     },
     'emptied-voter': {
@@ -157,7 +166,7 @@ export const listsAsNew = (id: MemberId) => (list: Members | undefined) =>
  * Whether a list has this member from `member add`, which proves a common history: such an ID includes the time,
  * so no bootstrap or restore repeats it. Members of a bootstrap or restore have a name before they serve.
  */
-const listsAsAdded = (list: Members | undefined, id: MemberId): boolean => list?.find(byId(id))?.name === '';
+export const listsAsAdded = (list: Members | undefined, id: MemberId): boolean => list?.find(byId(id))?.name === '';
 
 /** Whether a voter has served, and does not know that this member has. */
 export const missedFirstStart = (e: Pick<Evidence['message'], 'role' | 'theirs' | 'peerId' | 'memberId'>): boolean =>

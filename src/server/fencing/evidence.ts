@@ -66,10 +66,12 @@ export interface Evidence {
   readonly message: {
     readonly memberId: MemberId;
     readonly peerId: MemberId;
-    /** `peer`: any message to a member that has never seen a leader. */
-    readonly role: 'peer' | 'voter' | 'candidate' | 'leader';
-    /** Whether this member has had a leader since its start. Those that elected it were checked then. */
-    readonly hadLeader: boolean;
+    /**
+     * `peer`: any message to a member that has never seen a leader. `voter`, `leader`: a granted vote or a leader's
+     * message, before this member has had a leader since its start.
+     */
+    readonly role: 'peer' | 'voter' | 'leader' | 'other';
+    readonly isFreshRestore: boolean;
     readonly own: Members;
     readonly theirs: Members | undefined;
     readonly elapsedMs: number;

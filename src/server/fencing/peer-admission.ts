@@ -5,7 +5,7 @@ import type { Log } from '../../base/log.ts';
 import { type MemberId, type Message, MessageType } from '../../raft/types.ts';
 import { type Revision, StoreCorruptError } from '../../store/backend.ts';
 import { hasServed } from '../membership/cluster.ts';
-import { decide, hasServedIn, listsAsNew, missedFirstStart, type Verdict, voters } from './decide.ts';
+import { decide, hasServedIn, listsAsAdded, listsAsNew, missedFirstStart, type Verdict, voters } from './decide.ts';
 import type { Evidence, FencingTransport, Members, PeerNewestWrite } from './evidence.ts';
 
 /** Maximum number of messages that wait for one answer. Raft resends dropped messages. */
@@ -15,8 +15,10 @@ type Role = Evidence['message']['role'];
 
 export interface PeerAdmissionOptions {
   readonly memberId: MemberId;
-  /** True for a member that has never seen a leader, false for one that has served. */
-  readonly isNew: boolean;
+  /** `new`: it has never seen a leader. `restored`: it has seen one since its restore, but has not served. */
+  readonly past: 'new' | 'restored' | 'served';
+  /** Whether it was restored, and its log did not contain its client URLs at the start. */
+  readonly isFreshRestore: boolean;
   readonly clock: Pick<Clock, 'mono'>;
   readonly log: Pick<Log, 'warn'>;
   readonly transport: Pick<FencingTransport, 'requestMembers' | 'newestWrite'>;
@@ -42,6 +44,8 @@ export class PeerAdmission {
   /** By role and id. */
   readonly #checks = new Map<string, Check>();
   readonly #emptied = new Set<MemberId>();
+  /** Peers that are known to share this member's history. */
+  readonly #admitted = new Set<MemberId>();
   #hadLeader = false;
   #isStopped = false;
 
@@ -51,9 +55,9 @@ export class PeerAdmission {
 
   step(m: Message): void {
     if (this.#isStopped) return;
-    const { isNew, clock, step } = this.#options;
-    const role = isNew ? 'peer' : senderRole(m);
-    if (role === undefined || !this.#needsCheck(m.from, role)) return step(m);
+    const { clock, step } = this.#options;
+    const role = this.#isStarting() ? (this.#options.past === 'new' ? 'peer' : senderRole(m)) : 'other';
+    if (role === 'other' && !this.#mayBeFormerMember(m.from)) return step(m);
     const key = `${role} ${m.from}`;
     const check = this.#checks.get(key) ?? { sinceMs: clock.mono(), state: 'idle', wasDoubted: false, waiting: [] };
     this.#checks.set(key, check);
@@ -66,14 +70,18 @@ export class PeerAdmission {
     this.#isStopped = true;
   }
 
-  #needsCheck(peerId: MemberId, role: Role): boolean {
+  /** Whether this member's own data is still in question. That ends with its first leader, whose voters were checked. */
+  #isStarting(): boolean {
     this.#hadLeader ||= this.#options.hasLeader();
-    return (!this.#hadLeader && role !== 'candidate') || this.#mayBeFormerMember(peerId, role);
+    return !this.#hadLeader && this.#options.past !== 'restored';
   }
 
-  /** A member of a former cluster may start an election at any time. */
-  #mayBeFormerMember(peerId: MemberId, role: Role): boolean {
-    return (role === 'leader' || role === 'candidate') && listsAsNew(peerId)(this.#options.members());
+  /** A member of a former cluster may return at any time, and any of its messages may depose the leader. */
+  #mayBeFormerMember(peerId: MemberId): boolean {
+    if (this.#admitted.has(peerId)) return false;
+    const own = this.#options.members();
+    if (hasServedIn(own, peerId)) this.#admitted.add(peerId);
+    return listsAsNew(peerId)(own) && !listsAsAdded(own, peerId);
   }
 
   async #check(peerId: MemberId, role: Role, check: Check): Promise<void> {
@@ -83,14 +91,23 @@ export class PeerAdmission {
     const waiting = check.waiting.splice(0);
     if (this.#isStopped) return;
     // If a leader appeared in the meantime, this member may already have published its client URLs.
-    const isNeeded = this.#needsCheck(peerId, role);
-    const history = { hadLeader: this.#hadLeader, wasDoubted: check.wasDoubted, emptied: this.#emptied };
+    if (role !== 'other' && !this.#isStarting()) {
+      for (const m of waiting) this.step(m);
+      return;
+    }
+    const history = {
+      isFreshRestore: this.#options.isFreshRestore,
+      wasDoubted: check.wasDoubted,
+      emptied: this.#emptied,
+    };
     const elapsedMs = clock.mono() - check.sinceMs;
     const evidence = { ...answers, ...history, memberId, peerId, role, own: members(), elapsedMs };
     const { action, rule } = decide('message', evidence);
-    check.state = !isNeeded || action === 'accept' ? 'accepted' : 'idle';
-    if (check.state === 'accepted') for (const m of waiting) step(m);
-    else if (action === 'stop') {
+    check.state = action === 'accept' ? 'accepted' : 'idle';
+    if (action === 'accept') {
+      this.#admitted.add(peerId);
+      for (const m of waiting) step(m);
+    } else if (action === 'stop') {
       this.#isStopped = true;
       onStop();
     } else if (answers.theirs !== undefined && !check.wasDoubted) {
@@ -108,16 +125,15 @@ export class PeerAdmission {
       if (hasServedIn(voters(members()), peerId) && !theirs.some(hasServed)) this.#emptied.add(peerId);
       else this.#emptied.delete(peerId);
     }
-    if (hasServedIn(theirs, peerId) && this.#mayBeFormerMember(peerId, role)) {
-      const others = voters(members()).filter(({ id }) => id !== memberId && id !== peerId);
-      return { theirs, write: 'unknown', witnesses: await Promise.all(others.map(({ id }) => ask(id))) };
-    }
+    const isDoubted = role !== 'peer' && hasServedIn(theirs, peerId) && this.#mayBeFormerMember(peerId);
+    const others = isDoubted ? voters(members()).filter(({ id }) => id !== memberId && id !== peerId) : [];
+    const witnesses = await Promise.all(others.map(({ id }) => ask(id)));
     const write = missedFirstStart({ role, theirs, peerId, memberId })
       ? await this.#findNewestWrite(peerId)
       : 'unknown';
     // Ask again: the write predates this member's first start only if the peer has not caught up in the meantime.
     const now = write === 'missing' || write === 'compacted' ? await ask(peerId) : theirs;
-    return { theirs: now ?? theirs, write: now === undefined ? 'unknown' : write, witnesses: [] };
+    return { theirs: now ?? theirs, write: now === undefined ? 'unknown' : write, witnesses };
   }
 
   /** Looks up the peer's newest write in the local store. All members of one cluster store the same bytes for a row. */
@@ -140,10 +156,9 @@ export class PeerAdmission {
   }
 }
 
-function senderRole({ type, reject }: Message): Role | undefined {
+function senderRole({ type, reject }: Message): Role {
   if (type === MessageType.MsgApp || type === MessageType.MsgHeartbeat || type === MessageType.MsgSnap) return 'leader';
-  if (type === MessageType.MsgPreVote || type === MessageType.MsgVote) return 'candidate';
-  return !reject && (type === MessageType.MsgPreVoteResp || type === MessageType.MsgVoteResp) ? 'voter' : undefined;
+  return !reject && (type === MessageType.MsgPreVoteResp || type === MessageType.MsgVoteResp) ? 'voter' : 'other';
 }
 
 function describeDoubt(rule: Verdict<'message'>['rule']): string {
@@ -152,9 +167,9 @@ function describeDoubt(rule: Verdict<'message'>['rule']): string {
       'another member has lost its data, so its vote does not count: members that are down may have writes that this one lacks. Start those members. ' +
       'If they are permanently lost, stop this member and that one, and recover from the remaining data: tsetcd cluster rescue'
     );
-  if (rule === 'former-member')
+  if (rule === 'former-member' || rule === 'unconfirmed-service')
     return (
-      'another member is running with the data of a former cluster, from before a restore, and must not lead this one. ' +
+      'another member is running with the data of a former cluster, from before a restore, and must not take part in this one. ' +
       'Stop it, keep its directory if you may need it, and replace that member: tsetcd cluster replace'
     );
   if (rule === 'unverifiable-write')

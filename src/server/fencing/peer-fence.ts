@@ -19,7 +19,7 @@ export interface PeerFenceOptions extends Pick<RemovalNoticeHandlerOptions, 'onR
   readonly clock: Pick<Clock, 'mono' | 'wall' | 'every'>;
   readonly log: Log;
   /** Undefined if messages are not checked: the member is joining, or fencing is skipped. */
-  readonly admission: Pick<PeerAdmissionOptions, 'isNew' | 'rowCopy' | 'onStop'> | undefined;
+  readonly admission: Pick<PeerAdmissionOptions, 'past' | 'isFreshRestore' | 'rowCopy' | 'onStop'> | undefined;
 }
 
 export interface PeerFence {

@@ -22,6 +22,15 @@ export function hasNeverSeenLeader({ hardState, entries, snapshotTerm }: RaftLog
   return hardState.term === 1 || (lastTerm === 1 && hardState.vote === memberId);
 }
 
+/** Whether the log contains the entry with which this member publishes its client URLs. */
+export const hasPublished = ({ entries }: Pick<RaftLog, 'entries'>, memberId: MemberId): boolean =>
+  entries.some(
+    ({ Type, Data }) =>
+      Type === EntryType.EntryNormal &&
+      !isV2Request(Data) &&
+      InternalRaftRequest.decode(Data).clusterMemberAttrSet?.memberID === memberId,
+  );
+
 /** Records which members the entries of a forced start remove, and when. @throws DiskError */
 export function recordForcedRemovals(markers: Markers, added: readonly Entry[], nowMs: number): void {
   const removed = findRemovals(added).map(({ nodeId }) => [nodeId, Math.floor(nowMs / 1000)] as const);

@@ -15,8 +15,8 @@ import { formatIdAsHex } from '../membership/ids.ts';
 import type { HashResult } from '../mvcc/types.ts';
 import type { MvccStore } from '../mvcc/mvcc-store.ts';
 import type { Backend } from '../../store/backend.ts';
-import { decide, isMajority, peerGraceMs, voters } from './decide.ts';
-import type { Evidence } from './evidence.ts';
+import { decide, hasServedIn, isMajority, peerGraceMs, voters } from './decide.ts';
+import type { Evidence, FencingTransport, Members } from './evidence.ts';
 
 /**
  * Largest database whose content is compared, in bytes: reading it delays the start. Different
@@ -41,7 +41,7 @@ export interface RestoredDataCheckOptions {
     readonly backend: Pick<Backend, 'sizeInUseBytes'>;
   };
   readonly clock: Pick<Clock, 'mono' | 'after'>;
-  readonly transport: Pick<PeerTransport, 'revisions' | 'hashAt'>;
+  readonly transport: Pick<PeerTransport, 'revisions' | 'hashAt'> & Partial<Pick<FencingTransport, 'requestMembers'>>;
   /**
    * The revision with which this member started, if its store has data that did not come from its log,
    * as after a restore; else 0.
@@ -71,16 +71,20 @@ export async function findDataMismatch(options: RestoredDataCheckOptions): Promi
     // scans all its rows to answer, which delays writes.
     const isCurrent = leader !== noMemberId && (isLeader || (await hasRead()));
     const revisionBefore = member.kv.currentRev;
-    const revisions = isCurrent ? await fetchRevisions(options) : undefined;
+    const revisions = isCurrent ? new Map(await fetchRevisions(options)) : undefined;
     if (revisions === undefined || member.leader !== leader) {
       startMs = clock.mono();
       continue;
     }
     // A member that leads without peers is the only one.
     if (revisions.size === 0 && isLeader) return undefined;
-    const newest = Math.max(0, ...[...revisions.values()].map((revision) => revision ?? 0));
+    const ahead = [...revisions].flatMap(([id, revision = 0]) => (revision > member.kv.currentRev ? id : []));
+    const mayHaveServed = restoredRev > 0 ? await findPossiblyServed(options, ahead) : [];
     // The others may be ahead by entries that this member has not applied yet.
-    if (newest > member.kv.currentRev && !(await hasRead())) continue;
+    if (ahead.length > 0 && !(await hasRead())) continue;
+    // A peer that has served, but not in this cluster, has not been restored yet. Its data says nothing about the backup.
+    for (const id of mayHaveServed) if (!hasServedIn(member.cluster.members(), id)) revisions.set(id, undefined);
+    const newest = Math.max(0, ...[...revisions.values()].map((revision) => revision ?? 0));
     const empty = [...revisions].filter(([, revision]) => revision !== undefined && revision < restoredRev);
     const getsEntriesOnly =
       isLeader && empty.some(([id]) => member.raftStatus().progress.get(id)?.state === 'replicate');
@@ -127,6 +131,16 @@ function fetchRevisions(options: RestoredDataCheckOptions): Promise<ReadonlyMap<
     else if (restoredRev > 0) transport.revisions(() => restoredRev, resolve);
     else transport.revisions(() => member.kv.currentRev + 1, resolve, etcdReadMs);
   });
+}
+
+/** Those of the peers that list themselves as having served, or do not answer. */
+async function findPossiblyServed({ transport }: RestoredDataCheckOptions, peers: MemberId[]): Promise<MemberId[]> {
+  const requestMembers = transport.requestMembers?.bind(transport);
+  if (requestMembers === undefined) return [];
+  const lists = await Promise.all(
+    peers.map((id) => new Promise<Members | undefined>((done) => requestMembers(id, done))),
+  );
+  return peers.filter((id, i) => lists[i] === undefined || hasServedIn(lists[i], id));
 }
 
 async function compareHashWithLeader(options: RestoredDataCheckOptions): Promise<Evidence['firstService']['hash']> {

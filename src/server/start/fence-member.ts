@@ -3,7 +3,7 @@ import { UnusableDataError } from '../bootstrap/data-dir.ts';
 import type { Member } from '../consensus/member.ts';
 import { hasServedIn } from '../fencing/decide.ts';
 import type { FencingTransport } from '../fencing/evidence.ts';
-import { hasNeverSeenLeader, wasRestored } from '../fencing/raft-log.ts';
+import { hasNeverSeenLeader, hasPublished, wasRestored } from '../fencing/raft-log.ts';
 import { createPeerFence, type PeerFence, type PeerFenceOptions } from '../fencing/peer-fence.ts';
 import type { BootstrapResult } from '../bootstrap/bootstrap.ts';
 import type { CurrentStore } from './current-store.ts';
@@ -22,9 +22,13 @@ export function fenceMember(options: FenceMemberOptions, member: Member, transpo
   const isNew = hasNeverSeenLeader(state.raftInitial, state.memberId);
   const stopError = (): Error =>
     isNew ? refuseKnownMember(state) : new UnusableDataError(rebootstrappedMessage(config.dataDir));
-  const isChecked = !config.skipFencing && (isNew || hasServedIn(member.cluster.members(), state.memberId));
+  const past = isNew ? 'new' : hasServedIn(member.cluster.members(), state.memberId) ? 'served' : 'restored';
+  // Any other member that has not served is joining.
+  const isChecked = !config.skipFencing && (past !== 'restored' || wasRestored(state.raftInitial));
   const admission: PeerFenceOptions['admission'] = {
-    isNew,
+    past,
+    isFreshRestore:
+      past !== 'served' && wasRestored(state.raftInitial) && !hasPublished(state.raftInitial, state.memberId),
     rowCopy: (revision) => store.backend.rowCopy(revision),
     onStop: () => onFatal(stopError()),
   };

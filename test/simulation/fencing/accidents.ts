@@ -369,4 +369,21 @@ export const accidents = {
     await s.serve(a, b);
     await s.expectKeys([a, b], 'old');
   },
+  async 'restored: a former member returns just after the first election, and one is down'(s) {
+    const [a, b, c] = await s.bootstrap();
+    const backup = await s.backUp(a);
+    await s.put(a, 'lost');
+    await s.age(a, b, c);
+    s.kill(c);
+    await s.restore(backup, a, b);
+    s.start(a, b);
+    await s.until('a leader', () => (a.process?.server?.member.leader ?? 0n) !== 0n);
+    s.kill(b);
+    s.runAsEtcd(c);
+    s.mayStop.add(c);
+    await s.launch(c);
+    await s.pass(15_000);
+    await s.serve(b);
+    await s.expectKeys([a, b], 'old');
+  },
 } satisfies Record<string, (s: Stage) => Promise<void>>;

@@ -22,6 +22,7 @@ const failingSeeds: Record<RowName, number> = {
   'silent-peer': 3,
   'known-as-served': 2,
   'former-member': 13,
+  'unconfirmed-service': 30,
   'foreign-leader': 28,
   'emptied-voter': 4,
   'foreign-write': 6,

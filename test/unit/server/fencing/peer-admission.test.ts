@@ -3,10 +3,20 @@ import { describe, expect, it } from 'vitest';
 import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import type { Members, PeerNewestWrite } from '../../../../src/server/fencing/evidence.ts';
-import { PeerAdmission } from '../../../../src/server/fencing/peer-admission.ts';
+import { PeerAdmission, type PeerAdmissionOptions } from '../../../../src/server/fencing/peer-admission.ts';
 import { StoreCorruptError } from '../../../../src/store/backend.ts';
 
-const { MsgApp, MsgHeartbeat, MsgSnap, MsgVote, MsgPreVote, MsgPreVoteResp, MsgVoteResp } = MessageType;
+const {
+  MsgApp,
+  MsgHeartbeat,
+  MsgSnap,
+  MsgVote,
+  MsgPreVote,
+  MsgPreVoteResp,
+  MsgVoteResp,
+  MsgAppResp,
+  MsgHeartbeatResp,
+} = MessageType;
 
 /** Members 1 to `count`; those in `served` have served clients. */
 const listOf = (count: number, ...served: number[]): Members =>
@@ -34,10 +44,11 @@ class Member {
   readonly doubted: unknown[] = [];
   readonly admission: PeerAdmission;
 
-  constructor({ isNew = false, own = all } = {}) {
+  constructor({ past = 'served' as PeerAdmissionOptions['past'], own = all, isFreshRestore = false } = {}) {
     this.admission = new PeerAdmission({
       memberId: 1n,
-      isNew,
+      past,
+      isFreshRestore,
       clock: { mono: () => this.nowMs },
       log: { warn: (_text, fields) => void this.doubted.push(fields?.['remote-peer-id']) },
       transport: {
@@ -81,7 +92,7 @@ const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolv
 
 describe('a new member', () => {
   it('hands on messages in their order when the peer does not know it as one that served', async () => {
-    const m = new Member({ isNew: true });
+    const m = new Member({ past: 'new' });
     m.answers[2] = [list()];
     for (const index of [1, 2]) m.send(2, MsgPreVote, { index });
     m.send(3, MsgPreVote, { index: 3 });
@@ -92,7 +103,7 @@ describe('a new member', () => {
   });
 
   it('stops once, and takes nothing more, when it has served before', async () => {
-    const m = new Member({ isNew: true });
+    const m = new Member({ past: 'new' });
     m.answers[2] = m.answers[3] = [all];
     for (const peer of [2, 3]) m.send(peer, MsgPreVote);
     await settle();
@@ -102,11 +113,39 @@ describe('a new member', () => {
   });
 
   it('asks again while there is no answer, and gives up after some seconds', async () => {
-    expect(await new Member({ isNew: true }).fates(2, MsgPreVote, [0, 4999, 5000])).toBe('wait wait accept');
+    expect(await new Member({ past: 'new' }).fates(2, MsgPreVote, [0, 4999, 5000])).toBe('wait wait accept');
   });
 
-  it('asks nobody once there is a leader: its name is known to all soon', async () => {
-    const m = new Member({ isNew: true });
+  it.each([MsgPreVote, MsgApp, MsgAppResp, MsgHeartbeatResp])(
+    'holds back message %d of a former member, whether it arrives before or after the first leader',
+    async (type) => {
+      const m = new Member({ past: 'new', own: list() });
+      m.answers[2] = [list()];
+      m.answers[3] = [all];
+      m.send(3, type);
+      m.hasLeader = true;
+      expect(await m.fates(3, type, [0, 60_000], all)).toBe('wait wait');
+      // It has been restored, too.
+      expect(await m.fates(3, type, [61_000], list())).toBe('accept');
+    },
+  );
+
+  it('holds back a former member after a restart, if it was restored and has not served yet', async () => {
+    const m = new Member({ past: 'restored', own: list() });
+    m.answers[2] = [list()];
+    expect(await m.fates(3, MsgPreVote, [0, 60_000], all)).toBe('wait wait');
+    expect(await m.fates(2, MsgApp, [60_000], list())).toBe('accept');
+  });
+
+  it('after a restore, holds back a peer that knows it as having served, until a majority confirms that', async () => {
+    const m = new Member({ past: 'restored', own: list(), isFreshRestore: true });
+    expect(await m.fates(3, MsgPreVote, [0, 60_000], all)).toBe('wait wait');
+    m.answers[2] = [all];
+    expect(await m.fates(3, MsgPreVote, [61_000], all)).toBe('accept');
+  });
+
+  it('does not stop once there is a leader: its name is known to all soon', async () => {
+    const m = new Member({ past: 'new' });
     m.answers[2] = [all];
     m.send(2, MsgPreVote);
     m.hasLeader = true;
@@ -116,7 +155,7 @@ describe('a new member', () => {
   });
 
   it('does nothing with an answer that comes after it was closed', async () => {
-    const m = new Member({ isNew: true });
+    const m = new Member({ past: 'new' });
     m.answers[2] = [list()];
     m.send(2, MsgPreVote);
     m.admission.close();

@@ -23,6 +23,8 @@ interface There {
   readonly onFrom?: (revision: number) => void;
   /** Members that get entries from this one; others get its store first. */
   readonly replicating?: readonly bigint[];
+  /** Members that list themselves as having served. */
+  readonly served?: readonly bigint[];
 }
 
 async function compare({
@@ -80,6 +82,10 @@ async function compare({
         more.onReadTimeout?.(readTimeoutMs);
         done(new Map(rounds[Math.min(round++, rounds.length - 1)]));
       },
+      requestMembers: (id, done) =>
+        done([
+          { id, name: '', peerUrls: [], clientUrls: more.served?.includes(id) ? ['http://a:1'] : [], isLearner: false },
+        ]),
       hashAt: (_id, rev, done) =>
         done(
           hashes[1] === undefined
@@ -100,6 +106,22 @@ describe('a member that has served nobody yet', () => {
     expect(await compare({ own: [1], rounds: [[[2n, 1]]] })).toBe(1);
     expect(await compare({ own: [1], rounds: [[], [[2n, undefined]], [[2n, 1]]] })).toBe(3);
     expect(await compare({ own: [1], rounds: [[]] })).toBeGreaterThan(3);
+  });
+
+  it('after a restore, ignores the revision of a peer that still has its former data, but not a newer backup', async () => {
+    const there = {
+      own: [8],
+      restoredRev: 8,
+      rounds: [
+        [
+          [2n, 8],
+          [3n, 20],
+        ],
+      ],
+    } satisfies There;
+    expect(await compare({ ...there, served: [3n] })).toBe(1);
+    await expect(compare(there)).rejects.toThrow(lacks);
+    await expect(compare({ ...there, restoredRev: 0, served: [3n] })).rejects.toThrow(lacks);
   });
 
   it('serves at once when it is alone', async () => {
