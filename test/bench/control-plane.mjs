@@ -60,7 +60,9 @@ class ControlPlane {
   }
 
   async start() {
-    const [ca, accountKey, tokens, kubeconfig] = ['pki/ca.crt', 'accounts.key', 'tokens.csv', 'kubeconfig'].map((name) => this.#path(name));
+    const [ca, accountKey, tokens, kubeconfig] = ['pki/ca.crt', 'accounts.key', 'tokens.csv', 'kubeconfig'].map(
+      (name) => this.#path(name),
+    );
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     writeFileSync(accountKey, privateKey.export({ type: 'sec1', format: 'pem' }));
     writeFileSync(tokens, `${token},admin,admin,system:masters\n`);
@@ -69,7 +71,9 @@ class ControlPlane {
       JSON.stringify({
         'current-context': 'bench',
         contexts: [{ name: 'bench', context: { cluster: 'bench', user: 'bench' } }],
-        clusters: [{ name: 'bench', cluster: { server: `https://127.0.0.1:${this.#port}`, 'certificate-authority': ca } }],
+        clusters: [
+          { name: 'bench', cluster: { server: `https://127.0.0.1:${this.#port}`, 'certificate-authority': ca } },
+        ],
         users: [{ name: 'bench', user: { token } }],
       }),
     );
@@ -79,7 +83,11 @@ class ControlPlane {
       ...[`--etcd-servers=${this.#members.endpoints}`, `--etcd-cafile=${ca}`, `--token-auth-file=${tokens}`],
       ...[`--tls-cert-file=${this.#path('pki/server.crt')}`, `--tls-private-key-file=${this.#path('pki/server.key')}`],
       ...[`--service-account-key-file=${accountKey}`, `--service-account-signing-key-file=${accountKey}`],
-      ...['--service-account-issuer=bench', '--service-cluster-ip-range=10.96.0.0/24', '--endpoint-reconciler-type=none'],
+      ...[
+        '--service-account-issuer=bench',
+        '--service-cluster-ip-range=10.96.0.0/24',
+        '--endpoint-reconciler-type=none',
+      ],
       '--disable-admission-plugins=ServiceAccount,TaintNodesByCondition',
     );
     await this.until('the API server', () => this.request('/api/v1/namespaces/default'));
@@ -110,7 +118,8 @@ class ControlPlane {
 }
 
 async function schedulePods(members, pods) {
-  if (!existsSync(programs)) throw new Error('no Kubernetes: run node scripts/test-containers.mjs --no-build --no-tests');
+  if (!existsSync(programs))
+    throw new Error('no Kubernetes: run node scripts/test-containers.mjs --no-build --no-tests');
   const [port] = await freePorts(1);
   const plane = new ControlPlane(members, port);
   try {
@@ -124,7 +133,11 @@ async function schedulePods(members, pods) {
     await plane.deploy('first', 2);
     const [startMs, cpuBefore] = [performance.now(), members.cpu()];
     await plane.deploy('measured', pods);
-    return { seconds: (performance.now() - startMs) / 1000, serverCpuSeconds: members.cpu() - cpuBefore, ...members.memory() };
+    return {
+      seconds: (performance.now() - startMs) / 1000,
+      serverCpuSeconds: members.cpu() - cpuBefore,
+      ...members.memory(),
+    };
   } finally {
     await plane.stop();
   }
