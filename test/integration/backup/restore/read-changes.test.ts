@@ -89,6 +89,24 @@ async function at(moment: ReplayTarget | number): Promise<number> {
   }
 }
 
+it('finds a compaction at the last revision of a segment that was recorded two segments later', async () => {
+  await piece(11, 1, 2);
+  await piece(13, 3);
+  const writer = new SegmentRecordWriter();
+  const timeMs = start + 4 * minute;
+  const rows = [{ tombstone: false, value: KeyValue.encode({ key: Buffer.from('k') }) }];
+  writer.add({ type: SegmentRecordType.revision, main: 14, timeMs, rows });
+  writer.add({ type: SegmentRecordType.compaction, compacted: 11, revision: 12 });
+  const note = buildChainState(new ChainTailChecksums(14), false, { clusterId: 'c', timeMs, idle: 0 });
+  const bytes = encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined);
+  await place.write(formatSegmentName({ line, from: 14, to: 14, timeMs }), bytes);
+  const options = { place, files: await place.list(), keys, scratch: new SegmentScratchFile(disk) };
+  const compactedAt = async (revision: number): Promise<number> =>
+    (await readChangesToTarget(base, { ...options, moment: { revision } })).compacted;
+  expect([await compactedAt(11), await compactedAt(12), await compactedAt(13)]).toEqual([0, 11, 11]);
+  options.scratch.close();
+});
+
 it('lets a damaged file cost only the moments behind it', async () => {
   await piece(11, 1, 2);
   await piece(13, 3, 4);

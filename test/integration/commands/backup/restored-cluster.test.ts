@@ -1,5 +1,5 @@
 // A restore gives a cluster that works: no larger than the lost one, the same on all members, and with warnings for what it cannot know.
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
@@ -114,6 +114,13 @@ it('leaves out the history that was compacted at the chosen moment, unless it is
   expect((await restore('beyond', `--compact-revision=${last + 1}`)).code).toBe(128);
 });
 
+it('applies a compaction that followed the base without a change, unless exactly the base is selected', async () => {
+  await withEdited('.line', { compaction: { compacted: base.revision, revision: base.revision } }, async () => {
+    expect((await restore('at-base', `--revision=${base.revision}`)).stderr).toContain('--compact-revision=0');
+    expect((await restore('only-base', `--backup=${base.name}`)).stderr).not.toContain('--compact-revision');
+  });
+});
+
 it('prints a command for each other member that gives the same state, and refuses one that would not', async () => {
   const cluster = [
     '--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3',
@@ -152,6 +159,15 @@ it('reports a continuous backup that has stopped getting changes, and verify fai
       code: 1,
       stdout: expect.stringContaining(fault) as string,
     });
+    // A scheduled backup to the same location does not replace the missing changes.
+    const both = at('with-scheduled');
+    cpSync(backups, both, { recursive: true });
+    await desk.run(['backup', 'run', `--to=${both}`]);
+    for (const words of [[], ['--max-age=1h']])
+      expect(await desk.run(['backup', 'verify', `--from=${both}`, ...words])).toMatchObject({
+        code: 1,
+        stdout: expect.stringContaining(fault) as string,
+      });
   });
 });
 
@@ -171,6 +187,8 @@ it('counts the keys whose TTL it has to guess, and names the full backup that a 
     `--revision=${header?.revision}`,
   ]);
   expect(restored.stderr).toMatch(/lease.* 1 key\b/);
-  await desk.ok(run);
+  const { stdout, stderr } = await desk.run(run);
+  expect(stderr).toContain(`is a differential backup: it needs ${full}`);
+  expect(stdout).toMatch(/^([^,\n]+, ){6}false\n$/);
   expect((await desk.run(['backup', 'list', other])).stderr).toContain(full);
 });

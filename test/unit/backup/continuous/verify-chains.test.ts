@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { verifyBackupChains } from '../../../../src/backup/continuous/verify-chains.ts';
-import { buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
+import { buildChainState, chainStateFileName } from '../../../../src/backup/continuous/chain-state.ts';
 import {
   compressSegmentRecords,
   encodeSegmentFile,
@@ -48,4 +48,32 @@ it('misses changes between others, although a later backup leads on', async () =
   // `--keep` has removed the changes before the later one, or is about to.
   expect(await said([[31, 50]], bases)).toEqual(['true changes from revision 31 to 50: sound']);
   expect(await said([[11, 30], [31, 50]], bases)).toEqual(['true changes from revision 11 to 50: sound']); // prettier-ignore
+});
+
+/** A later backup: whether it is continuous, of which cluster, and how long after the stalled job's last report. */
+it.each([
+  ['a scheduled backup while the job is stalled', false, 'c', 20, false],
+  ['a backup of a new cluster while the job is stalled', false, 'new', 20, false],
+  ['a chain of a new cluster while the job is stalled', true, 'new', 20, false],
+  ['a backup of an unrelated cluster after the job has ended', false, 'other', 3600, false],
+  ['a new chain of the cluster', true, 'c', 1, true],
+  ['a scheduled backup after the job has ended', false, 'c', 3600, true],
+  ['a chain of a restored cluster after the job has ended', true, 'new', 3600, true],
+])('judges a stalled chain with %s', async (_what, isContinuous, clusterId, seconds, isSound) => {
+  let nowMs = 0;
+  const place = new MemoryPlace('place', () => nowMs);
+  const putState = (id: string, fields: object): void => {
+    const state = buildChainState(new ChainTailChecksums(1), false, { clusterId: 'c', timeMs: 5, idle: 0 });
+    place.put(chainStateFileName(id), Buffer.from(JSON.stringify({ ...state, ...fields })));
+  };
+  putState(line, { fault: 'refused' });
+  nowMs += seconds * 1000;
+  const later = { name: 'later', revision: 9, timeMs: 9, clusterId, ...(isContinuous && { line: '0000000b' }) };
+  place.put(later.name, Buffer.alloc(1));
+  if (later.line !== undefined) putState(later.line, { clusterId, timeMs: 9 });
+  const entries = [later, base(1), { name: 'other', revision: 1, timeMs: 1, clusterId: 'other' }] as Manifest[];
+  const stalls: boolean[] = [];
+  for await (const check of verifyBackupChains(place, await place.list(), entries))
+    if (check.text.includes('refused')) stalls.push(check.isSound);
+  expect(stalls).toEqual([isSound]);
 });
