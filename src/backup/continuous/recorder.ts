@@ -17,6 +17,7 @@ import type { Manifest } from '../catalog.ts';
 import type { BackupEncryption, BackupEncryptor } from '../crypto/encryption.ts';
 import type { ChainBaseOptions } from '../take-backup.ts';
 import { type BackupStorage, isOutOfSpaceError } from '../storage/storage.ts';
+import type { BackupChainState } from './chain-state.ts';
 import { type ObservedCompaction, detectCompaction } from './compactions.ts';
 import { ChangeStream, type ChangeStreamOptions, BackupChainEnded, HistoryDiverged } from './change-stream.ts';
 import {
@@ -182,7 +183,7 @@ class ChainRecorder {
   /** The last revision, and the time, at which compactions were checked. */
   #compactionCheck = { revision: 0, atMs: 0 };
   /** The last heartbeat. The chain state file may still contain the error of an earlier run. */
-  #lastHeartbeat: { readonly fault: string | undefined; readonly atMs: number };
+  #lastHeartbeat: Pick<BackupChainState, 'fault' | 'compaction'> & { readonly atMs: number };
 
   /** Continues an existing chain of this cluster, or begins a new one. */
   static async resume(
@@ -443,11 +444,13 @@ class ChainRecorder {
     const { fault, coveredMs } = this.#lag;
     const nowMs = this.#options.clock.mono();
     const isDue = nowMs - this.#lastHeartbeat.atMs >= heartbeatMs;
-    if (!isDue && this.#lastHeartbeat.fault === fault) return probeMs;
+    // On an idle cluster, no segment follows a compaction.
+    const { compaction } = facts;
+    if (!isDue && this.#lastHeartbeat.fault === fault && this.#lastHeartbeat.compaction === compaction) return probeMs;
     if (isDue) this.#lastHeartbeat = { ...this.#lastHeartbeat, atMs: nowMs };
     try {
       await this.#writer.cover(coveredMs, fault);
-      this.#lastHeartbeat = { ...this.#lastHeartbeat, fault };
+      this.#lastHeartbeat = { ...this.#lastHeartbeat, fault, compaction };
       if (!isDue) return probeMs;
       await this.#start.leases.look();
       facts.idle = await countNonRevisionEntries(client, timeoutMs, facts.idle);

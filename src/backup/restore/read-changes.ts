@@ -6,8 +6,9 @@ import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { backupContainsRevision } from './restore-planner.ts';
 import { groupSegmentsByChain } from '../continuous/chain.ts';
 import {
-  BackupChangeLog,
+  type BackupChangeLog,
   type LateRecordedChanges,
+  readChangeLog,
   type ReplayTarget,
   SegmentCorruptError,
   SegmentRemovedError,
@@ -55,7 +56,7 @@ function findUnreachableSegment(
   return continues && areSegmentsPruned(entry, reached, others) ? undefined : beyond;
 }
 
-/** How many segments after the target are searched for lease TTLs. */
+/** How many segments after the target are searched for lease TTLs and compactions. */
 const lookaheadSegmentsMax = 3;
 
 /**
@@ -151,7 +152,7 @@ export async function readChangesToTarget(
     const reached = way.at(-1)?.to ?? base;
     const needed = selectNeededSegments(way, entry, moment);
     const further = way.slice(needed.length, needed.length + lookaheadSegmentsMax);
-    const changes = await BackupChangeLog.read({
+    const changes = await readChangeLog({
       ...rest,
       moment,
       base,

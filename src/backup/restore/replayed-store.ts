@@ -19,13 +19,11 @@ import {
 } from '../continuous/segment.ts';
 import {
   type LateChangesRecord,
-  type SegmentRecord,
   decodeSegmentRecords,
   SegmentRecordType,
   type RevisionRecord,
 } from '../continuous/segment-records.ts';
-import type { SegmentScratchFile } from './scratch-file.ts';
-import { readWholeDiskFile } from './scratch-file.ts';
+import { readWholeDiskFile, type SegmentScratchFile } from './scratch-file.ts';
 
 /** TTL for leases whose real TTL is unknown. */
 export const unknownLeaseTtlSeconds = 60;
@@ -55,7 +53,7 @@ export interface ChangeLogOptions {
   readonly sinceMs: number;
   /** Consecutive segments that follow the base backup. */
   readonly pieces: readonly ParsedSegmentName[];
-  /** The segments after `pieces`. They may hold lease TTLs that were recorded late (`lease-ttl-collector.ts`). */
+  /** The segments after `pieces`. They may hold lease TTLs and compactions that were recorded late. */
   readonly further?: readonly ParsedSegmentName[];
   /** See `contiguousSegmentsAfter`. */
   readonly inexact?: ReadonlySet<string>;
@@ -95,10 +93,7 @@ export interface FirstChangeAfterTarget {
 }
 
 /** The changes between a base backup and the restore target. Each segment was read completely. */
-export class BackupChangeLog {
-  readonly #after: number;
-  readonly #files: readonly DiskFile[];
-  readonly #watchGaps: readonly WatchGap[];
+export interface BackupChangeLog {
   /** The newest revision to restore. */
   readonly revision: number;
   /** When that revision arrived; undefined if it is in the base. */
@@ -123,139 +118,97 @@ export class BackupChangeLog {
   readonly late: readonly LateRecordedChanges[];
   /** Segments with inexact times, which were replaced by others where possible. */
   readonly inexact: ReadonlySet<string>;
-
-  private constructor(
-    o: Pick<
-      BackupChangeLog,
-      | 'revision'
-      | 'timeMs'
-      | 'next'
-      | 'doubtfulFrom'
-      | 'leases'
-      | 'untimed'
-      | 'compacted'
-      | 'hasPut'
-      | 'isBeforeBase'
-      | 'late'
-      | 'inexact'
-    > & {
-      after: number;
-      files: readonly DiskFile[];
-      unfollowed: readonly WatchGap[];
-    },
-  ) {
-    this.#after = o.after;
-    this.#files = o.files;
-    this.#watchGaps = o.unfollowed;
-    this.revision = o.revision;
-    this.timeMs = o.timeMs;
-    this.next = o.next;
-    this.doubtfulFrom = o.doubtfulFrom;
-    this.leases = o.leases;
-    this.untimed = o.untimed;
-    this.compacted = o.compacted;
-    this.hasPut = o.hasPut;
-    this.isBeforeBase = o.isBeforeBase;
-    this.late = o.late;
-    this.inexact = o.inexact;
-  }
-
-  /** @throws BackupError if a segment is corrupt, missing, or encrypted with another key */
-  static async read(options: ChangeLogOptions): Promise<BackupChangeLog> {
-    const { place, keys, scratch, base, sinceMs, pieces, inexact = new Set(), moment } = options;
-    const files: DiskFile[] = [];
-    const { atMs = Infinity, revision: wanted = Infinity } = moment;
-    const after = Math.min(base, wanted);
-    /** The last revision that had arrived by the target time, even if earlier revisions have later timestamps. */
-    let found: { readonly main: number; readonly timeMs: number } | undefined;
-    let next: FirstChangeAfterTarget | undefined;
-    /** The first change with a later time, and the first one with an impossible time. */
-    let [passed, untimed]: (number | undefined)[] = [];
-    let late: LateChangesRecord | undefined;
-    const unfollowed: WatchGap[] = [];
-    const allLate: LateRecordedChanges[] = [];
-    let knownMs = sinceMs;
-    let read = after;
-    const nowMs = Date.now();
-    for (const { name, from, timeMs: endMs } of pieces) {
-      const piece = await readVerifiedSegment(place, name);
-      const file = await decryptSegment(piece, name, keys, scratch).catch((error: unknown) => {
-        if (!(error instanceof BackupError)) throw error;
-        // The segment was encrypted with another key, but may begin after the target.
-        if (endMs > atMs) next ??= { revision: from, timeMs: endMs, sinceMs: knownMs, isSealed: true };
-        if (next !== undefined) return undefined;
-        throw new SegmentCorruptError(name, error);
-      });
-      if (file === undefined) break;
-      files.push(file);
-      for (const record of decodeSegmentRecords(decompressSegmentRecords(file), name)) {
-        if (record.type === SegmentRecordType.late) {
-          late = record;
-          allLate.push({ piece: name, until: late.until });
-        }
-        if (record.type !== SegmentRecordType.revision || record.main <= read) continue;
-        const { main } = record;
-        // Segments from two machines may overlap. The first one wins.
-        read = main;
-        if (
-          late !== undefined &&
-          main <= late.until &&
-          record.timeMs - late.sinceMs > watchGapMsMin &&
-          !(main <= (unfollowed.at(-1)?.to ?? 0))
-        )
-          unfollowed.push({ from: main, to: late.until });
-        const timeMs = record.timeMs < sinceMs ? knownMs : record.timeMs;
-        knownMs = timeMs;
-        if (main <= wanted && timeMs <= atMs) {
-          found = { main, timeMs };
-          // Ignore timestamps in the future.
-          if (next !== undefined && next.timeMs <= nowMs) passed ??= next.revision;
-          next = undefined;
-          untimed = record.timeMs < sinceMs - earlyMsMax ? (untimed ?? main) : undefined;
-        } else
-          next ??= {
-            revision: main,
-            timeMs,
-            sinceMs: late !== undefined && main <= late.until ? late.sinceMs : undefined,
-          };
-      }
-    }
-    const revision = found?.main ?? after;
-    const leases = readSideRecords(files, after, revision);
-    await readLaterSideRecords(options, leases, revision);
-    const doubtfulFrom = atMs === Infinity ? undefined : (passed ?? untimed);
-    return new BackupChangeLog({
-      after,
-      files,
-      unfollowed,
-      revision,
-      timeMs: found?.timeMs,
-      next,
-      doubtfulFrom,
-      ...leases,
-      isBeforeBase: after < base,
-      late: allLate,
-      inexact,
-    });
-  }
-
   /** Whether the recorded time of a change shows when it was made. */
-  hasTimeOf({ main }: RevisionRecord): boolean {
-    return !this.#watchGaps.some(({ from, to }) => main >= from && main <= to);
-  }
-
+  hasTimeOf(change: RevisionRecord): boolean;
   /** Returns each revision once, in order. */
-  *records(): Generator<RevisionRecord, void> {
-    let last = this.#after;
-    for (const file of this.#files)
-      for (const record of decodeSegmentRecords(decompressSegmentRecords(file), file.path)) {
-        if (record.type !== SegmentRecordType.revision || record.main <= last) continue;
-        if (record.main > this.revision) return;
-        if (record.main !== last + 1) throw new BackupError(`${file.path} lacks revision ${last + 1}`);
-        last = record.main;
-        yield record;
+  records(): Generator<RevisionRecord, void>;
+}
+
+/** @throws BackupError if a segment is corrupt, missing, or encrypted with another key */
+export async function readChangeLog(options: ChangeLogOptions): Promise<BackupChangeLog> {
+  const { place, keys, scratch, base, sinceMs, pieces, inexact = new Set(), moment } = options;
+  const files: DiskFile[] = [];
+  const { atMs = Infinity, revision: wanted = Infinity } = moment;
+  const after = Math.min(base, wanted);
+  /** The last revision that had arrived by the target time, even if earlier revisions have later timestamps. */
+  let found: { readonly main: number; readonly timeMs: number } | undefined;
+  let next: FirstChangeAfterTarget | undefined;
+  /** The first change with a later time, and the first one with an impossible time. */
+  let [passed, untimed]: (number | undefined)[] = [];
+  let late: LateChangesRecord | undefined;
+  const unfollowed: WatchGap[] = [];
+  const allLate: LateRecordedChanges[] = [];
+  let knownMs = sinceMs;
+  let read = after;
+  const nowMs = Date.now();
+  for (const { name, from, timeMs: endMs } of pieces) {
+    const piece = await readVerifiedSegment(place, name);
+    const file = await decryptSegment(piece, name, keys, scratch).catch((error: unknown) => {
+      if (!(error instanceof BackupError)) throw error;
+      // The segment was encrypted with another key, but may begin after the target.
+      if (endMs > atMs) next ??= { revision: from, timeMs: endMs, sinceMs: knownMs, isSealed: true };
+      if (next !== undefined) return undefined;
+      throw new SegmentCorruptError(name, error);
+    });
+    if (file === undefined) break;
+    files.push(file);
+    for (const record of decodeSegmentRecords(decompressSegmentRecords(file), name)) {
+      if (record.type === SegmentRecordType.late) {
+        late = record;
+        allLate.push({ piece: name, until: late.until });
       }
+      if (record.type !== SegmentRecordType.revision || record.main <= read) continue;
+      const { main } = record;
+      // Segments from two machines may overlap. The first one wins.
+      read = main;
+      if (
+        late !== undefined &&
+        main <= late.until &&
+        record.timeMs - late.sinceMs > watchGapMsMin &&
+        !(main <= (unfollowed.at(-1)?.to ?? 0))
+      )
+        unfollowed.push({ from: main, to: late.until });
+      const timeMs = record.timeMs < sinceMs ? knownMs : record.timeMs;
+      knownMs = timeMs;
+      if (main <= wanted && timeMs <= atMs) {
+        found = { main, timeMs };
+        // Ignore timestamps in the future.
+        if (next !== undefined && next.timeMs <= nowMs) passed ??= next.revision;
+        next = undefined;
+        untimed = record.timeMs < sinceMs - earlyMsMax ? (untimed ?? main) : undefined;
+      } else
+        next ??= {
+          revision: main,
+          timeMs,
+          sinceMs: late !== undefined && main <= late.until ? late.sinceMs : undefined,
+        };
+    }
   }
+  const revision = found?.main ?? after;
+  return {
+    revision,
+    timeMs: found?.timeMs,
+    next,
+    doubtfulFrom: atMs === Infinity ? undefined : (passed ?? untimed),
+    ...readSideRecords(files, await openFurtherSegments(options), after, revision),
+    isBeforeBase: after < base,
+    late: allLate,
+    inexact,
+    hasTimeOf: ({ main }) => !unfollowed.some(({ from, to }) => main >= from && main <= to),
+    records: () => readRevisions(files, after, revision),
+  };
+}
+
+function* readRevisions(files: readonly DiskFile[], after: number, until: number): Generator<RevisionRecord, void> {
+  let last = after;
+  for (const file of files)
+    for (const record of decodeSegmentRecords(decompressSegmentRecords(file), file.path)) {
+      if (record.type !== SegmentRecordType.revision || record.main <= last) continue;
+      if (record.main > until) return;
+      if (record.main !== last + 1) throw new BackupError(`${file.path} lacks revision ${last + 1}`);
+      last = record.main;
+      yield record;
+    }
 }
 
 /** The segment was listed, but has since been removed. */
@@ -293,34 +246,33 @@ export async function readWholeStorageFile(place: BackupStorage, name: string): 
   }
 }
 
-/** See `BackupChangeLog`. */
-interface SideRecords {
-  readonly leases: Map<bigint, number>;
-  readonly untimed: Set<bigint>;
-  compacted: number;
-  readonly hasPut: boolean;
+/** Leaves out unreadable segments, since the changes are complete without them. */
+async function openFurtherSegments({ place, keys, scratch, further = [] }: ChangeLogOptions): Promise<DiskFile[]> {
+  const files: DiskFile[] = [];
+  for (const { name } of further)
+    try {
+      files.push(await decryptSegment(await readVerifiedSegment(place, name), name, keys, scratch));
+    } catch (error) {
+      if (!(error instanceof BackupError)) throw error;
+    }
+  return files;
 }
 
-/** Adds TTLs and compactions that were recorded after the chosen moment. */
-function addLaterSideRecords(found: SideRecords, file: DiskFile, revision: number): void {
-  const { leases, untimed } = found;
-  for (const record of decodeSegmentRecords(decompressSegmentRecords(file), file.path))
-    if (record.type === SegmentRecordType.compaction)
-      found.compacted = Math.max(found.compacted, compactRevisionForRestore(record, revision));
-    else if (record.type === SegmentRecordType.lease && record.ttlSeconds > 0 && untimed.delete(record.id))
-      leases.set(record.id, record.ttlSeconds);
-}
-
-/** The TTL of a lease may be recorded after the lease's keys, since it was requested only then. */
-function readSideRecords(files: readonly DiskFile[], after: number, revision: number): SideRecords {
+/** The recorder has to ask for lease TTLs and compactions, so they may be recorded after later changes. */
+function readSideRecords(
+  files: readonly DiskFile[],
+  further: readonly DiskFile[],
+  after: number,
+  revision: number,
+): Pick<BackupChangeLog, 'leases' | 'untimed' | 'compacted' | 'hasPut'> {
   const leases = new Map<bigint, number>();
   const used = new Set<bigint>();
   let isLater = false;
   let compacted = 0;
-  for (const file of files)
-    for (const record of decodeSegmentRecords(decompressSegmentRecords(file), file.path) as Iterable<SegmentRecord>) {
+  for (const [i, file] of [...files, ...further].entries())
+    for (const record of decodeSegmentRecords(decompressSegmentRecords(file), file.path)) {
       if (record.type === SegmentRecordType.revision) {
-        isLater = record.main > revision;
+        isLater = record.main > revision || i >= files.length;
         if (!isLater && record.main > after)
           for (const { tombstone, value } of record.rows) if (!tombstone) used.add(readKeyValueFields(value).lease);
       } else if (record.type === SegmentRecordType.compaction)
@@ -447,24 +399,4 @@ function leaseKey(id: bigint): Buffer {
 function* readChangedRows(changes: BackupChangeLog): Generator<RevisionRow, void> {
   for (const { main, rows } of changes.records())
     for (const [sub, { tombstone, value }] of rows.entries()) yield { main, sub, tombstone, value };
-}
-
-/** Adds what the segments after the target say about leases and compactions up to `revision`. */
-async function readLaterSideRecords(
-  { place, keys, scratch, further = [] }: ChangeLogOptions,
-  leases: ReturnType<typeof readSideRecords>,
-  revision: number,
-): Promise<void> {
-  for (const [i, { name }] of further.entries()) {
-    // The next segment may begin with a compaction that was made before its first change.
-    if (i > 0 && leases.untimed.size === 0) break;
-    const file = await readVerifiedSegment(place, name)
-      .then((piece) => decryptSegment(piece, name, keys, scratch))
-      .catch((error: unknown) => {
-        // The changes are complete without this segment.
-        if (error instanceof BackupError) return undefined;
-        throw error;
-      });
-    if (file !== undefined) addLaterSideRecords(leases, file, revision);
-  }
 }

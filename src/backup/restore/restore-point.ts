@@ -92,10 +92,11 @@ export async function openRestorePoint(
     for (const line of await describeChanges(place, { entry, state, ...found }, moment)) reporter.log(line);
     if (named !== undefined && target.revision === undefined && plan.revision > changes.revision)
       reporter.log(`the changes after it reach revision ${plan.revision}: --revision=${plan.revision} includes them`);
+    // A compaction adds no revision, so it may follow the base directly. Only a backup's name alone excludes it.
     const compacted =
-      changes.revision > entry.revision
-        ? Math.max(changes.compacted, compactRevisionForRestore(state?.compaction, changes.revision))
-        : 0;
+      named !== undefined && target.revision === undefined
+        ? 0
+        : Math.max(changes.compacted, compactRevisionForRestore(state?.compaction, changes.revision));
     const seenRevision = highestSeenRevision(graph, entry, state, changes.revision);
     return { entry, changes, compacted, seenRevision, close: () => scratch.close() };
   } catch (error) {
