@@ -14,9 +14,9 @@ export {
   wasBackupRemoved,
   findBackupsWithoutManifest,
 } from './catalog.ts';
-export { verifyBackupChains, describeOrphanedChains } from './continuous/verify-chains.ts';
+export { verifyBackupChains, describeOrphanedChains, findStalledChains } from './continuous/verify-chains.ts';
 export { planChainRetention } from './retention/chain-retention.ts';
-export { findChainsMissingManifest } from './continuous/chain.ts';
+export { findChainsMissingManifest, readChainStates } from './continuous/chain.ts';
 export { findRecoveryWindows, formatRecoveryWindow } from './restore/recovery-windows.ts';
 export {
   verifyBackupContent,

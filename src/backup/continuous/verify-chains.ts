@@ -5,7 +5,7 @@ import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { RestoreGraph } from '../restore/restore-planner.ts';
 import { lastChangeSegment, groupSegmentsByChain, readChainStates } from './chain.ts';
 import { areSegmentsPruned, backupRevision } from '../restore/chain-path.ts';
-import type { BackupChainState } from './chain-state.ts';
+import { type BackupChainState, chainStateFileName } from './chain-state.ts';
 import { readWholeStorageFile } from '../restore/replayed-store.ts';
 import { parseSegmentFile } from './segment.ts';
 import { warnOfMissingChainEnd, describeRecorderStall } from '../restore/restore-warnings.ts';
@@ -32,21 +32,34 @@ export function describeOrphanedChains(files: readonly StorageFileInfo[], entrie
   });
 }
 
+/** A stalled job rewrites its chain state file every 30 s. After this long without that, the job has ended, ms. */
+const jobSilenceMsMax = 120_000;
+
 /**
- * Whether a stalled chain no longer matters: its cluster was backed up later, or the backups of
- * another cluster began only afterwards, as after a restore.
+ * The stalled chains that nothing has replaced, by id. A later chain of the same cluster replaces one. So does, once
+ * its job has ended, any later backup of that cluster, or of one whose backups began only afterwards, as after a restore.
+ * While the job still reports its stall, other backups do not make up for the missing changes.
  */
-function isSuperseded(
-  line: string,
-  { clusterId, timeMs }: BackupChainState,
+export function findStalledChains(
   states: ReadonlyMap<string, BackupChainState>,
+  files: readonly StorageFileInfo[],
   entries: readonly Manifest[],
-): boolean {
-  const older = new Set(entries.filter((e) => e.timeMs <= timeMs).map((e) => e.clusterId));
-  return (
-    [...states].some(([id, state]) => id !== line && state.clusterId === clusterId && state.timeMs > timeMs) ||
-    entries.some((e) => e.line !== line && e.timeMs > timeMs && (e.clusterId === clusterId || !older.has(e.clusterId)))
-  );
+): Map<string, BackupChainState> {
+  // These times are all from the storage's clock.
+  const storedMs = (name: string): number => files.find((file) => file.name === name)?.changedMs ?? 0;
+  const isStalled = ([id, { clusterId, timeMs, fault }]: readonly [string, BackupChainState]): boolean => {
+    if (fault === undefined || !entries.some((e) => e.line === id)) return false;
+    const endedMs = storedMs(chainStateFileName(id)) + jobSilenceMsMax;
+    const older = new Set(entries.filter((e) => e.timeMs <= timeMs).map((e) => e.clusterId));
+    return !entries.some((e) => {
+      const chain = states.get(e.line ?? '');
+      if (e.line === id || Math.max(e.timeMs, chain?.timeMs ?? 0) <= timeMs) return false;
+      if (e.clusterId === clusterId && e.line !== undefined) return true;
+      const lastFile = e.line === undefined ? e.name : chainStateFileName(e.line);
+      return (e.clusterId === clusterId || !older.has(e.clusterId)) && storedMs(lastFile) > endedMs;
+    });
+  };
+  return new Map([...states].filter(isStalled));
 }
 
 /**
@@ -60,12 +73,12 @@ export async function* verifyBackupChains(
 ): AsyncGenerator<BackupChainCheck, void> {
   const graph = new RestoreGraph(entries, files);
   const states = await readChainStates(place, files);
+  const stalled = findStalledChains(states, files, entries);
   for (const chain of graph.chains) {
     const { bases, segments: pieces } = chain;
     const state = states.get(chain.id);
     const stall = state && describeRecorderStall(state);
-    if (state !== undefined && stall !== undefined)
-      yield { isSound: isSuperseded(chain.id, state, states, entries), text: stall };
+    if (stall !== undefined) yield { isSound: !stalled.has(chain.id), text: stall };
     const missing = await warnOfMissingChainEnd(place, files, chain.id, state);
     // A copy of a location that is being written to always lacks some changes, but can still be restored.
     if (missing !== undefined) yield { isSound: true, text: missing };

@@ -55,7 +55,9 @@ async function checkAge(inv: CommandInvocation, { backups, place }: BackupContex
   const spans = await backups.findRecoveryWindows(place, files, entries);
   const nowMs = Date.now();
   const state = assessBackupFreshness(entries, spans, nowMs + backups.clockSkewWarningMs);
-  const { isOk, text } = describeBackupFreshness(state, { nowMs, ageMsMax: inv.flags.duration('max-age') });
+  const [stalled] = backups.findStalledChains(await backups.readChainStates(place, files), files, entries).values();
+  const limit = { nowMs, ageMsMax: inv.flags.duration('max-age') };
+  const { isOk, text } = describeBackupFreshness(state, limit, stalled?.fault);
   writeStdout(`${text}\n`);
   return isOk;
 }
