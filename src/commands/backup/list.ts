@@ -2,7 +2,12 @@ import type { CommandSpec } from '../cli/spec.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { backupSourceFlags, withStorage } from './open-storage.ts';
-import { formatManifests, manifestToJsonObject, parseBackupOutputFormat } from './print.ts';
+import {
+  describeDifferentialBackups,
+  formatManifests,
+  manifestToJsonObject,
+  parseBackupOutputFormat,
+} from './print.ts';
 
 export const backupListCommand: CommandSpec = {
   name: 'list',
@@ -26,9 +31,7 @@ export const backupListCommand: CommandSpec = {
       const spans = await backups.findRecoveryWindows(place, files, entries);
       for (const problem of problems) writeStderr(`left out: ${problem}\n`);
       if (format !== 'json') for (const span of spans) writeStderr(`${backups.formatRecoveryWindow(span)}\n`);
-      if (format !== 'json')
-        for (const { name, since } of entries)
-          if (since !== undefined) writeStderr(`${name} is a differential backup: it needs ${since}\n`);
+      if (format !== 'json') for (const note of describeDifferentialBackups(entries)) writeStderr(`${note}\n`);
       if (entries.length === 0) writeStderr(`no backup in ${place.name}\n`);
       inv.page(
         format === 'json'

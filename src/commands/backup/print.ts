@@ -24,6 +24,12 @@ const row = (e: Manifest): string[] => [
   String(e.keyId !== undefined),
 ];
 
+/** A line for each differential backup. It goes to standard error, since scripts parse the rows. */
+export const describeDifferentialBackups = (entries: readonly Manifest[]): string[] =>
+  entries.flatMap(({ name, since }) =>
+    since === undefined ? [] : `${name} is a differential backup: it needs ${since}`,
+  );
+
 export function manifestToJsonObject({
   format: _format,
   timeMs: _timeMs,

@@ -13,7 +13,12 @@ import type { BackupJobStatus } from '../../backup/job-status.ts';
 import { encryptFlags, loadBackupEncryption } from './key-flags.ts';
 import type { ChainBaseOptions, BackupResult } from '../../backup/take-backup.ts';
 import { toBackupCommandError, type BackupContext, backupDestinationFlags, withStorage } from './open-storage.ts';
-import { formatManifests, manifestToJsonObject, parseBackupOutputFormat } from './print.ts';
+import {
+  describeDifferentialBackups,
+  formatManifests,
+  manifestToJsonObject,
+  parseBackupOutputFormat,
+} from './print.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { backupStillExists, pruneBackups } from '../../backup/retention/prune.ts';
 import { clusterAccess } from '../cluster/engine-access.ts';
@@ -119,6 +124,7 @@ async function backUpOnce(
       quiet();
       if (cleared > 0) writeStderr(`cleared what ${pluralizeCount(cleared, 'unfinished backup')} had left\n`);
       for (const note of notes) writeStderr(`${note}\n`);
+      if (format !== 'json') for (const note of describeDifferentialBackups([entry])) writeStderr(`${note}\n`);
       writeStdout(
         format === 'json' ? `${JSON.stringify(manifestToJsonObject(entry))}\n` : await formatManifests([entry], format),
       );
