@@ -3,8 +3,7 @@
  * consecutive. So a gap shows that changes were lost, whatever the reason.
  */
 import { type EtcdError, WatchCanceledError } from '../../client/errors.ts';
-import type { CallLayer } from '../../client/layers/layer.ts';
-import { AllKeysRowWatch } from './rows-watch.ts';
+import { AllKeysRowWatch, type AllKeysRowWatchOptions } from './rows-watch.ts';
 import type { WatchedRow } from './stored-rows.ts';
 import type { ChainTailChecksums } from './tail-checksums.ts';
 
@@ -23,10 +22,7 @@ export class BackupChainEnded extends Error {
 /** The cluster has lost changes that were already received from it. */
 export class HistoryDiverged extends BackupChainEnded {}
 
-export interface ChangeStreamOptions {
-  readonly connection: CallLayer;
-  /** Connection timeout, ms. */
-  readonly dialMs: number;
+export interface ChangeStreamOptions extends Pick<AllKeysRowWatchOptions, 'clock' | 'connection' | 'dialMs'> {
   /** The last known revisions. */
   readonly tail: ChainTailChecksums;
   /** Called with the last revision that has arrived, before `take` is called for it. */
@@ -141,10 +137,8 @@ export class ChangeStream {
 
   async #followFrom(from: number): Promise<void> {
     this.#seen = 0;
-    const { connection, dialMs } = this.#options;
     const watch = new AllKeysRowWatch({
-      connection,
-      dialMs,
+      ...this.#options,
       from,
       isDivided: this.#isFragmented,
       take: (rows) => this.#takeRows(rows),

@@ -269,6 +269,7 @@ class ChainRecorder {
     });
     this.#changeStream = new ChangeStream({
       ...session.watch,
+      clock,
       tail,
       arrive: (last) => {
         const late = this.#lag.lastLateRevision(last);

@@ -4,13 +4,13 @@ import { Code, RpcError } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
 import type { Disk } from '../../base/disk.ts';
 import { BackupError } from '../backup-error.ts';
-import type { Manifest } from '../catalog.ts';
+import { type Manifest, readBackupCatalog } from '../catalog.ts';
 import type { BackupEncryption, BackupEncryptor } from '../crypto/encryption.ts';
 import type { BackupStorage } from '../storage/storage.ts';
 import { markerToLeaseId, markerLeaseTtlSeconds } from '../lineage/containment-proof.ts';
 import { RestoreGraph } from '../restore/restore-planner.ts';
 import { backupHistoryId } from '../lineage/fingerprint.ts';
-import { readBackupCatalog } from '../catalog.ts';
+import { formatKeyIds } from '../differential/full-backup.ts';
 import { groupSegmentsByChain, readChainStates } from './chain.ts';
 import type { BackupChainState } from './chain-state.ts';
 import { readWholeStorageFile } from '../restore/replayed-store.ts';
@@ -85,9 +85,7 @@ export async function usesSameEncryptionKey(
     note,
   }: { place: BackupStorage; disk: Disk; key: BackupEncryption | undefined; note: BackupEncryptor['note'] | undefined },
 ): Promise<boolean> {
-  const textOf = (of: Partial<BackupEncryptor['note']> | undefined): string =>
-    JSON.stringify([of?.keyId, of?.recipients]);
-  if ([state, base].some((of) => textOf(of) !== textOf(note))) return false;
+  if ([state, base].some((of) => formatKeyIds(of) !== formatKeyIds(note))) return false;
   if (key?.isOf === undefined) return true;
   if (last === undefined) return false;
   const scratch = new SegmentScratchFile(disk);

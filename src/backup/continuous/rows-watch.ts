@@ -5,6 +5,7 @@
 import type { WatchRequest } from '../../api/gen/etcdserverpb.ts';
 import { watchBatchDelayMetadataKey } from '../../api/metadata.ts';
 import { Code, RpcError, type Status } from '../../api/status.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
 import type { BalancerEndpoint } from '../../client/balancer.ts';
 import { EtcdError, isStaleToken, etcdErrorName, WatchCanceledError } from '../../client/errors.ts';
 import { probeEndpointLiveness } from '../../client/hang-detection.ts';
@@ -30,6 +31,7 @@ const quietMs = 1000;
 const silence: Status = { code: Code.Unavailable, message: 'the member is not responding' };
 
 export interface AllKeysRowWatchOptions {
+  readonly clock: Clock;
   readonly connection: CallLayer;
   /** Connection timeout, ms. */
   readonly dialMs: number;
@@ -52,12 +54,12 @@ export class AllKeysRowWatch {
   /** Why the connection of a confirmed watch was lost. */
   loss: EtcdError | undefined;
   readonly #options: AllKeysRowWatchOptions;
-  readonly #timer: NodeJS.Timeout;
+  readonly #timer: Timer;
   #settle: (error: Error | undefined) => void = () => undefined;
   #stream: ClientStream<WatchRequest, RowWatchResponse> | undefined;
   #slot: BalancerEndpoint | undefined;
   #hasEnded = false;
-  #quiet: NodeJS.Timeout | undefined;
+  #quiet: Timer | undefined;
   #hasNewToken = false;
   readonly #whole = new WatchFragmentAssembler<WatchedRow>(({ main }) => main);
 
@@ -70,7 +72,7 @@ export class AllKeysRowWatch {
       code: Code.Unavailable,
       message: `no member confirmed the watch within ${confirmMs / 1000} s`,
     };
-    this.#timer = setTimeout(() => this.#onConnectionLost(late), options.dialMs + confirmMs);
+    this.#timer = options.clock.after(options.dialMs + confirmMs, () => this.#onConnectionLost(late));
     void this.#open();
   }
 
@@ -88,8 +90,8 @@ export class AllKeysRowWatch {
   end(error?: Error): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    clearTimeout(this.#timer);
-    clearInterval(this.#quiet);
+    this.#timer.cancel();
+    this.#quiet?.cancel();
     this.#drop();
     this.#settle(error);
   }
@@ -105,11 +107,11 @@ export class AllKeysRowWatch {
 
   /** Ends the watch if its member hangs and another endpoint is available. */
   #failOverIfSilent(slot: BalancerEndpoint): void {
-    clearInterval(this.#quiet);
+    this.#quiet?.cancel();
     if (this.#options.connection.endpoints.length < 2) return;
     let { bytesRead } = slot.channel;
     let isAsked = false;
-    this.#quiet = setInterval(() => {
+    this.#quiet = this.#options.clock.every(quietMs, () => {
       const before = bytesRead;
       ({ bytesRead } = slot.channel);
       // Without a connection there is no byte count, and the stream ends by itself.
@@ -119,7 +121,7 @@ export class AllKeysRowWatch {
         isAsked = false;
         if (!alive && !this.#hasEnded && this.#slot === slot) this.#onConnectionLost(silence, true);
       });
-    }, quietMs);
+    });
   }
 
   #drop(): void {
@@ -169,7 +171,7 @@ export class AllKeysRowWatch {
     }
     if (created) {
       this.isConfirmed = true;
-      clearTimeout(this.#timer);
+      this.#timer.cancel();
     }
     if (rows.length === 0) return;
     const whole = this.#whole.take(rows, fragment);

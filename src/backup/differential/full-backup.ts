@@ -40,7 +40,7 @@ export interface ChooseFullBackupOptions {
 }
 
 /** The encryption keys as text, for comparison: backups that depend on one another must use the same keys. */
-const formatKeyIds = (of: Partial<BackupEncryptor['note']> | undefined): string =>
+export const formatKeyIds = (of: Partial<BackupEncryptor['note']> | undefined): string =>
   JSON.stringify([of?.keyId, of?.recipients]);
 
 /** Returns undefined if the next backup should be a full one. */

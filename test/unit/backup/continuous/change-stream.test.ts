@@ -7,19 +7,22 @@ import type { BalancerEndpoint } from '../../../../src/client/balancer.ts';
 import { ChangeStream, BackupChainEnded, HistoryDiverged } from '../../../../src/backup/continuous/change-stream.ts';
 import { type RowWatchResponse, storedRowsWatchMethod } from '../../../../src/backup/continuous/stored-rows.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
 import { ScriptLayer } from '../../client/script-layer.ts';
 
+const clock = new RealClock();
 let script: ScriptLayer<WatchRequest, RowWatchResponse>;
 let tail: ChainTailChecksums;
 let follower: ChangeStream;
 let taken: (readonly [number, number])[];
 
 beforeEach(() => {
-  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'] });
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'performance'] });
   script = new ScriptLayer();
   tail = new ChainTailChecksums(10);
   taken = [];
   follower = new ChangeStream({
+    clock,
     connection: script.layer,
     dialMs: 0,
     tail,
@@ -124,7 +127,7 @@ it('leaves a silent member within seconds, if it gives no sign of life and there
       unary,
     };
     script.slot = { endpoint: { text: 'one' }, channel } as unknown as BalancerEndpoint;
-    follower = new ChangeStream({ connection: script.layer, dialMs: 0, tail, take: () => undefined });
+    follower = new ChangeStream({ clock, connection: script.layer, dialMs: 0, tail, take: () => undefined });
     const { end } = await follow();
     void end.then(() => (leftMs = ms));
     answer({ created: true });
