@@ -13,7 +13,7 @@ import { until } from './wait.mjs';
 const peerUrl = 'http://127.0.0.1:2380';
 
 /**
- * Restores a store to a disk in memory, starts a member on it without sockets, and writes a key.
+ * Restores a store to a disk in memory, starts a member on it without sockets, and writes a key and reads it back.
  * @returns the revision before that write, and the keys in the form of `ModelStore.keysAt`
  */
 export async function startAndWrite(
@@ -64,6 +64,8 @@ export async function startAndWrite(
     });
     const { kvs } = await client.get('', { prefix: true });
     const { header } = await client.put('written', 'after the restore');
+    const [written] = (await client.get('written')).kvs;
+    if (written?.modRevision !== header.revision) throw new Error('the restored member has lost a write');
     const keys = kvs.map(
       (kv) => `${Buffer.from(kv.key).toString()}=${Buffer.from(kv.value).toString()}@${kv.modRevision}`,
     );

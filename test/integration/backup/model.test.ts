@@ -14,7 +14,16 @@ const yearPace = 16;
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 
 it(`nothing is lost in ${steps} steps`, { timeout: 30_000 + steps * 50 }, async () => {
-  const counts = { runs: 0, removed: 0, continued: 0, segments: 0, rotations: 0, restores: 0, replays: 0 };
+  const counts = {
+    runs: 0,
+    removed: 0,
+    continued: 0,
+    segments: 0,
+    passwordReloads: 0,
+    keyReloads: 0,
+    restores: 0,
+    replays: 0,
+  };
   for (let world = seed; world < seed + steps / stepsEach; world++) {
     const backups = new BackupWorld(world, {}, world % 4 === 0 ? yearPace : 1);
     for (let i = 0; i < stepsEach; i++)
@@ -24,14 +33,31 @@ it(`nothing is lost in ${steps} steps`, { timeout: 30_000 + steps * 50 }, async 
     for (const name of Object.keys(counts) as (keyof typeof counts)[]) counts[name] += backups.counts[name];
     if (world % 4 === 0) expect(backups.days).toBeGreaterThan(365);
   }
+  if ('TSETCD_BACKUP_STEPS' in process.env) process.stdout.write(`${JSON.stringify(counts)}\n`);
   // A model in which nothing happens finds nothing.
   expect(counts.runs).toBeGreaterThan(steps / 10);
-  expect(Math.min(counts.segments, counts.rotations)).toBeGreaterThan(steps / 50);
+  expect(counts.segments).toBeGreaterThan(steps / 50);
+  expect(Math.min(counts.passwordReloads, counts.keyReloads)).toBeGreaterThan(steps / 100);
   expect(counts.restores).toBeGreaterThan(steps / 200);
   expect(counts.replays).toBeGreaterThan(0);
   expect(counts.removed).toBeGreaterThan(steps / 50);
   expect(counts.continued).toBeGreaterThan(steps / 50);
 });
+
+it('records for a year without a restart, with new credentials each week', { timeout: 120_000 }, async () => {
+  const backups = new BackupWorld(seed);
+  await backups.recordUnattended(53);
+  expect(backups.days).toBeGreaterThan(365);
+  expect(backups.counts).toMatchObject({ passwordReloads: 53, keyReloads: 53, restores: 1 });
+});
+
+it.each(['password', 'key'] as const)(
+  'finds that the %s is never reloaded',
+  { timeout: 120_000 },
+  async (readsOnce) => {
+    await expect(new BackupWorld(1, { readsOnce }).recordUnattended(2)).rejects.toBeInstanceOf(Lost);
+  },
+);
 
 /** Each of these has cost somebody's backups. */
 const faults: Readonly<Record<string, Faults>> = {

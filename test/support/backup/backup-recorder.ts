@@ -4,15 +4,16 @@ import type { WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, Maintenance } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
 import { RealDisk } from '../../../src/host/disk/real-disk.ts';
-import { BackupError } from '../../../src/backup/backup-error.ts';
 import * as backups from '../../../src/backup/backups.ts';
 import type { Manifest } from '../../../src/backup/catalog.ts';
 import { record, type RecorderSession } from '../../../src/backup/continuous/recorder.ts';
 import type { RecorderState } from '../../../src/backup/continuous/recorder-state.ts';
 import type { ChainBaseOptions } from '../../../src/backup/take-backup.ts';
 import { markerLeaseTtlSeconds } from '../../../src/backup/lineage/containment-proof.ts';
+import type { Client } from '../../../src/client/client.ts';
 import { rpcErrorToCommandError } from '../../../src/commands/cli/rpc-failure.ts';
 import { CommandError, ExitCode } from '../../../src/commands/process/exit.ts';
+import { ModelBucket, modelClientFactory, RotatingSecret } from './backup-credentials.ts';
 import type { MemoryPlace } from './backup-place.ts';
 import { FakeClock } from '../fake-clock.ts';
 import { keyLease, type ModelStore } from '../store/model-store.ts';
@@ -20,11 +21,17 @@ import { OperationError } from '../../../src/base/operation-error.ts';
 
 /** Failed bases are retried after up to ten minutes, and some fail by chance. */
 const recoverySecondsMax = 7200;
+/** A working recorder has stored every change and compaction after this long. */
+const storedWithinSeconds = 12;
 
 export interface ModelRecorderOptions {
   readonly place: MemoryPlace;
   readonly cluster: { readonly id: string; readonly store: ModelStore };
   readonly wallMs: number;
+  /** Whether the keys for the storage also expire. */
+  readonly areKeysTemporary: boolean;
+  /** Reproduces a job that never reloads this secret. */
+  readonly readsOnce: 'password' | 'key' | undefined;
   /** @returns undefined if the backup failed */
   makeBase(chain: ChainBaseOptions): Promise<Manifest | undefined>;
   /** Called before the watch delivers a revision. */
@@ -43,12 +50,15 @@ interface Stream {
 
 export class ModelRecorder {
   readonly states: RecorderState[] = [];
+  readonly password: RotatingSecret;
+  readonly key: RotatingSecret;
+  /** The id of the chain that is being recorded, once it has a base. */
+  chain: string | undefined;
   readonly #options: ModelRecorderOptions;
+  readonly #bucket: ModelBucket;
   readonly #clock: FakeClock;
   readonly #stop = new AbortController();
   #watch: { readonly stream: Stream; next: number } | undefined;
-  /** Until these times of the monotonic clock, the recorder's password and its key for the storage are refused. */
-  #refusedUntil = { cluster: 0, storage: 0 };
   #isMakingBase = false;
   #result: boolean | undefined;
   #failure: unknown;
@@ -58,7 +68,14 @@ export class ModelRecorder {
   constructor(options: ModelRecorderOptions) {
     this.#options = options;
     const clock = (this.#clock = new FakeClock({ wallOffsetMs: options.wallMs }));
-    const session = this.#session();
+    this.password = new RotatingSecret(clock, options.readsOnce === 'password');
+    this.key = new RotatingSecret(clock, options.readsOnce === 'key');
+    this.#bucket = new ModelBucket(this.key, clock, options.areKeysTemporary);
+    const connect = modelClientFactory(this.password, {
+      call: (method, request) => this.#call(method, request),
+      openWatch: (isTokenValid) => this.#openWatch(isTokenValid),
+    });
+    const client = connect();
     const tell = (error: unknown): void =>
       options.log(
         error instanceof OperationError || error instanceof RpcError
@@ -76,10 +93,11 @@ export class ModelRecorder {
         log: options.log,
         observe: (event) => {
           if (event.type === 'state') this.states.push(event.state);
+          if (event.type === 'base') this.chain = event.entry.line;
           if (event.type === 'stored') this.#storedUntilMs = event.untilMs - clock.wallOffsetMs;
         },
       },
-      (work) => work(session),
+      (work) => work(this.#session(client, connect())),
     ).then(
       (result) => (this.#result = result),
       (error: unknown) => (this.#failure = error),
@@ -91,14 +109,18 @@ export class ModelRecorder {
     const clock = this.#clock;
     const untilMs = clock.now + seconds * 1000;
     for (;;) {
-      await turn();
+      await this.#turn();
       // Reading a base back takes turns of the event loop, but no time.
-      for (let turns = 0; this.#isMakingBase && turns < 4; turns++) await turn();
+      for (let turns = 0; this.#isMakingBase && turns < 4; turns++) await this.#turn();
       if (this.#failure !== undefined) throw this.#failure;
       if (!clock.fire(this.#isMakingBase ? Infinity : untilMs - clock.now)) break;
       while (clock.fire(0));
     }
     clock.now = Math.max(clock.now, untilMs);
+  }
+
+  async #turn(): Promise<void> {
+    for (await turn(); this.#bucket.pending > 0; await turn()) await this.#bucket.queue;
   }
 
   /** Sends the watch what was written since the last call. */
@@ -115,11 +137,12 @@ export class ModelRecorder {
     this.#watch?.stream.onEnd?.({ code: Code.Unavailable, message: 'the connection was lost' });
   }
 
-  /** After `ms` without changes, the credentials are refused until they are reloaded, so many seconds later. */
-  rotateCredentials(ms: number, clusterSeconds: number, storageSeconds: number): void {
-    const now = (this.#clock.now += ms);
-    this.#refusedUntil = { cluster: now + clusterSeconds * 1000, storage: now + storageSeconds * 1000 };
-    if (clusterSeconds % 2 === 1) this.disconnect();
+  /** After `ms` without changes, replaces the password and the key. The job's sources get them so many seconds later. */
+  rotateCredentials(ms: number, passwordSeconds: number, keySeconds: number): void {
+    this.#clock.now += ms;
+    this.password.rotate(passwordSeconds);
+    this.key.rotate(keySeconds);
+    if (passwordSeconds % 2 === 1) this.disconnect();
   }
 
   /** Without timers and a watch, the recorder never runs again. */
@@ -128,14 +151,21 @@ export class ModelRecorder {
     this.#clock.clear();
   }
 
-  /** @returns whether it followed the cluster again, and then stopped with all changes stored */
-  async recoverAndStop(): Promise<boolean> {
-    const clock = this.#clock;
-    await this.pass(Math.max(1, ...Object.values(this.#refusedUntil).map((ms) => (ms - clock.now) / 1000 + 1)));
-    for (let seconds = 0; this.states.at(-1) !== 'following' || this.#watch === undefined; seconds++) {
-      if (seconds > recoverySecondsMax) return false;
+  /** @returns whether it follows the cluster again, and has had the time to store everything */
+  async recover(secondsMax = recoverySecondsMax): Promise<boolean> {
+    await this.pass(
+      Math.max(0, this.password.publishedMs - this.#clock.now, this.key.publishedMs - this.#clock.now) / 1000,
+    );
+    for (let seconds = 0, healthy = 0; healthy < storedWithinSeconds; seconds++) {
+      if (seconds > secondsMax) return false;
       await this.pass(1);
+      healthy = this.states.at(-1) === 'following' && this.#watch !== undefined ? healthy + 1 : 0;
     }
+    return true;
+  }
+
+  /** @returns whether it stopped with all changes stored */
+  async stop(): Promise<boolean> {
     this.#stop.abort();
     for (let seconds = 0; this.#result === undefined && seconds < 70; seconds++) await this.pass(1);
     return this.#result === true && this.#storedUntilMs >= 0;
@@ -149,21 +179,12 @@ export class ModelRecorder {
     return made;
   }
 
-  #session(): RecorderSession {
-    const connection = {
-      endpoints: ['model'],
-      forgetToken: () => false,
-      streamFailed: () => undefined,
-      stream: async () => ({ stream: this.#openWatch(), slot: { endpoint: { text: 'model' } } }),
-    };
-    const client = {
-      connection,
-      endpoints: connection.endpoints,
-      call: async (method: unknown, request: object) => this.#call(method, request),
-    };
-    const cluster = { client, leaseClient: client, watch: { connection, dialMs: 0 } } as unknown as RecorderSession;
+  /** As in the command, each session has a new storage client and a new connection for the watch. */
+  #session(client: Client, watching: Client): RecorderSession {
     return {
-      ...cluster,
+      client,
+      leaseClient: client,
+      watch: { connection: watching.connection, dialMs: 0 },
       place: this.#storage(),
       disk: new RealDisk(),
       timeoutMs: 5000,
@@ -175,8 +196,10 @@ export class ModelRecorder {
   #storage(): MemoryPlace {
     const { place, written } = this.#options;
     const view = Object.create(place, { silent: { value: false } }) as MemoryPlace;
+    const authorize = this.#bucket.connect();
+    view.list = () => authorize().then(() => place.list.call(view));
     view.write = async (name, bytes) => {
-      if (this.#clock.now < this.#refusedUntil.storage) throw new BackupError('status 403');
+      await authorize();
       place.files.set(name, this.#accepted(bytes));
       written(name);
     };
@@ -190,10 +213,9 @@ export class ModelRecorder {
 
   #call(method: unknown, { revision = 0, ID }: { readonly revision?: number; readonly ID?: bigint }): object {
     const { id, store } = this.#options.cluster;
-    if (this.#clock.now < this.#refusedUntil.cluster) throw new RpcError(errors.authFailed);
     const header = { revision: store.revision, clusterId: BigInt(`0x${id}`) };
     if (method === Maintenance.status) return { header, raftAppliedIndex: store.index };
-    if (method === Auth.authStatus) return { enabled: true, authRevision: 1 };
+    if (method === Auth.authStatus) return { enabled: true, authRevision: this.password.version };
     if (method === Lease.leaseLeases) return { leases: [keyLease, ...store.leases].map((one) => ({ ID: one })) };
     if (method === Lease.leaseTimeToLive)
       return { grantedTTL: ID === keyLease ? 3600 : store.leases.includes(ID ?? 0n) ? markerLeaseTtlSeconds : 0 };
@@ -202,10 +224,13 @@ export class ModelRecorder {
     return { header };
   }
 
-  #openWatch(): Stream {
+  #openWatch(isTokenValid: boolean): Stream {
     const stream: Stream = {
       cancel: () => (this.#watch = undefined),
       send: ({ createRequest }) => {
+        const cancelReason = errors.invalidAuthToken.message;
+        if (!isTokenValid)
+          return stream.onMessage?.({ created: true, canceled: true, cancelReason, compactRevision: 0, rows: [] });
         const next = createRequest?.startRevision ?? 0;
         const { compacted } = this.#options.cluster.store;
         stream.onMessage?.({ created: true, rows: [] });

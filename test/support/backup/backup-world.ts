@@ -2,7 +2,8 @@
  * Simulates clusters, machines and places for backups, with random events from a seed. Checks them
  * against a simple model of what must be restorable: if a state of a store was backed up to a
  * place, the place keeps that backup, or one of a later state of the same history, forever. The real
- * recorder writes the changes, and each restore is started as a real member and written to.
+ * recorder writes the changes and reloads its credentials, and each restore is started as a real
+ * member and written to.
  */
 import { manifestFileName, parseBackupFileName, type Manifest } from '../../../src/backup/catalog.ts';
 import * as backups from '../../../src/backup/backups.ts';
@@ -11,12 +12,12 @@ import { DifferentialBackup, encodeDifferentialHeader } from '../../../src/backu
 import { RetainedRowSet } from '../../../src/backup/differential/retained-rows.ts';
 import { groupSegmentsByChain, contiguousSegmentsAfter } from '../../../src/backup/continuous/chain.ts';
 import { compactStoreContent } from '../../../src/backup/restore/compacted-store.ts';
-import { BrokenChainError, readChangesToTarget } from '../../../src/backup/restore/read-changes.ts';
 import { ReplayedStore } from '../../../src/backup/restore/replayed-store.ts';
 import { parseSegmentName } from '../../../src/backup/continuous/segment.ts';
-import { SegmentScratchFile } from '../../../src/backup/restore/scratch-file.ts';
+import { openRestorePoint, type RestorePoint } from '../../../src/backup/restore/restore-point.ts';
+import type { StorageContext } from '../../../src/backup/storage-context.ts';
 import type { ChainBaseOptions } from '../../../src/backup/take-backup.ts';
-import { planRestore, RestoreGraph, type RestorePlan } from '../../../src/backup/restore/restore-planner.ts';
+import { RestoreGraph, type RestoreTarget } from '../../../src/backup/restore/restore-planner.ts';
 import { RealDisk } from '../../../src/host/disk/real-disk.ts';
 import type { Fingerprinter } from '../../../src/backup/lineage/fingerprint.ts';
 import type { DiskFile } from '../../../src/base/disk.ts';
@@ -31,8 +32,16 @@ import { pruneBackups } from '../../../src/backup/retention/prune.ts';
 
 const hourMs = 3_600_000;
 const silenceMs = 600_000;
+/** Without accidents, a recorder needs only a few retries. */
+const unattendedRecoverySecondsMax = 300;
 const stateShape = /state (\d+) after (\d+)\n$/;
 const wholeBytes = 2000;
+const noKeys = await backups.DecryptionKeyRing.of({
+  key: undefined,
+  identities: [],
+  passphrase: undefined,
+  allowUnencrypted: false,
+});
 const ruleSets = [['1h'], ['1d'], ['7d'], ['24h', '7d', '4w'], ['2h', '1w'], ['1y']];
 
 /** A raft log, and the state from which it began. */
@@ -73,6 +82,8 @@ export interface Faults {
   readonly madeMayGo?: boolean;
   /** Whether restores are left out, since the bug shows without them. */
   readonly skipsRestores?: boolean;
+  /** The secret that the recorder never reloads. */
+  readonly readsOnce?: 'password' | 'key';
   /** Called before each run. */
   readonly clear?: (place: MemoryPlace, nowMs: number) => void;
 }
@@ -114,7 +125,16 @@ export class BackupWorld {
   /** The states that must be restorable from each place. */
   readonly #due = new Map(this.#places.map((place) => [place, [] as State[]]));
   readonly log: string[] = [];
-  readonly counts = { runs: 0, removed: 0, continued: 0, segments: 0, rotations: 0, restores: 0, replays: 0 };
+  readonly counts = {
+    runs: 0,
+    removed: 0,
+    continued: 0,
+    segments: 0,
+    passwordReloads: 0,
+    keyReloads: 0,
+    restores: 0,
+    replays: 0,
+  };
 
   /** @param pace  how much longer than usual a step takes */
   constructor(seed: number, faults: Faults = {}, pace = 1) {
@@ -257,13 +277,14 @@ export class BackupWorld {
     }
   }
 
-  /** Runs the recorder for a while, through writes, accidents, outages and new credentials. Then stops or kills it. */
-  async #follow(place: MemoryPlace, cluster: Cluster): Promise<void> {
+  #startRecorder(place: MemoryPlace, cluster: Cluster): ModelRecorder {
     const delivered = new Map<number, State>();
-    const recorder = new ModelRecorder({
+    return new ModelRecorder({
       place,
       cluster,
       wallMs: Math.floor(this.#nowMs + this.#one(this.#clocksMs)),
+      areKeysTemporary: this.#below(2) === 0,
+      readsOnce: this.#faults.readsOnce,
       makeBase: (chain) => this.#run(place, cluster, chain),
       delivered: (revision) =>
         delivered.set(revision, { branch: cluster.branch, store: Object.assign(cluster.store.copy(), { revision }) }),
@@ -277,29 +298,76 @@ export class BackupWorld {
       },
       log: (line) => this.log.push(`  recorder: ${line}`),
     });
+  }
+
+  /** Runs the recorder for a while, through writes, accidents, outages and new credentials. Then stops or kills it. */
+  async #follow(place: MemoryPlace, cluster: Cluster): Promise<void> {
+    const recorder = this.#startRecorder(place, cluster);
     await recorder.pass(1);
     for (let n = this.#below(6); n >= 0; n--) {
       const what = this.#below(10);
       if (what < 6) this.#use(cluster, () => recorder.deliver());
       else if (what < 7) recorder.disconnect();
-      else if (what < 9) {
-        const ms = Math.floor(this.#random() * 24 * hourMs * this.#pace);
-        this.#nowMs += ms;
-        this.counts.rotations++;
-        recorder.rotateCredentials(ms, this.#below(8), this.#below(8));
-      } else if (this.#below(3) === 0) {
+      else if (what < 9) this.#rotate(recorder, Math.floor(this.#random() * 24 * hourMs * this.#pace));
+      else if (this.#below(3) === 0) {
         recorder.disconnect();
         this.#accident(cluster);
       }
       await recorder.pass(1 + this.#below(5));
     }
     if (place.full || this.#below(3) === 0) return recorder.kill();
-    // Whatever has happened, it recovers by itself, and then stops without a loss.
-    if (!(await recorder.recoverAndStop())) throw new Lost(`the recorder of ${cluster.id} did not recover`);
+    await this.#finish(recorder, place, cluster);
+    if (this.#below(4) === 0) await this.#restoreNewest(recorder, place, cluster);
+  }
+
+  /** Runs one recorder, without a restart, through new credentials each week. Then restores what it has stored. */
+  async recordUnattended(weeks: number): Promise<void> {
+    const [place, cluster] = [this.#one(this.#places), this.#one(this.#clusters)];
+    const recorder = this.#startRecorder(place, cluster);
+    for (let week = 0; week < weeks; week++) {
+      if (!(await recorder.recover(unattendedRecoverySecondsMax)))
+        throw new Lost(`the recorder did not recover in week ${week}`);
+      this.#rotate(recorder, 7 * 24 * hourMs);
+      this.#use(cluster, () => recorder.deliver());
+      this.#check();
+    }
+    await this.#finish(recorder, place, cluster);
+    await this.#restoreNewest(recorder, place, cluster);
+  }
+
+  #rotate(recorder: ModelRecorder, afterMs: number): void {
+    this.#nowMs += afterMs;
+    this.log.push('  new credentials');
+    recorder.rotateCredentials(afterMs, this.#below(8), this.#below(8));
+  }
+
+  /** Whatever has happened, the recorder recovers by itself. Then neither a stop nor a kill loses anything. */
+  async #finish(recorder: ModelRecorder, place: MemoryPlace, cluster: Cluster): Promise<void> {
+    if (!(await recorder.recover())) throw new Lost(`the recorder of ${cluster.id} did not recover`);
+    if (this.#below(2) === 0) recorder.kill();
+    else {
+      this.#use(cluster, () => recorder.deliver());
+      if (!(await recorder.stop())) throw new Lost(`the recorder of ${cluster.id} stopped with changes missing`);
+    }
+    this.counts.passwordReloads += recorder.password.reloads;
+    this.counts.keyReloads += recorder.key.reloads;
     this.#mustHave(place, cluster.state());
   }
 
-  /** Restores the newest state, or an earlier time or revision, and compares a member's keys with those of the model. */
+  /** Restores the end of a recorder's chain, which must be the cluster as it is, with its last compaction. */
+  async #restoreNewest({ chain }: ModelRecorder, place: MemoryPlace, { id: clusterId, store }: Cluster): Promise<void> {
+    if (this.#faults.skipsRestores === true) return;
+    const bases = (await backups.readBackupCatalog(place)).entries.filter((e) => e.line === chain);
+    const [base] = bases.sort((a, b) => b.revision - a.revision);
+    if (base === undefined) throw new Lost(`the chain ${chain} has no base`);
+    const point = await this.#open(place, { clusterId, revision: store.revision }, base.name);
+    const compacted = Math.max(1, point.compacted, base.trace?.compacted ?? 0);
+    await this.#startAndCompare(place, point, store);
+    if (compacted !== Math.max(1, store.compacted))
+      throw new Lost(`the compaction to ${store.compacted} was restored as one to ${compacted}`);
+  }
+
+  /** Restores the newest state, or an earlier time or revision. If that is refused, takes the advice. */
   async #restore(place: MemoryPlace, { id: clusterId }: Cluster): Promise<void> {
     if (this.#faults.skipsRestores === true) return;
     const files = await place.list();
@@ -309,47 +377,57 @@ export class BackupWorld {
     const path = graph.pathFrom(this.#one(own));
     const revision = Math.max(1, path.base.revision, path.revision - this.#below(20));
     const moment = this.#one([{}, { atMs: path.timeMs }, { revision }, { revision }]);
-    let plan: RestorePlan;
-    try {
-      [plan] = planRestore(graph, { ...moment, clusterId }, place.name);
-    } catch (error) {
-      // Histories that alternate are refused, and the user names a backup.
-      if (!String(error).includes('several clusters')) throw error;
-      return;
-    }
-    const { base } = plan;
-    const keys = await backups.DecryptionKeyRing.of({
-      key: undefined,
-      identities: [],
-      passphrase: undefined,
-      allowUnencrypted: false,
+    const point = await this.#open(place, { ...moment, clusterId }).catch((error: unknown) => {
+      const advice = /--backup=(\S+) --revision=(\d+)|give --backup; .*: (\S+) by/.exec(String(error));
+      if (!(error instanceof backups.BackupError) || advice === null) throw error;
+      const [, name, reached, twin] = advice;
+      return this.#open(
+        place,
+        { clusterId, revision: reached === undefined ? undefined : Number(reached) },
+        name ?? twin,
+      );
     });
-    const scratch = new SegmentScratchFile(new RealDisk());
-    try {
-      const options = { place, files, keys, scratch };
-      const changes = await readChangesToTarget(base, { ...options, moment }).catch((error: unknown) => {
-        if (!(error instanceof BrokenChainError)) throw error;
-        return readChangesToTarget(base, { ...options, moment: { revision: error.reached } });
-      });
-      this.log.push(`${place.name}: restore ${base.name} to revision ${changes.revision}`);
-      const { store } = this.#states[numberIn(place.files.get(base.name)?.bytes ?? new Uint8Array())] as State;
-      const isReplay = changes.revision > store.revision;
-      const last = contiguousSegmentsAfter(groupSegmentsByChain(files).get(base.line ?? '') ?? [], store.revision).find(
-        ({ to }) => to >= changes.revision,
+    const { entry, changes } = point;
+    const { store } = this.#stateIn(place, entry);
+    const last = contiguousSegmentsAfter(groupSegmentsByChain(files).get(entry.line ?? '') ?? [], store.revision).find(
+      ({ to }) => to >= changes.revision,
+    );
+    await this.#startAndCompare(
+      place,
+      point,
+      changes.revision > store.revision ? (this.#endOf.get(last?.name ?? '') as State).store : store,
+    );
+  }
+
+  /** Selects and reads as `backup restore` does. */
+  #open(place: MemoryPlace, target: RestoreTarget, backupName = ''): Promise<RestorePoint> {
+    const context = {
+      backups,
+      place,
+      tool: { disk: new RealDisk(), clock: { wall: () => this.#nowMs } },
+      reporter: { log: (line: string) => this.log.push(`  restore: ${line}`) },
+      quiet: () => undefined,
+    };
+    return openRestorePoint({ target, backupName, keys: noKeys }, context as unknown as StorageContext);
+  }
+
+  #stateIn(place: MemoryPlace, { name }: Manifest): State {
+    return this.#states[numberIn(place.files.get(name)?.bytes ?? new Uint8Array())] as State;
+  }
+
+  /** Starts a member on the restore point and writes to it. Its keys must be those that the model had at that revision. */
+  async #startAndCompare(place: MemoryPlace, point: RestorePoint, model: ModelStore): Promise<void> {
+    const { entry, changes } = point;
+    const { store } = this.#stateIn(place, entry);
+    const content = compactStoreContent(new ReplayedStore(store.content(), changes), point.compacted);
+    const found = await startAndWrite(content).finally(() => point.close());
+    const expected = model.keysAt(changes.revision);
+    if (found.revision !== changes.revision || found.keys.join() !== expected.join())
+      throw new Lost(
+        `revision ${changes.revision} was restored as ${found.revision} with ${found.keys.join()}, not ${expected.join()}`,
       );
-      const expected = (isReplay ? (this.#endOf.get(last?.name ?? '') as State).store : store).keysAt(changes.revision);
-      const found = await startAndWrite(
-        compactStoreContent(new ReplayedStore(store.content(), changes), changes.compacted),
-      );
-      if (found.revision !== changes.revision || found.keys.join() !== expected.join())
-        throw new Lost(
-          `revision ${changes.revision} was restored as ${found.revision} with ${found.keys.join()}, not ${expected.join()}`,
-        );
-      this.counts.restores++;
-      if (isReplay) this.counts.replays++;
-    } finally {
-      scratch.close();
-    }
+    this.counts.restores++;
+    if (changes.revision > store.revision) this.counts.replays++;
   }
 
   /** The last states to which changes lead from whole backups. */
@@ -528,15 +606,9 @@ export class BackupWorld {
   }
 
   async #relist(place: MemoryPlace): Promise<void> {
-    const keys = await backups.DecryptionKeyRing.of({
-      key: undefined,
-      identities: [],
-      passphrase: undefined,
-      allowUnencrypted: false,
-    });
     for (const name of (await backups.findBackupsWithoutManifest(place, await place.list())).sort())
       await backups
-        .rebuildManifest(place, name, { keys, clusterId: '', check: this.#look })
+        .rebuildManifest(place, name, { keys: noKeys, clusterId: '', check: this.#look })
         .catch((error: unknown) => backups.describeStorageError(error));
     this.log.push(`${place.name}: listed again`);
   }
@@ -561,12 +633,19 @@ export class BackupWorld {
   }
 }
 
-const numberIn = (bytes: Uint8Array): number => Number(stateShape.exec(Buffer.from(bytes).toString('latin1'))?.[1]);
+/** All files are checked after each step, so each is parsed only once. */
+function memoize<T>(parse: (bytes: Uint8Array) => T): (bytes: Uint8Array) => T {
+  const parsed = new WeakMap<Uint8Array, T>();
+  return (bytes) => (parsed.has(bytes) ? parsed : parsed.set(bytes, parse(bytes))).get(bytes) as T;
+}
+
+const numberIn = memoize((bytes) => Number(stateShape.exec(Buffer.from(bytes).toString('latin1'))?.[1]));
+const fullBackupOf = memoize((bytes) => DifferentialBackup.in(fileOf(bytes, ''))?.since);
 
 /** Whether a backup is there, and the whole one that it may need. */
 function isRestorable({ files }: MemoryPlace, bytes: Uint8Array | undefined): boolean {
   if (bytes === undefined) return false;
-  const { since } = DifferentialBackup.in(fileOf(bytes, '')) ?? {};
+  const since = fullBackupOf(bytes);
   return since === undefined || files.has(since.name);
 }
 

@@ -114,18 +114,24 @@ export class S3Client {
   readonly #settings: S3Settings;
   readonly #stop: AbortSignal | undefined;
   readonly #time: S3RetryClock;
-  readonly #http: S3HttpClient;
+  readonly #http: Pick<S3HttpClient, 'send'>;
   readonly #credentials: S3CredentialCache;
   /** How far the service's clock is ahead of this machine's. */
   #skewMs = 0;
 
-  constructor(name: string, settings: S3Settings, stop: AbortSignal | undefined, time: S3RetryClock = realTime) {
+  constructor(
+    name: string,
+    settings: S3Settings,
+    stop: AbortSignal | undefined,
+    time: S3RetryClock = realTime,
+    http: Pick<S3HttpClient, 'send'> = new S3HttpClient(settings),
+  ) {
     this.#name = name;
     this.#settings = settings;
     this.#credentials = new S3CredentialCache(settings.loadCredentials, () => time.now() + this.#skewMs);
     this.#stop = stop;
     this.#time = time;
-    this.#http = new S3HttpClient(settings);
+    this.#http = http;
   }
 
   /**
