@@ -13,7 +13,7 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Client } from '../../client/client.ts';
-import type { Manifest } from '../catalog.ts';
+import { type Manifest, readBackupCatalog } from '../catalog.ts';
 import type { BackupEncryption, BackupEncryptor } from '../crypto/encryption.ts';
 import type { ChainBaseOptions } from '../take-backup.ts';
 import { type BackupStorage, isOutOfSpaceError } from '../storage/storage.ts';
@@ -23,6 +23,7 @@ import { ChangeStream, type ChangeStreamOptions, BackupChainEnded, HistoryDiverg
 import {
   fetchAuthRevision,
   hasFewerNonRevisionEntries,
+  hasMarkerLease,
   usesSameEncryptionKey,
   countNonRevisionEntries,
   type ResumableChain,
@@ -384,6 +385,11 @@ class ChainRecorder {
       ]);
       if (clusterId.toString(16) !== this.#start.clusterId || hasFewerNonRevisionEntries(idle, facts.idle))
         throw new HistoryDiverged('the cluster was restored or recreated');
+      // Without a recorded change to compare, the watch would accept the changes of any cluster with this id.
+      if (this.#tail.isEmpty && !(await this.#containsBase()))
+        throw new BackupChainEnded(
+          'the cluster lacks the marker lease of its last backup, so it may have been restored or recreated',
+        );
       if (this.#decide() === 'stopped') return 0;
       if (revision > this.#tail.last) this.#writer.addLate(this.#lag.coveredMs, revision);
       failing = 'watch';
@@ -397,6 +403,14 @@ class ChainRecorder {
         this.#report(failing, error);
     }
     return this.#options.clock.mono() - beganMs < tickMs ? tickMs : 0;
+  }
+
+  /** Reads the catalog only if the base's own marker lease is gone, since a later backup may have replaced it. */
+  async #containsBase(): Promise<boolean> {
+    const { client, timeoutMs, place } = this.#session;
+    const base = this.#base;
+    if (base === undefined || (await hasMarkerLease(client, timeoutMs, [base], base))) return true;
+    return hasMarkerLease(client, timeoutMs, (await readBackupCatalog(place)).entries, base);
   }
 
   /** Checks independently of the watch whether this is still the same cluster, and whether the watch delivers all changes. */

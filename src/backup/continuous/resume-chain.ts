@@ -181,7 +181,7 @@ export async function findResumableChain({
  * does not (`containment-proof.ts`). Checks later backups too, since each one revokes the marker leases of earlier
  * ones.
  */
-async function hasMarkerLease(
+export async function hasMarkerLease(
   client: Client,
   timeoutMs: number,
   entries: readonly Manifest[],

@@ -58,6 +58,10 @@ export class ChainTailChecksums {
     return this.#last;
   }
 
+  get isEmpty(): boolean {
+    return this.#sums.length === 0;
+  }
+
   /** The oldest revision with a known checksum; if there are none, the newest revision. */
   get first(): number {
     return this.#sums.length === 0 ? this.#last : this.#last - Math.min(this.#sums.length, tailChecksumsMax) + 1;

@@ -110,7 +110,8 @@ export const backupRestoreCommand: CommandSpec = {
         writeStdout(`${entry.name} restored to ${made.dataDir}, revision ${made.revision}\n`);
         const selection = [`--backup=${entry.name}`, `--revision=${revision}`];
         // A running recorder may record another compaction before the next member is restored.
-        if (!member.markCompacted && (entry.line !== undefined || !isBackup || compacted > 0)) selection.push(`--compact-revision=${compacted}`);
+        if (!member.markCompacted && (entry.line !== undefined || !isBackup || compacted > 0))
+          selection.push(`--compact-revision=${compacted}`);
         const repeated = [...backupSourceFlags, ...decryptFlags].map(({ name }) => name);
         const advice = [
           ...adviseOnQuota(made.sizeBytes, revision, entry.quotaBytes),

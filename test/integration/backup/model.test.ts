@@ -1,4 +1,4 @@
-// Backups at random against a model of what must be restorable. TSETCD_BACKUP_STEPS=100000 takes some minutes; TSETCD_SEED repeats one world.
+// Backups at random against a model of what must be restorable. TSETCD_BACKUP_STEPS=100000 takes 10 to 20 CPU minutes; TSETCD_SEED repeats one world.
 import { expect, it } from 'vitest';
 import { manifestFileName, parseBackupFileName, readBackupCatalog } from '../../../src/backup/catalog.ts';
 import { planChainRetention } from '../../../src/backup/retention/chain-retention.ts';
@@ -49,6 +49,12 @@ it('records for a year without a restart, with new credentials each week', { tim
   await backups.recordUnattended(53);
   expect(backups.days).toBeGreaterThan(365);
   expect(backups.counts).toMatchObject({ passwordReloads: 53, keyReloads: 53, restores: 1 });
+});
+
+it("does not append another cluster's changes to a chain that has none yet", async () => {
+  const backups = new BackupWorld(1);
+  await backups.replaceIdleCluster();
+  expect(backups.counts.restores).toBe(1);
 });
 
 it.each(['password', 'key'] as const)(

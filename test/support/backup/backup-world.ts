@@ -335,6 +335,19 @@ export class BackupWorld {
     await this.#restoreNewest(recorder, place, cluster);
   }
 
+  /** Before the recorder has seen any change, replaces its cluster by one with the same id and a higher revision. */
+  async replaceIdleCluster(): Promise<void> {
+    const [place, cluster] = [this.#one(this.#places), this.#one(this.#clusters)];
+    cluster.store.put('old', '');
+    const recorder = this.#startRecorder(place, cluster);
+    await recorder.recover();
+    recorder.disconnect();
+    cluster.makeAnew();
+    for (const key of ['a', 'b', 'c']) cluster.store.put(key, '');
+    await this.#finish(recorder, place, cluster);
+    await this.#restoreNewest(recorder, place, cluster);
+  }
+
   #rotate(recorder: ModelRecorder, afterMs: number): void {
     this.#nowMs += afterMs;
     this.log.push('  new credentials');

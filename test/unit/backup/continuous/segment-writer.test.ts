@@ -126,7 +126,7 @@ const writerOf = (
     clusterId: 'c',
     tail,
     clock: new RealClock(),
-    facts: { idle: 0, access: undefined },
+    facts: { idle: 0, access: undefined, compaction: undefined },
     bases,
     beside: async () => [],
     failed,
