@@ -5,7 +5,7 @@
  */
 import * as fs from 'node:fs';
 import { DiskError, type DiskOp, type DiskThread } from '../../base/disk.ts';
-import { renamePathAsync, syncDirectoryAsync } from '../platform/file-system.ts';
+import { renamePathAsync, syncDirectoryAsync, unlinkFileAsync } from '../platform/file-system.ts';
 import { DiskThreadHandle, type DiskJob, diskOpErrorContext, type DiskThreadFile } from './disk-job.ts';
 import { UncachedIo } from './uncached-io.ts';
 
@@ -89,7 +89,7 @@ export class PooledDiskThread {
         renamePathAsync(op.from, op.to, done);
         return;
       case 'unlink':
-        fs.unlink(op.path, done);
+        unlinkFileAsync(op.path, done);
         return;
       case 'syncDir':
         this.#timed(job, done, (timed) => syncDirectoryAsync(op.path, timed));

@@ -5,7 +5,7 @@
  */
 import * as fs from 'node:fs';
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
-import { renamePath, syncDirectory } from '../platform/file-system.ts';
+import { renamePath, syncDirectory, unlinkFile } from '../platform/file-system.ts';
 import * as ring from './disk-ring.ts';
 
 /** Zeros written at a time when space is reserved, in bytes. */
@@ -92,7 +92,7 @@ export class DiskWorker {
           break;
         }
         case ring.diskOpCode.unlink:
-          fs.unlinkSync(this.#nextPaths()[0] as string);
+          unlinkFile(this.#nextPaths()[0] as string);
           break;
         case ring.diskOpCode.syncDir: {
           const path = this.#nextPaths()[0] as string;

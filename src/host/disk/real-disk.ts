@@ -9,7 +9,7 @@ import {
   type DiskThread,
   type FileOpenOptions,
 } from '../../base/disk.ts';
-import { permissionBits, renamePath, syncDirectory } from '../platform/file-system.ts';
+import { permissionBits, removePath, renamePath, syncDirectory, unlinkFile } from '../platform/file-system.ts';
 import type { DiskThreadFile } from './disk-job.ts';
 import { PooledDiskThread } from './disk-pool.ts';
 import { inlineSyncMsDefault, SharedDiskThread } from './disk-thread.ts';
@@ -78,11 +78,11 @@ export class RealDisk implements Disk {
   }
 
   unlink(path: string): void {
-    withDiskError('unlink', path, () => fs.unlinkSync(path));
+    withDiskError('unlink', path, () => unlinkFile(path));
   }
 
   removeTree(path: string): void {
-    withDiskError('remove', path, () => fs.rmSync(path, { recursive: true, force: true }));
+    withDiskError('remove', path, () => removePath(path));
   }
 
   syncDir(path: string): void {

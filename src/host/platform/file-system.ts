@@ -44,33 +44,59 @@ export function syncDirectoryAsync(path: string, done: Done): void {
   });
 }
 
-/** On Windows, virus scanners and indexers open new files for a moment, and a rename fails meanwhile. */
-const renameAttemptsMax = 20;
-const renameRetryMs = 25;
+/** On Windows, virus scanners and indexers open new files for a moment. They cannot be renamed or deleted meanwhile. */
+const attemptsMax = 20;
+const retryDelayMs = 25;
+/** The errors that such a program causes. */
+const inUseCodes = { rename: ['EPERM', 'EACCES', 'EBUSY'], remove: ['EBUSY', 'ENOTEMPTY'] };
+type Change = keyof typeof inUseCodes;
 
-function shouldRetryRename(error: unknown, attempt: number): boolean {
-  return isWindows && attempt < renameAttemptsMax && ['EPERM', 'EACCES', 'EBUSY'].includes(errorCode(error));
+function shouldRetry(change: Change, error: unknown, attempt: number): boolean {
+  return isWindows && attempt < attemptsMax && inUseCodes[change].includes(errorCode(error));
 }
 
-/** Renames a file or directory. Replaces a file or an empty directory, as POSIX does. */
-export function renamePath(from: string, to: string): void {
-  if (isWindows && isDirectory(to) && isDirectory(from)) fs.rmdirSync(to);
+function retryWhileInUse(change: Change, act: () => void): void {
   for (let attempt = 1; ; attempt++) {
     try {
-      return fs.renameSync(from, to);
+      return act();
     } catch (error) {
-      if (!shouldRetryRename(error, attempt)) throw error;
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, renameRetryMs);
+      if (!shouldRetry(change, error, attempt)) throw error;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, retryDelayMs);
     }
   }
 }
 
-/** Like `renamePath`, on libuv's pool. `to` must not be a directory. */
-export function renamePathAsync(from: string, to: string, done: Done, attempt = 1): void {
-  fs.rename(from, to, (error) => {
-    if (error === null || !shouldRetryRename(error, attempt)) done(error);
-    else setTimeout(() => renamePathAsync(from, to, done, attempt + 1), renameRetryMs);
+function retryWhileInUseAsync(change: Change, act: (done: Done) => void, done: Done, attempt = 1): void {
+  act((error) => {
+    if (error === null || !shouldRetry(change, error, attempt)) done(error);
+    else setTimeout(() => retryWhileInUseAsync(change, act, done, attempt + 1), retryDelayMs);
   });
+}
+
+/** Renames a file or directory. Replaces a file or an empty directory, as POSIX does. */
+export function renamePath(from: string, to: string): void {
+  if (isWindows && isDirectory(to) && isDirectory(from)) retryWhileInUse('remove', () => fs.rmdirSync(to));
+  retryWhileInUse('rename', () => fs.renameSync(from, to));
+}
+
+/** Like `renamePath`, on libuv's pool. `to` must not be a directory. */
+export function renamePathAsync(from: string, to: string, done: Done): void {
+  retryWhileInUseAsync('rename', (renamed) => fs.rename(from, to, renamed), done);
+}
+
+/** Deletes a file, which must exist. */
+export function unlinkFile(path: string): void {
+  retryWhileInUse('remove', () => fs.unlinkSync(path));
+}
+
+/** Like `unlinkFile`, on libuv's pool. */
+export function unlinkFileAsync(path: string, done: Done): void {
+  retryWhileInUseAsync('remove', (removed) => fs.unlink(path, removed), done);
+}
+
+/** Deletes a file, or a directory with its content. Does nothing if the path does not exist. */
+export function removePath(path: string): void {
+  retryWhileInUse('remove', () => fs.rmSync(path, { recursive: true, force: true }));
 }
 
 /** Whether opening a file may have failed only because it was deleted and another process still has it open. */
