@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { endOfInputKeys } from '../../host/platform/terminal.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { KV, Lease } from '../../api/gen/methods.ts';
 import type { PutRequest, PutResponse, RequestOp, TxnResponse } from '../../api/gen/etcdserverpb.ts';
@@ -189,7 +190,7 @@ export const putCommand: CommandSpec = {
     const request = parsePutRequest(inv.flags, inv.args, () => {
       if (inv.showsHints && process.stdin.isTTY === true)
         writeStderr(
-          'hint: no value was given (`put KEY VALUE`), so it is read from the terminal: Ctrl-D ends it, Ctrl-C cancels\n',
+          `hint: no value was given (\`put KEY VALUE\`), so it is read from the terminal: ${endOfInputKeys} ends it, Ctrl-C cancels\n`,
         );
       return stdin.all();
     });

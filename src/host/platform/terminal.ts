@@ -3,6 +3,9 @@ import { openSync, writeSync } from 'node:fs';
 import { isatty, ReadStream } from 'node:tty';
 import { isWindows } from './os.ts';
 
+/** What a user types to end standard input. */
+export const endOfInputKeys = isWindows ? 'Ctrl-Z and Enter on a new line' : 'Ctrl-D';
+
 /** Opens the terminal for reading keys. Destroying the stream leaves standard input open. */
 export function openTerminalInput(): ReadStream {
   // For descriptor 0, libuv duplicates the console's handle.
