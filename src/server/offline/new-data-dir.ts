@@ -56,14 +56,18 @@ export function createIncompleteDataDir(disk: Disk, dataDir: string, walDir: str
   const path = `${paths.memberDir}/${incompleteMarkerFile}`;
   makeDirsDurably(disk, paths.memberDir, dirMode);
   const mark = disk.open(path, { write: true, create: true });
-  const refuse = (hint: string): never => {
-    mark.close();
-    throw notEmpty(dataDir, hint);
-  };
-  if (!mark.lock()) refuse(beingWritten);
-  if (disk.list(paths.memberDir).some((name) => name !== incompleteMarkerFile)) {
+  // Windows deletes a file only when it is closed.
+  const removeMarker = (): void => {
     if (disk.stat(path) !== undefined) disk.unlink(path);
-    refuse(recoveryHint(disk, dataDir, walDir));
+    mark.close();
+  };
+  if (!mark.lock()) {
+    mark.close();
+    throw notEmpty(dataDir, beingWritten);
+  }
+  if (disk.list(paths.memberDir).some((name) => name !== incompleteMarkerFile)) {
+    removeMarker();
+    throw notEmpty(dataDir, recoveryHint(disk, dataDir, walDir));
   }
   makeDirsDurably(disk, paths.snapDir, dirMode);
   disk.syncDir(paths.memberDir);
@@ -71,7 +75,7 @@ export function createIncompleteDataDir(disk: Disk, dataDir: string, walDir: str
     paths,
     complete() {
       for (const dir of [paths.snapDir, paths.memberDir, dataDir]) disk.syncDir(dir);
-      disk.unlink(path);
+      removeMarker();
       disk.syncDir(paths.memberDir);
     },
     release: () => mark.close(),
