@@ -33,11 +33,18 @@ const files = readdirSync(path('test'), { recursive: true, encoding: 'utf8' })
 
 /** Crash tests that run a second time, on disks with the rules of Windows (`test/support/windows-disk.ts`). */
 const onWindowsDisk = [
-  'test/unit/server/wal/kill.test.ts',
+  'test/unit/base/replace-file.test.ts',
+  'test/unit/server/apply/long-requests.test.ts',
   'test/unit/server/bootstrap/{database-file,move-directory,received-database}.test.ts',
-  'test/unit/server/offline/{adopt,restore,storage-version}.test.ts',
+  'test/unit/server/mvcc/compaction.test.ts',
+  'test/unit/server/offline/{adopt,migrate-data-dir,restore,storage-version,survivor-alone,write-bolt}.test.ts',
+  'test/unit/server/peer/store-crash.test.ts',
+  'test/unit/server/snap/snap.test.ts',
+  'test/unit/server/wal/{kill,wal,zero-fill}.test.ts',
+  'test/unit/store/{failed-sync,files}.test.ts',
   'test/unit/store/revlog/{failed-sync,kill-then-crash}.test.ts',
-  'test/integration/server/wal/crash.test.ts',
+  'test/integration/server/bootstrap/crashes.test.ts',
+  'test/integration/server/{consensus,wal}/crash.test.ts',
 ];
 
 function windowsDiskProject(): TestProjectInlineConfiguration {

@@ -1,70 +1,182 @@
 /**
  * Windows mode of the in-memory disks: they refuse what Windows refuses and Wine lets pass. `vitest.config.ts` runs the
- * crash tests in it, and `TSETCD_DISK=windows` any test.
+ * crash tests in it, and `TSETCD_DISK=windows` any test. Where versions or file systems differ, the strictest applies.
  *
- * Node opens every file with FILE_SHARE_DELETE, so an open file can be renamed and deleted. But:
- * - nothing can be renamed over an open file;
- * - a directory cannot be renamed or removed while a file in it is open;
- * - a deleted file keeps its name until it is closed, and that name cannot be used meanwhile;
- * - only a handle with write access can be synced.
+ * - Nothing can be renamed over an open file.
+ * - A directory cannot be renamed or removed while a file in it is open.
+ * - An open file is not deleted until it is closed. Meanwhile its name is listed, and every use of the name fails.
+ * - A file stays open until the disk threads have finished their jobs on it.
+ * - Locks are mandatory: locked bytes cannot be read or written through another handle.
+ * - Only a handle with write access can be synced.
  *
- * Locks are mandatory too, but ours cover no byte of a file (`test/unit/host/disk/file-lock.test.ts`).
+ * An open file can be renamed, since Node opens every file with FILE_SHARE_DELETE. Only a handle of another program
+ * prevents that: `src/host/platform/file-system.ts` waits until that is closed.
  */
 import { posix } from 'node:path';
-import { DiskError, type Disk } from '../../src/base/disk.ts';
+import { DiskError, type Disk, type DiskFile } from '../../src/base/disk.ts';
+import { createWindowsFileLock, type RangeLocks } from '../../src/host/disk/file-lock.ts';
 
 interface Handle {
   path: string;
   /** A crash of a simulated disk closes all handles. */
   readonly epoch: number | undefined;
+  isClosed: boolean;
+  isDeleted: boolean;
+  /** For each unfinished job that uses the file, the name of its thread. */
+  readonly jobs: string[];
+  /** Locked bytes, `[start, end)`. */
+  locked: (readonly [number, number])[];
 }
 type RuledDisk = Disk & { readonly epoch?: number };
 
 const handlesByDisk = new WeakMap<Disk, Set<Handle>>();
+const handleByFile = new WeakMap<DiskFile, Handle>();
+/** `MemoryDisk` runs a job inside `submit`. This thread's earlier jobs are finished by then, though not yet reported. */
+let submittingThread: string | undefined;
+
 const absolute = (path: string): string => posix.resolve('/', path);
 
-function openHandles(disk: RuledDisk): Set<Handle> {
+function openHandles(disk: RuledDisk): Handle[] {
   const handles = handlesByDisk.get(disk) ?? new Set();
-  handlesByDisk.set(disk, handles);
-  for (const handle of handles) if (handle.epoch !== disk.epoch) handles.delete(handle);
-  return handles;
+  for (const h of handles) if (h.epoch !== disk.epoch || (h.isClosed && h.jobs.length === 0)) handles.delete(h);
+  return [...handles].filter((h) => !h.isClosed || h.jobs.some((thread) => thread !== submittingThread));
 }
 
-const isOpen = (disk: Disk, path: string): boolean => [...openHandles(disk)].some((h) => h.path === absolute(path));
-const openFileBelow = (disk: Disk, dir: string): string | undefined =>
-  [...openHandles(disk)].find((h) => h.path.startsWith(`${absolute(dir)}/`))?.path;
+function handlesOn(disk: Disk, path: string): Handle[] {
+  const wanted = absolute(path);
+  return openHandles(disk).filter((h) => h.path === wanted);
+}
+
+function openFileBelow(disk: Disk, dir: string): string | undefined {
+  const prefix = `${absolute(dir)}/`;
+  return openHandles(disk).find((h) => h.path.startsWith(prefix))?.path;
+}
+
+function refuseIfDeleted(disk: Disk, op: string, path: string): void {
+  if (handlesOn(disk, path).some((h) => h.isDeleted)) throw new DiskError({ code: 'EPERM', op, path });
+}
+
+function isLockedByOther(disk: Disk, own: Handle, start: number, end: number): boolean {
+  for (const h of handlesByDisk.get(disk) ?? [])
+    if (h !== own && h.epoch === own.epoch && h.path === own.path)
+      if (h.locked.some(([from, to]) => from < end && start < to)) return true;
+  return false;
+}
+
+/** `LockFileEx` and `UnlockFileEx` on one open file. */
+export function rangeLocks(disk: Disk, file: DiskFile): RangeLocks {
+  const handle = handleByFile.get(file) as Handle;
+  return {
+    tryLock(_fd, offset, length) {
+      const end = length === 0 ? Infinity : offset + length;
+      if (isLockedByOther(disk, handle, offset, end)) return false;
+      handle.locked.push([offset, end]);
+      return true;
+    },
+    unlock(_fd, offset) {
+      handle.locked = handle.locked.filter(([start]) => start !== offset);
+    },
+  };
+}
+
+function applyFileRules(disk: RuledDisk, file: DiskFile, isWritable: boolean): void {
+  const { path, read, write, lock, close } = file;
+  const handle: Handle = {
+    path: absolute(path),
+    epoch: disk.epoch,
+    isClosed: false,
+    isDeleted: false,
+    jobs: [],
+    locked: [],
+  };
+  handlesByDisk.set(disk, (handlesByDisk.get(disk) ?? new Set<Handle>()).add(handle));
+  handleByFile.set(file, handle);
+  const refuseIfLocked = (op: string, position: number, length: number): void => {
+    if (isLockedByOther(disk, handle, position, position + length)) throw new DiskError({ code: 'EBUSY', op, path });
+  };
+
+  file.read = (into, position) => {
+    refuseIfLocked('read', position, into.length);
+    return read.call(file, into, position);
+  };
+  file.write = (bytes, position) => {
+    refuseIfLocked('write', position, bytes.length);
+    write.call(file, bytes, position);
+  };
+  // The product chooses the bytes to lock.
+  file.lock = () => createWindowsFileLock(rangeLocks(disk, file))(0) && lock.call(file);
+  file.close = () => {
+    handle.isClosed = true;
+    handle.locked = [];
+    close.call(file);
+  };
+  if (!isWritable)
+    file.sync = () => {
+      throw new DiskError({ code: 'EPERM', op: 'sync', path });
+    };
+}
 
 /** @param target  a disk, or the prototype of a class of disks */
 export function applyWindowsRules(target: Disk): void {
-  const { open, rename, removeTree } = target;
+  const { open, list, stat, rename, unlink, removeTree, thread } = target;
 
-  target.open = function (this: RuledDisk, path, options) {
-    if (isOpen(this, path) && this.stat(path) === undefined) throw new DiskError({ code: 'EPERM', op: 'open', path });
+  target.open = function (this: Disk, path, options) {
+    refuseIfDeleted(this, 'open', path);
     const file = open.call(this, path, options);
-    const handle = { path: absolute(path), epoch: this.epoch };
-    const handles = openHandles(this).add(handle);
-    const { close } = file;
-    file.close = () => {
-      handles.delete(handle);
-      close.call(file);
-    };
-    if (!options.write)
-      file.sync = () => {
-        throw new DiskError({ code: 'EPERM', op: 'sync', path });
-      };
+    applyFileRules(this, file, options.write);
     return file;
   };
 
-  target.rename = function (this: RuledDisk, from, to) {
-    const busy = isOpen(this, to) ? to : openFileBelow(this, from);
-    if (busy !== undefined) throw new DiskError({ code: 'EPERM', op: 'rename', path: busy });
-    rename.call(this, from, to);
-    for (const handle of openHandles(this)) if (handle.path === absolute(from)) handle.path = absolute(to);
+  target.list = function (this: Disk, path) {
+    const deleted = openHandles(this).filter((h) => h.isDeleted && posix.dirname(h.path) === absolute(path));
+    return [...new Set([...list.call(this, path), ...deleted.map((h) => posix.basename(h.path))])].sort();
   };
 
-  target.removeTree = function (this: RuledDisk, path) {
+  target.stat = function (this: Disk, path) {
+    refuseIfDeleted(this, 'stat', path);
+    return stat.call(this, path);
+  };
+
+  target.rename = function (this: Disk, from, to) {
+    refuseIfDeleted(this, 'rename', from);
+    const busy = handlesOn(this, to).length > 0 ? to : openFileBelow(this, from);
+    if (busy !== undefined) throw new DiskError({ code: 'EPERM', op: 'rename', path: busy });
+    rename.call(this, from, to);
+    const [oldPath, newPath] = [absolute(from), absolute(to)];
+    for (const handle of handlesByDisk.get(this) ?? []) if (handle.path === oldPath) handle.path = newPath;
+  };
+
+  target.unlink = function (this: Disk, path) {
+    refuseIfDeleted(this, 'unlink', path);
+    unlink.call(this, path);
+    for (const handle of handlesOn(this, path)) handle.isDeleted = true;
+  };
+
+  target.removeTree = function (this: Disk, path) {
+    refuseIfDeleted(this, 'remove', path);
     const busy = openFileBelow(this, path);
     if (busy !== undefined) throw new DiskError({ code: 'ENOTEMPTY', op: 'remove', path: busy });
     removeTree.call(this, path);
+    for (const handle of handlesOn(this, path)) handle.isDeleted = true;
+  };
+
+  target.thread = function (this: Disk, name, urgent) {
+    const started = thread.call(this, name, urgent);
+    const { submit } = started;
+    started.submit = (ops, done, brief) => {
+      const used = ops.flatMap((op) => ('file' in op ? (handleByFile.get(op.file) ?? []) : []));
+      const finish: typeof done = (error, syncMs) => {
+        for (const { jobs } of used) jobs.splice(jobs.indexOf(name), 1);
+        done(error, syncMs);
+      };
+      submittingThread = name;
+      try {
+        submit.call(started, ops, finish, brief);
+      } finally {
+        submittingThread = undefined;
+      }
+      for (const { jobs } of used) jobs.push(name);
+    };
+    return started;
   };
 }

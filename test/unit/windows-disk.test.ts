@@ -1,8 +1,9 @@
 // The Windows mode of the in-memory disks refuses what it should, so that tests which pass in it mean something.
 import { expect, it } from 'vitest';
+import type { Disk } from '../../src/base/disk.ts';
 import { MemoryDisk } from '../../src/base/memory-disk.ts';
 import { FakeClock } from '../support/fake-clock.ts';
-import { applyWindowsRules } from '../support/windows-disk.ts';
+import { applyWindowsRules, rangeLocks } from '../support/windows-disk.ts';
 
 const create = { write: true, create: true };
 
@@ -13,7 +14,7 @@ it.each<[string, (disk: MemoryDisk) => void]>([
   [
     'using its name again after it was deleted',
     (disk) => {
-      if (disk.stat('/d/f') !== undefined) disk.unlink('/d/f');
+      if (disk.list('/d').includes('f')) disk.unlink('/d/f');
       disk.open('/d/f', create);
     },
   ],
@@ -27,4 +28,49 @@ it.each<[string, (disk: MemoryDisk) => void]>([
   expect(() => act(disk)).toThrow(/EPERM|ENOTEMPTY/);
   file.close();
   act(disk);
+});
+
+function windowsDisk(clock = new FakeClock()): Disk {
+  const disk = new MemoryDisk(clock);
+  applyWindowsRules(disk);
+  disk.mkdir('/d', 0o700);
+  return disk;
+}
+
+it('an open file is deleted only when it is closed', () => {
+  const disk = windowsDisk();
+  const file = disk.open('/d/f', create);
+  disk.unlink('/d/f');
+  expect(disk.list('/d')).toEqual(['f']);
+  for (const use of [() => disk.stat('/d/f'), () => disk.unlink('/d/f'), () => disk.rename('/d/f', '/g')])
+    expect(use).toThrow(/EPERM/);
+  file.close();
+  expect([disk.list('/d'), disk.stat('/d/f')]).toEqual([[], undefined]);
+});
+
+it('a closed file stays open until its job is finished', async () => {
+  const clock = new FakeClock();
+  const disk = windowsDisk(clock);
+  const file = disk.open('/d/f', create);
+  const finished = new Promise((resolve) => disk.thread('writer').submit([{ kind: 'sync', file }], resolve));
+  file.close();
+  expect(() => disk.rename('/d', '/e')).toThrow(/EPERM/);
+  clock.advance(0);
+  await finished;
+  disk.rename('/d', '/e');
+});
+
+it('locked bytes cannot be used through another handle, so a member locks none that a file contains', () => {
+  const disk = windowsDisk();
+  const [holder, other] = [disk.open('/d/f', create), disk.open('/d/f', create)];
+  holder.write(Uint8Array.of(1, 2), 0);
+  // As etcd does.
+  rangeLocks(disk, holder).tryLock(0, 0, 1);
+  expect(() => other.read(new Uint8Array(2), 0)).toThrow(/EBUSY/);
+  expect(() => other.write(Uint8Array.of(3), 0)).toThrow(/EBUSY/);
+  expect(other.lock()).toBe(false);
+  holder.close();
+
+  expect(other.lock()).toBe(true);
+  expect(disk.open('/d/f', create).read(new Uint8Array(2), 0)).toBe(2);
 });

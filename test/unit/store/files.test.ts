@@ -77,7 +77,7 @@ it.each([
 
 it('says whether a file that nobody needs is gone', () => {
   const disk = makeDisk();
-  disk.open('/file', { write: true, create: true });
+  disk.open('/file', { write: true, create: true }).close();
   disk.fault = (op) => (op === 'unlink' ? 'EACCES' : undefined);
   expect(tryUnlink(disk, '/file')).toBe(false);
   disk.fault = () => undefined;

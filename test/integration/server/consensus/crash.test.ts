@@ -311,6 +311,7 @@ class Follower {
       { kind: 'rename', from: `${snapDir}/tmp-received`, to },
       { kind: 'syncDir', path: snapDir },
     ]);
+    file.close();
     const m = leader.message(MessageType.MsgSnap);
     m.snapshot = snapshotAt(index, leader.termAt(index));
     loop.step(m);
