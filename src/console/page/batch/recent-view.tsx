@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import type { RecentChange } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
 import { ErrorNotice, Loaded, usePolling } from '../components.tsx';
+import { formatRevisionTime } from '../revision-times.ts';
 import { formatThousands, t } from '../texts.ts';
 import { KeyDiffs } from './key-diff-list.tsx';
 import { BatchKeyNames, type UndoBars } from './undo-bar.tsx';
@@ -36,7 +37,7 @@ function ChangeRow({ change, onUndo }: { change: RecentChange; onUndo: () => voi
     <li>
       <div class="bar">
         <time class="quiet" dateTime={new Date(time).toISOString()}>
-          {new Date(time).toLocaleString()}
+          {formatRevisionTime(revision, time)}
         </time>
         <strong>{t.changes.actions[batch.what]}</strong>
         <BatchKeyNames batch={batch} />

@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type uPlot from 'uplot';
 import type { PlotMetricName, MemberMetricsSample } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
+import { sortRows } from '../table/sorting.tsx';
 import { onThemeChange } from '../theme.ts';
 import { Notice, Pending, usePolling } from '../components.tsx';
 import { formatThousands, t } from '../texts.ts';
@@ -73,7 +74,7 @@ export function useMetricsHistory(): MetricsHistory {
   const points = useRef<Points>([]);
   const { error } = usePolling(async (signal) => {
     const { members } = await callConsoleApi('figures', {}, signal);
-    points.current = [...points.current, members].slice(-pointsMax);
+    points.current = [...points.current, sortRows(members, ({ name }) => name, false)].slice(-pointsMax);
     return points.current;
   }, pollMs);
   return { points: points.current, error };
