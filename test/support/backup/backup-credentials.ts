@@ -115,7 +115,7 @@ export class ModelBucket {
       // Signing is slow, so it is skipped for as long as the client's last key stays valid.
       if (this.#isValid(accepted)) return;
       this.pending++;
-      const sent = this.queue.then(() => client.ask('HEAD', '', [200])).finally(() => this.pending--);
+      const sent = this.queue.then(() => client.request('HEAD', '', [200])).finally(() => this.pending--);
       this.queue = sent.catch(() => undefined);
       await sent;
     };

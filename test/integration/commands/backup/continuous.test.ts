@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { errors, RpcError } from '../../../../src/api/status.ts';
 import { EtcdError } from '../../../../src/client/errors.ts';
@@ -93,9 +94,15 @@ describe('with a member', () => {
   });
   afterAll(() => place.remove());
 
-  /** Shortens every pause, except those of a minute and more. */
+  /** Shortens every pause, but not the timeouts, which are 10 s and more. */
   const clock = new RealClock();
-  clock.after = (ms, fn) => new RealClock().after(ms < 60_000 ? Math.min(ms, 20) : ms, fn);
+  clock.after = (ms, fn) => new RealClock().after(ms < 10_000 ? Math.min(ms, 20) : ms, fn);
+
+  /** A base backup that lasts until the signal, which may have come before it began. */
+  async function failOnStop(stop: AbortSignal): Promise<never> {
+    if (!stop.aborted) await once(stop, 'abort');
+    throw stop.reason;
+  }
 
   it('says in words that it was stopped during its first whole backup', async () => {
     const stop = new AbortController();
@@ -128,8 +135,7 @@ describe('with a member', () => {
       key: undefined,
       stop: stop.signal,
       everyMs: 60_000,
-      makeBase: () =>
-        new Promise((_, reject) => stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error))),
+      makeBase: () => failOnStop(stop.signal),
       tell: () => undefined,
       clock,
     });
@@ -152,8 +158,7 @@ describe('with a member', () => {
       key: undefined,
       stop: stop.signal,
       everyMs: 60_000,
-      makeBase: () =>
-        new Promise((_, reject) => stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error))),
+      makeBase: () => failOnStop(stop.signal),
       tell: (error) => told.push(String(error)),
       clock,
     });
