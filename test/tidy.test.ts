@@ -1,12 +1,13 @@
 // What a machine can check of the house style: import directions, banned globals in core modules, unused files, leftovers.
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { dirname, join, posix, sep } from 'node:path';
 import { describe, expect, it } from 'vitest';
 
 const top = join(import.meta.dirname, '..');
 const src = join(top, 'src');
 const files = readdirSync(src, { recursive: true, encoding: 'utf8' })
   .filter((f) => /\.tsx?$/.test(f))
+  .map((f) => f.replaceAll(sep, '/'))
   .sort();
 const text = new Map(files.map((f) => [f, readFileSync(join(src, f), 'utf8')]));
 
@@ -186,7 +187,7 @@ function importsOf(file: string): Import[] {
   return out;
 }
 const imports = files.flatMap(importsOf);
-const resolveLocal = (i: Import): string => relative(src, join(src, dirname(i.from), i.to));
+const resolveLocal = (i: Import): string => posix.join(posix.dirname(i.from), i.to);
 
 /** One chain of imports for each import that leads back to a file that is still being visited. */
 function findCycles(graph: ReadonlyMap<string, readonly string[]>): string[][] {

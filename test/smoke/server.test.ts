@@ -70,7 +70,8 @@ describe('a start that cannot be', () => {
         await refused([], { ETCD_CONFIG_FILE: path }),
       ]) {
         expect(r.code).toBe(1);
-        expect(r.stderr).toContain(why);
+        // The log is JSON, which escapes the backslashes of a Windows path.
+        expect(r.stderr).toContain(JSON.stringify(why).slice(1, -1));
       }
   });
 

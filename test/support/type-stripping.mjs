@@ -29,6 +29,11 @@ async function stripTypes(file) {
   });
   mkdirSync(cache, { recursive: true });
   writeFileSync(`${cached}.${process.pid}`, stripped);
-  renameSync(`${cached}.${process.pid}`, cached);
+  try {
+    renameSync(`${cached}.${process.pid}`, cached);
+  } catch (error) {
+    // Another process was faster, and Windows does not replace a file while that process reads it.
+    if (!existsSync(cached)) throw error;
+  }
   return stripped;
 }
