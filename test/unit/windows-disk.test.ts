@@ -48,15 +48,14 @@ it('an open file is deleted only when it is closed', () => {
   expect([disk.list('/d'), disk.stat('/d/f')]).toEqual([[], undefined]);
 });
 
-it('a closed file stays open until its job is finished', async () => {
+it('a closed file stays open until its job is finished', () => {
   const clock = new FakeClock();
   const disk = windowsDisk(clock);
   const file = disk.open('/d/f', create);
-  const finished = new Promise((resolve) => disk.thread('writer').submit([{ kind: 'sync', file }], resolve));
+  disk.thread('writer').submit([{ kind: 'sync', file }], () => undefined);
   file.close();
   expect(() => disk.rename('/d', '/e')).toThrow(/EPERM/);
-  clock.advance(0);
-  await finished;
+  clock.drain();
   disk.rename('/d', '/e');
 });
 

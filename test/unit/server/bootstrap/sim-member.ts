@@ -1,5 +1,5 @@
 /** A member alone on a simulated disk and clock, which lives until it is stopped or its machine goes down. */
-import { DiskError } from '../../../../src/base/disk.ts';
+import { type Disk, DiskError } from '../../../../src/base/disk.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { Client } from '../../../../src/client/index.ts';
@@ -32,6 +32,21 @@ export class ImageDisk extends SimDisk {
   }
 }
 
+/** The code of a crashed member still runs its error handlers. They must not reach the disk of the next start. */
+function untilCrash(disk: SimDisk): Disk {
+  const { epoch } = disk;
+  return new Proxy(disk, {
+    get(_disk, name) {
+      const member: unknown = Reflect.get(disk, name);
+      if (typeof member !== 'function') return member;
+      return (...args: unknown[]): unknown => {
+        if (disk.epoch !== epoch) throw new SimCrash();
+        return Reflect.apply(member, disk, args);
+      };
+    },
+  });
+}
+
 export class SimMember {
   readonly clock = new FakeClock();
   readonly disk: ImageDisk;
@@ -51,7 +66,7 @@ export class SimMember {
     this.#server = await this.#until(() =>
       startServer({
         config: configOf(options.args),
-        disk,
+        disk: untilCrash(disk),
         clock,
         random,
         log: options.log ?? silentLog,
