@@ -171,6 +171,9 @@ export class ChangeStream {
         throw new HistoryDiverged(
           `revision ${main} differs from the recorded one: the cluster was restored or recreated`,
         );
+      // The compaction may only have removed a deletion, but no later revision is left to prove the history.
+      if (main === tail.last && main === this.#compacted && !tail.matchesRevision(main, rows))
+        throw new BackupChainEnded(`revision ${main} was compacted, and differs from the recorded one`);
     } else if (main === tail.last + 1) {
       if (!this.#isFragmented) this.#hasTried = false;
       tail.add(rows);

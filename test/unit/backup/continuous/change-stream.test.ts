@@ -201,3 +201,21 @@ it('goes on at the compacted revision, if the changes before it were read', asyn
   expect(ended).toBeInstanceOf(BackupChainEnded);
   expect(ended).toMatchObject({ compacted: 20 });
 });
+
+it.each([
+  ['goes on if the compacted revision is the recorded one', 'k', 'over'],
+  ['ends the chain if the compacted revision, the only one left to compare, differs', 'other', 'line-ended'],
+])('%s', async (_what, key, result) => {
+  const first = await follow();
+  answer({ created: true });
+  events([11, 12]);
+  script.last.break();
+  await first.end;
+  const { end } = await follow();
+  answer({ canceled: true, compactRevision: 12 });
+  await vi.advanceTimersByTimeAsync(1);
+  answer({ created: true, events: [{ kv: { key: Buffer.from(key), modRevision: 12 } }] });
+  follower.stop();
+  const ended = await end;
+  expect(ended instanceof BackupChainEnded ? ended.code : ended).toBe(result);
+});
